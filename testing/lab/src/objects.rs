@@ -12,10 +12,11 @@ use serde_json::{Value, json};
 
 /// Group, version, whether namespaced, kinds.
 #[rustfmt::skip]
-const KINDS: [(&str, &str, bool, &str); 36] = [
-    ("", "v1", true, "Pod PersistentVolumeClaim ConfigMap Secret Service ServiceAccount Event ResourceQuota LimitRange"),
+const KINDS: [(&str, &str, bool, &str); 38] = [
+    ("", "v1", true, "Pod ReplicationController PersistentVolumeClaim ConfigMap Secret Service Endpoints ServiceAccount Event ResourceQuota LimitRange"),
     ("", "v1", false, "Namespace Node PersistentVolume"),
     ("apps", "v1", true, "Deployment ReplicaSet StatefulSet DaemonSet ControllerRevision"),
+    ("discovery.k8s.io", "v1", true, "EndpointSlice"),
     ("coordination.k8s.io", "v1", true, "Lease"),
     ("snapshot.storage.k8s.io", "v1", true, "VolumeSnapshot"),
     ("snapshot.storage.k8s.io", "v1", false, "VolumeSnapshotContent VolumeSnapshotClass"),
@@ -54,7 +55,8 @@ const KINDS: [(&str, &str, bool, &str); 36] = [
     ("work.open-cluster-management.io", "v1", true, "ManifestWork"),
     ("view.open-cluster-management.io", "v1beta1", true, "ManagedClusterView"),
     ("apps.open-cluster-management.io", "v1", true, "PlacementRule"),
-    ("argoproj.io", "v1alpha1", true, "ApplicationSet"),
+    ("argoproj.io", "v1alpha1", true, "ApplicationSet Rollout"),
+    ("apps.openshift.io", "v1", true, "DeploymentConfig"),
 ];
 
 /// The group, version and plural of a kind, and whether it is namespaced. Panics on a kind that `KINDS` lacks.

@@ -54,11 +54,11 @@ pub struct DisasterDrillSpec {
     #[schemars(length(min = 1, max = 253))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_name: Option<String>,
-    /// The cluster to run on. Defaults to the instance's secondary. It cannot be the primary.
+    /// The cluster to run on. Defaults to the instance's secondary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
-    /// Maps each protected namespace to a namespace for the drill, which must not exist yet. On the secondary cluster, every
-    /// protected namespace needs an entry.
+    /// Maps each protected namespace to a namespace for the drill, which must not exist yet. On the instance's own clusters,
+    /// every protected namespace needs an entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub namespace_mapping: BTreeMap<String, String>,
     /// Starts the drill once it is Ready.

@@ -1,20 +1,21 @@
-//! Differences between standby and backup that Velero does not report: it deletes no object, resizes no PVC, and skips kinds
-//! that the target lacks.
+//! Differences between standby and backup that are known before a restore: Velero deletes no object, resizes and moves no
+//! PVC, and cannot restore kinds that the target lacks.
 
 use farshore_common::object::{
-    find, has_finished, is_deleted, items, label, name, namespace, path, text,
+    annotation, find, has_finished, is_deleted, items, label, name, namespace, path, text,
 };
 use farshore_common::{quantity, words};
-use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::app_restore::{AppRestoreSpec, Part};
 use farshore_testudo_api::sync::condition::{
-    CLAIMS_MISSING, INLINE_VOLUMES, RESOURCES_NOT_SERVED, STALE_OBJECTS, VOLUMES_TOO_SMALL,
+    CLAIMS_MISSING, INLINE_VOLUMES, RESOURCES_NOT_SERVED, RESTORE_HOOKS_IGNORED, STALE_OBJECTS,
+    VOLUMES_MISPLACED, VOLUMES_TOO_SMALL,
 };
 use farshore_testudo_api::velero;
 use serde_json::Value;
 
 use super::plan::mapped;
-use super::{Pass, Plan, Step, Target};
-use crate::kinds::{Kind, PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
+use super::{Pass, Plan, Step, Target, placement};
+use crate::kinds::{Kind, PERSISTENT_VOLUME_CLAIM as CLAIM, POD, group_resource};
 
 impl Pass<'_> {
     /// Grows the PVCs that can grow, and puts the differences into status.
@@ -22,7 +23,22 @@ impl Pass<'_> {
         let (stale, small) = (self.stale(plan, target), self.grow(plan, target));
         let cluster = self.cluster();
         let (missing, inline) = self.unprotected(plan, target);
+        let spec = &self.observed.restore.spec;
+        let misplaced = placement::misplaced(&placement::carriers(spec, plan, target), target);
+        let hooks = self.ignored_hooks(plan);
         let all = [
+            (
+                VOLUMES_MISPLACED,
+                &misplaced,
+                "has PVCs that are bound where their pods cannot run",
+                "Delete those PVCs there while the source is healthy; the next sync recreates them",
+            ),
+            (
+                RESTORE_HOOKS_IGNORED,
+                &hooks,
+                "does not run the post.hook.restore.velero.io annotations of these pods, because their containers are not restored",
+                "Use an init container, or veleroHooks.dataRestore, whose commands run in the trafficless image after every sync",
+            ),
             (
                 CLAIMS_MISSING,
                 &missing,
@@ -44,7 +60,7 @@ impl Pass<'_> {
             (
                 RESOURCES_NOT_SERVED,
                 &target.unserved,
-                "does not serve these resources, so Velero skips them",
+                "does not serve these resources, so they are not restored",
                 "Install their CRDs there, or exclude them",
             ),
             (
@@ -65,6 +81,32 @@ impl Pass<'_> {
                 (type_.into(), message)
             })
             .collect();
+    }
+
+    /// Velero would fail the restore for each such object, unless it also restores their CRDs.
+    pub(super) fn leave_out_unserved(&self, template: &mut velero::RestoreSpec) {
+        if let Ok(target) = &self.observed.target
+            && template.include_cluster_resources != Some(true)
+        {
+            // Velero refuses a resource that is in both lists.
+            let unlisted = |resource: &&String| !template.included_resources.contains(resource);
+            let unserved: Vec<String> = target.unserved.iter().filter(unlisted).cloned().collect();
+            template.excluded_resources.extend(unserved);
+        }
+    }
+
+    fn ignored_hooks(&self, plan: &Plan) -> Vec<String> {
+        let has_hook = |pod: &&Value| {
+            self.is_data()
+                && !has_finished(pod)
+                && !annotation(pod, "post.hook.restore.velero.io/command").is_empty()
+        };
+        plan.contents
+            .of(POD)
+            .iter()
+            .filter(has_hook)
+            .map(path)
+            .collect()
     }
 
     /// The PVCs that the application would not find, and its other volumes with files, except for scratch space on disk.
@@ -117,12 +159,12 @@ impl Pass<'_> {
                 name(saved) == name(object)
                     && mapped(&spec.template, namespace(saved)) == namespace(object)
             };
-            series(label(object, velero::BACKUP_NAME)) == series(&spec.backup_source)
+            is_restored_by(spec, object)
                 && !is_deleted(object)
                 && items(&object["metadata"]["ownerReferences"])
                     .next()
                     .is_none()
-                && !plan.contents.of(*kind).iter().any(same)
+                && !(plan.contents.resource(&group_resource(*kind)).iter()).any(same)
         };
         there
             .into_iter()
@@ -184,6 +226,11 @@ impl Pass<'_> {
 
 fn request(claim: &Value) -> &str {
     text(&claim["spec"]["resources"]["requests"]["storage"])
+}
+
+/// Whether a restore of the same sync was the last to create or update an object.
+pub fn is_restored_by(restore: &AppRestoreSpec, object: &Value) -> bool {
+    series(label(object, velero::BACKUP_NAME)) == series(&restore.backup_source)
 }
 
 /// What the names of one sync's backups have in common.

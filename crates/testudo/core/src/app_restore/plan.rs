@@ -2,13 +2,16 @@
 //! reports success for whatever part of a backup it happens to know.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 
 use farshore_common::object::{
     self, has_finished, is_deleted, is_owned_by, items, name, namespace, phase, text, volumes_of,
 };
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume, VolumeState};
+use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use farshore_testudo_api::velero::{COMPLETED, RestoreSpec};
-use serde_json::Value;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 
 use super::skeleton::{self, WORKLOADS};
 use crate::kinds::{self, Kind, group_resource};
@@ -16,8 +19,10 @@ use crate::kinds::{self, Kind, group_resource};
 /// The parts of a stored backup that matter here.
 #[derive(Clone, Debug, Default)]
 pub struct Contents {
-    /// Objects by their resource, such as `pods`.
+    /// Pods, volumes, workloads and routes by their plural, such as `pods`.
     pub objects: BTreeMap<&'static str, Vec<Value>>,
+    /// All other objects, by their resource with its group. Secrets and ConfigMaps have no data here.
+    pub others: BTreeMap<String, Vec<Value>>,
     /// Its PodVolumeBackups.
     pub volume_backups: Vec<Value>,
     /// Each namespaced resource in it, such as `certificates.cert-manager.io`, with its namespace.
@@ -34,6 +39,11 @@ pub const DATA: [Kind; 3] = [
 /// The kinds that lead traffic to an application.
 pub const ROUTES: [Kind; 2] = [kinds::SERVICE, kinds::INGRESS];
 
+/// The kinds in [`Contents::objects`].
+fn indexed() -> impl Iterator<Item = Kind> {
+    DATA.into_iter().chain(WORKLOADS).chain(ROUTES)
+}
+
 impl Contents {
     /// Notes the resource of a file in a backup's archive.
     pub fn note(&mut self, path: &str) {
@@ -44,17 +54,47 @@ impl Contents {
         }
     }
 
-    /// The resource of a file in a backup's archive, if its object matters here.
-    pub fn resource_of(path: &str) -> Option<&'static str> {
-        let (resource, rest) = path.strip_prefix("resources/")?.split_once('/')?;
+    /// Takes a file of a backup's archive.
+    pub fn add(&mut self, path: &str, file: impl io::Read) -> io::Result<()> {
+        self.note(path);
+        let path = path.strip_suffix(".json").unwrap_or_default();
         // Every object is there a second time, under its API version.
-        let first = rest.starts_with("namespaces/") || rest.starts_with("cluster/");
-        let kind = DATA
-            .into_iter()
-            .chain(WORKLOADS)
-            .chain(ROUTES)
-            .find(|kind| group_resource(*kind) == resource)?;
-        (first && rest.ends_with(".json")).then_some(kind.plural)
+        let (["resources", resource, "namespaces", _, _] | ["resources", resource, "cluster", _]) =
+            path.split('/').collect::<Vec<_>>()[..]
+        else {
+            return Ok(());
+        };
+        let mut object: Value = serde_json::from_str(&io::read_to_string(file)?)?;
+        if let Some(kind) = indexed().find(|kind| group_resource(*kind) == resource) {
+            self.objects.entry(kind.plural).or_default().push(object);
+            return Ok(());
+        }
+        if matches!(resource, "secrets" | "configmaps") {
+            // An annotation can repeat the data.
+            let metadata = ["name", "namespace", "labels", "ownerReferences"]
+                .map(|field| (field, object["metadata"][field].clone()));
+            object = json!({"apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": BTreeMap::from(metadata)});
+        } else if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
+            metadata.remove("managedFields");
+        }
+        self.others.entry(resource.into()).or_default().push(object);
+        Ok(())
+    }
+
+    /// The objects of a resource, such as `rollouts.argoproj.io`.
+    pub fn resource(&self, resource: &str) -> &[Value] {
+        match indexed().find(|kind| group_resource(*kind) == resource) {
+            Some(kind) => self.of(kind),
+            None => self.others.get(resource).map_or(&[], Vec::as_slice),
+        }
+    }
+
+    /// Every object, with its resource.
+    pub fn all(&self) -> impl Iterator<Item = (String, &Value)> {
+        let indexed = indexed().map(|kind| (group_resource(kind), self.of(kind)));
+        let others = (self.others.iter()).map(|(resource, all)| (resource.clone(), &all[..]));
+        (indexed.chain(others))
+            .flat_map(|(resource, all)| all.iter().map(move |object| (resource.clone(), object)))
     }
 
     /// The bytes that it holds of one of a pod's volumes.
@@ -180,7 +220,8 @@ fn fits(pattern: &str, name: &str) -> bool {
     }
 }
 
-fn takes_namespace(template: &RestoreSpec, namespace: &str) -> bool {
+/// Whether a restore takes a namespace of the backup.
+pub fn takes_namespace(template: &RestoreSpec, namespace: &str) -> bool {
     passes(
         &template.included_namespaces,
         &template.excluded_namespaces,
@@ -196,6 +237,10 @@ fn takes_kind(template: &RestoreSpec, kind: Kind) -> bool {
         "Deployment" => "deploy",
         "StatefulSet" => "sts",
         "DaemonSet" => "ds",
+        "ReplicaSet" => "rs",
+        "ReplicationController" => "rc",
+        "DeploymentConfig" => "dc",
+        "Rollout" => "ro",
         "CronJob" => "cj",
         other => other,
     };
@@ -207,16 +252,44 @@ fn takes_kind(template: &RestoreSpec, kind: Kind) -> bool {
     )
 }
 
-pub(super) fn takes(template: &RestoreSpec, kind: Kind, object: &Value) -> bool {
+/// Whether a restore takes an object of the backup.
+pub fn takes(template: &RestoreSpec, kind: Kind, object: &Value) -> bool {
+    takes_kind(template, kind) && selects(template, object)
+}
+
+/// The same for an object of any resource.
+pub fn takes_resource(template: &RestoreSpec, resource: &str, object: &Value) -> bool {
+    let plural = resource.split('.').next().unwrap_or_default();
+    let names = [resource, plural, text(&object["kind"])];
+    passes(
+        &template.included_resources,
+        &template.excluded_resources,
+        &names,
+    ) && selects(template, object)
+}
+
+fn selects(template: &RestoreSpec, object: &Value) -> bool {
     let mut selectors = template
         .label_selector
         .iter()
         .chain(&template.or_label_selectors)
         .peekable();
     takes_namespace(template, namespace(object))
-        && takes_kind(template, kind)
         && (selectors.peek().is_none()
             || selectors.any(|selector| object::matches(selector, object)))
+}
+
+/// Limits a rule to one object of the backup.
+pub(super) fn only_for(object: &Value, mut rule: ResourceModifierRule) -> ResourceModifierRule {
+    rule.conditions.namespaces = vec![namespace(object).into()];
+    rule.conditions.resource_name_regex = Some(format!("^{}$", regex::escape(name(object))));
+    rule
+}
+
+/// Twelve hexadecimal digits that stand for a text.
+pub fn digest(text: &str) -> String {
+    let hash = Sha256::digest(text);
+    hash.iter().take(6).map(|b| format!("{b:02x}")).collect()
 }
 
 fn volume(template: &RestoreSpec, contents: &Contents, claim: &Value) -> Volume {

@@ -1,38 +1,65 @@
 //! The container that removes stale files. Velero overwrites files and never deletes one, so a standby would collect every
 //! log segment that the source ever had. It rewrites each file of the backup: one with a ctime from before the pod is stale.
 
-use farshore_common::object::{items, text};
+use farshore_common::object::{find, items, phase, text};
 use farshore_testudo_api::app_restore::Volume;
 use serde_json::{Value, json};
 
 const NAME: &str = "testudo-prune";
+pub(super) const UNLINKER: &str = "testudo-unlink";
 
 /// The container for a pod through which these volumes are restored.
 pub fn container(volumes: &[&Volume]) -> Value {
-    // Every pod's rule holds a copy, and a ConfigMap is small.
-    let lines = include_str!("prune.sh").lines().map(str::trim);
-    let script: Vec<&str> = lines
-        .filter(|line| !line.is_empty() && !line.starts_with('#'))
-        .collect();
-    let (mut sizes, mut mounts) = (Vec::new(), Vec::new());
-    for volume in volumes {
-        let name = volume.volume.as_deref().unwrap_or_default();
-        sizes.push(format!("{name}={}", volume.bytes));
-        mounts.push(json!({"name": name, "mountPath": format!("/volumes/{name}")}));
-    }
+    let size = |volume: &&Volume| format!("{}={}", name(volume), volume.bytes);
+    let sizes: Vec<String> = volumes.iter().map(size).collect();
     json!({
         "name": NAME,
         // resolv.conf is written with the sandbox: after fsGroup has touched the files, before the first container.
-        "command": ["sh", "-c", script.join("\n"), NAME, "/volumes", "/etc/resolv.conf", "/dev/termination-log"],
+        "command": ["sh", "-c", compact(include_str!("prune.sh")), NAME, "/volumes", "/etc/resolv.conf", "/dev/termination-log"],
         "env": [{"name": "TESTUDO_VOLUMES", "value": sizes.join(" ")}],
-        "volumeMounts": mounts,
+        "volumeMounts": mounts(volumes),
     })
 }
 
-/// The state of the container in a pod's status; null if it has none yet.
+/// The init container that separates the hard links in these volumes before they are restored.
+pub(super) fn unlinker(volumes: &[&Volume]) -> Value {
+    json!({
+        "name": UNLINKER,
+        "command": ["sh", "-c", compact(include_str!("unlink.sh")), UNLINKER, "/volumes"],
+        "volumeMounts": mounts(volumes),
+    })
+}
+
+/// Only an application makes hard links, and none has run on a PVC that is not bound yet.
+pub(super) fn may_have_links(volume: &Volume, claims: &[Value]) -> bool {
+    find(claims, &volume.namespace, &volume.pvc).is_some_and(|claim| phase(claim) == "Bound")
+}
+
+/// Every pod's rule holds a copy, and a ConfigMap is small.
+fn compact(script: &str) -> String {
+    let lines = script.lines().map(str::trim);
+    let code: Vec<&str> = lines
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .collect();
+    code.join("\n")
+}
+
+fn name(volume: &Volume) -> &str {
+    volume.volume.as_deref().unwrap_or_default()
+}
+
+fn mounts(volumes: &[&Volume]) -> Value {
+    let mount = |name| json!({"name": name, "mountPath": format!("/volumes/{name}")});
+    volumes.iter().map(|volume| mount(name(volume))).collect()
+}
+
+/// The state of the [`unlinker`] while it runs, else that of the [`container`]; null if it has none yet.
 pub(super) fn state(pod: &Value) -> &Value {
-    let status = items(&pod["status"]["containerStatuses"]).find(|c| text(&c["name"]) == NAME);
-    status.map_or(&Value::Null, |status| &status["state"])
+    let status = &pod["status"];
+    let found = items(&status["initContainerStatuses"])
+        .find(|c| text(&c["name"]) == UNLINKER && c["state"]["running"].is_object())
+        .or_else(|| items(&status["containerStatuses"]).find(|c| text(&c["name"]) == NAME));
+    found.map_or(&Value::Null, |status| &status["state"])
 }
 
 /// What the container found in one volume.
@@ -50,6 +77,10 @@ pub struct Report {
     pub link_bytes: i64,
     /// Whether a part of the volume could not be read.
     pub incomplete: bool,
+    /// Written files that share their contents with another name.
+    pub hard_links: i64,
+    /// Older symbolic links that led to something written. The restore follows a link where the source has a file or folder.
+    pub followed_links: i64,
 }
 
 impl Report {
@@ -59,7 +90,22 @@ impl Report {
             .lines()
             .find_map(|line| line.strip_prefix(volume)?.strip_prefix(' '))?;
         let numbers: Option<Vec<i64>> = line.split(' ').map(|n| n.parse().ok()).collect();
-        let [files, bytes, removed, left, link_bytes, errors] = numbers?[..] else {
+        let mut numbers = numbers?;
+        // A pod that release 0.1.0 has started reports the first six.
+        if numbers.len() == 6 {
+            numbers.extend([0, 0]);
+        }
+        let [
+            files,
+            bytes,
+            removed,
+            left,
+            link_bytes,
+            errors,
+            hard_links,
+            followed_links,
+        ] = numbers[..]
+        else {
             return None;
         };
         Some(Self {
@@ -69,6 +115,8 @@ impl Report {
             left,
             link_bytes,
             incomplete: errors > 0,
+            hard_links,
+            followed_links,
         })
     }
 }
@@ -82,8 +130,11 @@ mod tests {
     use super::*;
 
     /// A ctime cannot be set, so the file system's clock is awaited.
-    const SCENE: &str = r#"set -e
+    const TICK: &str = r#"set -e
         tick() { touch was is; while [ "$(stat -c %Z is)" = "$(stat -c %Z was)" ]; do sleep 0.05; touch is; done; }
+    "#;
+
+    const SCENE: &str = r#"
         mkdir -p outside v/data/gone/deep v/data/emptied v/data/always-empty v/data/kept v/empty/sub v/unwritten
         for file in outside/file v/data/gone/deep/file v/data/emptied/file v/data/kept/file v/data/-rf 'v/data/a *' \
             "$(printf 'v/data/x\nnew')" v/empty/sub/file v/unwritten/only-copy; do echo old >"$file"; done
@@ -93,44 +144,76 @@ mod tests {
         echo 1234 >v/data/kept/file; echo 12 >v/data/new; ln -s new v/data/latest
         touch -t 200101010000 v/data/kept/file v/data/emptied"#;
 
+    /// A former primary's volume: four names of one file, and what Kopia skips.
+    const LINKED: &str = r#"
+        mkdir -p v/data/sub v/data/cache; cd v/data
+        echo old >a; chmod 640 a; ln a 'sub/b *'; ln a sub/stale; ln a stale; ln -s a latest
+        echo old >cache/CACHEDIR.TAG; echo old >ignored; mkfifo pipe
+        cd ../..; tick; touch pod; tick"#;
+
+    /// In place, as Kopia writes.
+    const RESTORE: &str = "cd v/data; echo 1111 >a; echo 2222 >'sub/b *'; touch sub cache";
+
+    /// Volumes in a folder, and a shell.
+    struct Node<'a>(&'a [&'a str], tempfile::TempDir);
+
+    impl<'a> Node<'a> {
+        fn with(shell: &'a [&'a str], scene: &str) -> Self {
+            let node = Self(shell, tempfile::tempdir().unwrap());
+            node.run(&format!("{TICK}{scene}"));
+            node
+        }
+
+        fn run(&self, script: &str) -> String {
+            self.run_with(script, "")
+        }
+
+        fn run_with(&self, script: &str, volumes: &str) -> String {
+            let mut command = Command::new(self.0[0]);
+            command
+                .args(&self.0[1..])
+                .args(["-c", script, NAME, "v", "pod", "report"]);
+            command.env("TESTUDO_VOLUMES", volumes).env("LC_ALL", "C");
+            let output = command.current_dir(&self.1).output().unwrap();
+            assert!(
+                output.status.success() && output.stderr.is_empty(),
+                "{output:?}"
+            );
+            String::from_utf8(output.stdout).unwrap().trim().into()
+        }
+
+        fn prune(&self, volumes: &str) -> String {
+            self.run_with(text(&container(&[])["command"][2]), volumes);
+            self.run("cat report")
+        }
+    }
+
     #[test]
     fn the_script_removes_what_the_restore_did_not_write_and_nothing_else() {
         prunes_with(&["sh"]);
     }
 
+    #[test]
+    fn hard_links_are_separated_before_a_restore_or_reported_after_it() {
+        unlinks_with(&["sh"]);
+    }
+
     /// BusyBox's shell prefers its own tools.
     #[farshore_needs::needs(busybox)]
     #[test]
-    fn the_script_does_the_same_in_busybox() {
+    fn the_scripts_do_the_same_in_busybox() {
         prunes_with(&["busybox", "sh"]);
+        unlinks_with(&["busybox", "sh"]);
     }
 
     fn prunes_with(shell: &[&str]) {
-        let container = container(&[]);
-        let folder = tempfile::tempdir().unwrap();
-        let run = |script: &str| {
-            let mut command = Command::new(shell[0]);
-            command
-                .args(&shell[1..])
-                .args(["-c", script, NAME, "v", "pod", "report"]);
-            command
-                .env("TESTUDO_VOLUMES", "data=8 empty=0 unwritten=4")
-                .env("LC_ALL", "C");
-            let output = command.current_dir(&folder).output().unwrap();
-            assert!(
-                output.status.success() && output.stderr.is_empty(),
-                "{output:?}"
-            );
-            String::from_utf8(output.stdout).unwrap()
-        };
-        run(SCENE);
-        run(text(&container["command"][2]));
+        let node = Node::with(shell, SCENE);
+        let (report, none) = (node.prune("data=8 empty=0 unwritten=4"), Report::default());
         assert_eq!(
-            run("cd v; find ../outside * -mindepth 1 | sort | xargs").trim(),
+            node.run("cd v; find ../outside * -mindepth 1 | sort | xargs"),
             "../outside/file data/.velero data/.velero/done data/always-empty data/emptied data/kept data/kept/file \
                  data/latest data/new unwritten/only-copy"
         );
-        let (report, none) = (run("cat report"), Report::default());
         let of = |volume| Report::parse(&report, volume).unwrap();
         assert_eq!(
             of("data"),
@@ -144,5 +227,36 @@ mod tests {
         );
         assert_eq!(of("empty"), Report { removed: 1, ..none });
         assert_eq!(of("unwritten"), Report { left: 1, ..none });
+    }
+
+    fn unlinks_with(shell: &[&str]) {
+        let node = Node::with(shell, LINKED);
+        node.run(text(&unlinker(&[])["command"][2]));
+        // Should the restore never begin, the standby still has its data.
+        assert_eq!(
+            node.run(
+                "cd v/data; { cat a stale sub/*; stat -c '%h %a' a stale sub/*; } | sort -u | xargs"
+            ),
+            "1 640 old"
+        );
+        node.run(RESTORE);
+        let report = Report::parse(&node.prune("data=10"), "data").unwrap();
+        let expected = Report {
+            files: 2,
+            bytes: 10,
+            removed: 6,
+            followed_links: 1,
+            ..Report::default()
+        };
+        assert_eq!(report, expected);
+        assert_eq!(
+            node.run("cd v/data; { cat a sub/*; find . -mindepth 1 | sort; } | xargs"),
+            "1111 2222 ./a ./cache ./sub ./sub/b *"
+        );
+
+        let node = Node::with(shell, LINKED);
+        node.run(RESTORE);
+        let report = Report::parse(&node.prune("data=10"), "data").unwrap();
+        assert_eq!(report.hard_links, 4);
     }
 }

@@ -10,13 +10,14 @@ files() {
   find . -xdev \( -path ./.velero -o -path ./lost+found ! -executable \) -prune -o ! -type d "$@"
 }
 
-# Prints: fresh files, their bytes, old files, bytes of fresh links, errors.
+# Prints: fresh files, their bytes, old files, bytes of fresh links, errors, fresh hard links, old links.
 count() {
-  { files -exec stat -c '%Z %s %F' {} + || echo error; } | awk -v cutoff="$cutoff" '
+  { files -exec stat -c '%Z %s %h %F' {} + || echo error; } | awk -v cutoff="$cutoff" '
     $1 == "error" { errors++; next }
-    $1 <= cutoff { old++; next }
-    { fresh++; if ($3 == "symbolic") links += $2; else bytes += $2 }
-    END { printf "%.0f %.0f %.0f %.0f %.0f", fresh, bytes, old, links, errors }'
+    $1 <= cutoff { old++; if ($4 == "symbolic") old_links++; next }
+    { fresh++; if ($4 == "symbolic") links += $2; else bytes += $2 }
+    $4 == "regular" && $3 > 1 { hard++ }
+    END { printf "%.0f %.0f %.0f %.0f %.0f %.0f %.0f", fresh, bytes, old, links, errors, hard, old_links }'
 }
 
 # Names never pass through lines: they may hold any character.
@@ -24,6 +25,10 @@ only_old='times=$(stat -c %Z "$@") || exit 1
   for time in $times; do
     [ "$time" -gt "$cutoff" ] || printf "%s\0" "$1"
     shift
+  done'
+
+to_fresh='for path; do
+    [ "$(stat -Lc %Z "$path" 2>/dev/null || echo 0)" -le "$cutoff" ] || echo
   done'
 
 # Had the source only lost the file, the restore would have given its folder a new time.
@@ -39,15 +44,25 @@ remove='for path; do
   done'
 
 for volume in $TESTUDO_VOLUMES; do (
-  cd "$1/${volume%=*}" || { echo "${volume%=*} 0 0 0 0 0 1"; exit; }
+  cd "$1/${volume%=*}" || { echo "${volume%=*} 0 0 0 0 0 1 0 0"; exit; }
   export cutoff="$started"
   # A file server has a clock of its own.
   if probe=$(mktemp .testudo-XXXXXX); then
     cutoff=$((started + $(stat -c %Z "$probe") - $(date +%s)))
     rm "$probe"
   fi
+  # The copies that unlink.sh made are younger than the pod.
+  if [ -e .testudo-unlinked ]; then
+    unlinked=$(stat -c %Z .testudo-unlinked)
+    [ "$unlinked" -le "$cutoff" ] || cutoff=$unlinked
+    rm -f .testudo-unlinked
+  fi
   set -- $(count)
   left=$3
+  followed=0
+  if [ "$7" -gt 0 ]; then
+    followed=$(files -type l -exec sh -c "$only_old" sh {} + | xargs -0r sh -c "$to_fresh" sh | wc -l)
+  fi
   # Unless all that the backup holds was written just now, the old files may be the only copy.
   if [ "$3" -gt 0 ] && [ $(($2 + $4)) -ge "${volume#*=}" ]; then
     # sort lets nothing be removed before all times are read, and puts a folder after its files.
@@ -55,5 +70,5 @@ for volume in $TESTUDO_VOLUMES; do (
       LC_ALL=C sort -zru | xargs -0r sh -c "$remove" sh
     left=$(count | cut -d ' ' -f 3)
   fi
-  echo "${volume%=*} $1 $2 $(($3 - left)) $left $4 $5"
+  echo "${volume%=*} $1 $2 $(($3 - left)) $left $4 $5 $6 $((followed))"
 ) || exit 1; done >"$3"

@@ -116,6 +116,12 @@ impl Pass<'_> {
 
 fn compare(volume: &mut Volume, report: Report) -> Result<(), Unverified> {
     volume.removed_files = Some(report.removed);
+    if report.hard_links > 0 {
+        return Err(Unverified::Never(format!(
+            "{} restored files are hard links, which overwrite each other, and the pod's user could not separate them; delete the PVC on the standby, and the next sync recreates it",
+            report.hard_links
+        )));
+    }
     if report.incomplete {
         volume.message = Some(
             "the pod's user cannot read the entire volume; set runAsUser or fsGroup in the application"
@@ -132,6 +138,10 @@ fn compare(volume: &mut Volume, report: Report) -> Result<(), Unverified> {
         return Err(Unverified::Never(sizes));
     }
     volume.message = match report.left {
+        0 if report.followed_links > 0 => Some(format!(
+            "{} symbolic links to restored files have left the backup; if the source replaced one by a file or folder, that is in the link's target until the next sync",
+            report.followed_links
+        )),
         0 => (report.bytes > volume.bytes).then_some(sizes),
         left => Some(format!(
             "the pod's user could not remove {left} of its files"
@@ -185,6 +195,13 @@ pub(super) fn obstacle(volume: &Volume, target: &Target, cluster: &str) -> Optio
                     .iter()
                     .any(|copy| !has_ended(phase(copy)));
             match text(&state["waiting"]["reason"]) {
+                "" if name == prune::UNLINKER => {
+                    let code = state["terminated"]["exitCode"].as_i64().filter(|code| *code != 0)?;
+                    about(
+                        reason::POD_RUNTIME_FAILED,
+                        format!("has init container {name}, which exited with code {code}; trafficlessConfig.image must contain the BusyBox tools"),
+                    )
+                }
                 "" if is_init && state["running"].is_object() && !copying => about(
                     reason::POD_RUNTIME_FAILED,
                     format!("waits for its init container {name}"),

@@ -23,7 +23,7 @@ pub fn for_velero(
         match trafficless::Rule::of(rule) {
             Some(trafficless) => {
                 // First, so that a user's rule can place the pod again.
-                all.insert(0, trafficless::unplace());
+                all.splice(..0, trafficless::place(pods));
                 all.extend(trafficless.neutralise(pods));
             }
             None => all.extend(translate(rule)),

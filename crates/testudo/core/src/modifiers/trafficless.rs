@@ -3,7 +3,7 @@
 
 use farshore_common::object::items;
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::system::{COMMAND, IMAGE, LABELS, patch, rule};
 use super::translate::{merging, translate};
@@ -19,10 +19,43 @@ pub struct BackedUpPod {
     /// A further container, which runs once when the volumes are restored. Unless it has its own, it gets the
     /// trafficless image, small resources and the application's security context.
     pub extra: Option<Value>,
+    /// An init container that runs before the volumes are restored, with the same defaults.
+    pub first: Option<Value>,
+    /// Fields of the spec that say where it runs, if that matters.
+    pub placement: Option<Value>,
+    /// Labels that the placements of others select.
+    pub markers: Map<String, Value>,
+}
+
+impl BackedUpPod {
+    fn conditions(&self) -> Value {
+        let meta = &self.pod["metadata"];
+        json!({
+            "groupResource": "pods",
+            "namespaces": [meta["namespace"]],
+            "resourceNameRegex": format!("^{}$", regex::escape(meta["name"].as_str().unwrap_or_default())),
+        })
+    }
+}
+
+/// The rules that decide where the pods run, and so where their PVCs bind.
+pub(super) fn place(pods: &[BackedUpPod]) -> Vec<Value> {
+    // Velero before 1.16 keeps the annotation if the target has a node of that name.
+    let unselect = merging(
+        &json!({"groupResource": "persistentvolumeclaims"}),
+        &json!({"metadata": {"annotations": {"volume.kubernetes.io/selected-node": null}}}),
+    );
+    let placed = pods.iter().filter_map(|pod| {
+        Some(merging(
+            &pod.conditions(),
+            &json!({"spec": pod.placement.as_ref()?}),
+        ))
+    });
+    [unselect, unplace()].into_iter().chain(placed).collect()
 }
 
 /// Drops what ties a pod to the source cluster's nodes and objects. Tolerations only widen its choice, and stay.
-pub(super) fn unplace() -> Value {
+fn unplace() -> Value {
     let mut spec = json!({"automountServiceAccountToken": false});
     for field in [
         "nodeName",
@@ -114,12 +147,7 @@ impl Rule {
             },
         })));
         for pod in pods {
-            let meta = &pod.pod["metadata"];
-            let conditions = json!({
-                "groupResource": "pods",
-                "namespaces": [meta["namespace"]],
-                "resourceNameRegex": format!("^{}$", regex::escape(meta["name"].as_str().unwrap_or_default())),
-            });
+            let conditions = pod.conditions();
             rules.extend(helper_user(&pod.pod, &conditions));
             // Velero has put `restore-wait` and the init hooks into the list by now, and they must stay.
             let own: Vec<Value> = items(&pod.pod["spec"]["initContainers"])
@@ -130,7 +158,12 @@ impl Rule {
                 let patch = json!({"spec": {"initContainers": own}});
                 rules.push(json!({"conditions": conditions, "strategicPatches": [{"patchData": patch.to_string()}]}));
             }
-            rules.push(merging(&conditions, &json!({"spec": self.spec(pod)})));
+            let whole = json!({"metadata": {"labels": pod.markers}, "spec": self.spec(pod)});
+            rules.push(merging(&conditions, &whole));
+            rules.extend(pod.first.clone().map(|first| {
+                let first = self.container(first, &security(&pod.pod));
+                with_helper(&conditions, "/spec/initContainers/0", &first)
+            }));
         }
         rules
     }
@@ -138,10 +171,7 @@ impl Rule {
     fn spec(&self, pod: &BackedUpPod) -> Value {
         let old = &pod.pod["spec"];
         let first = &old["containers"][0];
-        let mut security = first["securityContext"].clone();
-        if let Some(fields) = security.as_object_mut() {
-            fields.remove("privileged");
-        }
+        let security = security(&pod.pod);
         let is_claim = |name: &Value| {
             items(&old["volumes"])
                 .any(|v| v["name"] == *name && v["persistentVolumeClaim"].is_object())
@@ -200,15 +230,28 @@ fn helper_user(pod: &Value, conditions: &Value) -> Option<Value> {
         .as_i64()
         .or(may_be_root.then_some(0))?
         .into();
+    Some(with_helper(
+        conditions,
+        "/spec/initContainers/0/securityContext",
+        &own,
+    ))
+}
+
+/// Adds a value to a pod that Velero has given `restore-wait`.
+fn with_helper(conditions: &Value, path: &str, value: &Value) -> Value {
     let mut conditions = conditions.clone();
     conditions["matches"] =
         json!([{"path": "/spec/initContainers/0/name", "value": "restore-wait"}]);
-    let patch = patch(
-        "add",
-        "/spec/initContainers/0/securityContext",
-        &own.to_string(),
-    );
-    Some(json!({"conditions": conditions, "patches": [patch]}))
+    json!({"conditions": conditions, "patches": [patch("add", path, &value.to_string())]})
+}
+
+/// The security context of the containers that replace a pod's own.
+fn security(pod: &Value) -> Value {
+    let mut security = pod["spec"]["containers"][0]["securityContext"].clone();
+    if let Some(fields) = security.as_object_mut() {
+        fields.remove("privileged");
+    }
+    security
 }
 
 /// A volume that can always be mounted. Its name stays: `restore-wait` mounts every volume that was backed up.

@@ -22,7 +22,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::Action;
 use super::step::{Halt, Outcome, Step, fail, readable, skip, wait_on};
 use crate::instance::{SyncView, Syncs};
-use crate::sync::templates;
+use crate::sync::{follow, templates};
 
 /// What only drills and clean-ups look at.
 #[derive(Clone, Debug, Default)]
@@ -48,6 +48,24 @@ pub fn mark(operation: &DisasterOperation) -> String {
         ))
     };
     drill_of(operation).map_or_else(of_instance, Into::into)
+}
+
+/// The clusters whose namespaces a drill reads: its own, and until it has begun on a third one, the secondary.
+pub fn clusters(operation: &DisasterOperation, instance: Option<&DisasterInstance>) -> Vec<String> {
+    let Some(status) = &operation.status else {
+        return Vec::new();
+    };
+    let target = status.target_cluster.as_deref();
+    let secondary = instance
+        .and_then(DisasterInstance::roles)
+        .filter(|(primary, secondary)| {
+            status.resource_restore_name.is_none()
+                && target.is_some_and(|t| t != *primary && t != *secondary)
+        });
+    let all = target
+        .into_iter()
+        .chain(secondary.map(|(_, secondary)| secondary));
+    all.map(Into::into).collect()
 }
 
 /// The drill's label with this value.
@@ -104,11 +122,6 @@ pub fn validation_error(
         ));
     }
     let (primary, secondary) = instance.roles().unwrap_or_default();
-    if cluster == primary {
-        return Some(format!(
-            "Cluster {cluster} is the primary of {instance_name}. Choose another targetCluster."
-        ));
-    }
     if drill
         .velero_hooks
         .as_ref()
@@ -121,6 +134,8 @@ pub fn validation_error(
         let letters = to.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-');
         let why = if !letters || !(1..=63).contains(&to.len()) || to.trim_matches('-') != to {
             "is not a valid name"
+        } else if cluster == primary && instance.spec.namespaces.contains(&to) {
+            "holds the application"
         } else if cluster == secondary && instance.spec.namespaces.contains(&to) {
             "holds the standby"
         } else if namespaces.iter().any(|found| name(found) == to && label_of(found) != Some(mark)) {
@@ -280,17 +295,22 @@ impl<'a> Step<'a> {
             .into_iter()
             .filter(|(_, to)| find(to).is_none())
         {
-            // The copy's pods are admitted as the standby's would be.
-            let mut labels = find(&from)
-                .and_then(|standby| standby.labels.clone())
-                .unwrap_or_default();
-            labels.retain(|key, _| key.starts_with("pod-security.kubernetes.io/"));
+            // The copy's pods are admitted, and joined to a mesh, as the application's. A third cluster lacks its namespace.
+            let others = self
+                .seen
+                .drill
+                .namespaces
+                .values()
+                .filter_map(Seen::present);
+            let model = find(&from).or_else(|| others.flatten().find(|found| name(found) == from));
+            let mut labels = follow::for_drill(model.and_then(|model| model.labels.as_ref()));
             labels.extend(labelled(&mark));
             outcome = wait_for_namespace(cluster, &to, "created");
             self.out.actions.push(Action::CreateNamespace {
                 cluster: cluster.into(),
                 name: to,
                 labels,
+                annotations: follow::for_drill(model.and_then(|model| model.annotations.as_ref())),
             });
         }
         outcome
@@ -356,10 +376,17 @@ impl<'a> Step<'a> {
         let spec = templates::restore(&request);
         let mut restore =
             AppRestore::new(restore, spec.or_else(|why| fail(reason::STEP_FAILED, why))?);
-        // Else they would claim the hosts of the standby's.
-        if sync.part == Part::Resources && !templates::renames_hosts(&request) {
-            let excluded = &mut restore.spec.template.excluded_resources;
-            excluded.push("ingresses.networking.k8s.io".into());
+        if sync.part == Part::Resources {
+            let template = &mut restore.spec.template;
+            for resource in templates::shared_routes(&request) {
+                // Velero refuses a resource that is in both lists, and takes an empty list for all.
+                if template.included_resources.len() > 1 {
+                    template
+                        .included_resources
+                        .retain(|listed| listed != resource);
+                }
+                template.excluded_resources.push(resource.into());
+            }
         }
         let mut all = labelled(&mark(&self.seen.operation));
         all.insert(

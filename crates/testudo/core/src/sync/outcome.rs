@@ -6,9 +6,8 @@ use farshore_common::conditions::{self, Truth};
 use farshore_common::meta;
 use farshore_common::{Note, words};
 use farshore_testudo_api::app_restore::{
-    AppRestoreStatus, Part, RestorePhase, Volume, VolumeState,
+    AppRestoreStatus, NOTICES, Part, RestorePhase, Volume, VolumeState,
 };
-use farshore_testudo_api::names;
 use farshore_testudo_api::sync::{Run, RunResult, SyncState, condition, reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -23,7 +22,7 @@ const MOST_GONE: usize = 100;
 impl Pass<'_> {
     /// Ends a run whose AppRestore has ended.
     pub(super) fn restored(&mut self, mut run: Run, restore: &AppRestoreStatus) {
-        for type_ in condition::DIFFERENCES {
+        for type_ in condition::differences().chain(NOTICES) {
             let found = restore.differences.get(type_).cloned();
             // One that failed may not have looked.
             if found.is_some() || restore.status == Some(RestorePhase::Succeeded) {
@@ -44,7 +43,7 @@ impl Pass<'_> {
             return self.fail(run, reason, restore.message.as_deref().unwrap_or_default());
         }
         if self.observed.sync.part == Part::Resources {
-            self.record_skeleton(&run, restore);
+            self.out.step = Some(Step::Record(restore.replicas.clone()));
             return self.succeed(run, RunResult::Completed);
         }
         run.bytes = Some(restore.volumes.iter().map(|volume| volume.bytes).sum());
@@ -52,19 +51,6 @@ impl Pass<'_> {
             Ok(()) => self.succeed(run, RunResult::Completed),
             Err(why) => self.fail(run, reason::VOLUMES_NOT_BACKED_UP, &why),
         }
-    }
-
-    fn record_skeleton(&mut self, run: &Run, restore: &AppRestoreStatus) {
-        self.out.step = Some(Step::Record(restore.replicas.clone()));
-        let warnings = restore
-            .restore_status
-            .as_ref()
-            .and_then(|velero| velero.warnings)
-            .filter(|n| *n > 0);
-        let name = names::restore(run.restore_name.as_deref().unwrap_or_default());
-        self.warn(condition::RESTORE_WARNINGS, warnings.map(|n| {
-            format!("Objects on cluster {0} may be outdated (Velero warnings: {n}). Run: velero --kubecontext {0} restore describe {name}", run.target_cluster)
-        }));
     }
 
     /// Takes over the volumes of a restore that succeeded. An error names those without which it is no restore point.
@@ -122,7 +108,9 @@ impl Pass<'_> {
         let is_missed = |v: &&Volume| {
             v.state != VolumeState::NotMounted
                 || nothing_copied
-                || earlier(v).is_some_and(|was| was.state != VolumeState::NotMounted)
+                || earlier(v).is_some_and(|was| {
+                    was.state != VolumeState::NotMounted && !super::last::was_idle(was)
+                })
         };
         let missed: Vec<&Volume> = skipped.into_iter().filter(is_missed).collect();
         if missed.is_empty() {

@@ -14,15 +14,29 @@ use crate::app_restore::{DATA, skeleton};
 use crate::modifiers::{self, Direction, system};
 
 /// Recreated by controllers on the other side. Copies would start pods, point at the source's, or fail to be updated.
-const DERIVED: [&str; 8] = [
-    "replicasets.apps",
-    "replicationcontrollers",
+const DERIVED: [&str; 4] = [
     "controllerrevisions.apps",
-    "endpoints",
-    "endpointslices.discovery.k8s.io",
     "events",
     "events.events.k8s.io",
     "leases.coordination.k8s.io",
+];
+
+/// Beside Ingresses, what claims a host name on a shared gateway or in DNS.
+const OTHER_ROUTES: [&str; 14] = [
+    "gateways.gateway.networking.k8s.io",
+    "httproutes.gateway.networking.k8s.io",
+    "grpcroutes.gateway.networking.k8s.io",
+    "tlsroutes.gateway.networking.k8s.io",
+    "tcproutes.gateway.networking.k8s.io",
+    "udproutes.gateway.networking.k8s.io",
+    "routes.route.openshift.io",
+    "gateways.networking.istio.io",
+    "virtualservices.networking.istio.io",
+    "ingressroutes.traefik.io",
+    "ingressroutetcps.traefik.io",
+    "httpproxies.projectcontour.io",
+    "dnsendpoints.externaldns.k8s.io",
+    "targetgroupbindings.elbv2.k8s.aws",
 ];
 
 fn data_resources() -> Vec<String> {
@@ -58,7 +72,8 @@ pub(super) fn backup(
     };
     match part {
         Part::Data => BackupSpec {
-            included_resources: data_resources(),
+            // This restore may be the one that creates a namespace, and Velero would leave out its labels.
+            included_resources: [data_resources(), vec!["namespaces".into()]].concat(),
             default_volumes_to_fs_backup: Some(true),
             hooks: spec
                 .velero_hooks
@@ -118,27 +133,26 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
     let backup = point.backup_name.clone().ok_or("the run took no backup")?;
     let namespaces = &instance.spec.namespaces;
     let mapping = drill.map(|drill| drill.mapping.clone()).unwrap_or_default();
-    let moved: Vec<String> = mapping
-        .iter()
-        .filter(|(from, to)| from != to)
-        .flat_map(|(from, to)| [from.clone(), to.clone()])
-        .collect();
     let mut template = json!({
         "backupName": backup,
         "includedNamespaces": namespaces,
         "namespaceMapping": mapping,
         "restorePVs": part == Part::Data,
         "existingResourcePolicy": if part == Part::Data && drill.is_none() { "none" } else { "update" },
-        // A drill's Services stand beside the standby's.
-        "preserveNodePorts": moved.is_empty(),
     });
+    // Without the field Velero keeps the node ports that the user chose. One that Kubernetes chose may be taken.
+    if part == Part::Data || drill.is_some() {
+        template["preserveNodePorts"] = drill.is_none().into();
+    }
     let (apply_to, system) = match part {
         Part::Data => {
             template["includedResources"] = json!(data_resources());
             let mut rules = vec![trafficless(request.trafficless)];
             // Velero matches the namespace in the backup, not the mapped one.
-            let rebound = if request.first { namespaces } else { &moved };
-            rules.extend((!rebound.is_empty()).then(|| system::volume_name_cleanup(rebound)));
+            let copies = mapping.values().filter(|to| !namespaces.contains(to));
+            let rebound: Vec<String> = namespaces.iter().chain(copies).cloned().collect();
+            let rebinds = request.first || drill.is_some();
+            rules.extend(rebinds.then(|| system::volume_name_cleanup(&rebound)));
             let own = instance
                 .spec
                 .velero_hooks
@@ -182,6 +196,10 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
                 .map_err(|refusal| refusal.to_string())?;
         }
     }
+    if drill.is_some() {
+        // Whatever the policy says. Velero would point the standby's ClusterRoleBindings, and its PVs, at the copy.
+        template["includeClusterResources"] = false.into();
+    }
     Ok(AppRestoreSpec {
         cluster: drill
             .map_or(&*point.target_cluster, |drill| drill.cluster)
@@ -199,16 +217,30 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
     })
 }
 
+/// The resources that a drill leaves out, because they would claim the standby's host names: those that no rule of the
+/// drill's own changes.
+pub fn shared_routes(drill: &Request) -> Vec<&'static str> {
+    let ingresses = (!renames_hosts(drill)).then_some("ingresses.networking.k8s.io");
+    let others = OTHER_ROUTES
+        .into_iter()
+        .filter(|resource| !has_own_patch(drill, resource, "/spec"));
+    ingresses.into_iter().chain(others).collect()
+}
+
 /// Whether a drill patches the rules of Ingresses in a way that the standby's sync does not.
-pub fn renames_hosts(drill: &Request) -> bool {
+pub(super) fn renames_hosts(drill: &Request) -> bool {
+    has_own_patch(drill, "ingresses", "/spec/rules")
+}
+
+fn has_own_patch(drill: &Request, resource: &str, path: &str) -> bool {
     let patches = |request: &Request| -> Vec<_> {
         let rules = restore(request)
             .into_iter()
             .flat_map(|spec| spec.resource_modifier_rules);
         rules
-            .filter(|rule| rule.conditions.group_resource.starts_with("ingresses"))
+            .filter(|rule| rule.conditions.group_resource.starts_with(resource))
             .flat_map(|rule| rule.patches)
-            .filter(|patch| patch.path.starts_with("/spec/rules"))
+            .filter(|patch| patch.path.starts_with(path))
             .collect()
     };
     let of_standby = patches(&Request {

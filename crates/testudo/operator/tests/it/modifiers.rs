@@ -39,6 +39,7 @@ struct Case {
     /// The drill's own policy.
     policy: Option<RestorePolicy>,
     backup: Contents,
+    target: Target,
 }
 
 /// What Velero gets.
@@ -97,11 +98,13 @@ impl Case {
         let observed = Observed {
             target: Ok(Target {
                 volume_backups: self.backup.volume_backups.clone(),
-                ..Target::default()
+                ..self.target
             }),
             plan: Ok(Some(Plan::of(&spec, self.backup))),
             restore: AppRestore::new("rec", spec),
             settings: Default::default(),
+            velero_namespace: "velero".into(),
+            resource_modifier: None,
         };
         let decision = decide(&observed, now);
         let [Step::WriteModifiers(rules), Step::CreateRestore(restore)] = &decision.steps[..]
@@ -446,9 +449,9 @@ fn a_mapped_drill_leaves_chosen_node_ports_to_the_standby() {
             drill,
             ..Case::default()
         };
-        let resource = Contents::resource_of("resources/services/namespaces/shop/db.json").unwrap();
-        case.backup.objects.insert(resource, services.to_vec());
+        case.backup.objects.insert("services", services.to_vec());
         let handed = case.hand_over(Part::Resources).unwrap();
+        assert_ne!(handed.restore["spec"]["preserveNodePorts"], true);
         let restored = services
             .clone()
             .map(|service| handed.restored("services", service));
@@ -515,4 +518,125 @@ fn a_drills_policy_maps_images_and_claim_templates_and_keeps_the_instances_drill
         .restored("statefulsets.apps", set);
     assert_eq!(set["spec"], spec("b.test/db:1", "ceph"));
     assert_eq!(set["metadata"]["labels"], json!({"payments": "sandbox"}));
+}
+
+fn saved(resources: &[(&str, &Value)]) -> Contents {
+    let mut contents = Contents::default();
+    for (resource, object) in resources {
+        let path = format!("resources/{resource}/namespaces/shop/x.json");
+        contents.add(&path, object.to_string().as_bytes()).unwrap();
+    }
+    contents
+}
+
+#[test]
+fn a_drill_takes_no_cluster_object_address_or_host() {
+    const INGRESSES: &str = "ingresses.networking.k8s.io";
+    let spec = json!({"type": "LoadBalancer", "loadBalancerIP": "192.0.2.1", "externalIPs": ["192.0.2.2"]});
+    let mut service = object("Service", spec);
+    service["metadata"]["annotations"] =
+        json!({"external-dns.alpha.kubernetes.io/hostname": "shop.test", "kept": "yes"});
+    let spec = json!({"rules": [{"host": "shop.test"}, {"host": "*.shop.test"}, {}], "tls": [{"hosts": ["shop.test"]}]});
+    let ingress = object("Ingress", spec);
+    let mut catch_all = object(
+        "Ingress",
+        json!({"defaultBackend": {"service": {"name": "db"}}}),
+    );
+    catch_all["metadata"]["name"] = "all".into();
+    let mut rename = rule(INGRESSES, "/spec/rules/0/host", "drill.test");
+    rename["conditions"]["resourceNameRegex"] = "^db$".into();
+    let hand_over = |part| {
+        let mut case = Case::with_rules(json!([rename]));
+        case.instance["restorePolicy"]["resourceSelection"] =
+            json!({"includeClusterResources": true});
+        case.drill = true;
+        case.backup = saved(&[
+            ("services", &service),
+            (INGRESSES, &ingress),
+            (INGRESSES, &catch_all),
+        ]);
+        case.hand_over(part).unwrap()
+    };
+    let (data, handed) = (hand_over(Part::Data), hand_over(Part::Resources));
+    for handed in [&data, &handed] {
+        assert_eq!(handed.restore["spec"]["includeClusterResources"], false);
+    }
+    let service = handed.restored("services", service);
+    assert_eq!(service["spec"], json!({"type": "NodePort"}));
+    assert_eq!(service["metadata"]["annotations"], json!({"kept": "yes"}));
+    assert_eq!(
+        handed.restored(INGRESSES, ingress)["spec"],
+        json!({
+            "rules": [{"host": "drill.test"}, {"host": "*.shop.test.drill.invalid"}, {"host": "any.drill.invalid"}],
+            "tls": [{"hosts": ["shop.test.drill.invalid"]}],
+        })
+    );
+    let spec = &handed.restored(INGRESSES, catch_all)["spec"];
+    assert!(
+        spec["defaultBackend"].is_null() && spec["rules"][0]["host"] == "any.drill.invalid",
+        "{spec}"
+    );
+}
+
+#[test]
+fn a_pod_whose_claim_binds_late_is_placed_as_its_workload_on_the_standby_and_away_from_bound_ones()
+{
+    const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+    let term = json!({"labelSelector": {"matchLabels": {"app": "db"}}, "topologyKey": "zone"});
+    let placed = |pool| json!({"nodeSelector": {"pool": pool}, "affinity": {"podAntiAffinity": {REQUIRED: [term]}}});
+    let [old, new] = ["db-0", "db-1"].map(|name| {
+        let mut pod = object("Pod", placed("source"));
+        pod["metadata"] = json!({"namespace": "shop", "name": name, "labels": {"app": "db"}});
+        pod["spec"]["containers"] = json!([{"name": "db"}]);
+        pod["spec"]["volumes"] =
+            json!([{"name": "data", "persistentVolumeClaim": {"claimName": name}}]);
+        pod
+    });
+    let claim = |name| json!({"metadata": {"namespace": "shop", "name": name}, "spec": {"storageClassName": "zonal", "volumeName": "pv"}, "status": {"phase": "Bound"}});
+    let mut case = Case::default().with_pods(&[&old, &new]);
+    case.backup
+        .objects
+        .insert(CLAIMS, vec![claim("db-0"), claim("db-1")]);
+    let in_zone = json!({"nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}]});
+    let set = json!({"replicas": 0, "selector": term["labelSelector"], "template": {"spec": placed("standby")}});
+    case.target = Target {
+        claims: vec![claim("db-0")],
+        storage_classes: vec![
+            json!({"metadata": {"name": "zonal"}, "volumeBindingMode": "WaitForFirstConsumer"}),
+        ],
+        bound_volumes: vec![
+            json!({"metadata": {"name": "pv"}, "spec": {"nodeAffinity": {"required": in_zone}}}),
+        ],
+        nodes: ["a", "b"]
+            .map(|zone| json!({"metadata": {"labels": {"zone": zone}}}))
+            .into(),
+        workloads: vec![(
+            farshore_testudo_core::kinds::STATEFUL_SET,
+            object("StatefulSet", set),
+        )],
+        ..Target::default()
+    };
+    let handed = case.hand_over(Part::Data).unwrap();
+    let (old, new) = (handed.pod(&old, &["data"]), handed.pod(&new, &[]));
+    assert!(old["spec"]["affinity"].is_null() && old["spec"]["nodeSelector"].is_null());
+    assert_eq!(
+        names(&old["spec"]["initContainers"]),
+        ["testudo-unlink", "restore-wait"]
+    );
+    assert_eq!(
+        old["spec"]["initContainers"][1]["securityContext"]["runAsUser"],
+        0
+    );
+    assert_eq!(new["spec"]["nodeSelector"], json!({"pool": "standby"}));
+    let affinity = &new["spec"]["affinity"];
+    assert_eq!(
+        affinity["nodeAffinity"][REQUIRED]["nodeSelectorTerms"],
+        json!([{"matchExpressions": [{"key": "zone", "operator": "NotIn", "values": ["a"]}]}])
+    );
+    let selector =
+        from_value(affinity["podAntiAffinity"][REQUIRED][0]["labelSelector"].clone()).unwrap();
+    for pod in [&old, &new] {
+        assert!(farshore_common::object::matches(&selector, pod), "{pod}");
+        assert!(pod["metadata"]["labels"]["app"].is_null());
+    }
 }

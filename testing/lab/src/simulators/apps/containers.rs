@@ -311,6 +311,12 @@ impl State {
                 if done { ended } else { state }
             }
             (_, Some(state)) => state,
+            ("testudo-unlink", None) => {
+                for mount in items(&container["volumeMounts"]) {
+                    programs::unlink(&pod.mounts.get(text(&mount["name"]))?.volume);
+                }
+                ended
+            }
             ("testudo-prune", None) => {
                 if let Some(report) = self
                     .prune(uid, container)

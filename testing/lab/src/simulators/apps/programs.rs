@@ -1,7 +1,7 @@
 //! What the containers that touch files do to them.
 
 use farshore_velero_sim::Volume;
-use farshore_velero_sim::files::DONE_DIRECTORY;
+use farshore_velero_sim::files::{DONE_DIRECTORY, links};
 use jiff::Timestamp;
 
 use crate::rng::Rng;
@@ -36,6 +36,11 @@ pub(super) fn restore_wait(volumes: &[Volume], restore_uid: &str) -> bool {
     done
 }
 
+/// Stands in for the script of `testudo-unlink`: each name of a file gets a copy of its own.
+pub(super) fn unlink(volume: &Volume) {
+    volume.with(|tree| tree.values_mut().for_each(|file| file.inode = None));
+}
+
 /// Stands in for the script of `testudo-prune` on one volume, and returns its line of the termination message. What was
 /// not written since the pod started is removed, provided that the rest is as large as the backup.
 pub(super) fn prune(
@@ -56,13 +61,17 @@ pub(super) fn prune(
                 .map(|(_, file)| file.content.len())
                 .sum::<usize>(),
         );
+        let linked = fresh
+            .iter()
+            .filter(|(path, _)| links(tree, path) > 1)
+            .count();
         let old: Vec<String> = old.into_iter().map(|(path, _)| path.clone()).collect();
         if bytes < backup_bytes {
-            return format!("{name} {files} {bytes} 0 {} 0 0\n", old.len());
+            return format!("{name} {files} {bytes} 0 {} 0 0 {linked} 0\n", old.len());
         }
         for path in &old {
             tree.remove(path);
         }
-        format!("{name} {files} {bytes} {} 0 0 0\n", old.len())
+        format!("{name} {files} {bytes} {} 0 0 0 {linked} 0\n", old.len())
     })
 }

@@ -60,10 +60,6 @@ async fn a_retained_late_binding_shared_claim_and_a_chosen_node_port_survive_syn
         );
     }
 
-    user.testudo
-        .site("east")
-        .velero
-        .switch(|s| s.snapshot_empty_volumes = true);
     user.writing(false);
     user.volume("east", "shop", "web")?
         .with(|files| files.clear());

@@ -220,7 +220,7 @@ fn the_backup_is_in_namespace_velero_and_takes_pods_claims_and_volumes_of_the_pr
     assert_eq!(namespace_of(backup()), "velero");
     has(
         &backup()["spec"],
-        json!({"includedNamespaces": ["shop"], "excludedNamespaces": ["velero", "kube-system"], "includedResources": DATA_KINDS}),
+        json!({"includedNamespaces": ["shop"], "excludedNamespaces": ["velero", "kube-system"], "includedResources": ([&DATA_KINDS[..], &["namespaces"]].concat())}),
     );
 }
 

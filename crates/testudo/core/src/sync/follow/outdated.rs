@@ -1,0 +1,135 @@
+//! Objects that are on the standby in an older form.
+
+use farshore_common::object::{items, name, path, text};
+use serde_json::Value;
+
+use super::Observed;
+use super::namespaces::{is_assigned, metadata};
+use super::record::{ACCOUNTS, Fields, Id, Record, actions, list};
+use crate::app_restore::{digest, endpoints, skeleton};
+
+const JOBS: &str = "jobs.batch";
+const AUTOMOUNT: &str = "automountServiceAccountToken";
+
+/// Returns the sentences about them.
+pub(super) fn find(seen: &Observed, record: &mut Record) -> Vec<String> {
+    let cluster = &seen.restore.cluster;
+    // The update of a Job is refused even if nothing has changed, since its selector has.
+    let mut outdated: Vec<String> = (actions(&seen.results).into_iter())
+        .filter(|((kind, _), action)| *action == "failed" && *kind != "batch/v1/Job")
+        .map(|((kind, path), _)| {
+            let kind = kind.rsplit('/').next().unwrap_or_default();
+            format!("{kind} {path} (the update was refused, as that of an immutable field is)")
+        })
+        .collect();
+    if seen.restore.template.existing_resource_policy.as_deref() != Some("update") {
+        return Vec::from_iter((!outdated.is_empty()).then(|| format!(
+            "No object that exists on cluster {cluster} is updated. To change that, remove restorePolicy.execution.existingResourcePolicy from the instance."
+        )));
+    }
+    for job in seen.contents.resource(JOBS) {
+        let id = Id::of(JOBS, job);
+        let Some(entry) = record.objects.get_mut(&id) else {
+            continue;
+        };
+        let now = Fields::from([(
+            "pods".into(),
+            digest(&job["spec"]["template"]["spec"].to_string()),
+        )]);
+        // No failover starts one that has ended.
+        if *entry.fields.get_or_insert_with(|| now.clone()) != now
+            && !skeleton::has_ended(job)
+            && seen.live(&id).is_some()
+        {
+            outdated.push(format!("Job {} (its pod template is immutable)", path(job)));
+        }
+    }
+    for account in seen.contents.resource(ACCOUNTS) {
+        let id = Id::of(ACCOUNTS, account);
+        if let Some(entry) = record.objects.get_mut(&id) {
+            let keys = behind(seen, account, seen.live(&id), &mut entry.fields);
+            if !keys.is_empty() {
+                outdated.push(format!(
+                    "ServiceAccount {} ({})",
+                    path(account),
+                    keys.join(", ")
+                ));
+            }
+        }
+    }
+    Vec::from_iter((!outdated.is_empty()).then(|| format!(
+        "Cluster {cluster} has objects that Velero cannot update: {}. Delete them there, and the next sync recreates them; or edit them there.",
+        list(&outdated)
+    )))
+}
+
+/// The Endpoints that the backup's selector may have missed, although it took their Service.
+pub(super) fn unselected_endpoints(seen: &Observed) -> impl Iterator<Item = Id> {
+    let services = endpoints::lacking(&seen.contents).filter(|_| seen.selective);
+    services.map(|service| Id::of(endpoints::ENDPOINTS.plural, service))
+}
+
+/// Returns the sentence about those that the standby does not have either.
+pub(super) fn without_backends(seen: &Observed) -> Vec<String> {
+    let services: Vec<String> = unselected_endpoints(seen)
+        .filter(|id| seen.live(id).is_none())
+        .map(|id| format!("{}/{}", id.namespace, id.name))
+        .collect();
+    Vec::from_iter((!services.is_empty()).then(|| format!(
+        "Cluster {} has no backends for these Services without a selector: {}. Give their Endpoints or EndpointSlices the labels of the instance's labelSelector.",
+        seen.restore.cluster,
+        list(&services)
+    )))
+}
+
+fn fields(account: &Value) -> Fields {
+    let mut fields: Fields = metadata(account)
+        .filter(|(_, key, _)| !is_assigned(key))
+        .map(|(map, key, value)| (format!("{map} {key}"), digest(value)))
+        .collect();
+    // OpenShift gives each account a pull secret of its own.
+    let generated = format!("{}-dockercfg-", name(account));
+    let secrets = items(&account["imagePullSecrets"]).map(|secret| text(&secret["name"]));
+    for secret in secrets.filter(|secret| !secret.starts_with(&generated)) {
+        fields.insert(format!("imagePullSecret {secret}"), String::new());
+    }
+    fields.extend(
+        account
+            .get(AUTOMOUNT)
+            .map(|on| (AUTOMOUNT.into(), on.to_string())),
+    );
+    fields
+}
+
+/// The fields of a ServiceAccount that Velero's merge has left behind: it changes and removes none.
+fn behind(
+    seen: &Observed,
+    saved: &Value,
+    live: Option<&Value>,
+    recorded: &mut Option<Fields>,
+) -> Vec<String> {
+    let (wanted, live) = (fields(saved), live.map(fields));
+    let before = recorded.take().unwrap_or_default();
+    let mut rules = seen.restore.resource_modifier_rules.iter();
+    let is_modified = rules.any(|rule| matches!(&*rule.conditions.group_resource, ACCOUNTS | "*"));
+    let (mut behind, mut after) = (Vec::new(), wanted.clone());
+    for (key, was) in before {
+        let stays = live
+            .as_ref()
+            .is_none_or(|live| live.get(&key) == Some(&was));
+        if wanted.get(&key) != Some(&was) && stays {
+            behind.push(key.clone());
+            after.insert(key, was);
+        }
+    }
+    if let Some(live) = live.filter(|_| !is_modified) {
+        let other = wanted
+            .iter()
+            .filter(|(key, value)| live.get(*key) != Some(value));
+        behind.extend(other.map(|(key, _)| key.clone()));
+    }
+    *recorded = Some(after);
+    behind.sort();
+    behind.dedup();
+    behind
+}

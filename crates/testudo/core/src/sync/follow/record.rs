@@ -1,0 +1,226 @@
+//! What a ResourceSync remembers of the objects that it has restored: their names, and digests of a few fields.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_common::object::{items, name, namespace, text};
+use farshore_common::text::shell;
+use farshore_testudo_api::app_restore::AppRestoreSpec;
+use farshore_testudo_api::velero::{self, BackupSpec};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::app_restore::{Contents, digest, endpoints, takes_namespace, takes_resource};
+use crate::velero_install;
+
+pub(super) const NAMESPACES: &str = "namespaces";
+pub(super) const ACCOUNTS: &str = "serviceaccounts";
+/// How many objects that left the backup are remembered. Each is looked up after every restore.
+const MOST_GONE: usize = 500;
+
+/// An object, as a backup's archive names it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub struct Id {
+    /// Such as `deployments.apps`.
+    pub resource: String,
+    /// Empty for a Namespace.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+}
+
+impl From<String> for Id {
+    fn from(text: String) -> Self {
+        let mut parts = text.splitn(3, '/');
+        let mut next = || parts.next().unwrap_or_default().into();
+        Self {
+            resource: next(),
+            namespace: next(),
+            name: next(),
+        }
+    }
+}
+
+impl From<Id> for String {
+    fn from(id: Id) -> Self {
+        format!("{}/{}/{}", id.resource, id.namespace, id.name)
+    }
+}
+
+impl Id {
+    /// Of an object of this resource.
+    pub fn of(resource: &str, object: &Value) -> Self {
+        Self {
+            resource: resource.into(),
+            namespace: namespace(object).into(),
+            name: name(object).into(),
+        }
+    }
+
+    /// The resource without its group.
+    pub fn plural(&self) -> &str {
+        self.resource.split('.').next().unwrap_or_default()
+    }
+
+    /// Whether its kind is none of Kubernetes' own.
+    pub(super) fn is_custom(&self) -> bool {
+        let own = [
+            "networking.k8s.io",
+            "discovery.k8s.io",
+            "rbac.authorization.k8s.io",
+        ];
+        let group = self.resource.split_once('.');
+        group.is_some_and(|(_, group)| group.contains('.') && !own.contains(&group))
+    }
+}
+
+/// The command that lets the operator follow objects like this on a cluster.
+pub(super) fn grant(
+    id: &Id,
+    cluster: &str,
+    velero_namespaces: &BTreeMap<String, String>,
+) -> String {
+    if !id.is_custom() {
+        let namespace = velero_namespaces
+            .get(cluster)
+            .map_or(velero::NAMESPACE, String::as_str);
+        return velero_install::grant("testudo-access.yaml", cluster, namespace);
+    }
+    let (namespace, resource) = (shell(&id.namespace), shell(&id.resource));
+    let create = format!("kubectl --context {} -n {namespace} create", shell(cluster));
+    format!(
+        "{create} role testudo-{resource} --verb=get,delete --resource={resource} && {create} rolebinding testudo-{resource} --role=testudo-{resource} --serviceaccount=testudo-access:testudo"
+    )
+}
+
+/// Digests of fields, by the names that messages have for them.
+pub(super) type Fields = BTreeMap<String, String>;
+
+/// An object that was in a backup and was restored.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Entry {
+    pub api_version: String,
+    pub kind: String,
+    /// The clusters on which a restore created it. Velero's labels do not tell: it also puts them on what it updates.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub created_on: BTreeSet<String>,
+    /// The source's values that the standby last had, of fields that Velero does not update.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fields: Option<Fields>,
+}
+
+/// The objects of all backups so far that may still be on the standby.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Record {
+    /// The [`scope`] of the last backup.
+    scope: String,
+    pub(super) objects: BTreeMap<Id, Entry>,
+}
+
+/// A digest of what a backup selects.
+pub fn scope(backup: &BackupSpec) -> String {
+    let filters = json!([backup.excluded_resources, backup.label_selector]);
+    digest(&filters.to_string())
+}
+
+/// What Velero did to each object, such as `created`, by its kind with `apiVersion`, and its path.
+pub(super) fn actions(results: &Value) -> BTreeMap<(&str, &str), &str> {
+    let mut all = BTreeMap::new();
+    for (kind, entries) in results.as_object().into_iter().flatten() {
+        let parsed = items(entries).filter_map(|e| text(e).strip_suffix(')')?.rsplit_once('('));
+        all.extend(parsed.map(|(path, action)| ((kind.as_str(), path), action)));
+    }
+    all
+}
+
+/// Names more objects than other messages do: each needs the user's decision.
+pub(super) fn list(names: &[String]) -> String {
+    match names.split_at_checked(20) {
+        Some((shown, rest)) if !rest.is_empty() => {
+            format!("{} and {} more", shown.join(", "), rest.len())
+        }
+        _ => names.join(", "),
+    }
+}
+
+impl Record {
+    /// Adds a restore that has ended either way, of a backup with this [`scope`].
+    pub fn take(
+        &mut self,
+        scope: String,
+        restore: &AppRestoreSpec,
+        contents: &Contents,
+        results: &Value,
+    ) {
+        let (template, actions) = (&restore.template, actions(results));
+        for (resource, object) in contents.all() {
+            let id = Id::of(&resource, object);
+            let is_owned = items(&object["metadata"]["ownerReferences"])
+                .next()
+                .is_some();
+            let is_restored = match &*resource {
+                NAMESPACES => takes_namespace(template, &id.name),
+                "replicasets.apps" | "replicationcontrollers" if is_owned => false,
+                _ => {
+                    !id.namespace.is_empty()
+                        && takes_resource(template, &resource, object)
+                        && !endpoints::is_generated(contents, object)
+                }
+            };
+            if !is_restored {
+                self.objects.remove(&id);
+                continue;
+            }
+            let path = format!("{}/{}", id.namespace, id.name);
+            let entry = self.objects.entry(id).or_default();
+            entry.api_version = text(&object["apiVersion"]).into();
+            entry.kind = text(&object["kind"]).into();
+            let kind = format!("{}/{}", entry.api_version, entry.kind);
+            if actions.get(&(&*kind, &*path)) == Some(&"created") {
+                entry.created_on.insert(restore.cluster.clone());
+                entry.fields = None;
+            }
+        }
+        let saved = saved(contents);
+        self.objects.retain(|id, _| match &*id.resource {
+            NAMESPACES => saved.contains(id),
+            _ => takes_namespace(template, &id.namespace),
+        });
+        let gone = self.gone(contents);
+        // What leaves the backup together with a change of its filters is the user's from then on.
+        if std::mem::replace(&mut self.scope, scope) != self.scope {
+            gone.iter().for_each(|id| self.release(id));
+        }
+        for id in gone.iter().skip(MOST_GONE) {
+            self.objects.remove(id);
+        }
+    }
+
+    /// The objects that a backup no longer has.
+    pub(super) fn gone(&self, contents: &Contents) -> BTreeSet<Id> {
+        let saved = saved(contents);
+        let gone = self.objects.keys().filter(|id| !saved.contains(id));
+        gone.cloned().collect()
+    }
+
+    /// Has an object never deleted.
+    pub(super) fn release(&mut self, id: &Id) {
+        if let Some(entry) = self.objects.get_mut(id) {
+            entry.created_on.clear();
+        }
+    }
+
+    /// Enough of an object's manifest to address it.
+    pub fn manifest(&self, id: &Id) -> Value {
+        let entry = self.objects.get(id).cloned().unwrap_or_default();
+        json!({"apiVersion": entry.api_version, "kind": entry.kind, "metadata": {"namespace": id.namespace}})
+    }
+}
+
+pub(super) fn saved(contents: &Contents) -> BTreeSet<Id> {
+    let all = contents.all();
+    all.map(|(resource, object)| Id::of(&resource, object))
+        .collect()
+}

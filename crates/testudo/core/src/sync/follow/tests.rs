@@ -1,0 +1,356 @@
+use farshore_common::CauseKind;
+use serde_json::{from_value, json};
+
+use super::*;
+
+const SETTINGS: &str = "configmaps/shop/settings";
+
+fn id(text: &str) -> Id {
+    String::from(text).into()
+}
+
+/// A ResourceSync, its source, and a standby on which Velero's update changes nothing but its label.
+struct Pair {
+    seen: Observed,
+    source: BTreeMap<Id, Value>,
+    standby: BTreeMap<Id, Value>,
+    /// What the source has and the backup leaves out.
+    hidden: Vec<Id>,
+    /// What the standby refuses to update.
+    immutable: Vec<Id>,
+    scope: &'static str,
+}
+
+impl Pair {
+    fn new() -> Self {
+        let template = json!({"includedNamespaces": ["shop"], "existingResourcePolicy": "update"});
+        let restore = json!({"cluster": "west", "sourceCluster": "east", "backupSource": "bak-1", "template": template});
+        let mut pair = Self {
+            seen: Observed {
+                restore: from_value(restore).unwrap(),
+                deletes: true,
+                ..Observed::default()
+            },
+            source: BTreeMap::new(),
+            standby: BTreeMap::new(),
+            hidden: Vec::new(),
+            immutable: Vec::new(),
+            scope: "all",
+        };
+        pair.add("deployments.apps/shop/web", "Deployment", json!({}));
+        pair.add(SETTINGS, "ConfigMap", json!({}));
+        pair
+    }
+
+    fn add(&mut self, path: &str, kind: &str, mut object: Value) {
+        let id = id(path);
+        object["apiVersion"] = if kind == "Job" { "batch/v1" } else { "v1" }.into();
+        object["kind"] = kind.into();
+        for (field, value) in [
+            ("namespace", &*id.namespace),
+            ("name", &id.name),
+            ("uid", path),
+        ] {
+            object["metadata"][field] = value.into();
+        }
+        self.source.insert(id, object);
+    }
+
+    fn restore(&mut self) {
+        let (mut contents, mut results) = (Contents::default(), BTreeMap::<_, Vec<_>>::new());
+        for (id, object) in self
+            .source
+            .iter()
+            .filter(|(id, _)| !self.hidden.contains(id))
+        {
+            let path = format!(
+                "resources/{}/namespaces/{}/x.json",
+                id.resource, id.namespace
+            );
+            contents.add(&path, object.to_string().as_bytes()).unwrap();
+            let action = match self.standby.contains_key(id) {
+                false => "created",
+                true if self.immutable.contains(id) => "failed",
+                true => "updated",
+            };
+            let live = self.standby.entry(id.clone()).or_insert(object.clone());
+            live["metadata"]["labels"]["velero.io/backup-name"] = "bak-1".into();
+            let kind = [&object["apiVersion"], &object["kind"]].map(|v| v.as_str().unwrap());
+            let entry = format!("{}/{}({action})", id.namespace, id.name);
+            results.entry(kind.join("/")).or_default().push(entry);
+        }
+        let seen = &mut self.seen;
+        (seen.contents, seen.results) = (contents, json!(results));
+        seen.record.take(
+            self.scope.into(),
+            &seen.restore,
+            &seen.contents,
+            &seen.results,
+        );
+        seen.standby = (self.standby.iter())
+            .map(|(id, live)| (id.clone(), Seen::Present(live.clone())))
+            .collect();
+        let has = |id: &Id| {
+            self.source
+                .get(id)
+                .map_or(Seen::Absent, |_| Seen::Present(()))
+        };
+        seen.source = (seen.to_confirm().iter())
+            .map(|id| (id.clone(), has(id)))
+            .collect();
+    }
+
+    /// Carries out the deletions, and returns the decision.
+    fn finish(&mut self) -> Decision {
+        let decision = decide(&self.seen);
+        for (id, step) in &decision.steps {
+            if matches!(step, Step::Delete(_)) {
+                self.standby.remove(id);
+            }
+        }
+        self.seen.record = from_value(json!(decision.record)).unwrap();
+        decision
+    }
+
+    fn sync(&mut self) -> Decision {
+        self.restore();
+        self.finish()
+    }
+}
+
+#[track_caller]
+fn names(decision: &Decision, type_: &str, words: &str) {
+    let said = decision.differences.get(type_);
+    assert!(
+        said.is_some_and(|said| said.contains(words)),
+        "{words}: {decision:#?}"
+    );
+}
+
+#[test]
+fn a_deleted_object_is_named_until_it_is_gone_and_deleted_only_on_opt_in() {
+    let mut pair = Pair::new();
+    pair.seen.deletes = false;
+    assert!(pair.sync().differences.is_empty());
+    pair.source.remove(&id(SETTINGS));
+    for _ in 0..2 {
+        let decision = pair.sync();
+        names(&decision, STALE_OBJECTS, ": ConfigMap shop/settings. ");
+        assert_eq!(decision.steps, []);
+    }
+    pair.seen.deletes = true;
+    let decision = pair.sync();
+    assert_eq!(
+        decision.steps,
+        [(id(SETTINGS), Step::Delete(SETTINGS.into()))]
+    );
+    assert!(decision.differences.is_empty());
+    assert_eq!(decision.record.objects.len(), 1);
+}
+
+#[test]
+fn nothing_is_deleted_in_doubt() {
+    type Change = fn(&mut Pair);
+    let delete: Change = |p| _ = p.source.remove(&id(SETTINGS));
+    let cases: [(&str, Change, Change); 7] = [
+        (
+            "not created by this sync",
+            |p| p.standby = p.source.clone(),
+            delete,
+        ),
+        (
+            "no longer selected",
+            |_| {},
+            |p| {
+                p.source.remove(&id(SETTINGS));
+                p.scope = "less";
+            },
+        ),
+        (
+            "the source still has it",
+            |_| {},
+            |p| p.hidden.push(id(SETTINGS)),
+        ),
+        ("the whole application", |_| {}, |p| p.source.clear()),
+        (
+            "the whole application",
+            |_| {},
+            |p| _ = p.source.remove(&id("deployments.apps/shop/web")),
+        ),
+        (
+            "a PVC could be",
+            |p| {
+                let spec =
+                    json!({"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}});
+                p.add(
+                    "statefulsets.apps/shop/db",
+                    "StatefulSet",
+                    json!({"spec": spec}),
+                );
+            },
+            |p| _ = p.source.remove(&id("statefulsets.apps/shop/db")),
+        ),
+        (
+            "a PVC could be",
+            |p| {
+                let metadata = json!({"finalizers": ["example.com/volumes"]});
+                p.add(
+                    "databases.example.com/shop/db",
+                    "Database",
+                    json!({"metadata": metadata}),
+                );
+            },
+            |p| _ = p.source.remove(&id("databases.example.com/shop/db")),
+        ),
+    ];
+    for (why, before, after) in cases {
+        let mut pair = Pair::new();
+        pair.seen.claims = vec![json!({"metadata": {"namespace": "shop"}})];
+        before(&mut pair);
+        pair.sync();
+        after(&mut pair);
+        names(&pair.sync(), STALE_OBJECTS, why);
+        // Nor later, when the source has really lost what was left out.
+        for id in &pair.hidden {
+            pair.source.remove(id);
+        }
+        assert_eq!(pair.sync().steps, [], "{why}");
+    }
+}
+
+#[test]
+fn an_unknown_source_or_a_missing_permission_deletes_nothing_and_is_named() {
+    let widget = id("widgets.example.com/shop/a");
+    let mut pair = Pair::new();
+    pair.add(&String::from(widget.clone()), "Widget", json!({}));
+    pair.sync();
+    pair.source.retain(|id, _| id.name == "web");
+    pair.restore();
+    let forbidden = Seen::Unknown(Cause::new(CauseKind::Forbidden, "403"));
+    pair.seen.standby.insert(widget, forbidden);
+    pair.seen
+        .source
+        .insert(id(SETTINGS), Seen::Unknown("timed out".into()));
+    let decision = pair.finish();
+    assert_eq!(decision.steps, []);
+    names(
+        &decision,
+        STALE_OBJECTS,
+        "ConfigMap shop/settings (the source could not confirm",
+    );
+    names(
+        &decision,
+        STALE_OBJECTS,
+        "--context west -n shop create role testudo-widgets.example.com --verb=get,delete",
+    );
+    assert_eq!(pair.sync().steps.len(), 2);
+}
+
+#[test]
+fn what_velero_cannot_update_is_named_until_it_is_recreated() {
+    let job = |image: &str| json!({"spec": {"template": {"spec": {"image": image}}}});
+    let account = |role: &str, secrets: Value| json!({"metadata": {"annotations": {"role": role}}, "imagePullSecrets": secrets});
+    let mut pair = Pair::new();
+    pair.add("jobs.batch/shop/migrate", "Job", job("v1"));
+    pair.add(
+        "serviceaccounts/shop/app",
+        "ServiceAccount",
+        account("old", json!([{"name": "pull"}])),
+    );
+    pair.add("services/shop/web", "Service", json!({}));
+    pair.immutable.push(id("jobs.batch/shop/migrate"));
+    pair.sync();
+    assert!(pair.sync().differences.is_empty());
+
+    pair.add("jobs.batch/shop/migrate", "Job", job("v2"));
+    pair.add(
+        "serviceaccounts/shop/app",
+        "ServiceAccount",
+        account("new", json!([])),
+    );
+    pair.immutable.push(id("services/shop/web"));
+    for _ in 0..2 {
+        let decision = pair.sync();
+        for words in [
+            "Service shop/web (",
+            "Job shop/migrate (",
+            "ServiceAccount shop/app (annotation role, imagePullSecret pull)",
+        ] {
+            names(&decision, OBJECTS_OUTDATED, words);
+        }
+    }
+    pair.standby.clear();
+    assert!(pair.sync().differences.is_empty());
+}
+
+#[test]
+fn a_namespace_follows_in_the_keys_that_are_ours() {
+    let shop = id("namespaces//shop");
+    let range = "openshift.io/sa.scc.uid-range";
+    let mut pair = Pair::new();
+    let labels =
+        json!({"changed": "1", "removed": "1", "adopted": "1", "dropped": "1", "contested": "1"});
+    let metadata = json!({"labels": labels, "annotations": {range: "east"}});
+    pair.add(
+        "namespaces//shop",
+        "Namespace",
+        json!({"metadata": metadata}),
+    );
+    let mut live = pair.source[&shop].clone();
+    live["metadata"]["labels"]["contested"] = "west".into();
+    live["metadata"]["labels"]["own"] = "west".into();
+    live["metadata"]["annotations"][range] = "west".into();
+    let owned = json!({"f:labels": {"f:changed": {}, "f:removed": {}}, "f:annotations": {format!("f:{range}"): {}}});
+    live["metadata"]["managedFields"] =
+        json!([{"manager": "velero-server", "fieldsV1": {"f:metadata": owned}}]);
+    pair.standby.insert(shop.clone(), live);
+    assert_eq!(pair.sync().steps, []);
+
+    let labels = json!({"changed": "2", "adopted": "2", "added": "2", "contested": "2"});
+    pair.add(
+        "namespaces//shop",
+        "Namespace",
+        json!({"metadata": {"labels": labels}}),
+    );
+    pair.restore();
+    pair.seen
+        .refused
+        .insert(shop.clone(), Cause::new(CauseKind::Forbidden, "403"));
+    names(
+        &pair.finish(),
+        NAMESPACE_DIFFERS,
+        "apply -f charts/testudo-access.yaml",
+    );
+    pair.seen.refused.clear();
+    let decision = pair.sync();
+    let labels = json!({"changed": "2", "removed": null, "adopted": "2", "added": "2"});
+    let patch = json!({"metadata": {"labels": labels, "resourceVersion": null}});
+    assert_eq!(decision.steps, [(shop, Step::Patch(patch))]);
+    names(
+        &decision,
+        NAMESPACE_DIFFERS,
+        "in label contested, label dropped, which",
+    );
+    names(&pair.sync(), NAMESPACE_DIFFERS, "label dropped");
+}
+
+#[test]
+fn endpoints_that_the_selector_misses_are_named() {
+    let mut pair = Pair::new();
+    pair.seen.selective = true;
+    pair.add("services/shop/legacy", "Service", json!({}));
+    names(&pair.sync(), OBJECTS_OUTDATED, "selector: shop/legacy.");
+    pair.add("endpoints/shop/legacy", "Endpoints", json!({}));
+    assert!(pair.sync().differences.is_empty());
+}
+
+#[test]
+fn the_data_of_a_secret_is_not_kept() {
+    let mut pair = Pair::new();
+    let secret =
+        json!({"data": {"key": "hunter2"}, "metadata": {"annotations": {"applied": "hunter2"}}});
+    pair.add("secrets/shop/key", "Secret", secret);
+    pair.sync();
+    assert_eq!(pair.seen.contents.resource("secrets").len(), 1);
+    assert!(!format!("{:?}{:?}", pair.seen.contents, pair.seen.record).contains("hunter2"));
+}

@@ -1,0 +1,217 @@
+//! Lets the standby follow the source where a restore of resources does not. See [`farshore_testudo_core::sync::follow`].
+
+use std::collections::BTreeMap;
+
+use farshore_common::{Cause, CauseKind, Note, Seen, conditions};
+use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, RestorePhase};
+use farshore_testudo_api::instance_settings::InstanceSettings;
+use farshore_testudo_api::sync::condition::OBJECTS_OUTDATED;
+use farshore_testudo_api::{API_VERSION, AppRestore, names};
+use farshore_testudo_core::app_restore::ROUTES;
+use farshore_testudo_core::app_restore::endpoints::ENDPOINTS;
+use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
+use farshore_testudo_core::kinds::{self, group_resource};
+use farshore_testudo_core::sync::follow::{CONDITIONS, Id, Observed, Record, Step, decide, scope};
+use farshore_testudo_core::sync::{self, AnySync};
+use kube::ResourceExt;
+use serde_json::{Value, json};
+
+use crate::app_restore::stored::{self, Stored};
+use crate::{ClusterClient, Context};
+
+/// Runs when the restore of a ResourceSync has ended, and adds what still differs to that restore's differences. It fails
+/// no run, and leaves a standby alone that a failover has taken. Returns events.
+pub(super) async fn after_restore(cx: &Context, observed: &mut sync::Observed) -> Vec<Note> {
+    let ended = observed.restore.as_ref().filter(|r| r.phase().has_ended());
+    let Some(restore) = ended.filter(|_| observed.sync.part == Part::Resources) else {
+        return Vec::new();
+    };
+    let before = &observed.sync.status.conditions;
+    let mut differences: BTreeMap<String, String> = (CONDITIONS.iter())
+        .filter_map(|&type_| {
+            Some((
+                type_.into(),
+                conditions::get(before, type_)?.message.clone(),
+            ))
+        })
+        .collect();
+    let mut notes = Vec::new();
+    let target = observed.direction().map(|(_, target)| target);
+    if !observed.is_locked() && target == Some(&restore.spec.cluster) {
+        cx.confirm().await;
+        match follow(&cx.unwatched(), observed, restore).await {
+            Ok(Some(found)) => (differences, notes) = found,
+            Err(why) if restore.phase() == RestorePhase::Succeeded => {
+                let cluster = &restore.spec.cluster;
+                let message = format!(
+                    "Cannot compare cluster {cluster} with the backup: {why}. The next sync tries again."
+                );
+                differences.insert(OBJECTS_OUTDATED.into(), message);
+            }
+            Ok(None) | Err(_) => {}
+        }
+    }
+    if let Some(status) = observed.restore.as_mut().and_then(|r| r.status.as_mut()) {
+        status.differences.extend(differences);
+    }
+    notes
+}
+
+/// None after a restore that failed: of that one, only what it created is recorded.
+async fn follow(
+    cx: &Context,
+    observed: &sync::Observed,
+    restore: &AppRestore,
+) -> Result<Option<(BTreeMap<String, String>, Vec<Note>)>, Cause> {
+    let (sync, spec) = (&observed.sync, &restore.spec);
+    let started = restore
+        .status
+        .as_ref()
+        .is_some_and(|s| s.restore_status.is_some());
+    let (Some(repository), Some(source), Some(backup), true) = (
+        &spec.storage_repository,
+        &spec.source_cluster,
+        &observed.backup,
+        started,
+    ) else {
+        return Ok(None);
+    };
+    let stored = Stored {
+        cx,
+        repository: repository.clone(),
+        source: source.clone(),
+        backup: &spec.backup_source,
+    };
+    let contents = stored.contents().await.map_err(|fault| fault.cause)?;
+    let velero_restore = names::restore(&restore.name_any());
+    let results = match stored::results(cx, repository, source, &velero_restore).await {
+        Seen::Present(results) => results,
+        Seen::Absent => Value::Null,
+        Seen::Unknown(why) => return Err(why),
+    };
+    let mut record = read_record(cx, sync).await?;
+    record.take(scope(&backup.spec.template), spec, &contents, &results);
+    if restore.phase() != RestorePhase::Succeeded {
+        return write_record(cx, sync, &record).await.map(|()| None);
+    }
+    let settings = cx.hub::<InstanceSettings>().get(&sync.instance).await?;
+    let mut seen = Observed {
+        restore: spec.clone(),
+        contents,
+        results,
+        record,
+        selective: backup.spec.template.label_selector.is_some(),
+        deletes: settings.is_some_and(|settings| settings.spec.propagate_deletions),
+        ..Observed::default()
+    };
+    let (primary, standby) = (cx.cluster(source).await, cx.cluster(&spec.cluster).await);
+    for (name, cluster) in [(source, &primary), (&spec.cluster, &standby)] {
+        seen.velero_namespaces
+            .insert(name.clone(), cluster.namespace.clone());
+    }
+    read_standby(&standby, spec, &mut seen).await?;
+    for id in seen.to_confirm() {
+        let objects = primary.of_resource(id.plural(), &seen.record.manifest(&id));
+        let found = objects.look_metadata(&id.name).await;
+        let is_down = found.unknown().is_some_and(is_unreachable);
+        seen.source.insert(id, found.map_into(drop));
+        if is_down {
+            break;
+        }
+    }
+    let mut decision = decide(&seen);
+    for (id, step) in &decision.steps {
+        let objects = standby.of_resource(id.plural(), &seen.record.manifest(id));
+        let done = match step {
+            Step::Patch(patch) => objects.merge(&id.name, patch).await,
+            Step::Delete(uid) => objects.delete_uid(&id.name, uid).await,
+        };
+        match done.map_err(Cause::from) {
+            Err(why) if is_unreachable(&why) => return Err(why),
+            Err(why) => _ = seen.refused.insert(id.clone(), why),
+            Ok(()) => {}
+        }
+    }
+    if !seen.refused.is_empty() {
+        decision = decide(&seen);
+    }
+    write_record(cx, sync, &decision.record).await?;
+    Ok(Some((decision.differences, decision.notes)))
+}
+
+fn is_unreachable(cause: &Cause) -> bool {
+    cause.kind == CauseKind::Unreachable
+}
+
+async fn read_standby(
+    standby: &ClusterClient,
+    restore: &AppRestoreSpec,
+    seen: &mut Observed,
+) -> Result<(), Cause> {
+    // Every credential may list these.
+    let listed = || WORKLOADS.into_iter().chain(ROUTES);
+    for namespace in &restore.template.included_namespaces {
+        for kind in listed() {
+            for mut object in standby.json(kind, namespace).list("").await? {
+                object["kind"] = kind.kind.into();
+                let id = Id::of(&group_resource(kind), &object);
+                seen.standby.insert(id, Seen::Present(object));
+            }
+        }
+        if seen.deletes {
+            let claims = standby.json(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
+            seen.claims.extend(claims.list("").await?);
+        }
+    }
+    for id in seen.to_read() {
+        let objects = standby.of_resource(id.plural(), &seen.record.manifest(&id));
+        let found = match &*id.resource {
+            resource if listed().any(|kind| group_resource(kind) == resource) => continue,
+            // By its path, because other reads drop the field managers.
+            "namespaces" => {
+                let found = standby
+                    .at(&format!("/api/v1/namespaces/{}", id.name))
+                    .await?;
+                found.map_or(Seen::Absent, Seen::Present)
+            }
+            "serviceaccounts" => objects.look(&id.name).await,
+            // The record may not know these.
+            "endpoints" => standby.json(ENDPOINTS, &id.namespace).look(&id.name).await,
+            // It may be a Secret.
+            _ => {
+                (objects.look_metadata(&id.name).await).map_into(|found| json!({"metadata": found}))
+            }
+        };
+        if let Some(why) = found.unknown().filter(|why| is_unreachable(why)) {
+            return Err(why.clone());
+        }
+        seen.standby.insert(id, found);
+    }
+    Ok(())
+}
+
+fn record_name(sync: &AnySync) -> String {
+    names::label(&format!("objects-{}", sync.name()))
+}
+
+/// An empty one if it is gone or damaged: then nothing is deleted.
+async fn read_record(cx: &Context, sync: &AnySync) -> Result<Record, Cause> {
+    let found = cx
+        .hub_json(kinds::CONFIG_MAP)
+        .get(&record_name(sync))
+        .await?;
+    let record =
+        found.and_then(|found| serde_json::from_str(found["data"]["record"].as_str()?).ok());
+    Ok(record.unwrap_or_default())
+}
+
+async fn write_record(cx: &Context, sync: &AnySync, record: &Record) -> Result<(), Cause> {
+    let owner = json!({"apiVersion": API_VERSION, "kind": sync.kind(), "name": sync.name(), "uid": sync.metadata.uid, "controller": true});
+    let manifest = json!({
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": record_name(sync), "labels": sync.labels(), "ownerReferences": [owner]},
+        "data": {"record": json!(record).to_string()},
+    });
+    Ok(cx.hub_json(kinds::CONFIG_MAP).ensure(&manifest).await?)
+}
