@@ -35,16 +35,23 @@ pub(crate) fn check<'a>(
     syncs: &'a Syncs,
     refresh: Refresh,
 ) -> BoxFuture<'a, Result<Option<Report>>> {
-    Box::pin(check_within(cx, instance, syncs, refresh, None, LIMIT))
+    Box::pin(check_within(
+        cx,
+        instance,
+        syncs,
+        refresh,
+        [None, None],
+        LIMIT,
+    ))
 }
 
-/// `held` is the application on the standby, if that has just been read.
+/// `running` and `held` are the application on the source and on the standby, if that has just been read.
 async fn check_within(
     cx: &Context,
     instance: &DisasterInstance,
     syncs: &Syncs,
     refresh: Refresh,
-    held: Option<&Application>,
+    [running, held]: [Option<&Application>; 2],
     limit: Duration,
 ) -> Result<Option<Report>> {
     let Some((source, target)) = instance.roles() else {
@@ -52,7 +59,7 @@ async fn check_within(
     };
     let cx = &cx.unwatched();
     let record = sync::replica_record(cx, &syncs.resources.name).await?;
-    let (needs, unread) = needs::load(cx, instance, syncs, source, refresh).await?;
+    let (needs, unread) = needs::load(cx, instance, syncs, (source, running), refresh).await?;
     let seen = Observed {
         instance,
         source,
@@ -63,22 +70,30 @@ async fn check_within(
         needs: &needs,
         unread: unread.as_ref(),
     };
-    let read = async {
-        match held {
-            Some(held) => standby::read(cx, &seen, held).await,
-            None => standby::read(cx, &seen, &look(cx, target, instance).await?).await,
-        }
-    };
+    let read = async { standby::read(cx, &seen, &look(cx, target, instance, held).await?).await };
     let standby = timeout(limit, Box::pin(read)).await;
     let standby = standby.unwrap_or_else(|_| Err(timed_out(limit)));
     Ok(Some(assess(&seen, standby.as_ref())))
+}
+
+/// The results of one request for each item, in their order.
+fn all<'a, I, T: Send + 'a, E: Send + 'a>(
+    items: &'a [I],
+    request: impl Fn(&'a I) -> BoxFuture<'a, Result<T, E>>,
+) -> BoxFuture<'a, Result<Vec<T>, E>> {
+    let requests = Vec::from_iter(items.iter().map(request));
+    Box::pin(stream::iter(requests).buffered(AT_ONCE).try_collect())
 }
 
 async fn look(
     cx: &Context,
     cluster: &str,
     instance: &DisasterInstance,
+    known: Option<&Application>,
 ) -> Result<Application, Cause> {
+    if let Some(known) = known {
+        return Ok(known.clone());
+    }
     match application::look(
         cx,
         cluster,
@@ -112,6 +127,8 @@ pub(crate) fn for_operation<'a>(
         } else if seen.source.present().is_none() {
             (Refresh::Never, LIMIT)
         } else {
+            // The step is about to end, and that write would have the check repeated.
+            cx.confirm().await;
             (Refresh::Now, LIMIT)
         };
         check_within(
@@ -119,7 +136,7 @@ pub(crate) fn for_operation<'a>(
             instance,
             &seen.syncs,
             refresh,
-            seen.target.present(),
+            [seen.source.present(), seen.target.present()],
             limit,
         )
         .await
@@ -131,11 +148,13 @@ pub(crate) async fn for_members(
     cx: &Context,
     members: &[(&DisasterInstance, Syncs)],
 ) -> Result<Vec<(String, Report)>> {
-    let mut checks = Vec::new();
-    for (member, syncs) in members {
-        checks.push(check(cx, member, syncs, Refresh::Now));
+    if !members.is_empty() {
+        cx.confirm().await;
     }
-    let reports: Vec<_> = stream::iter(checks).buffered(AT_ONCE).try_collect().await?;
+    let reports = all(members, |(member, syncs)| {
+        check(cx, member, syncs, Refresh::Now)
+    })
+    .await?;
     let names = members
         .iter()
         .map(|(member, _)| member.metadata.name.clone());

@@ -8,10 +8,12 @@ use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::sync::Run;
 use farshore_testudo_api::{AppRestore, names};
 use farshore_testudo_core::app_restore::Contents;
+use farshore_testudo_core::application::Application;
 use farshore_testudo_core::instance::Syncs;
 use farshore_testudo_core::readiness::unavailable;
 use farshore_testudo_core::recoverable::{BackupNeeds, Launch, Needs, SourceNeeds, kinds};
 use flate2::read::GzDecoder;
+use futures::try_join;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
@@ -29,12 +31,12 @@ pub(crate) enum Refresh {
     Now,
 }
 
-/// The needs, and why they are not up to date if a read failed.
+/// The needs, and why they are not up to date if a read failed. `running` is the application, if it has just been read.
 pub(super) async fn load(
     cx: &Context,
     instance: &DisasterInstance,
     syncs: &Syncs,
-    source: &str,
+    (source, running): (&str, Option<&Application>),
     refresh: Refresh,
 ) -> Result<(Needs, Option<Cause>)> {
     let name = names::label(&format!("needs-{}", instance.name_any()));
@@ -74,7 +76,7 @@ pub(super) async fn load(
             // The write would otherwise have these reads repeated.
             cx.confirm().await;
         }
-        match Box::pin(of_source(cx, instance, syncs, source)).await {
+        match Box::pin(of_source(cx, instance, syncs, source, running)).await {
             Ok(read) => needs.source = Some(SourceNeeds { runs, ..read }),
             Err(why) => unread = Some(unavailable(source, &why)),
         }
@@ -115,14 +117,16 @@ async fn of_source(
     instance: &DisasterInstance,
     syncs: &Syncs,
     source: &str,
+    running: Option<&Application>,
 ) -> Result<SourceNeeds, Cause> {
-    let application = super::look(cx, source, instance).await?;
-    let mut reader = Reader::new(cx.cluster(source).await);
-    let objects = reader
-        .objects(instance, Launch::running(&application))
-        .await?;
-    let mut bindings = reader.any(kinds::CLUSTER_ROLE_BINDING, &[""]).await?;
-    bindings.extend(reader.any(kinds::ROLE_BINDING, &[""]).await?);
+    let application = super::look(cx, source, instance, running).await?;
+    let reader = Reader::new(cx.cluster(source).await);
+    let (objects, mut bindings, of_namespaces) = try_join!(
+        reader.objects(instance, Launch::running(&application)),
+        reader.any(kinds::CLUSTER_ROLE_BINDING, &[""]),
+        reader.any(kinds::ROLE_BINDING, &[""]),
+    )?;
+    bindings.extend(of_namespaces);
     let mut needs = SourceNeeds::of(instance, &objects, &bindings, &syncs.data.status.volumes);
     let mut references = objects.references();
     references.extend(needs.roles());
@@ -132,7 +136,7 @@ async fn of_source(
     }
     Ok(SourceNeeds {
         unheld: application.unheld(source),
-        denied: reader.denied,
+        denied: reader.denied(),
         ..needs
     })
 }

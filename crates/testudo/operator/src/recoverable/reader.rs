@@ -1,41 +1,48 @@
 //! Reads of a workload cluster that go on without a permission: a credential of an older release lacks some.
 
 use std::collections::BTreeSet;
+use std::sync::Mutex;
 
 use farshore_common::kind::Kind;
 use farshore_common::object::{find, matches};
 use farshore_common::{Cause, CauseKind, Seen};
+use farshore_runtime::frame::lock;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_core::recoverable::{Denied, Launch, Objects, Reference, kinds};
-use futures::{FutureExt, StreamExt, stream};
+use futures::future::BoxFuture;
+use futures::try_join;
 use serde_json::Value;
 
-use super::AT_ONCE;
+use super::all;
 use crate::ClusterClient;
 
 pub(super) struct Reader {
     pub cluster: ClusterClient,
     /// The permissions that were missed.
-    pub denied: Denied,
+    denied: Mutex<BTreeSet<String>>,
 }
 
 impl Reader {
     pub fn new(cluster: ClusterClient) -> Self {
         Self {
-            denied: Denied {
-                permissions: BTreeSet::new(),
-                velero_namespace: cluster.namespace.clone(),
-            },
             cluster,
+            denied: Mutex::default(),
         }
     }
 
-    pub fn deny(&mut self, permission: &str) {
-        self.denied.permissions.insert(permission.into());
+    pub fn deny(&self, permission: &str) {
+        lock(&self.denied).insert(permission.into());
+    }
+
+    pub fn denied(&self) -> Denied {
+        Denied {
+            permissions: lock(&self.denied).clone(),
+            velero_namespace: self.cluster.namespace.clone(),
+        }
     }
 
     /// Notes a missing permission. Any other failure is an error.
-    fn excuse(&mut self, verb: &str, kind: Kind, why: Cause) -> Result<(), Cause> {
+    fn excuse(&self, verb: &str, kind: Kind, why: Cause) -> Result<(), Cause> {
         if why.kind != CauseKind::Forbidden {
             return Err(why);
         }
@@ -44,98 +51,101 @@ impl Reader {
     }
 
     /// The objects of a kind in these namespaces, where "" stands for all. None without the permission.
-    pub async fn list(
-        &mut self,
+    pub fn list<'a>(
+        &'a self,
         kind: Kind,
-        namespaces: &[&str],
-    ) -> Result<Option<Vec<Value>>, Cause> {
-        let mut all = Vec::new();
-        for namespace in namespaces {
-            match self.cluster.json(kind, namespace).look_all("").await {
-                Seen::Present(objects) => all.extend(objects),
-                Seen::Absent => {}
-                Seen::Unknown(why) => return self.excuse("list", kind, why).map(|()| None),
-            }
-        }
-        Ok(Some(all))
+        namespaces: &'a [&str],
+    ) -> BoxFuture<'a, Result<Option<Vec<Value>>, Cause>> {
+        let lists = all(namespaces, move |namespace| {
+            Box::pin(async move {
+                match self.cluster.json(kind, namespace).look_all("").await {
+                    Seen::Present(objects) => Ok(Some(objects)),
+                    Seen::Absent => Ok(Some(Vec::new())),
+                    Seen::Unknown(why) => self.excuse("list", kind, why).map(|()| None),
+                }
+            })
+        });
+        Box::pin(async move {
+            let lists: Option<Vec<_>> = lists.await?.into_iter().collect();
+            Ok(lists.map(|lists| lists.into_iter().flatten().collect()))
+        })
     }
 
     /// As [`Self::list`], where no finding rests on an object's absence.
-    pub async fn any(&mut self, kind: Kind, namespaces: &[&str]) -> Result<Vec<Value>, Cause> {
+    pub async fn any(&self, kind: Kind, namespaces: &[&str]) -> Result<Vec<Value>, Cause> {
         Ok(self.list(kind, namespaces).await?.unwrap_or_default())
     }
 
     /// The objects of an instance whose references are followed.
     pub async fn objects(
-        &mut self,
+        &self,
         instance: &DisasterInstance,
         launches: Vec<Launch>,
     ) -> Result<Objects, Cause> {
         let namespaces = namespaces(instance);
-        let selected = |mut all: Vec<Value>| {
-            let selector = instance.spec.label_selector.as_ref();
-            all.retain(|object| selector.is_none_or(|selector| matches(selector, object)));
-            all
-        };
+        let (claims, mut ingresses, mut role_bindings) = try_join!(
+            self.any(kinds::PERSISTENT_VOLUME_CLAIM, &namespaces),
+            self.any(kinds::INGRESS, &namespaces),
+            self.any(kinds::ROLE_BINDING, &namespaces),
+        )?;
+        if let Some(selector) = &instance.spec.label_selector {
+            ingresses.retain(|object| matches(selector, object));
+            role_bindings.retain(|object| matches(selector, object));
+        }
         Ok(Objects {
             launches,
-            claims: self
-                .any(kinds::PERSISTENT_VOLUME_CLAIM, &namespaces)
-                .await?,
-            ingresses: selected(self.any(kinds::INGRESS, &namespaces).await?),
-            role_bindings: selected(self.any(kinds::ROLE_BINDING, &namespaces).await?),
+            claims,
+            ingresses,
+            role_bindings,
         })
     }
 
-    /// Those of the references that are seen not to exist. Of a Secret only the metadata is read.
+    /// Those of the references that are seen not to exist.
     pub async fn absent(
-        &mut self,
-        mut references: BTreeSet<Reference>,
+        &self,
+        references: BTreeSet<Reference>,
         objects: &Objects,
     ) -> Result<BTreeSet<Reference>, Cause> {
-        let mut absent = BTreeSet::new();
-        // Every credential may list these.
-        for kind in [
-            kinds::PERSISTENT_VOLUME_CLAIM,
-            kinds::STORAGE_CLASS,
-            kinds::INGRESS_CLASS,
-        ] {
-            let (named, others): (BTreeSet<_>, _) =
-                references.into_iter().partition(|r| r.kind == kind);
-            references = others;
-            let there = match kind {
-                _ if named.is_empty() => None,
-                kinds::PERSISTENT_VOLUME_CLAIM => Some(objects.claims.clone()),
-                _ => self.list(kind, &[""]).await?,
-            };
-            if let Some(there) = there {
-                absent.extend(
-                    named
-                        .into_iter()
-                        .filter(|r| find(&there, &r.namespace, &r.name).is_none()),
-                );
-            }
-        }
-        // A name becomes part of a URL, and Kubernetes does not validate all of these.
+        let references = Vec::from_iter(references);
+        let answers = all(&references, |reference| {
+            Box::pin(self.is_absent(reference, objects))
+        })
+        .await?;
+        let both = references.into_iter().zip(answers);
+        Ok(both
+            .filter_map(|(reference, is_absent)| is_absent.then_some(reference))
+            .collect())
+    }
+
+    /// Of a Secret only the metadata is read.
+    async fn is_absent(&self, reference: &Reference, objects: &Objects) -> Result<bool, Cause> {
+        let Reference {
+            kind,
+            namespace,
+            name,
+        } = reference;
         let is_plain = |c: char| c.is_ascii_alphanumeric() || ":._-".contains(c);
-        references
-            .retain(|r| r.name.chars().all(is_plain) && r.name.starts_with(char::is_alphanumeric));
-        let mut looks = Vec::new();
-        for reference in references {
-            let objects = self.cluster.json(reference.kind, &reference.namespace);
-            looks.push(
-                async move { (objects.look_metadata(&reference.name).await, reference) }.boxed(),
-            );
-        }
-        let answers: Vec<_> = stream::iter(looks).buffered(AT_ONCE).collect().await;
-        for (seen, reference) in answers {
-            match seen {
-                Seen::Present(_) => {}
-                Seen::Absent => drop(absent.insert(reference)),
-                Seen::Unknown(why) => self.excuse("get", reference.kind, why)?,
+        match *kind {
+            kinds::PERSISTENT_VOLUME_CLAIM => Ok(find(&objects.claims, namespace, name).is_none()),
+            // Every credential may list these.
+            kinds::STORAGE_CLASS | kinds::INGRESS_CLASS => {
+                let classes = self.list(*kind, &[""]).await?;
+                Ok(classes.is_some_and(|classes| find(&classes, "", name).is_none()))
             }
+            // A name becomes part of a URL, and Kubernetes does not validate all of these.
+            _ if !(name.chars().all(is_plain) && name.starts_with(char::is_alphanumeric)) => {
+                Ok(false)
+            }
+            _ => match self
+                .cluster
+                .json(*kind, namespace)
+                .look_metadata(name)
+                .await
+            {
+                Seen::Unknown(why) => self.excuse("get", *kind, why).map(|()| false),
+                seen => Ok(seen.is_absent()),
+            },
         }
-        Ok(absent)
     }
 }
 

@@ -2,117 +2,132 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::object::{items, name, namespace, text};
+use farshore_common::kind::Kind;
+use farshore_common::object::{items, name, namespace, phase, text};
 use farshore_common::{Cause, CauseKind};
 use farshore_testudo_core::application::Application;
-use farshore_testudo_core::recoverable::{Admission, Api, Launch, Observed, Standby, Trial, kinds};
-use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use farshore_testudo_core::recoverable::{
+    Admission, Api, Launch, Needs, Observed, Standby, Trial, kinds,
+};
+use futures::try_join;
 use serde_json::{Value, json};
 
-use super::AT_ONCE;
+use super::all;
 use super::reader::{Reader, namespaces};
 use crate::{ClusterClient, Context};
 
+/// In two rounds of concurrent requests, so that a slow cluster is not taken for an unreachable one.
 pub(super) async fn read(
     cx: &Context,
     seen: &Observed<'_>,
     held: &Application,
 ) -> Result<Standby, Cause> {
-    let cluster = cx.cluster(seen.target).await;
-    let mut reader = Reader::new(cluster.clone());
-    let own = namespaces(seen.instance);
-    let mut standby = Standby {
-        workloads: held.workloads.iter().map(|w| w.key(&w.namespace)).collect(),
-        objects: reader
-            .objects(seen.instance, Launch::all(held, seen.record))
-            .await?,
-        ..Standby::default()
-    };
-    for name in &own {
-        let found = cluster.json(kinds::NAMESPACE, "").get(name).await?;
-        standby.namespaces.extend(found);
-    }
-    let mut references = standby.objects.references();
+    let reader = &Reader::new(cx.cluster(seen.target).await);
+    let (cluster, own) = (&reader.cluster, namespaces(seen.instance));
+    let (objects, found, quotas, nodes, storage_classes, services, unserved, bindings) = try_join!(
+        reader.objects(seen.instance, Launch::all(held, seen.record)),
+        all(&own, |name| Box::pin(get(cluster, kinds::NAMESPACE, name))),
+        reader.any(kinds::RESOURCE_QUOTA, &own),
+        reader.list(kinds::NODE, &[""]),
+        reader.any(kinds::STORAGE_CLASS, &[""]),
+        services(reader, seen.needs, &own),
+        unserved(cluster, seen.needs),
+        bindings(reader, seen.needs),
+    )?;
+    let mut references = objects.references();
     references.extend(seen.needs.source.iter().flat_map(|source| source.roles()));
-    standby.absent = reader.absent(references, &standby.objects).await?;
-    if !standby.objects.launches.is_empty() {
-        Box::pin(read_for_pods(&mut reader, &own, &mut standby)).await?;
-    }
-    if let Some(backup) = &seen.needs.backup {
-        standby.services = reader.any(kinds::SERVICE, &own).await?;
-        if backup
-            .missing(&standby.services)
-            .any(|(_, ports)| !ports.is_empty())
-        {
-            standby.services = reader.any(kinds::SERVICE, &[""]).await?;
-        }
-        if !backup.apis.is_empty() {
-            let groups = cluster.at("/apis").await?.unwrap_or_default();
-            for api in &backup.apis {
-                if !serves(&cluster, &groups, api).await? {
-                    standby.unserved.push(api.clone());
-                }
-            }
-        }
-    }
-    if let Some(source) = &seen.needs.source {
-        let homes = source
-            .bindings
+    let limited = Vec::from_iter(BTreeSet::from_iter(quotas.iter().map(namespace)));
+    let bound = Vec::from_iter(
+        objects
+            .claims
             .iter()
-            .map(|binding| binding.namespace.as_str());
-        let (everywhere, homes): (Vec<_>, Vec<_>) = BTreeSet::from_iter(homes)
-            .into_iter()
-            .partition(|home| home.is_empty());
-        let of_cluster = reader
-            .list(kinds::CLUSTER_ROLE_BINDING, &everywhere)
-            .await?;
-        let of_namespaces = reader.list(kinds::ROLE_BINDING, &homes).await?;
-        standby.bindings = of_cluster.zip(of_namespaces).map(|(a, b)| [a, b].concat());
-    }
-    standby.denied = reader.denied;
-    Ok(standby)
-}
-
-/// What decides whether pods are admitted and scheduled.
-async fn read_for_pods(
-    reader: &mut Reader,
-    own: &[&str],
-    standby: &mut Standby,
-) -> Result<(), Cause> {
-    let cluster = reader.cluster.clone();
-    let mut trials = Vec::new();
-    for launch in &standby.objects.launches {
-        trials.push(try_out(&cluster, launch).boxed());
-    }
-    standby.trials = stream::iter(trials).buffered(AT_ONCE).try_collect().await?;
-    if standby
-        .trials
-        .iter()
-        .any(|trial| trial.pod == Admission::Untried)
-    {
+            .filter(|claim| phase(claim) == "Bound"),
+    );
+    let (absent, trials, pods, volumes) = try_join!(
+        reader.absent(references, &objects),
+        all(&objects.launches, |launch| Box::pin(try_out(
+            cluster, launch
+        ))),
+        reader.any(kinds::POD, &limited),
+        all(&bound, |claim| Box::pin(get(
+            cluster,
+            kinds::PERSISTENT_VOLUME,
+            text(&claim["spec"]["volumeName"])
+        ))),
+    )?;
+    if trials.iter().any(|trial| trial.pod == Admission::Untried) {
         reader.deny("create pods (as a dry run)");
     }
-    standby.quotas = reader.any(kinds::RESOURCE_QUOTA, own).await?;
-    let limited = BTreeSet::from_iter(standby.quotas.iter().map(namespace));
-    standby.pods = reader.any(kinds::POD, &Vec::from_iter(limited)).await?;
-    standby.nodes = reader.list(kinds::NODE, &[""]).await?;
-    standby.storage_classes = reader.any(kinds::STORAGE_CLASS, &[""]).await?;
-    let mut volumes = Vec::new();
-    for claim in &standby.objects.claims {
-        let (all, volume) = (
-            cluster.json(kinds::PERSISTENT_VOLUME, ""),
-            text(&claim["spec"]["volumeName"]),
-        );
-        if claim["status"]["phase"] == "Bound" {
-            volumes.push(async move { all.get(volume).await }.boxed());
-        }
+    Ok(Standby {
+        namespaces: found.into_iter().flatten().collect(),
+        workloads: held.workloads.iter().map(|w| w.key(&w.namespace)).collect(),
+        objects,
+        trials,
+        absent,
+        storage_classes,
+        volumes: volumes.into_iter().flatten().collect(),
+        nodes,
+        quotas,
+        pods,
+        services,
+        bindings,
+        unserved,
+        denied: reader.denied(),
+    })
+}
+
+/// A cluster-scoped object.
+async fn get(cluster: &ClusterClient, kind: Kind, name: &str) -> Result<Option<Value>, Cause> {
+    Ok(cluster.json(kind, "").get(name).await?)
+}
+
+async fn services(reader: &Reader, needs: &Needs, own: &[&str]) -> Result<Vec<Value>, Cause> {
+    let Some(backup) = &needs.backup else {
+        return Ok(Vec::new());
+    };
+    let there = reader.any(kinds::SERVICE, own).await?;
+    if backup.missing(&there).any(|(_, ports)| !ports.is_empty()) {
+        return reader.any(kinds::SERVICE, &[""]).await;
     }
-    let volumes: Vec<Option<Value>> = stream::iter(volumes)
-        .buffered(AT_ONCE)
-        .try_collect()
-        .await?;
-    standby.volumes = volumes.into_iter().flatten().collect();
-    Ok(())
+    Ok(there)
+}
+
+async fn unserved(cluster: &ClusterClient, needs: &Needs) -> Result<Vec<Api>, Cause> {
+    let apis = Vec::from_iter(
+        needs
+            .backup
+            .as_ref()
+            .map(|backup| backup.apis.clone())
+            .unwrap_or_default(),
+    );
+    if apis.is_empty() {
+        return Ok(apis);
+    }
+    let groups = &cluster.at("/apis").await?.unwrap_or_default();
+    let served = all(&apis, |api| Box::pin(serves(cluster, groups, api))).await?;
+    let both = apis.into_iter().zip(served);
+    Ok(both
+        .filter_map(|(api, is_served)| (!is_served).then_some(api))
+        .collect())
+}
+
+async fn bindings(reader: &Reader, needs: &Needs) -> Result<Option<Vec<Value>>, Cause> {
+    let mut homes = BTreeSet::new();
+    if let Some(source) = &needs.source {
+        homes.extend(
+            source
+                .bindings
+                .iter()
+                .map(|binding| binding.namespace.as_str()),
+        );
+    }
+    let everywhere = Vec::from_iter(homes.take(""));
+    let homes = Vec::from_iter(homes);
+    let (of_cluster, of_namespaces) = try_join!(
+        reader.list(kinds::CLUSTER_ROLE_BINDING, &everywhere),
+        reader.list(kinds::ROLE_BINDING, &homes),
+    )?;
+    Ok(of_cluster.zip(of_namespaces).map(|(a, b)| [a, b].concat()))
 }
 
 async fn try_out(cluster: &ClusterClient, launch: &Launch) -> Result<Trial, Cause> {
