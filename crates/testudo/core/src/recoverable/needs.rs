@@ -39,6 +39,8 @@ pub struct SourceNeeds {
     pub bindings: Vec<Binding>,
     /// The references that the source lacks too.
     pub dangling: BTreeSet<String>,
+    /// Its objects that refer to others. The standby may keep some that were deleted since.
+    pub referrers: BTreeSet<String>,
     /// The Ingresses whose class is among these. Their controller may need no IngressClass.
     pub classless: BTreeSet<String>,
     /// The PVCs that a data sync copies, as references.
@@ -73,6 +75,8 @@ pub struct Binding {
     pub subjects: BTreeSet<String>,
     /// Whether a resource sync copies it.
     pub synced: bool,
+    /// Whether a workload's pods run as one of the subjects.
+    pub used: bool,
 }
 
 /// What the last resource sync tried to restore.
@@ -130,6 +134,10 @@ impl SourceNeeds {
             role: text(&binding["roleRef"]["name"]).into(),
             subjects: subjects(binding).filter(is_ours).collect(),
             synced: is_synced(binding),
+            used: subjects(binding).any(|subject| {
+                used.contains(&subject)
+                    || spec.namespaces.iter().any(|own| subject == group_name(own))
+            }),
         });
         // Velero takes a selected pod's PVCs whatever their labels are.
         let was_copied = |claim: &Value| {
@@ -157,10 +165,11 @@ impl SourceNeeds {
         }
     }
 
-    /// Notes which references of the source's objects are absent there.
+    /// Notes the references of the source's objects, of which `absent` do not exist there.
     pub fn note_absent(&mut self, objects: &Objects, absent: &BTreeSet<Reference>) {
         self.dangling = absent.iter().map(ToString::to_string).collect();
         for (reference, (_, users)) in objects.users() {
+            self.referrers.extend(users.iter().cloned());
             if reference.kind == kinds::INGRESS_CLASS && absent.contains(&reference) {
                 self.classless.extend(users);
             }
@@ -230,8 +239,10 @@ impl BackupNeeds {
         let mut apis = BTreeSet::new();
         for (plural, group) in &plan.extensions {
             let objects = plan.contents.resource(&format!("{plural}.{group}"));
+            // An owned one is generated, often by an add-on that only the source has.
             let versions = objects
                 .iter()
+                .filter(|object| !has_owner(object))
                 .filter_map(|object| text(&object["apiVersion"]).split_once('/'));
             apis.extend(versions.map(|(_, version)| Api {
                 group: group.clone(),
@@ -241,10 +252,7 @@ impl BackupNeeds {
         }
         // A Service with an owner is that controller's to create.
         let services = plan.contents.of(kinds::SERVICE).iter().filter(|service| {
-            takes(&spec.template, kinds::SERVICE, service)
-                && items(&service["metadata"]["ownerReferences"])
-                    .next()
-                    .is_none()
+            takes(&spec.template, kinds::SERVICE, service) && !has_owner(service)
         });
         Self {
             restore: restore.into(),
@@ -263,6 +271,12 @@ impl BackupNeeds {
             find(there, namespace, name).is_none()
         })
     }
+}
+
+fn has_owner(object: &Value) -> bool {
+    items(&object["metadata"]["ownerReferences"])
+        .next()
+        .is_some()
 }
 
 fn node_ports(service: &Value) -> impl Iterator<Item = i64> {
@@ -365,6 +379,11 @@ fn judge_binding(
     report: &mut Report,
 ) {
     let (reference, role, target) = (binding.reference(), binding.role(), seen.target);
+    let lacks = if binding.used {
+        Severity::Missing
+    } else {
+        Severity::Differs
+    };
     let same = find(there, &binding.namespace, &binding.name);
     let has_other_role = same.is_some_and(|same| same["roleRef"]["name"] != binding.role);
     // The roles of synced bindings are among the references of the standby's own objects.
@@ -373,7 +392,7 @@ fn judge_binding(
             format!("Cluster {target} lacks {role}"),
             format!("it is needed by {reference}"),
         );
-        report.add(Severity::Missing, problem.run(role.copy_command(seen)));
+        report.add(lacks, problem.run(role.copy_command(seen)));
     }
     let lacking: Vec<_> = (binding.subjects.iter())
         .filter(|subject| !binding.is_granted(subject, there))
@@ -402,10 +421,10 @@ fn judge_binding(
     if binding.synced {
         report.unsettled |= is_restoring(seen.resources);
         report.add(
-            Severity::Restorable,
+            Severity::Restorable.max(lacks),
             problem.advise("The next sync restores it, unless the instance's filters leave it out"),
         );
     } else {
-        report.add(Severity::Missing, problem.advise("Syncs do not copy it"));
+        report.add(lacks, problem.advise("Syncs do not copy it"));
     }
 }

@@ -271,9 +271,17 @@ pub(super) fn of_pod(pod: &Value) -> Vec<(Reference, Need)> {
 
 pub(super) fn judge(seen: &Observed, standby: &Standby, report: &mut Report) {
     let source = seen.needs.source.as_ref();
-    for (reference, (need, users)) in standby.objects.users() {
+    let launches = standby.objects.launches.iter();
+    let launched: BTreeSet<_> = launches
+        .map(|launch| launch.reference().to_string())
+        .collect();
+    for (reference, (need, mut users)) in standby.objects.users() {
         let key = reference.to_string();
-        if !standby.absent.contains(&reference)
+        users.retain(|user| {
+            launched.contains(user) || source.is_none_or(|source| source.referrers.contains(user))
+        });
+        if users.is_empty()
+            || !standby.absent.contains(&reference)
             || (need < Need::Start && source.is_some_and(|source| source.dangling.contains(&key)))
         {
             continue;

@@ -189,7 +189,7 @@ fn a_storage_class_keeps_only_a_pod_without_its_volume_from_starting() {
 }
 
 #[test]
-fn a_mapped_ingress_class_is_only_named_if_the_source_has_no_class_either() {
+fn a_mapped_ingress_class_counts_as_far_as_the_source_has_the_ingress_and_its_class() {
     let ingress = |class: &str| {
         vec![
             json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {"ingressClassName": class}}),
@@ -198,11 +198,14 @@ fn a_mapped_ingress_class_is_only_named_if_the_source_has_no_class_either() {
     let mut case = Case::new();
     case.standby.objects.ingresses = ingress("traefik");
     let mut case = case.lacking_all();
-    case.finds(Severity::Missing, "lacks IngressClass traefik");
+    // The source no longer has the Ingress.
+    case.passes();
     let source = Objects {
         ingresses: ingress("nginx"),
         ..Objects::default()
     };
+    case.source().note_absent(&source, &BTreeSet::new());
+    case.finds(Severity::Missing, "lacks IngressClass traefik");
     case.source().note_absent(&source, &source.references());
     case.finds(Severity::Differs, "lacks IngressClass traefik");
 }
@@ -333,12 +336,12 @@ fn a_binding_may_have_another_name_but_must_have_the_subject() {
     let binding = |name: &str, subject: Value| json!({"metadata": {"name": name}, "roleRef": {"kind": "ClusterRole", "name": "reader"}, "subjects": [subject]});
     let account =
         |namespace: &str| json!({"kind": "ServiceAccount", "namespace": namespace, "name": "app"});
-    let mut case = Case::new();
+    let mut case = Case::deployment(1, json!({"serviceAccountName": "app"}));
     let on_source = [
         binding("shop", account("shop")),
         binding("other", account("shop-2")),
     ];
-    *case.source() = SourceNeeds::of(&case.instance, &Objects::default(), &on_source, &[]);
+    *case.source() = SourceNeeds::of(&case.instance, &case.standby.objects, &on_source, &[]);
     case.passes();
     for (there, words) in [
         (
@@ -366,6 +369,29 @@ fn a_binding_may_have_another_name_but_must_have_the_subject() {
     }
     case.standby.absent = case.source().roles().collect();
     case.finds(Severity::Missing, "lacks ClusterRole reader");
+    // No pod runs as the account.
+    *case.source() = SourceNeeds::of(&case.instance, &Objects::default(), &on_source, &[]);
+    case.finds(Severity::Differs, "lacks ClusterRole reader");
+}
+
+#[test]
+fn a_custom_resource_is_needed_unless_it_is_generated() {
+    let mut contents = crate::app_restore::Contents::default();
+    for (plural, owners) in [
+        ("widgets", json!([])),
+        ("reports", json!([{"kind": "Pod"}])),
+    ] {
+        let object =
+            json!({"apiVersion": "example.com/v2", "metadata": {"ownerReferences": owners}});
+        let file = format!("resources/{plural}.example.com/namespaces/shop/a.json");
+        contents.add(&file, object.to_string().as_bytes()).unwrap();
+    }
+    let spec = json!({"cluster": "west", "backupSource": "b", "template": {}});
+    let needs = BackupNeeds::of("r", &serde_json::from_value(spec).unwrap(), contents);
+    assert_eq!(
+        json!(needs.apis),
+        json!([{"group": "example.com", "version": "v2", "plural": "widgets"}])
+    );
 }
 
 #[test]
