@@ -11,6 +11,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::app_backup::repository_of;
 use super::readiness::{Fault, Report, deletion_blocked};
 
+const RESTORE_POINTS_MISSING: &str = "RestorePointsMissing";
+
 /// What a bucket holds.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {
@@ -37,7 +39,9 @@ pub enum Observed {
 pub fn may_create(repository: &StorageRepository) -> bool {
     let status = repository.status.as_ref();
     status.is_none_or(|s| {
-        s.ready_timestamp.is_none() || s.observed_generation != repository.metadata.generation
+        s.ready_timestamp.is_none()
+            || s.observed_generation != repository.metadata.generation
+            || s.reason.as_deref() == Some(RESTORE_POINTS_MISSING)
     })
 }
 
@@ -90,7 +94,7 @@ fn left_behind(repository: &StorageRepository, backup: &str) -> Fault {
     )
     .advise("Syncs are stopped. Change the spec back, or copy the bucket. To continue without restore points until the next sync, confirm the change")
     .run(format!("kubectl -n {namespace} annotate storagerepository {name} --overwrite {ADDRESS}={new}"));
-    Fault::new("RestorePointsMissing", problem.to_string())
+    Fault::new(RESTORE_POINTS_MISSING, problem.to_string())
 }
 
 /// The status of a repository. `users` keep it from being deleted.

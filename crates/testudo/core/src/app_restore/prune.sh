@@ -51,9 +51,9 @@ for volume in $TESTUDO_VOLUMES; do (
     cutoff=$((started + $(stat -c %Z "$probe") - $(date +%s)))
     rm "$probe"
   fi
-  # The copies that unlink.sh made are younger than the pod.
+  # The copies that unlink.sh made are younger than the pod. A marker that came with the backup has an old mtime.
   if [ -e .testudo-unlinked ]; then
-    unlinked=$(stat -c %Z .testudo-unlinked)
+    unlinked=$(stat -c %Y .testudo-unlinked)
     [ "$unlinked" -le "$cutoff" ] || cutoff=$unlinked
     rm -f .testudo-unlinked
   fi

@@ -44,12 +44,21 @@ pub(super) fn images(workload: &Value) -> impl Iterator<Item = (&str, &'static s
     })
 }
 
+/// On the Job: its pod as it was requested.
+const TEMPLATE: &str = "testudo.softcdata.com/requested-pod";
+
 /// Whether applying a manifest would leave the object as it is. What others have added does not count.
 pub(super) fn is_applied(live: &Value, manifest: &Value) -> bool {
     let has_pull_secret = |of: &Value| {
         items(&of["spec"]["template"]["spec"]["imagePullSecrets"]).any(|s| s["name"] == PULL_SECRET)
     };
     contains(live, manifest) && has_pull_secret(live) == has_pull_secret(manifest)
+}
+
+/// Whether a Job was created from this manifest. Its template may differ: admission policies rewrite images.
+pub(super) fn is_job_of(live: &Value, manifest: &Value) -> bool {
+    let requested = |job: &Value| job["metadata"]["annotations"][TEMPLATE].clone();
+    requested(live) == requested(manifest)
 }
 
 fn contains(live: &Value, wanted: &Value) -> bool {
@@ -158,8 +167,10 @@ impl Manifests<'_> {
     pub fn crd_job(&self) -> Value {
         let mut pod = self.pod_with_plugin(&["install", "--crds-only", "--apply"]);
         pod["restartPolicy"] = json!("Never");
+        let mut metadata = self.metadata(CRD_JOB);
+        metadata["annotations"][TEMPLATE] = json!(pod.to_string());
         json!({
-            "apiVersion": "batch/v1", "kind": "Job", "metadata": self.metadata(CRD_JOB),
+            "apiVersion": "batch/v1", "kind": "Job", "metadata": metadata,
             "spec": {"backoffLimit": 2, "template": {"spec": pod}},
         })
     }

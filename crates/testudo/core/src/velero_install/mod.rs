@@ -17,7 +17,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use self::manifests::{CRD_JOB, Manifests, PLUGIN_VERSION, PULL_SECRET, VERSION};
-use self::manifests::{images, is_applied, is_ours};
+use self::manifests::{images, is_applied, is_job_of, is_ours};
 use super::kinds::{self, Kind};
 use super::location::version;
 
@@ -206,7 +206,7 @@ impl Observed {
         let parts = self.parts.present().zip(self.manifests(cluster));
         parts.is_some_and(|(parts, wanted)| {
             !self.has_crds
-                || !is_applied(&parts.job, &wanted.crd_job())
+                || !is_job_of(&parts.job, &wanted.crd_job())
                 || ended(&parts.job, "Complete").is_none()
         })
     }
@@ -417,7 +417,7 @@ fn apply_crds(
         manifest["spec"]["activeDeadlineSeconds"] = JOB_TIMEOUT.as_secs().into();
         return Some(applying(Some(Step::Create(manifest))));
     }
-    if !is_applied(&parts.job, &manifest) {
+    if !is_job_of(&parts.job, &manifest) {
         return Some(applying(Some(delete)));
     }
     let retry = |condition: &Value| {

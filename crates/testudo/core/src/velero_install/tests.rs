@@ -133,7 +133,7 @@ fn nothing_is_restarted_while_something_runs() {
     };
     const OLD: &str = "velero/velero:v1.17.2";
     busy(
-        |_, parts| container(&mut parts.job)["image"] = json!(OLD),
+        |_, parts| parts.job["metadata"]["annotations"] = Value::Null,
         State::WaitingForIdle,
         "",
     );
@@ -292,4 +292,13 @@ fn every_pod_uses_the_registry_and_its_credential() {
     );
     install(&mut private).registry_credential_secret_ref = None;
     assert_eq!(outcome(&private, &seen).1, "delete Secret, delete Job");
+}
+
+#[test]
+fn a_job_that_admission_has_rewritten_is_not_repeated() {
+    expect(
+        |_, parts| container(&mut parts.job)["imagePullPolicy"] = json!("Never"),
+        State::UpToDate,
+        "",
+    );
 }

@@ -39,6 +39,7 @@ pub(super) fn is_assigned(key: &str) -> bool {
         "openshift.io/requester",
         "openshift.io/internal-registry-pull-secret-ref",
         "security.openshift.io/MinimallySufficientPodSecurityStandard",
+        "app.kubernetes.io/instance",
         "argocd.argoproj.io/instance",
         "argocd.argoproj.io/tracking-id",
     ];
@@ -49,9 +50,7 @@ pub(super) fn is_assigned(key: &str) -> bool {
 /// pruned.
 pub fn for_drill(of_application: Option<&BTreeMap<String, String>>) -> BTreeMap<String, String> {
     let mut all = of_application.cloned().unwrap_or_default();
-    all.retain(|key, _| {
-        key.starts_with(USER_RANGES) || !(is_assigned(key) || key == "app.kubernetes.io/instance")
-    });
+    all.retain(|key, _| key.starts_with(USER_RANGES) || !is_assigned(key));
     all
 }
 
@@ -113,6 +112,7 @@ fn compare(saved: &Value, live: &Value, before: &Fields) -> Comparison {
 /// Returns the sentences about what does not follow.
 pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
     let cluster = &seen.restore.cluster;
+    let may_update = seen.restore.template.existing_resource_policy.as_deref() == Some("update");
     let mut sentences = Vec::new();
     for saved in seen.contents.resource(NAMESPACES) {
         let id = Id::of(NAMESPACES, saved);
@@ -142,6 +142,10 @@ pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
                 record::grant(&id, cluster, &seen.velero_namespaces)
             )),
             Some(cause) => sentences.push(format!("{}: {cause}.", differs(&found.changed))),
+            None if !may_update && !found.changed.is_empty() => sentences.push(format!(
+                "{}, because the instance's existingResourcePolicy is None.",
+                differs(&found.changed)
+            )),
             None => {
                 entry.fields = Some(found.recorded);
                 if !found.changed.is_empty() {

@@ -50,8 +50,11 @@ async fn an_edit_of_the_repository_does_not_lose_its_restore_points() -> Result<
     user.hub("StorageRepository")
         .patch("lab", confirmation)
         .await?;
-    user.in_state("DisasterInstance", "shop", "Protected")
+    user.in_state("StorageRepository", "lab", "Available")
         .await?;
+    user.in_state("DisasterConfig", "east-west", "Ready")
+        .await?;
+    assert_eq!(user.sync("DataSync", "dr-ds-shop").await?["state"], "Ready");
     Ok(())
 }
 
