@@ -16,7 +16,7 @@ use farshore_testudo_core::application::{
 };
 use farshore_testudo_core::instance::overlap::Contents;
 use farshore_testudo_core::kinds;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join, join_all, try_join, try_join_all};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde::Deserialize;
@@ -81,26 +81,27 @@ async fn read(
         if namespace.is_empty() {
             continue;
         }
-        let mut workloads = Vec::new();
-        for &kind in kinds {
-            let found = remote.json(kind.api(), namespace).list("").await?;
-            workloads.extend(found.into_iter().map(|object| (kind, object)));
-        }
-        workloads.extend(further_workloads(&remote, &mut further, namespace).await?);
+        let list = |kind| list(&remote, kind, namespace);
+        let (basic, others) = try_join(
+            try_join_all(Vec::from_iter(kinds.iter().map(|kind| list(kind.api())))),
+            further_workloads(&remote, &mut further, namespace),
+        )
+        .await?;
+        let basic = (kinds.iter().zip(basic))
+            .flat_map(|(&kind, objects)| objects.into_iter().map(move |object| (kind, object)));
+        let workloads: Vec<_> = basic.chain(others).collect();
         // The absence of pods counts only after their workloads were seen held.
         let pods = match depth {
             Depth::Replicas => Vec::new(),
-            Depth::Standby | Depth::Pods => remote.json(kinds::POD, namespace).list("").await?,
+            Depth::Standby | Depth::Pods => list(kinds::POD).await?,
         };
         application.add(instance.spec.label_selector.as_ref(), &workloads, &pods);
         if depth == Depth::Pods {
-            application.add_claims(
-                &remote
-                    .json(kinds::PERSISTENT_VOLUME_CLAIM, namespace)
-                    .list("")
-                    .await?,
-            );
-            match remote.json(AUTOSCALER, namespace).look_all("").await {
+            let autoscalers = remote.json(AUTOSCALER, namespace);
+            let claims = list(kinds::PERSISTENT_VOLUME_CLAIM);
+            let (claims, autoscalers) = join(claims, autoscalers.look_all("")).await;
+            application.add_claims(&claims?);
+            match autoscalers {
                 Seen::Present(autoscalers) => application.add_autoscalers(&autoscalers),
                 Seen::Unknown(why) if why.kind != CauseKind::Forbidden => return Err(why.into()),
                 Seen::Unknown(_) | Seen::Absent => application.autoscalers_unread = true,
@@ -110,6 +111,10 @@ async fn read(
     application.unusable = further.unusable;
     application.velero_namespace = remote.namespace;
     Ok(application)
+}
+
+async fn list(cluster: &ClusterClient, kind: Kind, namespace: &str) -> Result<Vec<Value>> {
+    cluster.json(kind, namespace).list("").await
 }
 
 /// Adds the workloads of further kinds to what a restore knows of its target.
@@ -170,8 +175,13 @@ async fn further_workloads(
     namespace: &str,
 ) -> Result<Vec<(WorkloadKind, Value)>> {
     let mut all = Vec::new();
-    for kind in std::mem::take(&mut kinds.usable) {
-        match cluster.json(kind.api(), namespace).look_if_served("").await {
+    let look = |kind: WorkloadKind| async move {
+        let objects = cluster.json(kind.api(), namespace);
+        (kind, objects.look_if_served("").await)
+    };
+    let looks = Vec::from_iter(kinds.usable.drain(..).map(look));
+    for (kind, seen) in join_all(looks).await {
+        match seen {
             Seen::Present(objects) => {
                 all.extend(objects.into_iter().map(|object| (kind, object)));
                 kinds.usable.push(kind);

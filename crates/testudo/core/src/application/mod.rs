@@ -18,7 +18,7 @@ use serde_json::Value;
 use kind::controller;
 pub use kind::{FurtherKinds, ListedKind, Unusable, WorkloadKind, is_derived, resource};
 pub use pod::TrafficlessPod;
-use pod::{is_ready, is_trafficless, written_claims};
+use pod::{claims, is_ready, is_trafficless};
 pub use unheld::{Restarter, UnheldPod};
 pub use workload::{NO_NODE, Workload, has_ended, mounts, names_claim, replicas};
 
@@ -88,6 +88,10 @@ impl Application {
                 .iter()
                 .any(|(_, w)| selects(w) && mounts(w, claim))
         };
+        let is_backed_up = |name: &str| {
+            let mut all = pods.iter().flat_map(claims);
+            all.any(|claim| claim.name == name && !claim.is_excluded)
+        };
         let mut ready = vec![0; found.len()];
         for pod in pods {
             if is_trafficless(pod) {
@@ -107,13 +111,20 @@ impl Application {
             let name = format!("Pod {}", path(pod));
             if is_held {
                 self.pods.push(name);
-            } else if belongs(pod) || written_claims(pod).any(is_ours) {
-                for claim in written_claims(pod) {
+                continue;
+            }
+            // A pod of another application shares a PVC by excluding it.
+            let is_own = belongs(pod);
+            let written: Vec<_> = claims(pod)
+                .filter(|c| c.is_written && (!c.is_excluded || (is_own && is_backed_up(c.name))))
+                .map(|claim| claim.name)
+                .collect();
+            if is_own || written.iter().any(|claim| is_ours(claim)) {
+                for claim in &written {
                     let claim = format!("{}/{claim}", namespace(pod));
                     self.unmanaged_writes.push((claim, name.clone()));
                 }
-                self.unmanaged_pods
-                    .extend(written_claims(pod).next().map(|_| name));
+                self.unmanaged_pods.extend(written.first().map(|_| name));
                 self.unheld_pods.push(UnheldPod::read(pod, &owners));
             }
         }

@@ -35,8 +35,15 @@ impl TrafficlessPod {
     }
 }
 
-/// The PVCs that a pod can write to, except those that it keeps out of backups.
-pub(super) fn written_claims(pod: &Value) -> impl Iterator<Item = &str> {
+/// A PVC as one pod has it.
+pub(super) struct Claim<'p> {
+    pub name: &'p str,
+    pub is_written: bool,
+    /// Whether the pod keeps it out of backups. Another pod may not.
+    pub is_excluded: bool,
+}
+
+pub(super) fn claims(pod: &Value) -> impl Iterator<Item = Claim<'_>> {
     let spec = &pod["spec"];
     let excluded =
         text(&pod["metadata"]["annotations"]["backup.velero.io/backup-volumes-excludes"]);
@@ -49,10 +56,11 @@ pub(super) fn written_claims(pod: &Value) -> impl Iterator<Item = &str> {
             .collect();
         let only_reads = claim["readOnly"] == true
             || (!mounts.is_empty() && mounts.iter().all(|m| m["readOnly"] == true));
-        let is_excluded = excluded.split(',').any(|name| volume["name"] == name);
-        claim["claimName"]
-            .as_str()
-            .filter(|_| !only_reads && !is_excluded)
+        Some(Claim {
+            name: claim["claimName"].as_str()?,
+            is_written: !only_reads,
+            is_excluded: excluded.split(',').any(|name| volume["name"] == name),
+        })
     })
 }
 

@@ -187,3 +187,18 @@ fn a_selector_takes_in_the_pods_of_what_it_selects_and_no_others() {
     assert_eq!(application.pods, ["Pod n/a"]);
     assert_eq!(application.unheld("east"), [""; 0]);
 }
+
+#[test]
+fn a_pod_that_excludes_a_pvc_from_backups_writes_to_it_if_another_has_it_backed_up() {
+    let volumes =
+        json!({"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "db"}}]});
+    let mut import = object("import", "", None, volumes.clone());
+    import["metadata"]["annotations"] = json!({"backup.velero.io/backup-volumes-excludes": "data"});
+    let web = [(Deployment, scaled("web", None))];
+    let pods = [
+        import,
+        object("a", "", Some(("Deployment", "web")), volumes),
+    ];
+    assert!(read(&web, &pods[..1]).unmanaged_pods.is_empty());
+    assert_eq!(read(&web, &pods).unmanaged_pods, ["Pod n/import"]);
+}

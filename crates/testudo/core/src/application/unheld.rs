@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::Application;
 use super::kind::{Unusable, WorkloadKind, controller};
+use crate::kinds::group_resource;
 
 const REMEDY: &str = "Give a bare pod a workload; list an operator's kind in spec.holdKinds.";
 
@@ -158,6 +159,13 @@ impl Application {
                 format!("On cluster {cluster}, {of}{names} can start a stopped workload again. {remedy}.")
             })
             .collect()
+    }
+
+    /// Why this kind cannot be held here, if it cannot.
+    pub fn cannot_hold(&self, kind: WorkloadKind, cluster: &str) -> Option<String> {
+        let resource = group_resource(kind.api());
+        let unusable = self.unusable.iter().find(|it| it.resource() == resource)?;
+        Some(unusable.on(cluster, &self.velero_namespace))
     }
 
     /// The kinds that cannot be held, as sentences. A built-in one is named only if a pod may be of it: a server forbids

@@ -5,7 +5,7 @@ use farshore_testudo_api::meta::annotations::{ORIGINAL_REPLICAS, ORIGINAL_WHEN_S
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
 
-use super::kind::{WorkloadKind, resource};
+use super::kind::{WorkloadKind, controller, resource};
 use crate::kinds::Kind;
 
 /// The node label that a held DaemonSet asks for.
@@ -81,6 +81,12 @@ impl Workload {
     /// Its key in a record of replicas, where its namespace is called `namespace`.
     pub fn key(&self, namespace: &str) -> String {
         format!("{namespace}/{}/{}", resource(self.kind.api()), self.name)
+    }
+
+    /// Whether it was held before, or has a controller, which may also have dropped the note of that.
+    pub fn may_be_restarted(&self) -> bool {
+        self.original_replicas.is_some()
+            || (!self.kind.is_batch() && controller(&self.object).is_some())
     }
 
     /// The merge patch that stops it. What it had is noted in the same write, so that it cannot be lost.

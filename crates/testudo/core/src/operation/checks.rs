@@ -115,6 +115,7 @@ impl Step<'_> {
             }
             self.check_restore_policy()?;
         }
+        self.check_stop()?;
         // What a sync restores may still arrive with the final one.
         self.judge_standby(Severity::Missing)?;
         Ok(format!("Ready to fail over from {source} to {target}."))

@@ -14,11 +14,14 @@ use farshore_testudo_api::operation::{
 use serde_json::Value;
 
 use super::Action;
-use super::step::{Halt, Outcome, Side, Step, skip, wait};
+use super::step::{Halt, Outcome, Side, Step, fail, skip, wait};
 use crate::application::{Application, Workload, WorkloadKind};
 
 /// How long a forced operation waits for pods to end on a cluster that answers. Those on a dead node never do.
 const FORCED_STOP: Duration = Duration::from_mins(2);
+
+/// A workload that still has replicas after this time is being scaled up again.
+const CONTESTED_AFTER: Duration = Duration::from_secs(30);
 
 /// Reason of a fence: every workload has stopped, and the pods that still run cannot write to a PVC.
 const UNHELD_PODS_RUNNING: &str = "UnheldPodsRunning";
@@ -177,7 +180,7 @@ impl Step<'_> {
         if self.fencing_since(side).is_none() {
             if !self.spec.force {
                 wait_for_unmanaged()?;
-                self.wait_for_autoscalers(side)?;
+                self.check_stop()?;
             }
             // In status before the first write, so that a rollback knows whether there is anything to start again.
             self.set_fenced(
@@ -191,6 +194,7 @@ impl Step<'_> {
                 side.show_pods(),
             );
         }
+        self.check_uncontested(side)?;
         // Listed kinds first: their operators would restore the replicas of what they own, and may refuse zero.
         let (listed, others): (Vec<_>, Vec<_>) = application
             .running()
@@ -211,21 +215,52 @@ impl Step<'_> {
         Ok(self.report_stopped(side, application))
     }
 
-    /// Writes after the stop would be lost. Only a failover waits: the way back must not keep production down.
-    fn wait_for_autoscalers(&self, side: Side) -> Outcome<()> {
-        match side.application()?.restarted_writer() {
-            Some((autoscaler, workload))
-                if self.is(OperationType::Failover) && !self.is_rollback() =>
-            {
-                let cause = format!(
-                    "you must pause or delete {autoscaler} on {}, which would start {workload} again on its volumes",
-                    side.cluster
-                );
-                let command = format!("kubectl --context {} get hpa -A", shell(side.cluster));
-                Err(Halt::Blocked(cause.into(), command))
-            }
-            _ => Ok(()),
+    /// Whether this is a failover that may give up. The way back must not keep production down.
+    fn is_planned_stop(&self) -> bool {
+        self.is(OperationType::Failover)
+            && !(self.is_rollback() || self.spec.force || self.leaves_source_running())
+    }
+
+    /// Whether the source's workloads would stay stopped, and could be started on the target.
+    pub(super) fn check_stop(&self) -> Outcome<()> {
+        if !self.is_planned_stop() {
+            return Ok(());
         }
+        let (source, target) = (self.source.application()?, self.target.application()?);
+        let stranded = source
+            .running()
+            .find_map(|w| Some((w, target.cannot_hold(w.kind, self.target.cluster)?)));
+        if let Some((workload, why)) = stranded
+            && !self.spec.allow_incomplete_standby
+        {
+            let message = format!("{workload} would be stopped and not started. {why}");
+            return fail(reason::STANDBY_INCOMPLETE, message);
+        }
+        let Some((autoscaler, workload)) = source.restarted_writer() else {
+            return Ok(());
+        };
+        let cluster = self.source.cluster;
+        let cause = format!(
+            "you must pause or delete {autoscaler} on {cluster}, which would start {workload} again on its volumes"
+        );
+        let command = format!("kubectl --context {} get hpa -A", shell(cluster));
+        Err(Halt::Blocked(cause.into(), command))
+    }
+
+    /// To go on against an operator or a GitOps controller would kill production's pods until the timeout.
+    fn check_uncontested(&self, side: Side) -> Outcome<()> {
+        if !self.is_planned_stop() || self.fencing_since(side) < Some(CONTESTED_AFTER) {
+            return Ok(());
+        }
+        let (application, cluster) = (side.application()?, side.cluster);
+        let Some(workload) = application.running().find(|w| w.may_be_restarted()) else {
+            return Ok(());
+        };
+        let mut sentences = vec![format!(
+            "{workload} does not stay stopped on cluster {cluster}. Suspend whatever scales it up, then fail over again."
+        )];
+        sentences.extend(application.restarts(cluster));
+        fail(reason::STEP_FAILED, sentences.join(" "))
     }
 
     /// Every workload has stopped. Other pods that cannot write to a PVC do not hold up the operation.

@@ -6,7 +6,7 @@ use farshore_lab::simulators::apps::{WRITER, database, replicas};
 use farshore_testudo_lab::{App, SITES, User};
 use serde_json::{Value, json};
 
-use super::data_sync::has;
+use super::data_sync::{has, says};
 use super::{lab, pass};
 
 const ORIGINAL: &str = "testudo.softcdata.com/original-replicas";
@@ -41,6 +41,31 @@ async fn pods(user: &User, cluster: &str) -> Result<usize> {
 
 fn fence(status: &Value) -> Value {
     condition(&json!({"status": status}), "SourceFenced").clone()
+}
+
+/// Takes away what a credential of release 0.1.0 lacks for holding workloads.
+async fn deny_newer_kinds(user: &User, sites: &[&str]) -> Result<()> {
+    user.testudo.allow_forbidden(true);
+    let newer = [
+        "replicasets",
+        "replicationcontrollers",
+        "rollouts",
+        "deploymentconfigs",
+        "horizontalpodautoscalers",
+    ];
+    for site in sites {
+        let roles = user.objects(site, "ClusterRole", "");
+        let mut rules = roles.get("testudo").await?["rules"].take();
+        for rule in rules.as_array_mut().unwrap() {
+            for resource in rule["resources"].as_array_mut().unwrap() {
+                if newer.contains(&text(resource)) {
+                    *resource = json!("others");
+                }
+            }
+        }
+        roles.patch("testudo", json!({"rules": rules})).await?;
+    }
+    Ok(())
 }
 
 /// Waits until the condition Recoverable names all of these.
@@ -189,6 +214,7 @@ async fn a_bare_pod_is_named_and_left_alone_and_does_not_prevent_a_rollback() ->
     assert_eq!(user.places("shop"), ["east"]);
 
     user.apps("west").refuse_image(WRITER, false);
+    user.operate("shop", "resume", json!({})).await?;
     user.in_state("DisasterInstance", "shop", "Protected")
         .await?;
     let status = user.operate("shop", "failover", json!({})).await?;
@@ -232,12 +258,12 @@ async fn production_runs_on_while_a_pod_or_an_autoscaler_could_write_after_the_s
 
     let failover = user.begin("shop", "failover", json!({})).await?;
     for (named, kind, name) in [
-        ("stop Pod shop/import", "Pod", "import"),
         (
             "ScaledObject shop/orders",
             "HorizontalPodAutoscaler",
             "keda-hpa-web",
         ),
+        ("stop Pod shop/import", "Pod", "import"),
     ] {
         user.until("DisasterOperation", &failover, |s| {
             text(&s["message"]).contains(named)
@@ -259,26 +285,7 @@ async fn production_runs_on_while_a_pod_or_an_autoscaler_could_write_after_the_s
 #[tokio::test(start_paused = true)]
 async fn a_credential_that_may_not_list_sets_fails_over_and_names_what_it_leaves() -> Result<()> {
     let user = lab().await?;
-    user.testudo.allow_forbidden(true);
-    let newer = [
-        "replicasets",
-        "replicationcontrollers",
-        "rollouts",
-        "deploymentconfigs",
-        "horizontalpodautoscalers",
-    ];
-    for site in SITES {
-        let roles = user.objects(site, "ClusterRole", "");
-        let mut rules = roles.get("testudo").await?["rules"].take();
-        for rule in rules.as_array_mut().unwrap() {
-            for resource in rule["resources"].as_array_mut().unwrap() {
-                if newer.contains(&text(resource)) {
-                    *resource = json!("others");
-                }
-            }
-        }
-        roles.patch("testudo", json!({"rules": rules})).await?;
-    }
+    deny_newer_kinds(&user, &SITES).await?;
     let app = App::new("shop")
         .deployment("web")
         .with(stateless("apps/v1", "ReplicaSet", "mailer"));
@@ -303,5 +310,55 @@ async fn a_credential_that_may_not_list_sets_fails_over_and_names_what_it_leaves
         assert!(message.contains(named), "{message}");
     }
     assert_eq!(user.places("shop"), ["west"]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_workload_that_the_target_may_not_start_is_not_stopped() -> Result<()> {
+    let user = lab().await?;
+    deny_newer_kinds(&user, &["west"]).await?;
+    let app = App::new("shop").with(stateless("apps/v1", "ReplicaSet", "mailer"));
+    user.protect(&app.deployment("web"), json!({})).await?;
+    let failover = user.begin("shop", "failover", json!({})).await?;
+    let status = user.ended(&failover).await?;
+    has(&status, json!({"autoCancelTriggerStep": "PreCheck"}));
+    says(&status, "StandbyIncomplete", "ReplicaSet shop/mailer");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_gives_up_on_a_workload_that_is_scaled_up_again() -> Result<()> {
+    let user = lab().await?;
+    user.protect(&App::new("shop").deployment("web"), json!({}))
+        .await?;
+    // Its pod outlasts the stop, as that of a slow application does.
+    let pods = user.objects("east", "Pod", "shop");
+    let pod = pods.list("").await?.remove(0);
+    pods.patch(
+        name_of(&pod),
+        json!({"metadata": {"finalizers": ["example.com/slow"]}}),
+    )
+    .await?;
+    let failover = user.begin("shop", "failover", json!({})).await?;
+    user.until("DisasterOperation", &failover, |s| {
+        text(&s["message"]).contains("to terminate")
+    })
+    .await?;
+    pass(40).await;
+    let deployments = user.objects("east", "Deployment", "shop");
+    deployments
+        .patch("web", json!({"spec": {"replicas": 1}}))
+        .await?;
+    let status = user.ended(&failover).await?;
+    has(&status, json!({"autoCancelStatus": "Completed"}));
+    says(
+        &status,
+        "StepFailed",
+        "Deployment shop/web does not stay stopped",
+    );
+    has(
+        &deployments.get("web").await?,
+        json!({"spec": {"replicas": 1}}),
+    );
     Ok(())
 }
