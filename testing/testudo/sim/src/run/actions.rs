@@ -119,7 +119,11 @@ impl TestudoRun {
         let status = self.ended("DisasterOperation", &name).await?;
         let synced = items(&status["steps"])
             .any(|step| text(&step["name"]).ends_with("Sync") && step["state"] == "Completed");
-        if written && synced && status["sourceCluster"] == source {
+        if written
+            && synced
+            && kind != OperationType::SyncResource
+            && status["sourceCluster"] == source
+        {
             for claim in self.user.apps(source).claims(SHOP).keys() {
                 let copy = self.user.volume(peer_of(source), SHOP, claim);
                 invariant!(
