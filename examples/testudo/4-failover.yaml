@@ -1,4 +1,5 @@
-# On the hub: sync once more, stop the application, and start it on the other cluster.
+# On the hub: stop the application, sync what it wrote last, and start it on the other cluster.
+# The instance's condition ExpectedDowntime has the time that this takes.
 apiVersion: testudo.softcdata.com/v1
 kind: DisasterOperation
 metadata:
@@ -7,3 +8,4 @@ metadata:
 spec:
   instanceName: shop
   operationType: failover
+  lossless: true

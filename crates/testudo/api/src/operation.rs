@@ -336,7 +336,7 @@ pub struct DisasterOperationStatus {
     /// When the operation ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
-    /// `Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `VolumesLeftBehind`, `MixedRecoveryPoints` and `StandbyDiffers`.
+    /// `Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `Lossless`, `VolumesLeftBehind`, `MixedRecoveryPoints` and `StandbyDiffers`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -373,6 +373,8 @@ pub mod condition {
     pub const MIXED_RECOVERY_POINTS: &str = "MixedRecoveryPoints";
     /// There when the syncs report that the standby differs from the backup.
     pub const STANDBY_DIFFERS: &str = "StandbyDiffers";
+    /// Of a failover with `spec.lossless`: whether the target got every write. Unknown until the last sync has ended.
+    pub const LOSSLESS: &str = "Lossless";
 }
 
 /// Reasons of its status and conditions.
@@ -390,4 +392,10 @@ pub mod reason {
 
     pub const STOPPED: &str = "Stopped";
     pub const STILL_RUNNING: &str = "StillRunning";
+
+    pub const LAST_SYNC_PENDING: &str = "LastSyncPending";
+    pub const LAST_SYNC_COMPLETED: &str = "LastSyncCompleted";
+    pub const LAST_SYNC_SKIPPED: &str = "LastSyncSkipped";
+    /// The last sync could not copy some PVCs.
+    pub const VOLUMES_SKIPPED: &str = "VolumesSkipped";
 }

@@ -18,4 +18,10 @@ pub struct OperationSettings {
 /// The added fields.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct OperationSettingsSpec {}
+pub struct OperationSettingsSpec {
+    /// Makes a failover sync once more after the source has stopped, so that no write is lost. The application is down for
+    /// that sync: see the instance's condition `ExpectedDowntime`. With `force`, the failover continues if that sync cannot
+    /// be made.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lossless: bool,
+}

@@ -43,6 +43,27 @@ pub mod condition {
         RESOURCES_NOT_SERVED,
         VOLUMES_TOO_SMALL,
     ];
+    /// Names the objects that Velero could not bring up to date.
+    pub const OBJECTS_OUTDATED: &str = "ObjectsOutdated";
+    /// Names the labels and annotations of a namespace that do not follow the source's.
+    pub const NAMESPACE_DIFFERS: &str = "NamespaceDiffers";
+    /// Names the PVCs that are bound where their pod cannot run.
+    pub const VOLUMES_MISPLACED: &str = "VolumesMisplaced";
+    /// Names the pods whose annotations have an exec hook of a restore.
+    pub const RESTORE_HOOKS_IGNORED: &str = "RestoreHooksIgnored";
+    /// Names the kinds of workload in the backup that a failover cannot start on the standby.
+    pub const WORKLOADS_NOT_HELD: &str = "WorkloadsNotHeld";
+
+    /// All that name a difference between the standby and the source.
+    pub fn differences() -> impl Iterator<Item = &'static str> {
+        DIFFERENCES.into_iter().chain([
+            OBJECTS_OUTDATED,
+            NAMESPACE_DIFFERS,
+            VOLUMES_MISPLACED,
+            RESTORE_HOOKS_IGNORED,
+            WORKLOADS_NOT_HELD,
+        ])
+    }
 }
 
 /// Reasons in the status of a sync, beside those of its AppRestore.

@@ -3,12 +3,19 @@
 //! The instance gives the turn, and takes it back only from an operation that has ended or is gone. An operation that is
 //! superseded ends itself, so it has made its last write before the next one makes its first.
 
+use std::time::Duration;
+
+use farshore_common::conditions;
 use farshore_common::meta::name;
 use farshore_testudo_api::instance::{
     CurrentOperation, DisasterInstance, DisasterInstanceStatus, FsmState, StandbyLock,
 };
 use farshore_testudo_api::operation::OperationType::{self, *};
-use farshore_testudo_api::operation::{DisasterOperation, DisasterOperationSpec};
+use farshore_testudo_api::operation::{
+    DisasterOperation, DisasterOperationSpec, StepName, StepState, condition,
+};
+use serde_json::json;
+use sha2::{Digest, Sha256};
 
 /// The operation whose turn it is, if it still exists.
 pub fn holder<'a>(
@@ -19,6 +26,35 @@ pub fn holder<'a>(
     operations
         .iter()
         .find(|op| op.metadata.uid.as_ref() == Some(uid))
+}
+
+/// The value by which an operation that has begun triggers a sync: its start, with a fraction that sets this attempt apart
+/// from any other. A run names the trigger that it answers, so no clock decides whether a run is new enough.
+pub(super) fn trigger(operation: &DisasterOperation) -> Option<String> {
+    let status = operation.status.as_ref()?;
+    let mut attempt = vec![
+        json!(operation.metadata.uid),
+        json!(status.retry_count),
+        json!(status.auto_cancel_triggered),
+    ];
+    attempt.extend(is_in_last_sync(operation).then(|| json!(StepName::Sync)));
+    let hash = Sha256::digest(json!(attempt).to_string());
+    let fraction = u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]) % 1_000_000_000;
+    Some((status.start_time.as_ref()?.0 + Duration::new(0, fraction)).to_string())
+}
+
+fn is_in_last_sync(operation: &DisasterOperation) -> bool {
+    let mut steps = operation.status.iter().flat_map(|status| &status.steps);
+    operation.spec.operation_type == Failover
+        && steps.any(|step| step.name == StepName::Sync && step.state == StepState::Running)
+}
+
+/// The one trigger that a sync may answer while the standby is locked: that of a lossless failover which has stopped the
+/// source, and still waits for its last sync.
+pub fn last_sync_trigger(holder: &DisasterOperation) -> Option<String> {
+    let result = conditions::get(&holder.status.as_ref()?.conditions, condition::LOSSLESS);
+    let is_open = result.is_none_or(|result| result.status == "Unknown");
+    trigger(holder).filter(|_| is_open && is_in_last_sync(holder))
 }
 
 /// Whether it is a drill that waits for a person's word.

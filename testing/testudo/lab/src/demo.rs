@@ -82,9 +82,17 @@ impl Demo<'_> {
         })
         .await?;
 
-        timeline.heading("Planned failover to west, with a final sync");
+        timeline.heading("Lossless failover to west: a last sync after the stop");
         self.operate(FAILOVER, "Active").await?;
         self.arrived("failover", "east", "west", "shop").await?;
+        let left = user.files("east", "shop");
+        for Arrival { start, .. } in &self.arrivals {
+            ensure!(
+                left.get(&start.claim) == Some(&start.found),
+                "PVC {} lost writes",
+                start.claim
+            );
+        }
 
         timeline.heading("Reprotect: east becomes the standby");
         self.operate(REPROTECT, "Protected").await?;
@@ -205,7 +213,7 @@ impl Demo<'_> {
             "SHA-256 found",
         ];
         let note = "RPO: the time between the newest restored file and the newest file on the source.\n\
-            A planned failover also has an RPO: Velero backs up running pods, so the final sync runs before they stop.";
+            A lossless failover has none: its last sync runs after the application has stopped.";
         print_table(&header, self.arrivals.iter().map(row).collect(), note);
         let oracle = &self.user.testudo.oracle;
         let (violations, compared) = (oracle.violations(), oracle.compared());

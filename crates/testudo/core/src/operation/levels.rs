@@ -1,6 +1,6 @@
 //! An operation on a group: one operation for each member, level by level.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::queue;
 use farshore_common::conditions::{self, Truth};
@@ -14,10 +14,11 @@ use farshore_testudo_api::operation::{
     OperationType, reason,
 };
 use jiff::Timestamp;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{Action, Decision, scaling, warnings};
+use super::{Action, Decision, checks, scaling, warnings};
 use crate::group;
+use crate::recoverable::Report;
 
 /// What an operation on a group goes by.
 #[derive(Clone, Debug)]
@@ -26,8 +27,12 @@ pub struct Observed {
     pub group: Option<DisasterGroup>,
     /// The members that exist.
     pub instances: Vec<DisasterInstance>,
+    /// The checks of the members that [`checks::needs_member`] accepts, by name.
+    pub standbys: Vec<(String, Report)>,
     /// All operations of the namespace.
     pub operations: Vec<DisasterOperation>,
+    /// The names of those with `spec.lossless`.
+    pub lossless: BTreeSet<String>,
 }
 
 /// Takes an operation on a group at most one level further.
@@ -115,6 +120,9 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
     if let Some(why) = group::spec_error(group).or_else(|| crossing(seen)) {
         return out.fail(reason::INVALID_STATE, why, now);
     }
+    if let Some((reason, why)) = checks::refuse_group(&seen.operation, &seen.standbys) {
+        return out.fail(reason, why, now);
+    }
     let level = |(index, members): (i32, &Vec<String>)| LevelStatus {
         index,
         state: OperationState::Pending,
@@ -174,6 +182,8 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
     progress.current_level_index = level.index;
     level.start_time.get_or_insert(time(now));
 
+    let is_lossless = |op: &DisasterOperation| seen.lossless.contains(name(&op.metadata));
+    let lossless = is_lossless(&seen.operation);
     let (mut running, mut waiting) = (Vec::new(), Vec::new());
     for member in &level.instances {
         let wanted = child(&seen.operation, member, &policy);
@@ -194,7 +204,9 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
             Some(found) if found.has_ended() => {}
             Some(found) => {
                 running.push(member);
-                out.actions.extend(pass_on_switches(&wanted.spec, found));
+                let mut switches = json!(wanted.spec);
+                switches["lossless"] = (lossless && !is_lossless(found)).into();
+                out.actions.extend(pass_on_switches(switches, found));
             }
         }
     }
@@ -208,7 +220,10 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
             .take(limit.saturating_sub(running.len()))
         {
             running.push(member);
-            out.actions.push(Action::CreateOperation(Box::new(child)));
+            out.actions.push(Action::CreateOperation {
+                operation: Box::new(child),
+                lossless,
+            });
         }
     }
     if running.is_empty() {
@@ -325,9 +340,8 @@ fn child(parent: &DisasterOperation, member: &str, policy: &GroupPolicy) -> Disa
 }
 
 /// Switches that were turned on since a member began. Those that a person has turned on for one member stay.
-fn pass_on_switches(wanted: &DisasterOperationSpec, child: &DisasterOperation) -> Option<Action> {
+fn pass_on_switches(mut patch: Value, child: &DisasterOperation) -> Option<Action> {
     let has = json!(child.spec);
-    let mut patch = json!(wanted);
     patch.as_object_mut()?.retain(|field, value| {
         (*value == true || value["confirmed"] == true) && has[field] != *value
     });

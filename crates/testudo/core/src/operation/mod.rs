@@ -4,10 +4,11 @@
 //!
 //! | step | ends when | in |
 //! | --- | --- | --- |
-//! | PreCheck | both clusters answer, and the target stands by | `checks` |
+//! | PreCheck | both clusters answer, and the application would start on the target | `checks` |
 //! | PauseSchedules | both syncs are paused | `syncing` |
 //! | FinalSync | both have answered *this* operation's trigger; the source still runs, as file-system backup needs | `syncing` |
 //! | ScaleDownSource | the standby is locked and whole; then, the source's pods are gone | `standby`, `scaling` |
+//! | Sync | with `spec.lossless` only: both syncs have restored a backup of the stopped source | `lossless` |
 //! | ScaleUpTarget | the target's workloads have the replicas of the last backup | `scaling` |
 //! | CheckReplicas | their pods are ready | `scaling` |
 //! | SwitchRoles | the instance names the target as its primary | `standby` |
@@ -22,11 +23,13 @@
 //! - A step acts only after status shows it Running, and ends only on what it has read back.
 //! - The lock on the standby is kept by the instance, so it outlasts an operation that is deleted.
 
-mod checks;
+pub mod checks;
 pub mod drill_steps;
 pub mod levels;
+pub mod lossless;
 mod progress;
 mod scaling;
+pub mod source_pods;
 mod standby;
 mod step;
 mod syncing;
@@ -45,11 +48,12 @@ use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationStatus, OperationType, StepName,
 };
 use jiff::Timestamp;
-pub use progress::{decide, step_at_work};
+pub use progress::{decide, poll_interval, step_at_work};
 use serde_json::Value;
 
 use super::application::{Application, TrafficlessPod, Workload};
 use super::instance::Syncs;
+use super::recoverable::Report;
 use super::settings::Settings;
 
 /// The steps of an operation, in order.
@@ -83,10 +87,23 @@ pub fn plan(operation: OperationType) -> &'static [StepName] {
     }
 }
 
+/// The steps of a failover with `spec.lossless`.
+pub fn lossless_plan() -> Vec<StepName> {
+    let with_last_sync = |&step| match step {
+        StepName::ScaleDownSource => vec![step, StepName::Sync],
+        _ => vec![step],
+    };
+    plan(OperationType::Failover)
+        .iter()
+        .flat_map(with_last_sync)
+        .collect()
+}
+
 /// Whether a step looks at the source and at the target. A look at a lost cluster takes long, so none is made in vain.
-pub fn looks_at(step: StepName) -> (bool, bool) {
+pub fn looks_at(operation: OperationType, step: StepName) -> (bool, bool) {
     use StepName::*;
     match step {
+        Sync if operation == OperationType::Failover => (true, true),
         PreCheck | ScaleDownSource | ScaleDownTarget | ObserveRoles => (true, true),
         FinalSync | ScaleUpSource => (true, false),
         ScaleUpTarget | CheckReplicas | ScaleUp => (false, true),
@@ -122,7 +139,10 @@ pub struct Observed {
     pub source: Seen<Application>,
     /// The same on the target; in a drill, its copy.
     pub target: Seen<Application>,
+    /// The check of the standby, if the step [`checks::needs_standby`].
+    pub standby: Option<Report>,
     pub drill: drill_steps::Observed,
+    pub lossless: lossless::Observed,
     pub settings: Settings,
 }
 
@@ -137,6 +157,10 @@ pub enum Action {
         workload: Workload,
         patch: Value,
     },
+    /// Keeps the manifests of the pods for a last sync.
+    RecordPods(Vec<Value>),
+    /// Creates one of them.
+    CreatePod { cluster: String, pod: Value },
     /// Deletes a trafficless pod; with `force`, without waiting for its node.
     DeletePod {
         cluster: String,
@@ -148,6 +172,7 @@ pub enum Action {
         cluster: String,
         name: String,
         labels: BTreeMap<String, String>,
+        annotations: BTreeMap<String, String>,
     },
     /// Deletes a drill's namespace, if it still has this UID.
     DeleteNamespace {
@@ -160,7 +185,10 @@ pub enum Action {
     /// Deletes a drill's AppRestore.
     DeleteRestore(String),
     /// Creates the operation of a group's member, owned by the group's.
-    CreateOperation(Box<DisasterOperation>),
+    CreateOperation {
+        operation: Box<DisasterOperation>,
+        lossless: bool,
+    },
     /// Merges this into the spec of a member's operation.
     PatchOperation(String, Value),
 }

@@ -14,15 +14,40 @@ use farshore_testudo_api::operation::{
 use jiff::Timestamp;
 
 use super::step::{Halt, Side, Step};
-use super::{Decision, Observed, drill_steps, looks_at, plan, warnings};
+use super::{Decision, Observed, drill_steps, looks_at, lossless_plan, plan, scaling, warnings};
+use crate::settings::Settings;
 
 /// After this time, the message of a step that is still waiting adds the timeout and a command.
 const SLOW: Duration = Duration::from_mins(1);
+/// The shortest time between two polls of a step.
+const FIRST_POLL: Duration = Duration::from_millis(500);
 
 /// The step that is Running, of the operation or of its rollback.
 pub fn step_at_work(status: &DisasterOperationStatus) -> Option<&StepStatus> {
     let mut all = status.steps.iter().chain(&status.auto_cancel_steps);
     all.find(|step| step.state == StepState::Running)
+}
+
+/// When to look at an operation again. The syncs wake it, but workloads and pods are not watched: a step that waits for
+/// them is polled at a tenth of its age, so that polling adds at most that much to the downtime.
+pub fn poll_interval(
+    operation: &DisasterOperation,
+    settings: &Settings,
+    now: Timestamp,
+) -> Duration {
+    let step = operation
+        .status
+        .as_ref()
+        .and_then(step_at_work)
+        .filter(|step| {
+            step.name != StepName::FinalSync
+                && looks_at(operation.spec.operation_type, step.name) != (false, false)
+        });
+    let Some(start) = step.and_then(|step| step.start_time.as_ref()) else {
+        return settings.step_interval;
+    };
+    let age = now.duration_since(start.0).unsigned_abs();
+    (age / 10).max(FIRST_POLL).min(settings.step_interval)
 }
 
 /// Takes an operation on one instance at most one step further.
@@ -81,6 +106,12 @@ fn superseded_by(seen: &Observed) -> Option<&DisasterOperation> {
 fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
     let spec = &seen.operation.spec;
     let kind = spec.operation_type;
+    if seen.lossless.wanted && kind != OperationType::Failover {
+        let message = format!(
+            "spec.lossless applies only to a failover. Create the {kind} operation without it."
+        );
+        return out.fail(reason::INVALID_STATE, message, now);
+    }
     if kind != OperationType::DrillCleanup {
         let name = spec.instance_name.as_deref().unwrap_or_default();
         let Some(instance) = &seen.instance else {
@@ -127,7 +158,40 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
     }
     out.start(kind, now);
     out.status.steps = pending(plan(kind));
+    add_last_sync(seen, out, now);
     out.start_next_step(now);
+}
+
+/// `spec.lossless` can be set on a running failover, until that begins to stop the source.
+fn add_last_sync(seen: &Observed, out: &mut Decision, now: Timestamp) {
+    let status = &mut out.status;
+    if !seen.lossless.wanted
+        || seen.operation.spec.operation_type != OperationType::Failover
+        || status.auto_cancel_triggered
+        || status.steps.iter().any(|step| step.name == StepName::Sync)
+    {
+        return;
+    }
+    if conditions::get(&status.conditions, condition::SOURCE_FENCED).is_none() {
+        let begun = status
+            .steps
+            .iter()
+            .filter(|step| step.state != StepState::Pending)
+            .count();
+        status
+            .steps
+            .splice(begun.., pending(&lossless_plan()[begun..]));
+        return;
+    }
+    conditions::set(
+        &mut status.conditions,
+        condition::LOSSLESS,
+        Truth::False,
+        reason::LAST_SYNC_SKIPPED,
+        "The failover is not lossless: spec.lossless was set after the stop of the source had begun.",
+        None,
+        now,
+    );
 }
 
 fn is_overtaken_by_undo(seen: &Observed) -> bool {
@@ -195,6 +259,7 @@ fn step_timeout(seen: &Observed) -> Duration {
 }
 
 fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
+    add_last_sync(seen, out, now);
     let before = out.status.clone();
     let Some(at_work) = step_at_work(&before) else {
         return out.fail(
@@ -225,7 +290,7 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
         seen: &seen.target,
         fenced: condition::TARGET_FENCED,
     };
-    let looked = looks_at(name);
+    let looked = looks_at(seen.operation.spec.operation_type, name);
     for (side, looked) in [(source, looked.0), (target, looked.1)] {
         let unreachable = &mut out.status.unreachable_since;
         if looked && side.seen.present().is_none() {
@@ -350,9 +415,10 @@ fn can_roll_back(status: &DisasterOperationStatus, failed: StepName) -> bool {
         && !status.resumed
         && match failed {
             StepName::ScaleUpTarget | StepName::CheckReplicas => {
-                conditions::is_true(&status.conditions, condition::SOURCE_FENCED)
+                scaling::source_was_stopped(status)
                     && status.steps.iter().any(|step| {
-                        step.name == StepName::FinalSync && step.state == StepState::Completed
+                        matches!(step.name, StepName::FinalSync | StepName::Sync)
+                            && step.state == StepState::Completed
                     })
             }
             StepName::SwitchRoles => false,
@@ -458,6 +524,8 @@ impl Decision {
             self.status.auto_cancel_status = Some(OperationState::Failed);
             self.status.auto_cancel_completion_time = Some(time(now));
         }
+        // Its result will never be known.
+        (self.status.conditions).retain(|c| c.reason != reason::LAST_SYNC_PENDING);
         self.status.reason = Some(reason.into());
         self.end(
             OperationState::Failed,

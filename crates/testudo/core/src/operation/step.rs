@@ -98,16 +98,20 @@ impl<'a> Step<'a> {
     pub fn run(&mut self, name: StepName) -> Outcome {
         match name {
             StepName::PreCheck if self.is(OperationType::Reprotect) => self.check_reprotect(),
-            StepName::PreCheck => self.check_failover(),
+            StepName::PreCheck => Ok(self.check_failover()? + &self.check_lossless()?),
             StepName::PauseSchedules => self.pause_schedules(),
             StepName::FinalSync => self.final_sync(),
-            StepName::ScaleDownSource => self.scale_down_source(),
+            StepName::ScaleDownSource => {
+                self.check_lossless()?;
+                self.scale_down_source()
+            }
             StepName::ScaleUpTarget => self.scale_up_target(),
             StepName::CheckReplicas => self.check_replicas(),
             StepName::SwitchRoles => self.switch_roles(),
             StepName::ScaleDownTarget => self.scale_down_target(),
-            StepName::ScaleUpSource => self.scale_up_source(),
+            StepName::ScaleUpSource => self.return_to_source(),
             StepName::ResumeSchedules => self.resume_schedules(),
+            StepName::Sync if self.is(OperationType::Failover) => self.last_sync(),
             StepName::Sync => self.sync(),
             StepName::ObserveRoles => self.observe_roles(),
             StepName::RestoreResource => self.restore_resources(),

@@ -7,29 +7,18 @@ use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::operation::{OperationType, reason};
 use serde_json::json;
-use sha2::{Digest, Sha256};
 
 use super::Action;
 use super::step::{Halt, Outcome, Step, fail, skip, wait_on};
 use crate::instance::SyncView;
+use crate::queue;
 
 /// How long a forced failover waits for the final sync from a source that answers.
-const FORCED_SYNC: Duration = Duration::from_mins(5);
+pub(super) const FORCED_SYNC: Duration = Duration::from_mins(5);
 
 impl Step<'_> {
-    /// The trigger of this attempt: the operation's start, with a fraction that sets it apart from any other attempt.
-    /// A run names the trigger that it answers, so no clock decides whether a run is new enough.
     pub(super) fn trigger(&self) -> String {
-        let status = &self.out.status;
-        let attempt = json!([
-            self.seen.operation.metadata.uid,
-            status.retry_count,
-            status.auto_cancel_triggered
-        ]);
-        let hash = Sha256::digest(attempt.to_string());
-        let fraction = u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]) % 1_000_000_000;
-        let start = status.start_time.as_ref().map_or(self.now, |start| start.0);
-        (start + Duration::new(0, fraction)).to_string()
+        queue::trigger(&self.seen.operation).unwrap_or_default()
     }
 
     pub(super) fn wait_for<T>(&self, sync: &SyncView, clause: &str) -> Outcome<T> {
@@ -140,11 +129,14 @@ impl Step<'_> {
 
     /// Has the syncs run once, from a backup that is requested from now on.
     pub(super) fn sync(&mut self) -> Outcome {
-        let left_out = match self.spec.operation_type {
+        self.sync_except(match self.spec.operation_type {
             OperationType::SyncData => Some(Part::Resources),
             OperationType::SyncResource => Some(Part::Data),
             _ => None,
-        };
+        })
+    }
+
+    pub(super) fn sync_except(&mut self, left_out: Option<Part>) -> Outcome {
         let trigger = self.trigger();
         let mut outcome = Ok(format!(
             "Synced from {} to {}.",
@@ -160,9 +152,17 @@ impl Step<'_> {
                 Some(run) if run.succeeded() => {}
                 Some(run) => {
                     let why = run.reason.as_deref().unwrap_or_default();
-                    let command = sync.object(self.namespace()).describe_command();
-                    let problem = Problem::new(format!("{sync} failed"), why).run(command);
-                    return fail(reason::SYNC_FAILED, problem);
+                    let problem = Problem::new(format!("{sync} failed"), why);
+                    // The sync keeps the details only until its next run.
+                    let is_latest =
+                        sync.status.run.is_none() && sync.status.history.last() == Some(run);
+                    let message = match sync.status.message.as_ref().filter(|_| is_latest) {
+                        Some(details) => format!("{problem} {details}"),
+                        None => problem
+                            .run(sync.object(self.namespace()).describe_command())
+                            .into(),
+                    };
+                    return fail(reason::SYNC_FAILED, message);
                 }
                 None => {
                     if sync.trigger.manual.as_ref() != Some(&trigger) {

@@ -4,24 +4,32 @@ use farshore_common::{conditions, words};
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::operation::DisasterOperationStatus;
 use farshore_testudo_api::operation::condition::{
-    MIXED_RECOVERY_POINTS, SOURCE_FENCED, STANDBY_DIFFERS, TARGET_FENCED, VOLUMES_LEFT_BEHIND,
+    LOSSLESS, MIXED_RECOVERY_POINTS, SOURCE_FENCED, STANDBY_DIFFERS, TARGET_FENCED,
+    VOLUMES_LEFT_BEHIND,
 };
-use farshore_testudo_api::sync::condition::{DIFFERENCES, STALE_FILES, VOLUMES_SKIPPED};
+use farshore_testudo_api::sync::condition::{STALE_FILES, VOLUMES_SKIPPED, differences};
 use farshore_testudo_api::sync::reason::VOLUMES_NOT_BACKED_UP;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::step::Step;
+use crate::recoverable::STANDBY_INCOMPLETE;
 
 /// The conditions that warn, the gravest first.
 pub(super) fn of(status: &DisasterOperationStatus) -> impl Iterator<Item = &Condition> {
     let get = |type_| conditions::get(&status.conditions, type_);
-    let fences = [SOURCE_FENCED, TARGET_FENCED]
+    let guarantees = [SOURCE_FENCED, TARGET_FENCED, LOSSLESS]
         .map(get)
         .into_iter()
         .flatten();
-    let others = [VOLUMES_LEFT_BEHIND, MIXED_RECOVERY_POINTS, STANDBY_DIFFERS].map(get);
-    fences
-        .filter(|fence| fence.status != "True")
+    let others = [
+        VOLUMES_LEFT_BEHIND,
+        MIXED_RECOVERY_POINTS,
+        STANDBY_DIFFERS,
+        STANDBY_INCOMPLETE,
+    ]
+    .map(get);
+    guarantees
+        .filter(|guarantee| guarantee.status != "True")
         .chain(others.into_iter().flatten())
 }
 
@@ -60,11 +68,18 @@ impl Step<'_> {
         let found: Vec<_> = syncs
             .both()
             .flat_map(|sync| &sync.status.conditions)
-            .filter(|c| c.type_ == STALE_FILES || DIFFERENCES.contains(&&*c.type_))
+            .filter(|c| c.type_ == STALE_FILES || differences().any(|type_| type_ == c.type_))
             .collect();
         if let Some(first) = found.first() {
             let messages: Vec<_> = found.iter().map(|c| &*c.message).collect();
             self.warn(STANDBY_DIFFERS, &first.type_, messages.join(" "));
+        }
+    }
+
+    /// A last sync may have copied what the one before it left.
+    pub(super) fn forget_standby_warnings(&mut self) {
+        for type_ in [VOLUMES_LEFT_BEHIND, MIXED_RECOVERY_POINTS, STANDBY_DIFFERS] {
+            conditions::remove(&mut self.out.status.conditions, type_);
         }
     }
 

@@ -11,7 +11,7 @@ use farshore_testudo_api::app_restore::reason::RESTORE_FAILED;
 use farshore_testudo_api::app_restore::{AppRestore, Part};
 use farshore_testudo_api::sync::{Cause, Run, reason};
 
-use super::{Pass, Step, templates};
+use super::{Pass, Step, last, templates};
 use crate::readiness::Fault;
 
 impl Pass<'_> {
@@ -56,7 +56,8 @@ impl Pass<'_> {
             .instance
             .as_ref()
             .and_then(|i| i.status.as_ref()?.standby_unlock_time.as_ref());
-        let locked = observed.is_locked() || unlocked.is_some_and(|at| *at > run.start_time);
+        let locked = (observed.is_locked() && !observed.is_last_sync(&run.manual))
+            || unlocked.is_some_and(|at| *at > run.start_time);
         let repair = observed.wants_repair() && observed.sync.status.torn.is_some();
         turned || (run.trigger != Cause::Repair && (locked || repair))
     }
@@ -106,14 +107,14 @@ impl Pass<'_> {
                     request_at: run.backup_time.clone(),
                     target_backup: None,
                 };
+                let mut template =
+                    templates::backup(sync.part, instance, &run.storage_repository, &sync.excluded);
+                if observed.is_last_sync(&run.manual) {
+                    last::adapt_backup(&mut template, &sync.instance);
+                }
                 self.out.step = Some(Step::RequestBackup(Box::new(AppBackupSpec {
                     cluster: run.source_cluster.clone(),
-                    template: templates::backup(
-                        sync.part,
-                        instance,
-                        &run.storage_repository,
-                        &sync.excluded,
-                    ),
+                    template,
                     action: Some(action),
                     timeout: templates::timeout(instance),
                     ..AppBackupSpec::default()

@@ -4,6 +4,9 @@
 //! dies finds the same backup and the same restore again.
 
 mod advance;
+pub mod downtime;
+pub mod follow;
+pub mod last;
 mod outcome;
 pub mod record;
 pub mod retention;
@@ -18,7 +21,7 @@ use std::time::Duration;
 
 use farshore_common::meta;
 use farshore_common::{Note, conditions};
-use farshore_testudo_api::app_backup::{AppBackup, AppBackupSpec};
+use farshore_testudo_api::app_backup::{AppBackup, AppBackupSpec, PODS_MAY_BE_FROZEN};
 use farshore_testudo_api::app_restore::{AppRestore, AppRestoreSpec, Part};
 use farshore_testudo_api::config::DisasterConfigSpec;
 use farshore_testudo_api::instance::DisasterInstance;
@@ -147,6 +150,8 @@ pub struct Observed {
     pub restore: Option<AppRestore>,
     /// Both clusters, or why no run can begin. Read only when a run with a backup is [`Self::due`].
     pub inventory: Option<Result<Inventory, Fault>>,
+    /// The trigger of the [`last`] sync that a lossless failover waits for.
+    pub last_sync: Option<String>,
 }
 
 impl Observed {
@@ -157,6 +162,11 @@ impl Observed {
             .as_ref()
             .map(|c| (&*c.source_cluster, &*c.target_cluster));
         self.instance.as_ref()?.roles().or(fallback)
+    }
+
+    /// Whether this value of `trigger.manual` asks for a last sync, which runs although the standby is locked.
+    fn is_last_sync(&self, manual: &Option<String>) -> bool {
+        manual.is_some() && *manual == self.last_sync
     }
 
     /// Whether a failover has taken the standby.
@@ -215,6 +225,8 @@ pub fn decide(observed: &Observed) -> Decision {
         }
         None => pass.warn(condition::INVALID_TRIGGER, None),
     }
+    let frozen = observed.backup.as_ref().and_then(AppBackup::frozen_pods);
+    pass.warn(PODS_MAY_BE_FROZEN, frozen.map(Into::into));
     match (sync.status.run.clone(), observed.due()) {
         (Some(run), _) => pass.advance(run),
         (None, Some(cause)) => pass.start(cause),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use farshore_common::object::{find, label, matches, name, namespace, path, text, volumes_of};
-use farshore_common::{LABEL_LIMIT, conditions, words};
+use farshore_common::{LABEL_LIMIT, conditions, meta, words};
 use farshore_testudo_api::app_restore::reason::BUILD_RESTORE_SPEC_FAILED;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume};
 use farshore_testudo_api::config::DisasterConfigSpec;
@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
-use super::{Pass, templates};
+use super::{Pass, last, templates};
 use crate::app_restore::skeleton;
 use crate::location;
 use crate::modifiers::{ClassKind, Direction, check_classes};
@@ -110,7 +110,9 @@ impl Inventory {
             let uses = |pod| {
                 namespace(pod) == namespace(claim) && volumes_of(pod, name(claim)).next().is_some()
             };
-            self.pods.iter().any(|pod| uses(pod) && selects(pod))
+            let name = meta::name(&instance.metadata);
+            (self.pods.iter())
+                .any(|pod| uses(pod) && (selects(pod) || last::is_source_pod(pod, name)))
         };
         self.objects
             .iter()
@@ -351,6 +353,14 @@ impl<'a> Pass<'a> {
                 .is_none_or(|run| run.backup_name.is_none()),
             drill: None,
         };
-        templates::restore(&request).map_err(|why| Fault::new(BUILD_RESTORE_SPEC_FAILED, why))
+        let mut spec = templates::restore(&request)
+            .map_err(|why| Fault::new(BUILD_RESTORE_SPEC_FAILED, why))?;
+        // A repair may be of a last sync.
+        if sync.part == Part::Data
+            && (run.trigger == Cause::Repair || self.observed.is_last_sync(&run.manual))
+        {
+            last::adapt_restore(&mut spec);
+        }
+        Ok(spec)
     }
 }

@@ -28,6 +28,7 @@ impl SyncEnv {
             config: from_value(json!({"sourceCluster": "east", "targetCluster": "west", "storageRepository": "s3"})).unwrap(),
             backup: None,
             restore: None,
+            last_sync: None,
             inventory: Some(Ok(Inventory { objects: vec![json!({})], ..Inventory::default() })),
         })
     }
@@ -305,10 +306,13 @@ fn retention_spares_the_first_of_the_hour_the_restore_point_and_what_a_drill_rea
 }
 
 #[test]
-fn a_drill_updates_and_clears_volume_name_only_when_mapped() {
+fn a_drill_updates_and_clears_volume_name() {
     let mut env = SyncEnv::new();
     env.run(succeeded(&[]));
-    for (to, namespaces) in [("shop", Value::Null), ("drill", json!(["shop", "drill"]))] {
+    for (to, namespaces) in [
+        ("shop", json!(["shop"])),
+        ("drill", json!(["shop", "drill"])),
+    ] {
         let mapping = BTreeMap::from([("shop".into(), to.into())]);
         let spec = templates::restore(&templates::Request {
             part: Part::Data,

@@ -64,7 +64,7 @@ impl Observed {
             None
         } else if self.wants_repair() {
             Some(Cause::Repair)
-        } else if !self.is_locked()
+        } else if (!self.is_locked() || self.is_last_sync(&sync.trigger.manual))
             && sync.manual().is_some()
             && sync.trigger.manual != status.observed_manual
         {

@@ -1,5 +1,6 @@
 //! Carries out an operation's writes.
 
+use farshore_common::object;
 use farshore_testudo_api::app_restore::AppRestore;
 use farshore_testudo_api::operation::DisasterOperation;
 use farshore_testudo_core::kinds;
@@ -43,6 +44,14 @@ async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Res
                 .json(workload.kind.api(), &workload.namespace);
             workloads.merge(&workload.name, &patch).await
         }
+        Action::RecordPods(pods) => super::lossless::record(cx, operation, &pods).await,
+        Action::CreatePod { cluster, pod } => {
+            let pods = cx
+                .cluster(&cluster)
+                .await
+                .json(kinds::POD, object::namespace(&pod));
+            pods.create(&pod).await.map(drop)
+        }
         Action::DeletePod {
             cluster,
             pod,
@@ -56,8 +65,9 @@ async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Res
             cluster,
             name,
             labels,
+            annotations,
         } => {
-            let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}});
+            let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels, "annotations": annotations}});
             let namespaces = cx.cluster(&cluster).await.json(kinds::NAMESPACE, "");
             namespaces.create(&namespace).await.map(drop)
         }
@@ -70,8 +80,15 @@ async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Res
             cx.hub::<AppRestore>().create(&restore).await.map(drop)
         }
         Action::DeleteRestore(name) => cx.hub::<AppRestore>().delete(&name).await,
-        Action::CreateOperation(mut child) => {
+        Action::CreateOperation {
+            operation: mut child,
+            lossless,
+        } => {
             child.owner_references_mut().extend(owner());
+            let mut child = json!(child);
+            if lossless {
+                child["spec"]["lossless"] = true.into();
+            }
             cx.hub::<DisasterOperation>().create(&child).await.map(drop)
         }
         Action::PatchOperation(name, spec) => {

@@ -1,6 +1,7 @@
 //! Reconciles DisasterOperations.
 
 mod act;
+mod lossless;
 mod observe;
 
 use std::time::Duration;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
-use farshore_testudo_core::operation::{decide, drill_steps, expiry, levels};
+use farshore_testudo_core::operation::{decide, drill_steps, expiry, levels, poll_interval};
 use farshore_testudo_core::schedule;
 use kube::ResourceExt;
 use serde_json::json;
@@ -16,6 +17,9 @@ use serde_json::json;
 use crate::{Context, Requeue, Result};
 
 pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) -> Result<Requeue> {
+    if Box::pin(lossless::clean_up(cx, &mut operation)).await? {
+        return Ok(Requeue::Change);
+    }
     if operation.has_ended() {
         return expire(cx, &operation).await;
     }
@@ -31,6 +35,8 @@ pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) ->
             .await?;
         return Ok(Requeue::Change);
     }
+
+    lossless::hold(cx, &mut operation).await?;
 
     // All that a DisasterDrill has made has one label, whichever member it is of.
     let by_label = operation.spec.operation_type == OperationType::DrillCleanup
@@ -52,7 +58,11 @@ pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) ->
     }
     cx.write_status(&mut operation, &decision.status).await?;
     cx.publish(&operation, &decision.notes).await;
-    Ok(Requeue::After(cx.settings().step_interval))
+    Ok(Requeue::After(poll_interval(
+        &operation,
+        &cx.settings(),
+        cx.now(),
+    )))
 }
 
 async fn expire(cx: &Context, operation: &DisasterOperation) -> Result<Requeue> {

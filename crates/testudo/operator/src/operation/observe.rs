@@ -5,12 +5,17 @@ use farshore_testudo_api::drill::DisasterDrill;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
+use farshore_testudo_api::operation_settings::OperationSettings;
 use farshore_testudo_core::instance::Syncs;
-use farshore_testudo_core::operation::{Observed, drill_steps, levels, looks_at, step_at_work};
+use farshore_testudo_core::operation::{
+    Observed, checks, drill_steps, levels, looks_at, step_at_work,
+};
+use futures::future::{join, ready};
 use kube::ResourceExt;
 
+use super::lossless;
 use crate::application::{self, Depth};
-use crate::{Context, Result, group, instance, sync};
+use crate::{Context, Result, group, instance, recoverable, sync};
 
 pub(super) async fn group(
     cx: &Context,
@@ -22,11 +27,22 @@ pub(super) async fn group(
         Some(group) => group::members(&cx.unwatched(), group).await?,
         None => Vec::new(),
     };
+    let mut members = Vec::new();
+    for member in instances
+        .iter()
+        .filter(|member| checks::needs_member(operation, member))
+    {
+        members.push((member, instance::syncs(&cx.unwatched(), member).await?));
+    }
     Ok(levels::Observed {
+        standbys: recoverable::for_members(cx, &members).await?,
         operation: operation.clone(),
         group,
         instances,
         operations: cx.hub().list("").await?,
+        lossless: (cx.hub::<OperationSettings>().list("").await?.into_iter())
+            .filter_map(|settings| settings.metadata.name.filter(|_| settings.spec.lossless))
+            .collect(),
     })
 }
 
@@ -50,7 +66,9 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Res
         record: None,
         source: Seen::Unknown("not looked at".into()),
         target: Seen::Unknown("not looked at".into()),
+        standby: None,
         drill: drill(cx, operation, instance.as_ref()).await?,
+        lossless: lossless::from_spec(cx, operation).await?,
         settings: cx.settings(),
         instance,
     };
@@ -65,7 +83,7 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Res
         return Ok(seen);
     };
     let (source, target) = step_at_work(status)
-        .map(|step| looks_at(step.name))
+        .map(|step| looks_at(operation.spec.operation_type, step.name))
         .unwrap_or_default();
     let namespaces = match &operation.spec.drill_config {
         Some(drill) if operation.spec.operation_type == OperationType::Drill => {
@@ -75,13 +93,30 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Res
         }
         _ => instance.spec.namespaces.clone(),
     };
-    if source && let Some(cluster) = &status.source_cluster {
-        seen.source = application::look(cx, cluster, instance, &namespaces, Depth::Pods).await;
+    // Such a step costs dozens of requests that no cache serves. A first pass on cached reads would repeat them all.
+    if source && target {
+        cx.confirm().await;
     }
-    if target && let Some(cluster) = &status.target_cluster {
-        seen.target = application::look(cx, cluster, instance, &namespaces, Depth::Pods).await;
+    let [on_source, on_target] = [
+        (source, &status.source_cluster),
+        (target, &status.target_cluster),
+    ]
+    .map(|(wanted, cluster)| match cluster {
+        Some(cluster) if wanted => {
+            application::look(cx, cluster, instance, &namespaces, Depth::Pods)
+        }
+        _ => Box::pin(ready(Seen::Unknown("not looked at".into()))),
+    });
+    (seen.source, seen.target) = join(on_source, on_target).await;
+    if target {
         seen.record = sync::replica_record(cx, &seen.syncs.resources.name).await?;
     }
+    let (standby, lossless) = join(
+        recoverable::for_operation(cx, &seen),
+        Box::pin(lossless::observe(cx, &seen)),
+    )
+    .await;
+    (seen.standby, seen.lossless) = (standby?, lossless?);
     Ok(seen)
 }
 
@@ -92,12 +127,7 @@ async fn drill(
 ) -> Result<drill_steps::Observed> {
     let mut seen = drill_steps::Observed::default();
     let clusters = match operation.spec.operation_type {
-        OperationType::Drill => Vec::from_iter(
-            operation
-                .status
-                .as_ref()
-                .and_then(|status| status.target_cluster.clone()),
-        ),
+        OperationType::Drill => drill_steps::clusters(operation, instance),
         OperationType::DrillCleanup => clusters_to_clean(cx, operation, instance).await?,
         _ => return Ok(seen),
     };

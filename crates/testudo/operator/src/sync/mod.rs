@@ -1,5 +1,6 @@
 //! The reconciler of DataSyncs and ResourceSyncs.
 
+mod follow;
 mod observe;
 mod retention;
 
@@ -35,7 +36,9 @@ where
         return Ok(Requeue::Change);
     }
     cx.add_finalizer(&mut object, finalizer).await?;
-    let observed = Box::pin(observe::observe(cx, sync)).await?;
+    let mut observed = Box::pin(observe::observe(cx, sync)).await?;
+    let notes = Box::pin(follow::after_restore(cx, &mut observed)).await;
+    cx.publish(&object, &notes).await;
     let decision = decide(&observed);
     if let Some(step) = &decision.step
         && let Err(error) = Box::pin(act(cx, &observed.sync, step)).await

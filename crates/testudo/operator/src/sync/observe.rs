@@ -3,19 +3,24 @@
 use farshore_common::Problem;
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
+use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::sync::{Cause, reason};
-use farshore_testudo_api::{Cluster, DisasterConfig, DisasterInstance, StorageRepository};
+use farshore_testudo_api::{
+    Cluster, DisasterConfig, DisasterInstance, DisasterOperation, StorageRepository,
+};
 use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
-use farshore_testudo_core::kinds;
 use farshore_testudo_core::readiness::Fault;
 use farshore_testudo_core::sync::{AnySync, Inventory, Observed};
+use farshore_testudo_core::{kinds, queue};
 
 use crate::{Context, Result};
 
 pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
     let instance = cx.hub::<DisasterInstance>().get(&sync.instance).await?;
+    let last_sync = last_sync(cx, instance.as_ref()).await?;
     let mut observed = Observed {
         sync,
+        last_sync,
         settings: cx.settings(),
         instance,
         config: None,
@@ -24,6 +29,7 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
         inventory: None,
         now: cx.now(),
     };
+    observed.backup = cx.hub().get(&observed.sync.app_backup()).await?;
     let due = observed.due();
     if due.is_none() && observed.sync.status.run.is_none() {
         return Ok(observed);
@@ -35,7 +41,6 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
             .await?;
         observed.config = config.map(|config| config.spec);
     }
-    observed.backup = cx.hub().get(&observed.sync.app_backup()).await?;
     if let Some(run) = &observed.sync.status.run {
         observed.restore = cx.hub().get(&observed.sync.app_restore(run)).await?;
     } else if due != Some(Cause::Repair)
@@ -55,6 +60,16 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
         });
     }
     Ok(observed)
+}
+
+async fn last_sync(cx: &Context, instance: Option<&DisasterInstance>) -> Result<Option<String>> {
+    let locked = instance.filter(|instance| instance.standby_lock() == Some(StandbyLock::Failover));
+    let Some(current) = locked.and_then(DisasterInstance::current_operation) else {
+        return Ok(None);
+    };
+    let holder = cx.hub::<DisasterOperation>().get(&current.name).await?;
+    let holder = holder.filter(|holder| holder.metadata.uid.as_ref() == Some(&current.uid));
+    Ok(holder.as_ref().and_then(queue::last_sync_trigger))
 }
 
 async fn not_ready(

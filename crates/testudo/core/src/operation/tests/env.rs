@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::queue;
-use farshore_common::meta::time;
+use farshore_common::meta::{name, time};
 use farshore_common::{Seen, conditions};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::config::DisasterConfig;
@@ -18,7 +18,8 @@ use serde_json::{Value, json};
 
 use crate::application::{Application, WorkloadKind};
 use crate::instance::{self, Syncs};
-use crate::operation::{Action, Observed, decide, looks_at, step_at_work};
+use crate::operation::{Action, Observed, decide, looks_at, lossless, step_at_work};
+use crate::recoverable::Report;
 
 const MOMENT: Duration = Duration::from_secs(5);
 
@@ -41,6 +42,10 @@ pub struct OperationEnv {
     pub down: BTreeSet<&'static str>,
     /// Pods there neither end nor become ready.
     pub stuck: BTreeSet<&'static str>,
+    /// What a check of the standby finds.
+    pub standby: Option<Report>,
+    /// The names of the operations with `spec.lossless`.
+    pub lossless: BTreeSet<String>,
     /// Whether an operation has said that a side may still run.
     warned: bool,
 }
@@ -74,6 +79,8 @@ impl OperationEnv {
             clusters: [("east", application(3)), ("west", application(0))].into(),
             down: BTreeSet::new(),
             stuck: BTreeSet::new(),
+            standby: None,
+            lossless: BTreeSet::new(),
             warned: false,
         };
         env.settle();
@@ -115,6 +122,9 @@ impl OperationEnv {
         let mut operation: DisasterOperation =
             object(&format!("{kind}-{}", self.now.as_second()), spec);
         operation.metadata.creation_timestamp = Some(time(self.now));
+        if switches.contains(&"lossless") {
+            self.lossless.insert(name(&operation.metadata).into());
+        }
         self.operations.push(operation);
         self.operations.len() - 1
     }
@@ -152,8 +162,12 @@ impl OperationEnv {
     }
 
     /// The world at each moment of an operation.
-    pub fn moments_of(mut self, kind: &str) -> Vec<Self> {
-        let operation = self.begin(kind, &[]);
+    pub fn moments_of(self, kind: &str) -> Vec<Self> {
+        self.moments_with(kind, &[])
+    }
+
+    pub fn moments_with(mut self, kind: &str, switches: &[&str]) -> Vec<Self> {
+        let operation = self.begin(kind, switches);
         let mut all = Vec::new();
         while !self.operations[operation].has_ended() {
             all.push(self.clone());
@@ -210,6 +224,7 @@ impl OperationEnv {
             operations: self.operations.clone(),
             applications: roles.map(|(a, b)| [self.look(a), self.look(b)]),
             rivals: None,
+            standby: None,
         };
         let decision = instance::decide(&seen, self.now);
         self.instance.status = Some(decision.status);
@@ -223,7 +238,10 @@ impl OperationEnv {
 
     fn run_syncs(&mut self) {
         let (source, target) = self.instance.roles().unwrap();
+        let last =
+            queue::holder(&self.instance, &self.operations).and_then(queue::last_sync_trigger);
         for sync in [&mut self.syncs.data, &mut self.syncs.resources] {
+            let is_last = last.is_some() && sync.trigger.manual == last;
             let status = &mut sync.status;
             let asked = status.state.is_none() || status.observed_manual != sync.trigger.manual;
             if let Some(mut run) = status
@@ -248,7 +266,12 @@ impl OperationEnv {
             } else if status.observed_repair != sync.trigger.repair {
                 status.observed_repair = sync.trigger.repair.clone();
                 status.torn.take_if(|_| !self.down.contains("store"));
-            } else if status.run.is_none() && asked && !self.instance.standby_locked() {
+            } else if status.run.is_none() && asked && (is_last || !self.instance.standby_locked())
+            {
+                assert!(
+                    !is_last || self.clusters[source].pods.is_empty(),
+                    "a last sync of a running source"
+                );
                 assert!(
                     self.warned || self.clusters[target].pods.is_empty(),
                     "a sync into the live cluster {target}"
@@ -270,11 +293,12 @@ impl OperationEnv {
         }
         let status = self.status(operation);
         let (source, target) = step_at_work(&status)
-            .map(|step| looks_at(step.name))
+            .map(|step| looks_at(self.operations[operation].spec.operation_type, step.name))
             .unwrap_or_default();
         let look = |wanted, cluster: &Option<String>| {
             self.look(cluster.as_deref().filter(|_| wanted).unwrap_or_default())
         };
+        let is_before_stop = conditions::get(&status.conditions, "SourceFenced").is_none();
         let seen = Observed {
             operation: self.operations[operation].clone(),
             instance: Some(self.instance.clone()),
@@ -284,7 +308,15 @@ impl OperationEnv {
             record: self.record.clone(),
             source: look(source, &status.source_cluster),
             target: look(target, &status.target_cluster),
+            standby: self.standby.clone().filter(|_| is_before_stop),
             drill: Default::default(),
+            lossless: lossless::Observed {
+                wanted: self
+                    .lossless
+                    .contains(name(&self.operations[operation].metadata)),
+                source: Some(look(source, &status.source_cluster).map_into(|_| Default::default())),
+                ..Default::default()
+            },
             settings: Default::default(),
         };
         let decision = decide(&seen, self.now);

@@ -1,7 +1,9 @@
 //! Operations from end to end. At every moment [`OperationEnv`] checks that one operation is at work, that the application is not
 //! started on two clusters without a warning, and that no sync meets it.
 
+mod checks;
 mod env;
+mod lossless;
 mod parts;
 mod warnings;
 

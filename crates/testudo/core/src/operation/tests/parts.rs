@@ -30,7 +30,7 @@ fn an_application_is_what_the_selector_selects_and_what_that_makes() {
             json!({"metadata": meta("migrate", "shop"), "status": done}),
         ),
     ];
-    let pod = |name, app, phase: &str| json!({"metadata": meta(name, app), "spec": {"volumes": [{"persistentVolumeClaim": {}}]}, "status": {"phase": phase}});
+    let pod = |name, app, phase: &str| json!({"metadata": meta(name, app), "spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}, "status": {"phase": phase}});
     let pods = [
         pod("a", "run", "Pending"),
         pod("b", "run", "Failed"),
@@ -62,7 +62,8 @@ fn a_drill_goes_only_into_namespaces_of_its_own() {
         ("west", "new", "allowed"),
         ("west", "mine", "allowed"),
         ("north", "shop", "allowed"),
-        ("east", "new", "is the primary"),
+        ("east", "new", "allowed"),
+        ("east", "shop", "holds the application"),
         ("west", "shop", "holds the standby"),
         ("west", "blog", "not created by this drill"),
         ("west", "theirs", "not created by this drill"),
@@ -78,6 +79,8 @@ fn a_drill_goes_only_into_namespaces_of_its_own() {
 /// The members that were begun together, in order, and how the whole ended.
 fn waves(policy: Value, failing: &str) -> String {
     let mut seen = levels::Observed {
+        standbys: Vec::new(),
+        lossless: Default::default(),
         operation: object(
             "op",
             json!({"operationType": "failover", "groupName": "all"}),
@@ -97,7 +100,11 @@ fn waves(policy: Value, failing: &str) -> String {
             let decision = levels::decide(&seen, Timestamp::UNIX_EPOCH);
             seen.operation.status = Some(decision.status);
             for action in decision.actions {
-                let Action::CreateOperation(mut child) = action else {
+                let Action::CreateOperation {
+                    operation: mut child,
+                    ..
+                } = action
+                else {
                     panic!("{action:?}")
                 };
                 child.metadata.owner_references = from_value(json!([{"uid": "op"}])).unwrap();
@@ -146,6 +153,8 @@ fn a_group_neither_crosses_its_members_nor_undoes_those_that_never_moved() {
         let mut moved = super::reversed().instance;
         moved.metadata.name = Some("db".into());
         let mut seen = levels::Observed {
+            standbys: Vec::new(),
+            lossless: Default::default(),
             operation: object("op", json!({"operationType": kind, "groupName": "all"})),
             group: Some(object("all", json!({"levels": [["shop", "db"]]}))),
             instances: vec![paused.instance, moved],

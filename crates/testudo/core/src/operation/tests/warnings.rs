@@ -51,6 +51,8 @@ fn a_group_says_which_member_may_still_run_on_the_source() {
     member.name = Some("op-shop".into());
     member.owner_references = from_value(json!([{"uid": "op"}])).unwrap();
     let mut seen = levels::Observed {
+        standbys: Vec::new(),
+        lossless: Default::default(),
         operation: object(
             "op",
             json!({"operationType": "failover", "groupName": "all"}),

@@ -1,1 +1,513 @@
-//! A planned failover that loses no write.
+//! Lossless failovers of an application that writes all the time.
+
+use anyhow::Result;
+use farshore_lab::objects::{condition, items, name_of, text};
+use farshore_lab::scenario::{engine, slow_down, until};
+use farshore_lab::simulators::apps::WRITER;
+use farshore_testudo_lab::{App, User};
+use serde_json::{Value, json};
+
+use super::operations::reaches;
+use super::{CheckedUser, lab, pass};
+
+const INSTANCE: &str = "DisasterInstance";
+const OPERATION: &str = "DisasterOperation";
+const SOURCE_PODS: &str = "testudo.softcdata.com/last-sync";
+
+fn lossless() -> Value {
+    json!({"lossless": true})
+}
+
+async fn protected_db() -> Result<CheckedUser> {
+    let user = lab().await?;
+    user.protect(&App::new("shop").stateful_set("db", 1), json!({}))
+        .await?;
+    Ok(user)
+}
+
+/// The PVCs on which the application last started on `target` with other contents than the stopped `source` has.
+fn lost(user: &User, source: &str, target: &str) -> Vec<String> {
+    let starts = user.apps(target).starts();
+    let mut left = user.files(source, "shop");
+    assert!(!left.is_empty());
+    left.retain(|claim, files| {
+        let start = starts.iter().rfind(|start| start.claim == *claim);
+        start.is_none_or(|start| start.found != *files)
+    });
+    left.into_keys().collect()
+}
+
+/// The status of the condition `Lossless`.
+fn verdict(status: &Value) -> String {
+    text(&condition(&json!({"status": status}), "Lossless")["status"]).into()
+}
+
+fn step<'a>(status: &'a Value, name: &str) -> &'a Value {
+    items(&status["steps"])
+        .find(|step| step["name"] == name)
+        .unwrap()
+}
+
+async fn source_pods(user: &User, cluster: &str) -> Result<Vec<Value>> {
+    Ok(user
+        .objects(cluster, "Pod", "shop")
+        .list(SOURCE_PODS)
+        .await?)
+}
+
+/// Begins a lossless failover, and holds its last backup in Velero.
+async fn in_last_backup(user: &User, more: Value) -> Result<String> {
+    let name = user
+        .begin(
+            "shop",
+            "failover",
+            farshore_chart::merged(&lossless(), &more),
+        )
+        .await?;
+    reaches(user, &name, "ScaleDownSource").await?;
+    hold_backups(user, true);
+    user.in_state("DataSync", "dr-ds-shop", "InProgress")
+        .await?;
+    assert!(user.places("shop").is_empty());
+    assert!(!source_pods(user, "east").await?.is_empty());
+    Ok(name)
+}
+
+fn hold_backups(user: &User, on: bool) {
+    let velero = &user.testudo.site("east").velero;
+    velero.switch(|s| s.hold_backups_in = on.then(|| "InProgress".into()));
+}
+
+async fn is_back_on_east(user: &User) -> Result<()> {
+    let status = user.in_state(INSTANCE, "shop", "Protected").await?;
+    assert_eq!(status["primaryCluster"], "east");
+    assert_eq!(user.places("shop"), ["east"]);
+    assert_eq!(source_pods(user, "east").await?, [] as [Value; 0]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_plain_failover_loses_writes_and_a_lossless_one_does_not() -> Result<()> {
+    let user = lab().await?;
+    user.protect(&App::shop(), json!({})).await?;
+    let plain = user.operate("shop", "failover", json!({})).await?;
+    assert_eq!(lost(&user, "east", "west"), ["data-db-0", "web"]);
+    assert_eq!((items(&plain["steps"]).len(), &*verdict(&plain)), (7, ""));
+    user.operate("shop", "reprotect", json!({})).await?;
+    user.in_state(INSTANCE, "shop", "Protected").await?;
+
+    let instance = user.hub(INSTANCE).get("shop").await?;
+    let estimate = text(&condition(&instance, "ExpectedDowntime")["message"]);
+    assert!(
+        estimate.contains("stops the application for about"),
+        "{instance}"
+    );
+    let name = user.begin("shop", "failover", lossless()).await?;
+    reaches(&user, &name, "ScaleUpTarget").await?;
+    assert_eq!(source_pods(&user, "west").await?, [] as [Value; 0]);
+    let status = user.ended(&name).await?;
+    assert_eq!(verdict(&status), "True", "{status}");
+    assert_eq!(lost(&user, "west", "east"), [] as [&str; 0]);
+    assert!(text(&step(&status, "PreCheck")["message"]).contains(estimate));
+    assert!(
+        text(&status["recoveryPoint"]) >= text(&step(&status, "ScaleDownSource")["completionTime"])
+    );
+
+    user.operate("shop", "undo", json!({})).await?;
+    user.in_state(INSTANCE, "shop", "Protected").await?;
+    assert_eq!(user.places("shop"), ["west"]);
+    Ok(())
+}
+
+/// An application whose PVCs are selected only through its pods, under everything that can refuse or misuse another pod.
+fn demanding() -> App {
+    let object = |kind: &str, name: &str, spec: Value| json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "spec": spec});
+    let mut app = App::shop()
+        .claim("cache")
+        .with(object("Service", "all", json!({"selector": {"part-of": "shop"}, "publishNotReadyAddresses": true, "ports": [{"port": 80}]})))
+        .with(object("ResourceQuota", "full", json!({"hard": {"pods": "2", "limits.memory": "64Mi"}})));
+    for (kind, name) in [("StatefulSet", "db"), ("Deployment", "web")] {
+        let workload = app.manifest(kind, name);
+        workload["metadata"]["labels"]["part-of"] = json!("shop");
+        workload["spec"]["template"]["metadata"]["labels"]["part-of"] = json!("shop");
+        let spec = app.pod_spec(kind, name);
+        spec["securityContext"] = json!({"runAsNonRoot": true, "fsGroup": 999, "seccompProfile": {"type": "RuntimeDefault"}});
+        spec["imagePullSecrets"] = json!([{"name": "registry"}]);
+        spec["nodeSelector"] = json!({"kubernetes.io/os": "linux"});
+        let container = &mut spec["containers"][0];
+        container["securityContext"] =
+            json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}});
+        container["resources"] = json!({"limits": {"memory": "32Mi"}});
+    }
+    let db = &mut app.manifest("StatefulSet", "db")["spec"];
+    db["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
+    db["volumeClaimTemplates"][0]["spec"]["accessModes"] = json!(["ReadWriteOncePod"]);
+    db["template"]["metadata"]["annotations"] =
+        json!({"pre.hook.backup.velero.io/command": "[\"true\"]"});
+    let web = &mut app.manifest("Deployment", "web")["spec"]["template"];
+    web["metadata"]["annotations"] = json!({"backup.velero.io/backup-volumes-excludes": "cache"});
+    let push = |list: &mut Value, item| list.as_array_mut().unwrap().push(item);
+    push(
+        &mut web["spec"]["volumes"],
+        json!({"name": "cache", "persistentVolumeClaim": {"claimName": "cache"}}),
+    );
+    push(
+        &mut web["spec"]["containers"][0]["volumeMounts"],
+        json!({"name": "cache", "mountPath": "/cache"}),
+    );
+    app
+}
+
+#[tokio::test(start_paused = true)]
+async fn source_pods_fit_where_the_application_did_and_take_neither_its_traffic_nor_its_backup_hooks()
+-> Result<()> {
+    let user = lab().await?;
+    let exec = json!([{"exec": {"container": "main", "command": ["true"]}}]);
+    let instance = json!({
+        "labelSelector": {"matchLabels": {"part-of": "shop"}},
+        "veleroHooks": {
+            "dataBackup": {"resources": [{"name": "freeze", "pre": exec}]},
+            "dataRestore": {"resources": [{"name": "check", "labelSelector": {"matchLabels": {"app": "db"}}, "postHooks": exec}]},
+        },
+    });
+    user.protect(&demanding(), instance).await?;
+    let restricted =
+        json!({"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}});
+    user.objects("east", "Namespace", "")
+        .patch("shop", restricted)
+        .await?;
+
+    let name = in_last_backup(&user, json!({})).await?;
+    let pods = source_pods(&user, "east").await?;
+    assert_eq!(
+        pods.iter().map(name_of).collect::<Vec<_>>(),
+        ["last-sync-cache", "last-sync-data-db-0"]
+    );
+    assert_eq!(
+        user.objects("east", "Pod", "shop")
+            .list("part-of")
+            .await?
+            .len(),
+        0
+    );
+    for pod in &pods {
+        assert!(pod["metadata"]["ownerReferences"].is_null());
+        let spec = &pod["spec"];
+        assert_eq!(spec["imagePullSecrets"][0]["name"], "registry");
+        assert_eq!(spec["nodeSelector"]["kubernetes.io/os"], "linux");
+        assert_eq!(spec["securityContext"]["fsGroup"], 999);
+        assert_eq!(
+            spec["securityContext"]["fsGroupChangePolicy"],
+            "OnRootMismatch"
+        );
+        assert_eq!(
+            spec["containers"][0]["volumeMounts"][0],
+            json!({"name": "data", "mountPath": "/data", "readOnly": true})
+        );
+    }
+    hold_backups(&user, false);
+    let status = user.ended(&name).await?;
+    assert_eq!(lost(&user, "east", "west"), ["cache"], "{status}");
+    assert_eq!(verdict(&status), "False");
+    for message in [&status["message"], &step(&status, "PreCheck")["message"]] {
+        let warning = "PVC shop/cache is excluded from backups, and no backup hook runs";
+        assert!(text(message).contains(warning), "{message}");
+    }
+    let sync = user.status("DataSync", "dr-ds-shop").await?;
+    let hooks = |run: &Value| {
+        ["backupHookStatus", "restoreHookStatus"]
+            .map(|of| run[of]["hooksAttempted"].as_i64().unwrap_or(0))
+    };
+    assert_eq!(
+        items(&sync["history"]).map(hooks).collect::<Vec<_>>(),
+        [[2, 1], [2, 1], [0, 1]]
+    );
+    let db = user
+        .objects("west", "StatefulSet", "shop")
+        .get("db")
+        .await?;
+    assert_eq!(
+        db["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"],
+        "Delete"
+    );
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pvc_without_a_pod_is_copied_if_a_workload_mounts_it_and_named_otherwise() -> Result<()> {
+    let user = lab().await?;
+    let mut app = App::new("shop")
+        .stateful_set("db", 2)
+        .claim("orphan")
+        .deployment("stranded");
+    app.manifest("Deployment", "stranded")["spec"]["replicas"] = json!(0);
+    app.pod_spec("Deployment", "stranded")["nodeSelector"] = json!({"zone": "gone"});
+    user.deploy("east", &app).await?;
+    let sets = user.objects("east", "StatefulSet", "shop");
+    sets.patch("db", json!({"spec": {"replicas": 1}})).await?;
+    user.until_object(user.objects("east", "Pod", "shop"), "db-1", &Value::is_null)
+        .await?;
+    user.create_instance("shop", json!({})).await?;
+    user.in_state(INSTANCE, "shop", "Protected").await?;
+
+    let status = user.operate("shop", "failover", lossless()).await?;
+    let expected = text(&step(&status, "PreCheck")["message"]);
+    assert!(
+        expected.contains("PVC shop/data-db-1, shop/stranded, which no pod mounts"),
+        "{expected}"
+    );
+    assert!(
+        expected.contains("PVC shop/orphan cannot be copied"),
+        "{expected}"
+    );
+    assert_eq!(verdict(&status), "False");
+    let message = text(&status["message"]);
+    assert!(
+        message.contains("could not copy PVC shop/orphan, shop/stranded.")
+            && !message.contains("data-db-1"),
+        "{message}"
+    );
+    let [east, west] =
+        ["east", "west"].map(|cluster| user.files(cluster, "shop")["data-db-1"].clone());
+    assert!(east.files > 0 && east == west);
+    user.operate("shop", "reprotect", json!({})).await.map(drop)
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_would_fail_the_last_sync_is_refused_before_anything_stops() -> Result<()> {
+    let user = protected_db().await?;
+    let pods = user.objects("east", "Pod", "shop");
+    let uid = pods.get("db-0").await?["metadata"]["uid"].clone();
+    let refused = async |kind: &str, more: Value, why: &str| {
+        let status = user.ended(&user.begin("shop", kind, more).await?).await?;
+        assert!(text(&status["message"]).contains(why), "{why}: {status}");
+        assert!(
+            kind != "failover" || status["autoCancelMode"] == "DirectRollback",
+            "{status}"
+        );
+        assert_eq!(verdict(&status), "");
+        pass(5).await;
+        assert_eq!(pods.get("db-0").await?["metadata"]["uid"], uid);
+        is_back_on_east(&user).await
+    };
+    refused("pause", lossless(), "applies only to a failover").await?;
+    refused(
+        "failover",
+        json!({"lossless": true, "skipScaleDownSource": true}),
+        "skipScaleDownSource",
+    )
+    .await?;
+
+    user.apps("east").refuse_image("busybox:1.36", true);
+    refused("failover", lossless(), "ImagePullBackOff").await?;
+    user.apps("east").refuse_image("busybox:1.36", false);
+
+    let quotas = user.objects("east", "ResourceQuota", "shop");
+    quotas
+        .create(json!({"metadata": {"name": "lowered"}, "spec": {"hard": {"pods": "0"}}}))
+        .await?;
+    pass(3).await;
+    refused("failover", lossless(), "exceeded quota: lowered").await?;
+    quotas.delete("lowered").await?;
+
+    let level = |level: Value| json!({"metadata": {"labels": {"pod-security.kubernetes.io/enforce": level}}});
+    let namespaces = user.objects("east", "Namespace", "");
+    namespaces.patch("shop", level(json!("restricted"))).await?;
+    refused("failover", lossless(), "PodSecurity").await?;
+    namespaces.patch("shop", level(Value::Null)).await?;
+
+    // As with a credential of release 0.1.0.
+    user.testudo.allow_forbidden(true);
+    let roles = user.objects("east", "ClusterRole", "");
+    let mut rules = roles.get("testudo").await?["rules"].clone();
+    for rule in rules.as_array_mut().unwrap() {
+        if rule["resources"] == json!(["pods"]) {
+            rule["verbs"] = json!(["list", "delete"]);
+        }
+    }
+    roles.patch("testudo", json!({"rules": rules})).await?;
+    refused(
+        "failover",
+        lossless(),
+        "apply -f charts/testudo-access.yaml",
+    )
+    .await?;
+    let forced = user
+        .operate("shop", "failover", json!({"lossless": true, "force": true}))
+        .await?;
+    assert_eq!(verdict(&forced), "False");
+    assert!(text(&forced["message"]).contains("is not lossless"));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_source_runs_again_when_the_last_sync_fails_times_out_or_is_overtaken_by_a_writer()
+-> Result<()> {
+    let user = protected_db().await?;
+    let rolled_back = async |name: &str, reason: &str, why: &str| {
+        let status = user.ended(name).await?;
+        assert_eq!(
+            [
+                &status["reason"],
+                &status["autoCancelTriggerStep"],
+                &status["autoCancelStatus"]
+            ],
+            [reason, "Sync", "Completed"],
+            "{status}"
+        );
+        assert!(text(&status["message"]).contains(why), "{status}");
+        user.rolled_out("east", "shop").await
+    };
+    let quick = json!({"skipFinalSync": true, "timeoutMinutes": 2});
+
+    let name = in_last_backup(&user, quick.clone()).await?;
+    let west = &user.testudo.site("west").velero;
+    west.switch(|s| s.fail_volume_restores = ["*".into()].into());
+    hold_backups(&user, false);
+    rolled_back(&name, "SyncFailed", "The standby on west is inconsistent").await?;
+    west.switch(|s| s.fail_volume_restores.clear());
+    is_back_on_east(&user).await?;
+    assert!(user.status("DataSync", "dr-ds-shop").await?["torn"].is_null());
+
+    let name = in_last_backup(&user, quick.clone()).await?;
+    rolled_back(&name, "TimeoutExceeded", "Timed out after 2 min").await?;
+    hold_backups(&user, false);
+    is_back_on_east(&user).await?;
+
+    let name = in_last_backup(&user, quick).await?;
+    let sets = user.objects("east", "StatefulSet", "shop");
+    sets.patch("db", json!({"spec": {"replicas": 1}})).await?;
+    rolled_back(
+        &name,
+        "StepFailed",
+        "StatefulSet shop/db runs on cluster east",
+    )
+    .await?;
+    hold_backups(&user, false);
+    is_back_on_east(&user).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_last_sync_can_be_cancelled_or_deleted_and_leaves_no_pod() -> Result<()> {
+    let user = protected_db().await?;
+    let quick = json!({"skipFinalSync": true});
+    in_last_backup(&user, quick.clone()).await?;
+    user.operate("shop", "cancel", json!({})).await?;
+    hold_backups(&user, false);
+    is_back_on_east(&user).await?;
+
+    let name = in_last_backup(&user, quick).await?;
+    let standby = user.files("west", "shop");
+    user.delete(OPERATION, &name).await?;
+    hold_backups(&user, false);
+    pass(30).await;
+    assert_eq!(source_pods(&user, "east").await?, [] as [Value; 0]);
+    assert_eq!(user.files("west", "shop"), standby);
+    assert_eq!(
+        user.status(INSTANCE, "shop").await?["reason"],
+        "FailoverOperationMissing"
+    );
+    let again = json!({"lossless": true, "skipFinalSync": true});
+    let refused = user
+        .ended(&user.begin("shop", "failover", again).await?)
+        .await?;
+    assert!(
+        text(&refused["message"]).contains("Cancel first"),
+        "{refused}"
+    );
+    user.operate("shop", "cancel", json!({})).await?;
+    is_back_on_east(&user).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_source_that_is_lost_in_the_last_sync_is_left_by_force_and_its_pods_go_at_the_reprotect()
+-> Result<()> {
+    let user = protected_db().await?;
+    let name = in_last_backup(&user, json!({"skipFinalSync": true})).await?;
+    user.lab.set_site("east", false).await?;
+    user.change(OPERATION, &name, json!({"force": true}))
+        .await?;
+    let status = user.ended(&name).await?;
+    assert_eq!(
+        [text(&status["state"]), &verdict(&status)],
+        ["Completed", "False"],
+        "{status}"
+    );
+    assert_eq!(user.places("shop"), ["west"]);
+    let released = |operation: &Value| items(&operation["metadata"]["finalizers"]).len() == 0;
+    user.until_object(user.hub(OPERATION), &name, &released)
+        .await?;
+
+    hold_backups(&user, false);
+    user.lab.set_site("east", true).await?;
+    assert_eq!(source_pods(&user, "east").await?.len(), 1);
+    user.operate("shop", "reprotect", json!({})).await?;
+    assert_eq!(source_pods(&user, "east").await?, [] as [Value; 0]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_is_stopped_by_hand_is_replaced_from_the_record() -> Result<()> {
+    let user = lab().await?;
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bare"}, "spec": {
+        "containers": [{"name": "main", "image": WRITER, "volumeMounts": [{"name": "data", "mountPath": "/data"}]}],
+        "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "bare"}}],
+    }});
+    user.protect(
+        &App::new("shop")
+            .claim("bare")
+            .with(pod)
+            .stateful_set("db", 1),
+        json!({}),
+    )
+    .await?;
+    let name = user.begin("shop", "failover", lossless()).await?;
+    user.until(OPERATION, &name, |s| {
+        text(&s["message"]).contains("you must stop Pod shop/bare")
+    })
+    .await?;
+    pass(3).await;
+    user.objects("east", "Pod", "shop").delete("bare").await?;
+    let status = user.ended(&name).await?;
+    assert_eq!(verdict(&status), "True", "{status}");
+    assert_eq!(
+        user.files("west", "shop")["bare"],
+        user.files("east", "shop")["bare"]
+    );
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_fails_over_losslessly_with_an_operator_that_dies_at_every_write_in_virtual_time()
+-> Result<()> {
+    assert!(engine().is_virtual(), "use --skip in_virtual_time");
+    let user = protected_db().await?;
+    user.create("DisasterGroup", "all", json!({"levels": [["shop"]]}))
+        .await?;
+    user.testudo.kill_at_each_write(true);
+    let spec = json!({"groupName": "all", "operationType": "failover", "lossless": true});
+    user.create(OPERATION, "all", spec).await?;
+    let status = user.ended("all").await?;
+    assert!(user.testudo.kill_at_each_write(false) > 30);
+    assert_eq!(status["state"], "Completed", "{}", user.describe().await);
+    assert_eq!(verdict(&user.ended("all-shop").await?), "True");
+    assert_eq!(lost(&user, "east", "west"), [] as [&str; 0]);
+    assert_eq!(source_pods(&user, "east").await?, [] as [Value; 0]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_lost_while_api_servers_are_slow() -> Result<()> {
+    let user = protected_db().await?;
+    slow_down(&user.lab).await?;
+    let spec = json!({"lossless": true, "skipFinalSync": true});
+    let name = user.begin("shop", "failover", spec).await?;
+    until("the end of the failover", async || {
+        let status = user.status(OPERATION, &name).await?;
+        assert_ne!(status["state"], "Failed", "{status}");
+        Ok(status["state"] == "Completed")
+    })
+    .await?;
+    assert_eq!(lost(&user, "east", "west"), [] as [&str; 0]);
+    Ok(())
+}

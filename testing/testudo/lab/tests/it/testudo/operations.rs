@@ -26,7 +26,7 @@ fn fenced(status: &Value) -> &str {
 }
 
 /// Waits until a step of an operation has begun.
-async fn reaches(user: &User, operation: &str, step: &str) -> Result<Value> {
+pub(super) async fn reaches(user: &User, operation: &str, step: &str) -> Result<Value> {
     let operations = user.hub(OPERATION);
     // Watched: a step can begin and end between two looks.
     let mut changes = operations.changes();

@@ -1,0 +1,636 @@
+//! The lossless failover: a last sync between the stop of the source and the start of the target.
+//!
+//! Before the stop, the [`source_pods`] are planned from the running application, tried by dry run, and recorded. The step
+//! `Sync` creates them, and only then sets its trigger, so the backup is taken after the application's last pod has gone.
+//!
+//! The standby stays locked. The syncs answer this one trigger all the same, for as long as the condition `Lossless` is
+//! Unknown ([`crate::queue::last_sync_trigger`]). So the step first settles that condition, and then sees the syncs idle.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use farshore_common::conditions::{self, Truth};
+use farshore_common::object::{
+    find, has_finished, is_deleted, items, label, name, namespace, path, phase, text,
+};
+use farshore_common::text::shell;
+use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, meta, words};
+use farshore_testudo_api::app_restore::{Part, VolumeState};
+use farshore_testudo_api::operation::condition::{LOSSLESS, SOURCE_FENCED};
+use farshore_testudo_api::operation::{DisasterOperationStatus, StepName, reason};
+use farshore_testudo_api::sync::Run;
+use serde_json::Value;
+
+use super::source_pods::{self, OPERATION, Plan, Planner, Source};
+use super::step::{Halt, Outcome, Step, fail, readable, skip, wait, wait_on};
+use super::syncing::FORCED_SYNC;
+use super::{Action, step_at_work};
+use crate::sync::{downtime, last};
+use crate::velero_install::grant;
+
+/// How long a probe may fail to pull its image.
+const PULL_LIMIT: Duration = Duration::from_secs(30);
+/// How long PreCheck waits for a probe that reports no error.
+const PROBE_LIMIT: Duration = Duration::from_mins(2);
+/// How long the stopped application waits for the source pods to run.
+const START_LIMIT: Duration = Duration::from_mins(5);
+/// How long it waits for a PVC that it did not mount. That volume's node may be long gone.
+const IDLE_LIMIT: Duration = Duration::from_mins(1);
+/// How long it waits for the pods to be gone. They cannot write, so one on a dead node is no reason to stay down.
+const REMOVAL_LIMIT: Duration = Duration::from_mins(1);
+
+/// What a lossless failover goes by.
+#[derive(Clone, Debug, Default)]
+pub struct Observed {
+    /// `spec.lossless`.
+    pub wanted: bool,
+    /// The source pods, as the operation has recorded them.
+    pub recorded: Vec<Value>,
+    /// Read only in a [`Stage`].
+    pub source: Option<Seen<Source>>,
+    /// The pods that a dry run has refused, by `namespace/name`.
+    pub refusals: BTreeMap<String, Refusal>,
+    /// Velero's namespace on the source, for the command that updates the credential's permissions.
+    pub velero_namespace: String,
+}
+
+/// Why the API server would not create a pod.
+#[derive(Clone, Debug)]
+pub struct Refusal {
+    pub cause: Cause,
+    /// The namespace's ResourceQuotas, if one of them is all that objects.
+    pub quotas: Option<Vec<Value>>,
+}
+
+/// The times at which a lossless failover reads the source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// PreCheck.
+    Check,
+    /// ScaleDownSource, until the stop begins.
+    BeforeStop,
+    /// The last sync, until its result is known.
+    Stopped,
+}
+
+impl Stage {
+    /// The stage of a failover that asks to be lossless.
+    pub fn of(status: &DisasterOperationStatus) -> Option<Self> {
+        let get = |type_| conditions::get(&status.conditions, type_);
+        if get(LOSSLESS).is_some_and(|result| result.status != "Unknown") {
+            return None;
+        }
+        match step_at_work(status)?.name {
+            StepName::PreCheck => Some(Self::Check),
+            StepName::ScaleDownSource if get(SOURCE_FENCED).is_none() => Some(Self::BeforeStop),
+            StepName::Sync => Some(Self::Stopped),
+            _ => None,
+        }
+    }
+}
+
+/// The probe of each namespace that has source pods.
+pub fn probes(planner: Planner, plan: &Plan) -> Vec<Value> {
+    let firsts = plan.pods.chunk_by(|a, b| namespace(a) == namespace(b));
+    firsts.map(|pods| planner.probe(&pods[0])).collect()
+}
+
+impl<'a> Step<'a> {
+    /// The stage, if this failover is to be lossless.
+    fn stage(&self) -> Option<Stage> {
+        Stage::of(&self.out.status).filter(|_| self.seen.lossless.wanted)
+    }
+
+    fn planner(&self) -> Outcome<Planner<'a>> {
+        Ok(Planner {
+            instance: self.instance()?,
+            syncs: &self.seen.syncs,
+            operation: self
+                .seen
+                .operation
+                .metadata
+                .uid
+                .as_deref()
+                .unwrap_or_default(),
+        })
+    }
+
+    fn source_contents(&self) -> Outcome<&'a Source> {
+        let seen = self.seen.lossless.source.as_ref();
+        readable(self.source.cluster, seen.unwrap_or(&Seen::Absent))
+    }
+
+    fn set_lossless(&mut self, truth: Truth, reason: &str, message: &str) {
+        let all = &mut self.out.status.conditions;
+        conditions::set(all, LOSSLESS, truth, reason, message, None, self.now);
+    }
+
+    /// Checks that a last sync can work, before anything is stopped. Returns what to expect, after a space; nothing unless
+    /// the failover is to be lossless.
+    pub(super) fn check_lossless(&mut self) -> Outcome {
+        let Some(stage) = self.stage() else {
+            return Ok(String::new());
+        };
+        let why = match self.prepare_last_sync(stage) {
+            Ok(expected) => {
+                self.set_lossless(Truth::Unknown, reason::LAST_SYNC_PENDING, &expected);
+                return Ok(format!(" {expected}"));
+            }
+            Err(Halt::Fail(_, why)) if self.spec.force => why,
+            Err(Halt::Fail(reason, why)) => {
+                let advice =
+                    "Without spec.lossless, a failover loses the writes after its final backup.";
+                return fail(
+                    reason,
+                    format!("A lossless failover is not possible. {advice} {why}"),
+                );
+            }
+            // Forced, it waits for no cluster here: the steps that follow do, briefly.
+            Err(Halt::Blocked(..)) if self.spec.force && stage == Stage::Check => {
+                return Ok(String::new());
+            }
+            Err(Halt::Wait(cause, _) | Halt::Blocked(cause, _))
+                if self.force_skips(self.source, self.age, PROBE_LIMIT) =>
+            {
+                format!("{cause}.")
+            }
+            Err(halt) => return Err(halt),
+        };
+        self.skip_last_sync(&why);
+        Ok(String::new())
+    }
+
+    fn prepare_last_sync(&mut self, stage: Stage) -> Outcome {
+        self.check_switches(stage)?;
+        let (planner, source) = (self.planner()?, self.source_contents()?);
+        let plan = planner.plan(source, true, &self.seen.lossless.recorded);
+        let is_needed = |claim: &&String| {
+            let (namespace, name) = claim.split_once('/').unwrap_or_default();
+            planner.was_copied(namespace, name)
+        };
+        if let Some(claim) = plan.left_behind.iter().find(is_needed) {
+            let why = format!(
+                "PVC {claim} has no pod or workload that shows how to mount it. Start its pod."
+            );
+            return fail(reason::INVALID_STATE, why);
+        }
+        plan.pods
+            .iter()
+            .try_for_each(|pod| self.check_admission(pod))?;
+        self.record(&plan)?;
+        let syncs = &self.seen.syncs;
+        let estimate = downtime::estimate([&syncs.data.status, &syncs.resources.status]);
+        let mut sentences =
+            vec![estimate.unwrap_or("The downtime is unknown: no sync has completed.".into())];
+        if stage == Stage::Check {
+            sentences.extend(self.check_image(&probes(planner, &plan), source)?);
+        }
+        let additional = plan
+            .pods
+            .iter()
+            .filter(|pod| source_pods::is_additional(pod));
+        let additional: Vec<_> = additional.flat_map(source_pods::copied_claims).collect();
+        if !additional.is_empty() {
+            let claims = words::list(&additional);
+            sentences.push(format!(
+                "PVC {claims}, which no pod mounts, adds to that time."
+            ));
+        }
+        if !plan.left_behind.is_empty() {
+            let claims = words::list(&plan.left_behind);
+            sentences.push(format!("PVC {claims} cannot be copied."));
+        }
+        sentences.extend(self.exclusions().map(|(sentence, _)| sentence));
+        Ok(sentences.join(" "))
+    }
+
+    fn check_switches(&self, stage: Stage) -> Outcome<()> {
+        if self.leaves_source_running() {
+            let why = "skipScaleDownSource lets the application go on writing.";
+            return fail(reason::INVALID_STATE, why);
+        }
+        if self.out.status.resumed {
+            let why = format!(
+                "An earlier failover may have started the application on cluster {}. Cancel first.",
+                self.target.cluster
+            );
+            return fail(reason::INVALID_STATE, why);
+        }
+        let instance = self.instance()?.status.clone().unwrap_or_default();
+        let mut syncs = self.seen.syncs.both();
+        let failing = syncs.find(|sync| sync.current_failure(&instance).is_some());
+        match failing {
+            // FinalSync is yet to show whether it works.
+            Some(_) if stage == Stage::Check && !self.spec.skip_final_sync => Ok(()),
+            Some(sync) => {
+                let cause = Cause::of(sync.object(self.namespace()), "failed in its latest run");
+                fail(
+                    reason::SYNC_FAILED,
+                    Problem::new("The last sync would fail", cause),
+                )
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn check_admission(&self, pod: &Value) -> Outcome<()> {
+        let Some(Refusal { cause, quotas }) = self.seen.lossless.refusals.get(&path(pod)) else {
+            return Ok(());
+        };
+        // The pod that it replaces still has its share.
+        let will_fit = !source_pods::is_additional(pod)
+            && (quotas.as_ref()).is_some_and(|all| !all.iter().any(source_pods::is_overdrawn));
+        if will_fit {
+            return Ok(());
+        }
+        let cluster = self.source.cluster;
+        let fact = format!(
+            "Cluster {cluster} refuses pod {}, which mounts a PVC for the last sync",
+            path(pod)
+        );
+        let (context, namespace) = (shell(cluster), namespace(pod));
+        let problem = Problem::new(fact, cause);
+        let problem = match quotas {
+            Some(_) => problem.run(format!("kubectl --context {context} -n {namespace} describe resourcequota")),
+            None => problem
+                .advise("Allow the pod in the admission policy. If the credential may not create pods, update its permissions")
+                .run(grant("testudo-access.yaml", cluster, &self.seen.lossless.velero_namespace)),
+        };
+        fail(reason::STEP_FAILED, problem)
+    }
+
+    /// The application's pods, from which the plan follows, are about to go.
+    fn record(&mut self, plan: &Plan) -> Outcome<()> {
+        if plan.pods == self.seen.lossless.recorded {
+            return Ok(());
+        }
+        self.out.actions.push(Action::RecordPods(plan.pods.clone()));
+        let operation = meta::name(&self.seen.operation.metadata);
+        let operation = ObjectRef::new("DisasterOperation", self.namespace(), operation);
+        wait_on(operation, "is recording the pods for the last sync")
+    }
+
+    /// No dry run shows whether an image can be pulled. Returns a sentence if a probe could not show it either.
+    fn check_image(&mut self, probes: &[Value], source: &Source) -> Outcome<Option<String>> {
+        let (mut waiting, mut unchecked) = (None, None);
+        for probe in probes {
+            let found = find(&source.contents.pods, namespace(probe), name(probe));
+            match found {
+                Some(pod) if matches!(phase(pod), "Running" | "Succeeded") => {}
+                Some(pod) if self.age >= PULL_LIMIT && cannot_pull(pod) => {
+                    return self.cannot_start(pod);
+                }
+                _ if self.age >= PROBE_LIMIT.min(self.timeout / 2) => unchecked = Some(probe),
+                None if self.seen.lossless.refusals.contains_key(&path(probe)) => {
+                    unchecked = Some(probe)
+                }
+                None => {
+                    self.create(probe);
+                    waiting = Some(probe);
+                }
+                Some(_) => waiting = Some(probe),
+            }
+        }
+        if let Some(probe) = waiting {
+            return wait_on(
+                self.on_source(probe),
+                "is pulling the image for the last sync",
+            );
+        }
+        Ok(unchecked.map(|probe| {
+            let image = text(&probe["spec"]["containers"][0]["image"]);
+            format!(
+                "No pod could test that namespace {} can pull {image}.",
+                namespace(probe)
+            )
+        }))
+    }
+
+    fn on_source(&self, pod: &Value) -> ObjectRef {
+        ObjectRef::new("Pod", namespace(pod), name(pod)).on(self.source.cluster)
+    }
+
+    fn create(&mut self, pod: &Value) {
+        self.out.actions.push(Action::CreatePod {
+            cluster: self.source.cluster.into(),
+            pod: pod.clone(),
+        });
+    }
+
+    /// The pod is deleted when the operation ends, so the message has all that it reported.
+    fn cannot_start<T>(&self, pod: &Value) -> Outcome<T> {
+        let problem = Problem::new(
+            format!("{} cannot start", self.on_source(pod)),
+            obstacle(pod),
+        );
+        let advice = match cannot_pull(pod) {
+            true => {
+                "Set spec.trafficlessConfig.image of the DataSync to an image that both clusters can pull"
+            }
+            false => "",
+        };
+        let events = format!(
+            "kubectl --context {} -n {} get events",
+            shell(self.source.cluster),
+            namespace(pod)
+        );
+        fail(reason::STEP_FAILED, problem.advise(advice).run(events))
+    }
+
+    /// The step `Sync` of a failover.
+    pub(super) fn last_sync(&mut self) -> Outcome {
+        let result = conditions::get(&self.out.status.conditions, LOSSLESS);
+        let Some(result) = result.filter(|result| result.status != "Unknown").cloned() else {
+            self.try_last_sync()?;
+            self.forget_standby_warnings();
+            return wait("ending the last sync".into(), self.source.show_pods());
+        };
+        let left = self.delete_source_pods();
+        // Again: the recovery point has moved, and a run that was abandoned may have torn the standby.
+        self.secure_standby()?;
+        if let Some(pod) = left.first() {
+            if self.now < result.last_transition_time.0 + REMOVAL_LIMIT && self.age < self.timeout {
+                return wait_on(pod.clone(), "is being deleted");
+            }
+            let message = format!("{pod} is still terminating. The failover continues.");
+            self.out.notes.push(Note::warning("SourcePodLeft", message));
+        }
+        match result.reason == reason::LAST_SYNC_SKIPPED {
+            true => skip(result.message),
+            false => Ok(result.message),
+        }
+    }
+
+    /// Ends when the condition `Lossless` is settled.
+    fn try_last_sync(&mut self) -> Outcome<()> {
+        if !self.seen.lossless.wanted {
+            self.skip_last_sync("spec.lossless was turned off.");
+            return Ok(());
+        }
+        // Half of the step's time is left for what follows.
+        let limit = FORCED_SYNC.min(self.timeout / 2);
+        let why = match self.await_last_runs() {
+            Err(Halt::Fail(_, why)) if self.spec.force => why,
+            Err(Halt::Fail(reason, why))
+                if self.seen.syncs.data.is_torn_on(self.target.cluster) =>
+            {
+                let torn = format!(
+                    "The standby on {} is inconsistent until the next sync succeeds.",
+                    self.target.cluster
+                );
+                return fail(reason, format!("{torn} {why}"));
+            }
+            Err(Halt::Wait(cause, _) | Halt::Blocked(cause, _))
+                if self.force_skips(self.source, self.age, limit) =>
+            {
+                format!("{cause}.")
+            }
+            Err(halt) => return Err(halt),
+            Ok(()) => {
+                self.report_last_sync();
+                return Ok(());
+            }
+        };
+        self.skip_last_sync(&why);
+        Ok(())
+    }
+
+    fn skip_last_sync(&mut self, why: &str) {
+        let message = format!(
+            "The failover is not lossless: writes after the recovery point may be only on cluster {}. {why}",
+            self.source.cluster
+        );
+        self.out.actions.clear();
+        self.set_lossless(Truth::False, reason::LAST_SYNC_SKIPPED, &message);
+        self.out
+            .notes
+            .push(Note::warning(reason::LAST_SYNC_SKIPPED, message));
+    }
+
+    /// A sentence on the PVCs that their pods exclude, and whether writes may be lost by that: a hook often dumps such a
+    /// volume into one that is copied.
+    fn exclusions(&self) -> Option<(String, bool)> {
+        let sync = &self.seen.syncs.data.status;
+        let excluded = self.claims_in(VolumeState::Excluded);
+        let hooks = |run: &Run| run.backup_hook_status.as_ref()?.hooks_attempted;
+        // The latest may be a last sync, which runs none.
+        let has_hooks = sync.history.iter().any(|run| hooks(run) > Some(0));
+        let stale = match has_hooks {
+            true => {
+                ", and no backup hook runs after the stop. If a hook dumps that data, the standby has an earlier dump"
+            }
+            false => "",
+        };
+        let sentence = format!(
+            "PVC {} is excluded from backups{stale}.",
+            words::list(&excluded)
+        );
+        (!excluded.is_empty()).then_some((sentence, has_hooks))
+    }
+
+    fn claims_in(&self, state: VolumeState) -> Vec<String> {
+        let volumes = self.seen.syncs.data.status.volumes.iter();
+        volumes
+            .filter(|v| v.state == state)
+            .map(|v| format!("{}/{}", v.namespace, v.pvc))
+            .collect()
+    }
+
+    fn report_last_sync(&mut self) {
+        let mut left = self.claims_in(VolumeState::NotMounted);
+        // One that was never bound has no data.
+        if let Some(source) = self.source.seen.present() {
+            left.retain(|claim| source.claims.contains(&format!("PVC {claim}")));
+        }
+        let (excluded, may_be_stale) = self.exclusions().unzip();
+        let is_complete = left.is_empty() && may_be_stale != Some(true);
+        let mut sentences = vec![format!(
+            "The last sync began after the application had stopped on {}.",
+            self.source.cluster
+        )];
+        if !left.is_empty() {
+            sentences.push(format!("It could not copy PVC {}.", words::list(&left)));
+        }
+        if is_complete {
+            let which = excluded.as_ref().map_or("", |_| " to a copied PVC");
+            sentences.push(format!("No write{which} was lost."));
+        }
+        sentences.extend(excluded);
+        let reason = match is_complete {
+            true => reason::LAST_SYNC_COMPLETED,
+            false => reason::VOLUMES_SKIPPED,
+        };
+        self.set_lossless(is_complete.into(), reason, &sentences.join(" "));
+    }
+
+    /// Has both syncs run from a source that is stopped, and stays so.
+    fn await_last_runs(&mut self) -> Outcome<()> {
+        if let Some(source) = self.source.seen.present() {
+            let workloads = source.running().map(ToString::to_string);
+            let pods = source.pods.iter().chain(&source.unmanaged_pods).cloned();
+            if let Some(writer) = workloads.chain(pods).next() {
+                let why = format!(
+                    "{writer} runs on cluster {}, so the last sync can miss writes. Suspend whatever starts it.",
+                    self.source.cluster
+                );
+                return fail(reason::STEP_FAILED, why);
+            }
+        }
+        let (data, trigger) = (&self.seen.syncs.data, self.trigger());
+        // The objects need no pods, and are synced while those start.
+        let resources = self.sync_except(Some(Part::Data));
+        if let Err(Halt::Fail(..)) = resources {
+            return resources.map(drop);
+        }
+        let answer = data.status.answer_to(&trigger);
+        let running = data
+            .status
+            .run
+            .as_ref()
+            .filter(|run| run.manual.as_ref() == Some(&trigger));
+        match answer.or(running) {
+            None if data.trigger.manual.as_ref() != Some(&trigger) => self.start_source_pods()?,
+            // The backup is complete.
+            Some(run) if run.restore_name.is_some() => drop(self.delete_source_pods()),
+            _ => {}
+        }
+        self.sync_except(Some(Part::Resources))?;
+        resources?;
+        // A pod that was evicted takes its PVC out of the backup, and the run need not fail for that.
+        let copied = |claim: &String| {
+            data.status.volumes.iter().any(|v| {
+                *claim == format!("{}/{}", v.namespace, v.pvc)
+                    && v.state == VolumeState::Verified
+                    && v.backup_time.as_ref() == answer.map(|run| &run.backup_time)
+            })
+        };
+        let planned = self
+            .seen
+            .lossless
+            .recorded
+            .iter()
+            .flat_map(source_pods::copied_claims);
+        let missed: Vec<_> = planned.filter(|claim| !copied(claim)).collect();
+        if missed.is_empty() {
+            return Ok(());
+        }
+        let cause = Cause::of(
+            data.object(self.namespace()),
+            format!("did not copy PVC {}", words::list(&missed)),
+        );
+        fail(
+            reason::SYNC_FAILED,
+            Problem::new("The last sync is incomplete", cause),
+        )
+    }
+
+    fn start_source_pods(&mut self) -> Outcome<()> {
+        let (planner, source) = (self.planner()?, self.source_contents()?);
+        let mut plan = planner.plan(source, false, &self.seen.lossless.recorded);
+        if self.age >= IDLE_LIMIT.min(self.timeout / 4) {
+            plan.pods.retain(|pod| {
+                let found = find(&source.contents.pods, namespace(pod), name(pod));
+                !planner.is_dispensable(pod)
+                    || found.is_some_and(|pod| phase(pod) == "Running" && !is_deleted(pod))
+            });
+        }
+        self.record(&plan)?;
+        let instance = meta::name(&planner.instance.metadata);
+        let existing = source
+            .contents
+            .pods
+            .iter()
+            .filter(|pod| last::is_source_pod(pod, instance));
+        let (usable, others): (Vec<&Value>, Vec<&Value>) = existing.partition(|pod| {
+            label(pod, OPERATION) == planner.operation
+                && !(has_finished(pod) || is_deleted(pod))
+                && find(&plan.pods, namespace(pod), name(pod)).is_some()
+        });
+        let is_other = |uid: &str| others.iter().any(|pod| pod["metadata"]["uid"] == uid);
+        let trafficless = self.source.application()?.trafficless_pods.iter();
+        for pod in trafficless.filter(|pod| pod.deletion_time.is_none() && is_other(&pod.uid)) {
+            self.out.actions.push(Action::DeletePod {
+                cluster: self.source.cluster.into(),
+                pod: pod.clone(),
+                force: false,
+            });
+        }
+        // In the backup, a pod that was left out would fail the run.
+        let mut outcome = match others.iter().find(|pod| source_pods::is_additional(pod)) {
+            Some(pod) if self.age >= START_LIMIT => return self.cannot_start(pod),
+            Some(pod) => wait_on(self.on_source(pod), "is being deleted"),
+            None => Ok(()),
+        };
+        for wanted in &plan.pods {
+            let found = usable.iter().copied().find(|pod| path(pod) == path(wanted));
+            match found {
+                Some(pod) if phase(pod) == "Running" => continue,
+                _ if self.age >= START_LIMIT => return self.cannot_start(found.unwrap_or(wanted)),
+                Some(_) => {}
+                None => self.create(wanted),
+            }
+            outcome = wait_on(self.on_source(wanted), "is starting");
+        }
+        outcome
+    }
+
+    /// Deletes the instance's source pods, of whichever operation. Returns those that still exist.
+    fn delete_source_pods(&mut self) -> Vec<ObjectRef> {
+        let (Some(source), Some(instance)) = (self.source.seen.present(), &self.seen.instance)
+        else {
+            return Vec::new();
+        };
+        let (run, cluster) = (source_pods::run(instance), self.source.cluster);
+        let mut left = Vec::new();
+        for pod in source
+            .trafficless_pods
+            .iter()
+            .filter(|pod| pod.restore == run)
+        {
+            left.push(ObjectRef::new("Pod", &pod.namespace, &pod.name).on(cluster));
+            if pod.deletion_time.is_none() {
+                self.out.actions.push(Action::DeletePod {
+                    cluster: cluster.into(),
+                    pod: pod.clone(),
+                    force: false,
+                });
+            }
+        }
+        left
+    }
+
+    /// ScaleUpSource. Source pods hold the volumes, so they are deleted; the application need not wait for that to end.
+    pub(super) fn return_to_source(&mut self) -> Outcome {
+        let before = self.out.actions.len();
+        let left = self.delete_source_pods();
+        let deleting = left.first().filter(|_| self.out.actions.len() > before);
+        match (self.scale_up_source(), deleting) {
+            (Ok(_) | Err(Halt::Skip(_)), Some(pod)) => wait_on(pod.clone(), "is being deleted"),
+            (outcome, _) => outcome,
+        }
+    }
+}
+
+fn waiting(pod: &Value) -> &Value {
+    &pod["status"]["containerStatuses"][0]["state"]["waiting"]
+}
+
+fn cannot_pull(pod: &Value) -> bool {
+    matches!(
+        text(&waiting(pod)["reason"]),
+        "ErrImagePull" | "ImagePullBackOff" | "InvalidImageName" | "ErrImageNeverPull"
+    )
+}
+
+/// Why a pod does not run.
+fn obstacle(pod: &Value) -> String {
+    let unscheduled = items(&pod["status"]["conditions"])
+        .find(|c| c["type"] == "PodScheduled" && c["status"] == "False");
+    let state = unscheduled.unwrap_or(waiting(pod));
+    match (text(&state["reason"]), text(&state["message"]), phase(pod)) {
+        (_, _, "") => "the API server does not create it".into(),
+        ("", _, phase) => format!("it is {phase}"),
+        (reason, "", _) => reason.into(),
+        (reason, message, _) => format!("{reason} ({message})"),
+    }
+}

@@ -1,0 +1,125 @@
+//! Lossless failovers, disturbed at every moment.
+
+use farshore_common::conditions;
+use farshore_common::meta::name;
+use farshore_testudo_api::operation::{DisasterOperationStatus, StepName};
+use serde_json::json;
+
+use super::env::OperationEnv;
+use crate::operation::{poll_interval, source_pods};
+
+fn moments() -> Vec<OperationEnv> {
+    OperationEnv::protected().moments_with("failover", &["lossless"])
+}
+
+/// The condition's status. True is checked against the time of the backup.
+fn verdict(status: &DisasterOperationStatus) -> &str {
+    let verdict = &conditions::get(&status.conditions, "Lossless")
+        .unwrap()
+        .status;
+    let stop = &status.steps[3];
+    assert_eq!(stop.name, StepName::ScaleDownSource);
+    assert!(verdict != "True" || status.recovery_point >= stop.completion_time);
+    verdict
+}
+
+#[test]
+fn a_lossless_failover_can_be_cancelled_or_deleted_at_any_moment() {
+    for mut env in moments() {
+        let mut deleted = env.clone();
+        if env.run("cancel", &[]).reason.is_some() {
+            env.run("undo", &[]);
+        }
+        assert_eq!(env.summary(), "Protected east 3:0");
+
+        deleted.operations.clear();
+        deleted.lossless.clear();
+        deleted.run("failover", &["skipFinalSync"]);
+        assert_eq!(deleted.summary(), "Active west 0:3");
+    }
+}
+
+#[test]
+fn whenever_the_source_is_lost_force_gets_through_and_reports_the_loss() {
+    let mut verdicts = Vec::new();
+    for mut env in moments() {
+        env.down.insert("east");
+        env.operations[0].spec.force = true;
+        env.settle();
+        assert!(
+            env.summary().starts_with("Active west"),
+            "{}",
+            env.summary()
+        );
+        verdicts.push(verdict(&env.status(0)).to_owned());
+    }
+    verdicts.dedup();
+    assert_eq!(verdicts, ["False", "True"]);
+}
+
+#[test]
+fn lossless_can_be_turned_on_until_the_stop_begins_and_off_until_the_last_sync_ends() {
+    let mut verdicts = Vec::new();
+    for mut env in OperationEnv::protected().moments_of("failover") {
+        let too_late = conditions::get(&env.status(0).conditions, "SourceFenced").is_some();
+        env.lossless
+            .insert(name(&env.operations[0].metadata).into());
+        env.settle();
+        assert_eq!(verdict(&env.status(0)) == "False", too_late);
+    }
+    for mut env in moments()
+        .into_iter()
+        .filter(|env| env.status(0).steps.len() == 8)
+    {
+        env.lossless.clear();
+        env.settle();
+        assert_eq!(env.summary(), "Active west 0:3");
+        verdicts.push(verdict(&env.status(0)).to_owned());
+    }
+    verdicts.dedup();
+    assert_eq!(verdicts, ["False", "True"]);
+}
+
+#[test]
+fn a_target_that_does_not_start_is_rolled_back_to_the_source_of_the_last_sync() {
+    let mut env = OperationEnv::protected();
+    env.stuck.insert("west");
+    let status = env.run("failover", &["lossless", "skipFinalSync"]);
+    assert_eq!(
+        status.auto_cancel_trigger_step,
+        Some(StepName::CheckReplicas)
+    );
+    assert_eq!(env.summary(), "Paused east 3:0");
+}
+
+#[test]
+fn a_step_that_waits_for_pods_is_polled_at_a_tenth_of_its_age() {
+    let mut env = OperationEnv::protected();
+    env.begin("failover", &[]);
+    for (step, expected) in [
+        (StepName::FinalSync, [5000, 5000, 5000]),
+        (StepName::CheckReplicas, [500, 2000, 5000]),
+    ] {
+        env.until_step(0, step);
+        let after = |seconds| {
+            let now = env.now + std::time::Duration::from_secs(seconds);
+            poll_interval(&env.operations[0], &Default::default(), now).as_millis()
+        };
+        assert_eq!([0, 20, 600].map(after), expected);
+    }
+}
+
+#[test]
+fn a_quota_is_overdrawn_only_by_what_pods_use() {
+    for (resource, used, hard, expected) in [
+        ("pods", "2", "2", false),
+        ("count/pods", "3", "2", true),
+        ("requests.cpu", "1500m", "1200m", true),
+        ("limits.cpu", "1500m", "2", false),
+        ("limits.memory", "1025Mi", "1Gi", true),
+        ("requests.storage", "2Gi", "1Gi", false),
+    ] {
+        let quota = json!({"status": {"used": {resource: used}, "hard": {resource: hard}}});
+        assert_eq!(source_pods::is_overdrawn(&quota), expected, "{resource}");
+    }
+}

@@ -1,0 +1,131 @@
+//! How the last sync of a lossless failover differs from other runs.
+//!
+//! The application has stopped, and source pods mount its PVCs in place of its own. They have none of its labels, so that no
+//! Service selects them and no controller adopts them. Every selector that was written for the application's pods must
+//! therefore be adapted.
+
+use std::collections::BTreeMap;
+
+use farshore_common::object::{items, label};
+use farshore_testudo_api::app_restore::{AppRestoreSpec, Volume};
+use farshore_testudo_api::names;
+use farshore_testudo_api::velero::BackupSpec;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+/// Label of a source pod: the name of its instance.
+pub const LABEL: &str = "testudo.softcdata.com/last-sync";
+/// Start of the name of a source pod whose PVCs no pod of the application had mounted.
+pub(crate) const IDLE: &str = "last-sync-idle-";
+
+/// Whether it is a source pod of this instance.
+pub(crate) fn is_source_pod(pod: &Value, instance: &str) -> bool {
+    label(pod, LABEL) == names::label(instance)
+}
+
+/// Whether only a last sync has mounted this PVC. Other runs are expected to find it without a pod.
+pub(crate) fn was_idle(volume: &Volume) -> bool {
+    volume.pod.as_ref().is_some_and(|pod| pod.starts_with(IDLE))
+}
+
+/// The key under which a source pod has the value of one of the application's labels.
+pub(crate) fn renamed(key: &str) -> String {
+    format!("testudo.softcdata.com/label-{:.16x}", Sha256::digest(key))
+}
+
+/// Adds the source pods to a backup, and drops its hooks: the containers that they run in are gone.
+pub(super) fn adapt_backup(backup: &mut BackupSpec, instance: &str) {
+    backup.hooks = None;
+    let own = backup
+        .label_selector
+        .take_if(|own| *own != LabelSelector::default());
+    if let Some(own) = own {
+        let pods = LabelSelector {
+            match_labels: Some(BTreeMap::from([(LABEL.into(), names::label(instance))])),
+            match_expressions: None,
+        };
+        backup.or_label_selectors = vec![own, pods];
+    }
+}
+
+/// Makes a restore's modifier rules and hooks select each source pod as they would the pod that it replaces.
+pub(super) fn adapt_restore(restore: &mut AppRestoreSpec) {
+    let rules = std::mem::take(&mut restore.resource_modifier_rules);
+    for rule in rules {
+        match &rule.conditions.label_selector {
+            Some(selector) if rule.conditions.group_resource == "pods" => {
+                for selector in split(selector) {
+                    let mut rule = rule.clone();
+                    rule.conditions.label_selector = Some(selector);
+                    restore.resource_modifier_rules.push(rule);
+                }
+            }
+            _ => restore.resource_modifier_rules.push(rule),
+        }
+    }
+    let Some(hooks) = restore.template.hooks.as_mut().filter(|h| h.is_object()) else {
+        return;
+    };
+    let mut all = Vec::new();
+    for hook in items(&hooks["resources"]) {
+        match serde_json::from_value(hook["labelSelector"].clone()) {
+            Ok(selector) => all.extend(split(&selector).map(|selector| {
+                let mut hook = hook.clone();
+                hook["labelSelector"] = json!(selector);
+                hook
+            })),
+            Err(_) => all.push(hook.clone()),
+        }
+    }
+    hooks["resources"] = all.into();
+}
+
+/// One selector for source pods and one for all others. No pod matches both.
+fn split(selector: &LabelSelector) -> [LabelSelector; 2] {
+    let mut sources = selector.clone();
+    if let Some(labels) = &mut sources.match_labels {
+        *labels = (labels.iter())
+            .map(|(key, value)| (renamed(key), value.clone()))
+            .collect();
+    }
+    for expression in sources.match_expressions.iter_mut().flatten() {
+        expression.key = renamed(&expression.key);
+    }
+    [(sources, "Exists"), (selector.clone(), "DoesNotExist")].map(|(mut selector, operator)| {
+        let expressions = selector.match_expressions.get_or_insert_default();
+        expressions.push(LabelSelectorRequirement {
+            key: LABEL.into(),
+            operator: operator.into(),
+            values: None,
+        });
+        selector
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use farshore_common::object::matches;
+
+    use super::*;
+
+    #[test]
+    fn a_source_pod_is_selected_once_and_only_where_its_original_was() {
+        let pods = |app: &str| {
+            [
+                json!({"app": app}),
+                json!({renamed("app"): app, LABEL: "shop"}),
+            ]
+            .map(|labels| json!({"metadata": {"labels": labels}}))
+        };
+        for selector in [
+            json!({"matchLabels": {"app": "db"}}),
+            json!({"matchExpressions": [{"key": "app", "operator": "NotIn", "values": ["web"]}]}),
+        ] {
+            let halves = split(&serde_json::from_value(selector).unwrap());
+            let hits = |pod: Value| halves.iter().filter(|half| matches(half, &pod)).count();
+            assert_eq!(pods("db").map(hits), [1, 1]);
+            assert_eq!(pods("web").map(hits), [0, 0]);
+        }
+    }
+}

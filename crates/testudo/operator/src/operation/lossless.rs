@@ -1,0 +1,213 @@
+//! What a lossless failover reads, records and leaves to be cleaned up.
+
+use std::time::Duration;
+
+use farshore_common::object::{name, namespace, path, text};
+use farshore_common::{Cause, CauseKind, Note, Seen};
+use farshore_testudo_api::meta::finalizers;
+use farshore_testudo_api::operation::{DisasterOperation, OperationType};
+use farshore_testudo_api::operation_settings::OperationSettings;
+use farshore_testudo_core::kinds::{self, Kind};
+use farshore_testudo_core::operation::Observed;
+use farshore_testudo_core::operation::lossless::{self, Refusal, Stage};
+use farshore_testudo_core::operation::source_pods::{OPERATION, Planner, Source};
+use farshore_testudo_core::queue;
+use kube::{Resource, ResourceExt};
+use serde_json::{Value, json};
+
+use crate::{ClusterClient, Context, Result, application};
+
+const RESOURCE_QUOTA: Kind = kinds::kind("v1", "ResourceQuota", "resourcequotas");
+/// How long an operation's end or deletion waits for an unreachable source. The next operation removes what is left.
+const CLEANUP_LIMIT: Duration = Duration::from_secs(30);
+
+/// `spec.lossless`.
+async fn is_wanted(cx: &Context, operation: &DisasterOperation) -> Result<bool> {
+    let settings = cx
+        .hub::<OperationSettings>()
+        .get(&operation.name_any())
+        .await?;
+    Ok(settings.is_some_and(|settings| settings.spec.lossless))
+}
+
+/// What is known without a look at the source.
+pub(super) async fn from_spec(
+    cx: &Context,
+    operation: &DisasterOperation,
+) -> Result<lossless::Observed> {
+    Ok(lossless::Observed {
+        wanted: is_wanted(cx, operation).await?,
+        ..Default::default()
+    })
+}
+
+pub(super) async fn observe(cx: &Context, seen: &Observed) -> Result<lossless::Observed> {
+    let operation = &seen.operation;
+    let mut out = seen.lossless.clone();
+    let (Some(status), Some(instance)) = (&operation.status, &seen.instance) else {
+        return Ok(out);
+    };
+    let (Some(stage), Some(cluster)) = (Stage::of(status), &status.source_cluster) else {
+        return Ok(out);
+    };
+    if !out.wanted || operation.spec.operation_type != OperationType::Failover {
+        return Ok(out);
+    }
+    let record = cx
+        .hub_json(kinds::CONFIG_MAP)
+        .get(&record_name(operation))
+        .await?;
+    let pods = record.and_then(|record| serde_json::from_str(text(&record["data"]["pods"])).ok());
+    out.recorded = pods.unwrap_or_default();
+    if stage == Stage::Stopped
+        && seen.syncs.data.trigger.manual == queue::last_sync_trigger(operation)
+    {
+        return Ok(out);
+    }
+    // One timeout is enough.
+    if let Seen::Unknown(why) = &seen.source {
+        out.source = Some(Seen::Unknown(why.clone()));
+        return Ok(out);
+    }
+    let planner = Planner {
+        instance,
+        syncs: &seen.syncs,
+        operation: operation.metadata.uid.as_deref().unwrap_or_default(),
+    };
+    let read = read_source(cx, cluster, planner, stage, &mut out).await;
+    out.source = Some(read.map_or_else(Seen::Unknown, Seen::Present));
+    Ok(out)
+}
+
+async fn read_source(
+    cx: &Context,
+    cluster: &str,
+    planner: Planner<'_>,
+    stage: Stage,
+    out: &mut lossless::Observed,
+) -> Result<Source, Cause> {
+    let contents = match application::contents(cx, cluster, &planner.instance.spec.namespaces).await
+    {
+        Seen::Present(contents) => contents,
+        Seen::Unknown(why) => return Err(why),
+        Seen::Absent => Default::default(),
+    };
+    let remote = cx.cluster(cluster).await;
+    out.velero_namespace.clone_from(&remote.namespace);
+    let mut volumes = Vec::new();
+    for claim in &contents.claims {
+        let bound = text(&claim["spec"]["volumeName"]);
+        if !bound.is_empty() && !planner.was_copied(namespace(claim), name(claim)) {
+            volumes.extend(remote.json(kinds::PERSISTENT_VOLUME, "").get(bound).await?);
+        }
+    }
+    let source = Source { contents, volumes };
+    if stage == Stage::Stopped {
+        return Ok(source);
+    }
+    let plan = planner.plan(&source, true, &out.recorded);
+    let probes = match stage {
+        Stage::Check => lossless::probes(planner, &plan),
+        _ => Vec::new(),
+    };
+    for pod in plan.pods.iter().chain(&probes) {
+        let refusal = dry_run(&remote, pod).await?;
+        out.refusals
+            .extend(refusal.map(|refusal| (path(pod), refusal)));
+    }
+    Ok(source)
+}
+
+async fn dry_run(cluster: &ClusterClient, pod: &Value) -> Result<Option<Refusal>, Cause> {
+    let Err(cause) = cluster
+        .json(kinds::POD, namespace(pod))
+        .dry_run_create(pod)
+        .await
+    else {
+        return Ok(None);
+    };
+    let quotas = match cause.kind {
+        // The API server gives this refusal no reason of its own. Quota is its last check, so all others have passed.
+        CauseKind::Forbidden if cause.to_string().contains("exceeded quota") => Some(
+            cluster
+                .json(RESOURCE_QUOTA, namespace(pod))
+                .list("")
+                .await?,
+        ),
+        CauseKind::Forbidden | CauseKind::Other => None,
+        _ => return Err(cause),
+    };
+    Ok(Some(Refusal { cause, quotas }))
+}
+
+fn record_name(operation: &DisasterOperation) -> String {
+    format!("last-sync-{}", operation.uid().unwrap_or_default())
+}
+
+/// Keeps the source pods' manifests in a ConfigMap that goes with the operation.
+pub(super) async fn record(
+    cx: &Context,
+    operation: &DisasterOperation,
+    pods: &[Value],
+) -> Result<()> {
+    let metadata = json!({"name": record_name(operation), "ownerReferences": [operation.controller_owner_ref(&())]});
+    let data = json!({"pods": json!(pods).to_string()});
+    let record =
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data});
+    cx.hub_json(kinds::CONFIG_MAP).ensure(&record).await
+}
+
+/// Holds an operation that may create source pods until [`clean_up`] has deleted them.
+pub(super) async fn hold(cx: &Context, operation: &mut DisasterOperation) -> Result<()> {
+    if operation.spec.operation_type == OperationType::Failover
+        && operation.spec.instance_name.is_some()
+        && operation.metadata.deletion_timestamp.is_none()
+        && is_wanted(cx, operation).await?
+    {
+        cx.add_finalizer(operation, finalizers::COMMON).await?;
+    }
+    Ok(())
+}
+
+/// Deletes the source pods of an operation that has ended or is being deleted. Returns whether it had to.
+pub(super) async fn clean_up(cx: &Context, operation: &mut DisasterOperation) -> Result<bool> {
+    let status = operation.status.clone().unwrap_or_default();
+    let is_held = operation
+        .finalizers()
+        .iter()
+        .any(|f| f == finalizers::COMMON);
+    let over = status
+        .completion_time
+        .or(operation.metadata.deletion_timestamp.clone());
+    let Some(over) = over.filter(|_| is_held) else {
+        return Ok(false);
+    };
+    if let Some(cluster) = &status.source_cluster
+        && let Err(error) = delete_pods(cx, cluster, &operation.uid().unwrap_or_default()).await
+    {
+        if cx.now() < over.0 + CLEANUP_LIMIT {
+            return Err(error);
+        }
+        let message = format!(
+            "Pods of the last sync may be left on cluster {cluster}: {error}. A cancel, undo or reprotect deletes them."
+        );
+        cx.publish(operation, &[Note::warning("SourcePodLeft", message)])
+            .await;
+    }
+    cx.remove_finalizer(operation, finalizers::COMMON).await?;
+    Ok(true)
+}
+
+async fn delete_pods(cx: &Context, cluster: &str, operation: &str) -> Result<()> {
+    let cluster = cx.cluster(cluster).await;
+    for pod in cluster
+        .json(kinds::POD, "")
+        .list(&format!("{OPERATION}={operation}"))
+        .await?
+    {
+        let pods = cluster.json(kinds::POD, namespace(&pod));
+        pods.delete_uid(name(&pod), text(&pod["metadata"]["uid"]))
+            .await?;
+    }
+    Ok(())
+}
