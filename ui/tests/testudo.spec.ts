@@ -43,7 +43,7 @@ test("an instance is drilled, and the drill cleaned up", async ({ page }) => {
   await confirm(page, "Clean up");
   await expect(state(page)).toHaveText("CleanedUp");
   await go(page, "Instances and drills");
-  await expect(row(page, "instances", "shop")).toContainText("ago");
+  await expect(row(page, "instances", "shop")).toContainText(/Yes.*ago/);
   await look(page, "testudo");
 });
 
@@ -57,10 +57,14 @@ test("a read-only user sees it all the same", async ({ page }) => {
 test("it is failed over and reprotected", async ({ page }) => {
   await logIn(page, lab, token);
   await page.getByRole("button", { name: "Fail over: shop" }).click();
+  await page.getByRole("checkbox", { name: "Lossless" }).uncheck();
   await expect(page.getByRole("dialog")).toContainText("Stop the application's writers first");
+  await page.getByRole("checkbox", { name: "Lossless" }).check();
+  await expect(page.getByRole("dialog")).toContainText(/stops the application for about \d+ s.*None on the PVCs/);
   await confirm(page, "Fail over");
   await expect(state(page)).toHaveText("Completed");
   await expect(row(page, "workloads", "shop")).toContainText(/Completed\d+\ss\d+\ss/);
+  await expect(row(page, "conditions", "Lossless")).toContainText("No write was lost");
   expect([await pods("east", "shop"), await pods("west", "shop")]).toEqual(["", expect.stringContaining("db-0")]);
   await go(page, "Overview");
   await expect(row(page, "protected workloads", "shop")).toContainText("No usable replica");
@@ -81,6 +85,7 @@ test("the loss of its site is told to a user who may not read Clusters, and the 
   figure("from the loss of a site to the alarm", `${((Date.now() - died) / 1000).toFixed(1)} s`);
   await page.getByRole("button", { name: "Fail over: shop" }).click();
   await expect(page.getByLabel("Force")).toBeChecked();
+  await expect(page.getByRole("checkbox", { name: "Lossless" })).not.toBeChecked();
   await expect(page.getByRole("dialog")).toContainText("all writes after");
   await look(page, "testudo-plan");
   await confirm(page, "Fail over", "shop");

@@ -34,9 +34,12 @@ export function InstanceOperation({
   isLost?: boolean;
 }) {
   const [force, setForce] = useState(isLost && FORCIBLE.includes(type));
+  const [wantsLossless, setLossless] = useState(true);
+  // A forced failover is for a source that cannot be synced.
+  const lossless = type === "failover" && wantsLossless && !force;
   const request = {
     params: { path: instance },
-    body: { operationType: type, primaryCluster: instance.activeCluster ?? "", force },
+    body: { operationType: type, primaryCluster: instance.activeCluster ?? "", force, lossless },
   };
   const verb = VERBS[type] ?? type;
   return (
@@ -50,6 +53,15 @@ export function InstanceOperation({
       plan={(signal) => answer(api.POST("/testudo/instances/{namespace}/{name}/plan", { ...request, signal }))}
       submit={() => answer(api.POST("/testudo/instances/{namespace}/{name}/operations", request)).then(toOperation)}
     >
+      {type === "failover" && (
+        <Tick
+          label="Lossless"
+          help="Sync once more after the application has stopped. No write is lost, and the downtime is longer."
+          value={lossless}
+          isDisabled={force}
+          onChange={setLossless}
+        />
+      )}
       {FORCIBLE.includes(type) && (
         <Tick
           label="Force"

@@ -1,4 +1,5 @@
 import { useBoard } from "../api/board";
+import type { Schema } from "../api/client";
 import { Opener } from "../dialogs/Dialog";
 import { FailoverButton } from "../dialogs/FailoverButton";
 import { firstOperation, InstanceOperation, VERBS } from "../dialogs/InstanceOperation";
@@ -6,9 +7,24 @@ import { TestButton } from "../dialogs/TestButton";
 import { RpoChart } from "../parts/RpoChart";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
 import { Ago } from "../parts/Time";
+import { Verdict } from "../parts/Verdict";
 import { lostSites } from "../subjects";
 import { OperationList, OperationsOf } from "../tables/OperationList";
 import { Subjects, Summary } from "../tables/Subjects";
+
+/** The reasons for which a failover would not start the application. */
+const UNRECOVERABLE = ["StandbyIncomplete", "NotSynced", "NoStandby"];
+
+/** The condition Recoverable. */
+function Recoverable({ of, brief }: { of: Schema["Instance"]; brief?: boolean }) {
+  const { status, reason = "", message = null } = of.conditions.find(({ type }) => type === "Recoverable") ?? {};
+  const look = (health: Schema["Health"], state: string) => (
+    <Verdict verdict={{ health, state, message: brief ? null : message, since: null }} />
+  );
+  if (status === "True") return look("ok", "Yes");
+  if (status !== "False") return look("unknown", "Unknown");
+  return UNRECOVERABLE.includes(reason) ? look("critical", "No") : look("warning", "Partly");
+}
 
 export function Testudo() {
   const { instances, operations } = useBoard();
@@ -19,7 +35,10 @@ export function Testudo() {
           of="instances"
           rows={instances}
           hint="A DisasterInstance on the hub protects the namespaces of one application."
-          more={{ "Last drill": (row) => <Ago time={row.tested} otherwise="never" /> }}
+          more={{
+            Recoverable: (row) => <Recoverable of={row} brief />,
+            "Last drill": (row) => <Ago time={row.tested} otherwise="never" />,
+          }}
         />
       </div>
       <Section title="Drills">
@@ -59,6 +78,7 @@ export function InstancePage() {
       <Summary
         of={instance}
         more={{
+          Recoverable: <Recoverable of={instance} />,
           Namespaces: instance.namespaces.join(", "),
           "Data synced": <Ago time={instance.lastDataSync} otherwise="never" />,
           "Resources synced": <Ago time={instance.lastResourceSync} otherwise="never" />,

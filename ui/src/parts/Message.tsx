@@ -1,9 +1,18 @@
 import { Alert } from "@patternfly/react-core";
 
-/** An operator's message. The command at its end is selected by one click. */
+/** An operator's message, with one problem on each line. */
 export function Message({ text }: { text: string | null | undefined }) {
-  const [, words, command] = text?.match(/^(.*(?:[Rr]un|with): )((?:kubectl|pgctl|tsrctl) .*)$/s) ?? [];
-  if (!text) return null;
+  if (!text?.includes("\n")) return text ? <Line text={text} /> : null;
+  return [...new Set(text.split("\n"))].map((line) => (
+    <span key={line} className="line">
+      <Line text={line} />
+    </span>
+  ));
+}
+
+/** The command at its end is selected by one click. */
+function Line({ text }: { text: string }) {
+  const [, words, command] = text.match(/^(.*(?:[Rr]un|with): )((?:kubectl|pgctl|tsrctl) .*)$/s) ?? [];
   return (
     <span className="message">
       {words ?? text}

@@ -2,11 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::testudo::instance::FsmState;
+use farshore_api::testudo::app_backup::PODS_MAY_BE_FROZEN;
+use farshore_api::testudo::instance::{FsmState, condition, reason};
 use farshore_api::testudo::operation::{OperationType, StepName};
 use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
+use farshore_common::conditions;
 use farshore_common::words::moment;
+use farshore_testudo_core::sync::downtime::EXPECTED_DOWNTIME;
 use farshore_testudo_core::{operation, queue};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -27,6 +31,9 @@ pub struct InstanceOperation {
     /// Continues if the cluster that the application leaves cannot be synced or stopped.
     #[serde(default)]
     force: bool,
+    /// Makes a failover sync once more after the source has stopped, so that no write is lost. The downtime is longer.
+    #[serde(default)]
+    lossless: bool,
 }
 
 /// A drill.
@@ -45,6 +52,9 @@ async fn instance(call: &Call, asked: &InstanceOperation) -> Result<DisasterInst
         return Err(ApiError::invalid(
             "A drill is not an operationType. Start it at /api/v1/testudo/instances/{namespace}/{name}/drills.",
         ));
+    }
+    if asked.lossless && asked.operation_type != OperationType::Failover {
+        return Err(ApiError::invalid("lossless applies only to a failover."));
     }
     let instance: DisasterInstance = call.hub().get(&call.namespace(), call.name("name")).await?;
     match instance.roles() {
@@ -73,10 +83,14 @@ pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
     } else {
         (primary, secondary)
     };
+    let steps = match asked.lossless {
+        true => operation::lossless_plan(),
+        false => operation::plan(what).into(),
+    };
     let mut plan = Plan {
-        steps: operation::plan(what)
-            .iter()
-            .map(|step| sentence(*step, source, target, asked.force))
+        steps: steps
+            .into_iter()
+            .map(|step| sentence(step, source, target, &asked))
             .collect(),
         destructive: asked.force || matches!(what, Undo | Reprotect | Reset | Cancel),
         ..Plan::default()
@@ -99,7 +113,8 @@ pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
         (Failover, None) if instance.standby_locked() => Some(format!("This resumes an earlier failover. The application starts on {target} with the data that is already there.")),
         (Failover, None) => Some(format!("Cluster {target} is not known to hold a complete backup, so it may have no data to start from.")),
         (Failover, Some(point)) if asked.force => Some(format!("If the final sync from {source} fails, all writes after {point} are lost.")),
-        (Failover, _) => Some(format!("Writes between the final backup and the shutdown of the pods stay on {source}. Stop the application's writers first.")),
+        (Failover, _) if asked.lossless => Some(format!("None on the PVCs that the syncs copy. The last sync runs after the application has stopped on {source}.")),
+        (Failover, _) => Some(format!("Writes between the final backup and the shutdown of the pods stay on {source}. Stop the application's writers first, or fail over losslessly.")),
         (Undo, _) => Some(format!("All writes on {primary} since the failover are lost.")),
         (Reprotect | Reset, _) => Some("The data on the cluster that becomes the standby is overwritten.".into()),
         (Cancel, _) => Some(format!("All writes on {secondary} are discarded.")),
@@ -133,7 +148,16 @@ pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
                 .message
                 .filter(|_| instance.state() != FsmState::Protected && plan.blockers.is_empty()),
         );
-        plan.downtime = Some(summary.downtime);
+        if asked.lossless && !asked.force && instance.standby_locked() {
+            plan.blockers.push(format!("An earlier failover may have started the application on {target}, so this one cannot be lossless."));
+        }
+        add_findings(&mut plan, &status.conditions, asked.force);
+        let estimate = conditions::get(&status.conditions, EXPECTED_DOWNTIME);
+        plan.downtime = Some(match estimate {
+            _ if !asked.lossless => summary.downtime,
+            Some(estimate) => estimate.message.clone(),
+            None => "Unknown: no sync has completed.".into(),
+        });
         let steps = vec![
             format!("Stop its workloads on {source}."),
             format!("Start them on {target}."),
@@ -151,13 +175,32 @@ pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
     Ok(plan)
 }
 
-fn sentence(step: StepName, source: &str, target: &str, force: bool) -> String {
-    let unless = if force { ", if reachable" } else { "" };
+/// Adds what the instance's conditions say about a failover.
+fn add_findings(plan: &mut Plan, all: &[Condition], force: bool) {
+    let findings = conditions::get(all, condition::RECOVERABLE).filter(|c| c.status != "True");
+    if let Some(findings) = findings {
+        let lines = findings.message.lines().map(String::from);
+        if findings.reason == reason::STANDBY_INCOMPLETE && !force {
+            plan.blockers.push("A planned failover is refused while the standby is incomplete. A forced one continues with a warning.".into());
+            plan.blockers.extend(lines);
+        } else {
+            plan.cautions.extend(lines);
+        }
+    }
+    let frozen = conditions::get(all, PODS_MAY_BE_FROZEN);
+    plan.cautions.extend(frozen.map(|c| c.message.clone()));
+}
+
+fn sentence(step: StepName, source: &str, target: &str, asked: &InstanceOperation) -> String {
+    let unless = if asked.force { ", if reachable" } else { "" };
     match step {
         StepName::PreCheck => format!("Check that the standby on {target} is ready."),
         StepName::PauseSchedules => "Pause both syncs.".into(),
         StepName::ResumeSchedules => "Resume both syncs.".into(),
         StepName::FinalSync => format!("Sync from {source} to {target}{unless}."),
+        StepName::Sync if asked.lossless => {
+            format!("Sync the stopped application from {source} to {target}{unless}.")
+        }
         StepName::Sync => format!("Sync from {source} to {target}."),
         StepName::ScaleDownSource => format!("Stop the workloads on {source}{unless}."),
         StepName::ScaleDownTarget => format!("Stop the workloads on {target}{unless}."),
@@ -178,7 +221,10 @@ fn sentence(step: StepName, source: &str, target: &str, force: bool) -> String {
 pub async fn start(call: Call, asked: InstanceOperation) -> Result<Written> {
     instance(&call, &asked).await?;
     let (name, what) = (call.name("name"), asked.operation_type);
-    let spec = json!({"instanceName": name, "operationType": what, "force": asked.force});
+    let mut spec = json!({"instanceName": name, "operationType": what, "force": asked.force});
+    if asked.lossless {
+        spec["lossless"] = true.into();
+    }
     let operation = json!({"metadata": call.metadata(&format!("{name}-{what}")), "spec": spec});
     Ok(vec![
         call.hub()

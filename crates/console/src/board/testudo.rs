@@ -1,8 +1,9 @@
 //! Testudo's instances, and the clusters that they live on.
 
+use farshore_api::testudo::app_backup::PODS_MAY_BE_FROZEN;
 use farshore_api::testudo::cluster::ClusterPhase;
 use farshore_api::testudo::config::ConfigPhase;
-use farshore_api::testudo::instance::{FsmState, StandbyLock, condition};
+use farshore_api::testudo::instance::{FsmState, StandbyLock, condition, reason};
 use farshore_api::testudo::{Cluster, DisasterConfig, DisasterInstance};
 use farshore_common::text::shell;
 use farshore_common::{conditions, words};
@@ -70,7 +71,15 @@ fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
             };
         }
         (_, _, Some(drift)) => return Health::Critical.is(&drift.reason).by(drift),
-        (FsmState::Protected, ..) => return Health::Ok.is(state),
+        (FsmState::Protected, ..) => {
+            let incomplete = unmet(conditions, &[condition::RECOVERABLE])
+                .filter(|c| c.reason == reason::STANDBY_INCOMPLETE);
+            return match (met(conditions, &[PODS_MAY_BE_FROZEN]), incomplete) {
+                (Some(frozen), _) => Health::Warning.is("Pods may be frozen").by(frozen),
+                (_, Some(incomplete)) => Health::Warning.is("Not recoverable").by(incomplete),
+                (None, None) => Health::Ok.is(state),
+            };
+        }
         (FsmState::Pending | FsmState::Initializing, ..) => Health::Busy,
         (FsmState::Paused | FsmState::Active | FsmState::ConfigError | FsmState::Failed, ..) => {
             Health::Warning

@@ -147,6 +147,52 @@ async fn a_testudo_operation_is_refused_when_the_roles_are_not_those_that_the_us
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_lossless_failover_is_planned_with_its_downtime_and_what_the_standby_lacks() {
+    const SHOP: &str = "/api/v1/testudo/instances/default/shop";
+    const KINDS: &str = "/apis/testudo.softcdata.com/v1/namespaces/default";
+    let setting = Setting::new().await;
+    let time = "2030-01-01T00:00:00Z";
+    let condition = |type_, status, reason, message| json!({"type": type_, "status": status, "reason": reason, "message": message, "lastTransitionTime": time});
+    let instance = json!({
+        "apiVersion": "testudo.softcdata.com/v1", "kind": "DisasterInstance", "metadata": {"name": "shop"},
+        "spec": {"config": "c", "namespaces": ["shop"]},
+        "status": {
+            "fsmState": "Protected", "primaryCluster": "east", "secondaryCluster": "west", "rpo": {"recoveryPoint": time},
+            "conditions": [
+                condition("ExpectedDowntime", "True", "Measured", "About 95 s."),
+                condition("Recoverable", "False", "StandbyIncomplete", "No class.\nNo port."),
+            ],
+        },
+    });
+    setting
+        .put(&format!("{KINDS}/disasterinstances"), instance)
+        .await;
+    let olga = setting.user("olga", OPERATOR).await;
+    let ask = async |path: &str, what: &str| {
+        let asked = json!({"operationType": what, "primaryCluster": "east", "lossless": true});
+        setting
+            .ask(&olga, "POST", &format!("{SHOP}/{path}"), asked)
+            .await
+    };
+    let plan = ask("plan", "failover").await.json;
+    assert_eq!(plan["downtime"], "About 95 s.");
+    assert_eq!(
+        plan["steps"][4],
+        "Sync the stopped application from east to west."
+    );
+    assert_eq!(
+        plan["blockers"].as_array().unwrap()[1..],
+        ["No class.", "No port."]
+    );
+    assert_eq!(ask("operations", "pause").await.code, 400);
+    assert_eq!(ask("operations", "failover").await.code, 201);
+    let created = setting
+        .kube("GET", &format!("{KINDS}/disasteroperations"), json!(null))
+        .await;
+    assert_eq!(created["items"][0]["spec"]["lossless"], true);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_ramen_group_is_asked_as_a_whole_or_not_at_all() {
     let setting = Setting::new().await;
     let drpcs = |namespace| {

@@ -3,6 +3,7 @@
 use farshore_api::testudo::drill::DrillState;
 use farshore_api::testudo::operation::{self, OperationState, OperationType, StepName, StepStatus};
 use farshore_api::testudo::{DisasterDrill, DisasterGroup, DisasterInstance, DisasterOperation};
+use farshore_common::conditions;
 use farshore_common::words::{list, moment};
 
 use super::{Details, Operation, OperationRecord, Sort, Step, StepState, Workload, facts, seconds};
@@ -14,12 +15,15 @@ impl OperationRecord for DisasterOperation {
     fn details(&self) -> Option<Details> {
         use OperationType::*;
         let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
+        let lossless = conditions::get(&status.conditions, operation::condition::LOSSLESS)
+            .is_some_and(|result| result.status != "False");
         let (sort, title) = match spec.operation_type {
             // A drill tells of these itself.
             Drill | DrillCleanup if self.metadata.owner_references.is_some() => return None,
             Drill => (Sort::Test, "Drill"),
             DrillCleanup => (Sort::Other, "Drill cleanup"),
             Failover if spec.force => (Sort::Failover, "Forced failover"),
+            Failover if lossless => (Sort::Failover, "Lossless failover"),
             Failover => (Sort::Failover, "Failover"),
             Undo => (Sort::Other, "Undo"),
             Reprotect => (Sort::Other, "Reprotect"),
