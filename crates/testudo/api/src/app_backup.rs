@@ -8,6 +8,11 @@ use serde_json::Value;
 
 use super::velero;
 
+/// Condition of a DataSync and its instance: a backup ran pre hooks, and perhaps not their post hooks.
+pub const PODS_MAY_BE_FROZEN: &str = "PodsMayBeFrozen";
+/// Annotation that the operator keeps on an AppBackup: the message of [`PODS_MAY_BE_FROZEN`].
+pub const FROZEN_PODS: &str = "testudo.softcdata.com/pods-may-be-frozen";
+
 /// Takes Velero Backups on a cluster, on request or on a schedule. Deleting the AppBackup deletes its backups.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
@@ -182,6 +187,12 @@ pub struct BackupRecord {
 }
 
 impl AppBackup {
+    /// The pods that a backup may have left frozen, with the commands that thaw them.
+    pub fn frozen_pods(&self) -> Option<&str> {
+        let annotations = self.metadata.annotations.as_ref()?;
+        annotations.get(FROZEN_PODS).map(String::as_str)
+    }
+
     /// The entry of a Velero Backup in the history.
     pub fn record(&self, backup: &str) -> Option<&BackupRecord> {
         self.status

@@ -34,7 +34,18 @@ pub mod reason {
     pub const CLEANUP_TIMEOUT: &str = "TrafficlessCleanupTimeout";
     /// A workload of the backup is not on the target, or an object there could not be updated.
     pub const SKELETON_INCOMPLETE: &str = "SkeletonIncomplete";
+    /// A namespace that is restored into is being deleted.
+    pub const NAMESPACE_TERMINATING: &str = "NamespaceTerminating";
 }
+
+/// Condition of a sync: its restores wait for Velero's backup sync, because the target's credential lacks a permission.
+pub const BACKUP_IMPORT_FORBIDDEN: &str = "BackupImportForbidden";
+/// Condition of a ResourceSync: Velero's warnings about the application's objects.
+pub const RESTORE_WARNINGS: &str = "RestoreWarnings";
+/// Further keys of `status.differences`, which become conditions of the sync.
+pub const NOTICES: [&str; 2] = [BACKUP_IMPORT_FORBIDDEN, RESTORE_WARNINGS];
+/// Annotation of a Velero Backup that the operator imported from the object store: the number of its PodVolumeBackups.
+pub const IMPORTED_VOLUMES: &str = "testudo.softcdata.com/imported-volumes";
 
 /// Restores one Velero Backup on a registered cluster. The restore succeeds only when every volume is verified. It never writes
 /// to volumes that are in use.

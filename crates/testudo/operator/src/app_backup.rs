@@ -1,20 +1,23 @@
 //! The reconciler of AppBackups.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_common::object::name as name_of;
-use farshore_common::{Note, Problem, Seen, words};
-use farshore_testudo_api::app_backup::AppBackupPhase;
+use farshore_common::{Note, Problem, Seen, text, words};
+use farshore_testudo_api::app_backup::{AppBackupPhase, FROZEN_PODS};
 use farshore_testudo_api::meta::annotations::FORCE_DELETE;
 use farshore_testudo_api::meta::finalizers;
+use farshore_testudo_api::upstream_fields::BackupSettings;
 use farshore_testudo_api::{AppBackup, BackupRestoreStatistics, Cluster, names, velero};
-use farshore_testudo_core::app_backup::{self, Backup, Observed, Step, manifests};
+use farshore_testudo_core::app_backup::{self, Backup, Observed, Step, manifests, volumes};
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::readiness::cluster_ref;
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
+use crate::app_restore::stored;
 use crate::{ClusterClient, Context, ReconcileError, Requeue, Result, Velero, in_use};
 
 /// How long a deleted AppBackup waits for its backups to go. A lost cluster must not hold it for ever.
@@ -33,8 +36,24 @@ pub(crate) async fn reconcile(cx: &Context, mut app: AppBackup) -> Result<Requeu
             .await?;
     }
     let remote = cx.cluster(&app.spec.cluster).await;
-    let mut seen = observe(cx, &remote, app).await?;
-    let decision = app_backup::decide(&seen, cx.now());
+    let mut seen = Box::pin(observe(cx, &remote, app)).await?;
+    let mut decision = app_backup::decide(&seen, cx.now());
+    if decision.asks_for_queue {
+        let all = remote.unwatched().velero::<Backup>(kinds::BACKUP);
+        let queued = |backup: Backup| backup.waits_behind(&seen.app).then_some(());
+        let others = all.look_some("", queued).await;
+        seen.others_wait = others.present().is_some_and(|all| !all.is_empty());
+        decision = app_backup::decide(&seen, cx.now());
+    }
+    if decision.asks_for_pods && seen.backups.present().is_some() {
+        seen.pods = pods(&remote, &seen.app).await.ok();
+        decision = app_backup::decide(&seen, cx.now());
+    }
+    if decision.frozen_pods.as_deref() != seen.app.frozen_pods() {
+        let patch = json!({"metadata": {"annotations": {FROZEN_PODS: decision.frozen_pods}}});
+        let apps = cx.hub::<AppBackup>();
+        apps.patch(&mut seen.app.metadata, patch).await?;
+    }
     cx.write_status(&mut seen.app, &decision.status).await?;
     cx.publish(&seen.app, &decision.notes).await;
     // An old backup that cannot be removed does not hold up a new one.
@@ -60,7 +79,13 @@ fn may_have_schedule(app: &AppBackup) -> bool {
             .is_some_and(|s| s.schedule_status.is_some())
 }
 
-async fn observe(cx: &Context, remote: &ClusterClient, app: AppBackup) -> Result<Observed> {
+async fn observe(cx: &Context, remote: &ClusterClient, mut app: AppBackup) -> Result<Observed> {
+    if app_backup::needs_location(&app) {
+        let added = cx.hub::<BackupSettings>().get(&app.name_any()).await?;
+        if added.is_some_and(|a| a.spec.template.default_volumes_to_restic == Some(true)) {
+            app.spec.template.default_volumes_to_fs_backup = Some(true);
+        }
+    }
     let backups = remote
         .velero(kinds::BACKUP)
         .look_all(&manifests::selector(&app, &remote.name))
@@ -92,35 +117,81 @@ async fn observe(cx: &Context, remote: &ClusterClient, app: AppBackup) -> Result
     } else {
         None
     };
-    Ok(Observed {
+    let mut seen = Observed {
         app,
         policy,
         backups,
         schedule,
         obstacle,
         settings: cx.settings(),
-    })
+        velero_namespace: remote.namespace.clone(),
+        volumes: Vec::new(),
+        results: BTreeMap::new(),
+        others_wait: false,
+        pods: None,
+    };
+    read_details(cx, remote, &mut seen).await?;
+    Ok(seen)
+}
+
+/// Reads the volumes of the Backups that run or have just failed, and the errors of the latter.
+async fn read_details(cx: &Context, remote: &ClusterClient, seen: &mut Observed) -> Result<()> {
+    let (mut volumes, mut results) = (Vec::new(), BTreeMap::new());
+    for backup in seen.backups.present().into_iter().flatten() {
+        let (name, phase) = (backup.name(), backup.status.phase());
+        let just_failed =
+            velero::has_ended(phase) && phase != velero::COMPLETED && seen.was_running(name);
+        if phase == "InProgress" || just_failed {
+            volumes.extend(volumes_of(remote, name).await?);
+        }
+        if just_failed && backup.status.errors > Some(0) {
+            let key = format!("{}/backups/{name}/{name}-results.gz", remote.name);
+            let repository = app_backup::repository_of(&seen.app);
+            results.insert(name.into(), stored::json(cx, repository, &key).await);
+        }
+    }
+    (seen.volumes, seen.results) = (volumes, results);
+    Ok(())
+}
+
+async fn volumes_of(remote: &ClusterClient, backup: &str) -> Result<Vec<Value>> {
+    let of_backup = format!("{}={}", velero::BACKUP_NAME, names::label(backup));
+    let all = remote.velero(kinds::POD_VOLUME_BACKUP);
+    all.wake_on(&["/status/phase"]).list(&of_backup).await
+}
+
+/// At least the pods in the namespaces of an AppBackup.
+async fn pods(remote: &ClusterClient, app: &AppBackup) -> Result<Vec<Value>> {
+    let namespaces = &app.spec.template.included_namespaces;
+    if !namespaces.iter().all(|name| text::is_name(name)) {
+        return remote.json(kinds::POD, "").list("").await;
+    }
+    let mut all = Vec::new();
+    for namespace in namespaces {
+        all.extend(remote.json(kinds::POD, namespace).list("").await?);
+    }
+    Ok(all)
 }
 
 async fn act(remote: &ClusterClient, step: &Step) -> Result<()> {
     let objects = |kind| remote.velero::<Value>(kind);
     match step {
         Step::Create(backup) => objects(kinds::BACKUP).create(backup).await.map(drop),
-        Step::Withdraw(name) => objects(kinds::BACKUP).delete(name).await,
+        Step::Withdraw(name, version) => {
+            objects(kinds::BACKUP)
+                .delete_exactly(name, None, version.clone())
+                .await
+        }
+        Step::PatchVolume(name, patch) => {
+            objects(kinds::POD_VOLUME_BACKUP).merge(name, patch).await
+        }
         Step::Schedule(schedule) => objects(kinds::SCHEDULE).ensure(schedule).await,
         Step::Unschedule(name) => objects(kinds::SCHEDULE).delete(name).await,
         Step::CancelVolumes(backup) => {
-            let volumes = objects(kinds::POD_VOLUME_BACKUP);
-            for volume in volumes
-                .list(&format!("{}={}", velero::BACKUP_NAME, names::label(backup)))
-                .await?
-            {
-                let ended = volume["status"]["phase"]
-                    .as_str()
-                    .is_some_and(velero::has_ended);
-                if !ended && volume["spec"]["cancel"] != true {
-                    volumes
-                        .merge(name_of(&volume), &json!({"spec": {"cancel": true}}))
+            for copy in volumes_of(remote, backup).await? {
+                if let Some(patch) = volumes::stop(&copy) {
+                    objects(kinds::POD_VOLUME_BACKUP)
+                        .merge(name_of(&copy), &patch)
                         .await?;
                 }
             }

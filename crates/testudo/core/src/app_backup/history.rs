@@ -3,14 +3,13 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use farshore_common::text::shell;
-use farshore_common::{Cause, Note, Problem, words};
+use farshore_common::{Cause, Note, Problem, Seen, words};
 use farshore_testudo_api::app_backup::{AppBackup, AppBackupStatus, BackupRecord, BackupState};
 use farshore_testudo_api::velero;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::Observed;
+use super::{Observed, errors, volumes};
 use crate::schedule;
 
 /// Phases of our own, beside Velero's.
@@ -61,7 +60,13 @@ pub(super) fn running(status: &mut AppBackupStatus) -> impl Iterator<Item = &mut
 }
 
 /// Ends an entry without a usable backup.
-pub(super) fn end(record: &mut BackupRecord, phase: &str, why: &str, now: Timestamp) {
+pub(super) fn end(
+    record: &mut BackupRecord,
+    phase: &str,
+    why: &str,
+    seen: &Observed,
+    now: Timestamp,
+) {
     record.managed_status = if phase == CANCELED {
         BackupState::Canceled
     } else {
@@ -69,13 +74,16 @@ pub(super) fn end(record: &mut BackupRecord, phase: &str, why: &str, now: Timest
     };
     record.phase = phase.into();
     record.completion_timestamp.get_or_insert(Time(now));
-    record.message = Some(failure_of(record, why).into());
+    record.message = Some(failure_of(record, why, seen).into());
 }
 
-fn failure_of(record: &BackupRecord, why: &str) -> Problem {
+fn failure_of(record: &BackupRecord, why: &str, seen: &Observed) -> Problem {
     let (name, cluster, phase) = (&record.name, &record.cluster, &record.phase);
     Problem::new(
-        format!("Backup velero/{name} (cluster {cluster}) is {phase}"),
+        format!(
+            "Backup {}/{name} (cluster {cluster}) is {phase}",
+            seen.velero_namespace
+        ),
         why,
     )
 }
@@ -84,7 +92,7 @@ fn failure_of(record: &BackupRecord, why: &str) -> Problem {
 pub(super) fn follow(status: &mut AppBackupStatus, seen: &Observed, now: Timestamp) {
     let cluster = &seen.app.spec.cluster;
     for record in running(status).filter(|r| r.cluster != *cluster) {
-        end(record, CANCELED, "spec.cluster changed.", now);
+        end(record, CANCELED, "spec.cluster changed.", seen, now);
     }
     let Some(backups) = seen.backups.present() else {
         return;
@@ -116,21 +124,37 @@ pub(super) fn follow(status: &mut AppBackupStatus, seen: &Observed, now: Timesta
     status.history.retain(|r| {
         r.managed_status != BackupState::Completed || r.cluster != *cluster || live(r).is_some()
     });
+    // One that was given up runs its post hooks later.
+    for record in &mut status.history {
+        let ended = live(record).filter(|backup| velero::has_ended(backup.status.phase()));
+        if let Some(backup) = ended.filter(|_| [CANCELED, TIMED_OUT].contains(&&*record.phase)) {
+            record.velero_status = Some(counts(&backup.status));
+        }
+    }
     for record in running(status) {
         match live(record) {
-            Some(backup) => update(record, &backup.status, now),
+            Some(backup) => update(record, &backup.status, seen, now),
             None if record.phase == REQUESTED => {}
             None => end(
                 record,
                 "Failed",
                 "it was deleted. Request a new backup.",
+                seen,
                 now,
             ),
         }
     }
 }
 
-fn update(record: &mut BackupRecord, live: &velero::Status, now: Timestamp) {
+fn counts(live: &velero::Status) -> velero::Status {
+    velero::Status {
+        progress: live.progress.clone(),
+        hook_status: live.hook_status.clone(),
+        ..Default::default()
+    }
+}
+
+fn update(record: &mut BackupRecord, live: &velero::Status, seen: &Observed, now: Timestamp) {
     record.phase = live.phase.clone().unwrap_or_else(|| "New".into());
     record.start_timestamp = live.start_timestamp.clone();
     if !velero::has_ended(live.phase()) {
@@ -139,27 +163,50 @@ fn update(record: &mut BackupRecord, live: &velero::Status, now: Timestamp) {
     record.completion_timestamp = live.completion_timestamp.clone();
     record.expiration = live.expiration.clone();
     (record.errors, record.warnings) = (live.errors, live.warnings);
-    record.velero_status = Some(velero::Status {
-        progress: live.progress.clone(),
-        hook_status: live.hook_status.clone(),
-        ..Default::default()
-    });
+    record.velero_status = Some(counts(live));
     if live.phase() == velero::COMPLETED {
         record.managed_status = BackupState::Completed;
         return;
     }
-    let why = match (&live.failure_reason, &live.validation_errors[..]) {
-        (Some(reason), _) => reason.clone(),
-        (None, []) => words::count(live.errors.unwrap_or_default() as usize, "error"),
-        (None, errors) => words::list(errors),
-    };
-    let describe = format!(
-        "velero --kubecontext {} backup describe {} --details",
-        shell(&record.cluster),
-        record.name
+    let why = why_failed(&record.name, live, seen);
+    let describe = errors::describe_command(
+        &record.cluster,
+        &seen.velero_namespace,
+        "backup",
+        &record.name,
     );
-    end(record, live.phase(), &why, now);
-    record.message = Some(failure_of(record, &why).run(describe).into());
+    end(record, live.phase(), &why, seen, now);
+    record.message = Some(failure_of(record, &why, seen).run(describe).into());
+}
+
+/// Velero's own words for a Backup that did not complete.
+fn why_failed(name: &str, live: &velero::Status, seen: &Observed) -> String {
+    let results = seen.results.get(name);
+    let stored = results.and_then(Seen::present).map(errors::of);
+    let mut all: Vec<String> = (live.failure_reason.iter())
+        .chain(&live.validation_errors)
+        .cloned()
+        .collect();
+    all.extend(volumes::with_failures(
+        &volumes::of(&seen.volumes, name),
+        stored.unwrap_or_default(),
+    ));
+    if !all.is_empty() {
+        return errors::quote_all(&all);
+    }
+    let count = words::count(live.errors.unwrap_or_default() as usize, "error");
+    match results.and_then(Seen::unknown) {
+        Some(why) => format!("{count}, which cannot be read ({why})"),
+        None => count,
+    }
+}
+
+/// If no node agent works for a running backup that has volumes left: since when, and why that ends it.
+pub(super) fn idle(record: &BackupRecord, seen: &Observed) -> Option<(Timestamp, String)> {
+    let (since, why) = volumes::idle(&volumes::of(&seen.volumes, &record.name))?;
+    // A cluster whose clock is behind does not shorten the time.
+    let asked = record.request_timestamp.as_ref().map_or(since, |at| at.0);
+    Some((since.max(asked), why))
 }
 
 /// Times out what has taken too long. Returns the next deadline.
@@ -203,13 +250,18 @@ pub(super) fn expire(
         };
         let stalled =
             stalled.map(|(since, why)| (since.max(asked), settings.backup_unknown_max_wait, why));
-        for (since, limit, why) in stalled.into_iter().chain([own]) {
+        let idle = idle(record, seen);
+        let idle = (idle.as_ref())
+            .map(|(since, why)| (*since, volumes::IDLE_LIMIT, why.as_str()))
+            .filter(|(since, limit, _)| seen.others_wait || now < *since + *limit);
+        for (since, limit, why) in stalled.into_iter().chain(idle).chain([own]) {
             let deadline = since.checked_add(limit).unwrap_or(Timestamp::MAX);
             if deadline <= now {
                 end(
                     record,
                     TIMED_OUT,
                     &format!("timed out after {} s: {why}", limit.as_secs()),
+                    seen,
                     now,
                 );
                 break;

@@ -92,7 +92,7 @@ fn spec(seen: &Observed) -> velero::BackupSpec {
 }
 
 fn object(kind: &str, name: &str, labels: &Value, spec: &Value) -> Value {
-    let metadata = json!({"name": name, "namespace": velero::NAMESPACE, "labels": labels});
+    let metadata = json!({"name": name, "labels": labels});
     json!({"apiVersion": velero::API_VERSION, "kind": kind, "metadata": metadata, "spec": spec})
 }
 

@@ -1,18 +1,21 @@
 //! An AppBackup. A request becomes an entry of the history before anything is created, and every entry ends: whoever
 //! asked waits for that alone.
 
+pub mod errors;
 mod history;
+mod hooks;
 pub mod manifests;
 #[cfg(test)]
 mod tests;
+pub mod volumes;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_common::meta;
-use farshore_common::{Cause, Note, Seen};
+use farshore_common::{Cause, Note, Seen, meta, object};
 use farshore_testudo_api::app_backup::{
     AppBackup, AppBackupPhase, AppBackupStatus, BackupAction, BackupActionType, BackupRecord,
-    BackupState,
+    BackupState, PODS_MAY_BE_FROZEN,
 };
 use farshore_testudo_api::{DisasterPolicy, names, velero};
 use jiff::Timestamp;
@@ -32,22 +35,34 @@ const POLL: Duration = Duration::from_secs(30);
 pub struct Backup {
     /// Its metadata.
     pub metadata: ObjectMeta,
+    /// Its spec.
+    #[serde(default)]
+    pub spec: velero::BackupSpec,
     /// Its status.
     #[serde(default)]
     pub status: velero::Status,
 }
 
 impl Backup {
-    fn name(&self) -> &str {
+    /// Its name.
+    pub fn name(&self) -> &str {
         meta::name(&self.metadata)
+    }
+
+    /// Whether it is in Velero's queue, and of another application than this AppBackup.
+    pub fn waits_behind(&self, app: &AppBackup) -> bool {
+        history::is_queued(self.status.phase())
+            && self.spec.included_namespaces != app.spec.template.included_namespaces
     }
 
     /// The next step towards removing it with its data. Deleting the object alone would leave the data, from which Velero
     /// makes the object anew.
     pub fn removal(&self) -> Step {
         match self.status.phase() {
-            "FailedValidation" => Step::Withdraw(self.name().into()),
-            phase if history::is_queued(phase) => Step::Withdraw(self.name().into()),
+            // Not ReadyToStart: Velero 1.18 would keep the place of a deleted one, and start no other until it restarts.
+            "" | "New" | "Queued" | "FailedValidation" => {
+                Step::Withdraw(self.name().into(), self.metadata.resource_version.clone())
+            }
             phase if velero::has_ended(phase) || phase == "Deleting" => {
                 Step::Delete(manifests::delete_request(self))
             }
@@ -71,6 +86,34 @@ pub struct Observed {
     pub obstacle: Option<Cause>,
     /// The operator's limits.
     pub settings: Settings,
+    /// Velero's namespace on its cluster.
+    pub velero_namespace: String,
+    /// The PodVolumeBackups of those Backups that are running or have just ended.
+    pub volumes: Vec<Value>,
+    /// The results files of the Backups that have just ended with errors.
+    pub results: BTreeMap<String, Seen<Value>>,
+    /// Whether Backups of other applications are queued. Read only if [`Decision::asks_for_queue`].
+    pub others_wait: bool,
+    /// The pods in its namespaces. Read only if [`Decision::asks_for_pods`].
+    pub pods: Option<Vec<Value>>,
+}
+
+impl Observed {
+    fn backup(&self, name: &str) -> Option<&Backup> {
+        self.backups.present()?.iter().find(|b| b.name() == name)
+    }
+
+    /// Whether the stored history does not know the end of a backup yet.
+    pub fn was_running(&self, name: &str) -> bool {
+        match self.app.record(name) {
+            Some(record) => record.managed_status == BackupState::InProgress,
+            None => self.backup(name).is_some_and(|backup| {
+                let history = self.app.status.iter().flat_map(|s| &s.history);
+                let oldest = history.last().and_then(|r| r.request_timestamp.as_ref());
+                backup.metadata.creation_timestamp.as_ref() > oldest
+            }),
+        }
+    }
 }
 
 /// A write to Velero's namespace.
@@ -78,10 +121,12 @@ pub struct Observed {
 pub enum Step {
     /// Creates this Backup.
     Create(Value),
-    /// Deletes a Backup that has stored nothing.
-    Withdraw(String),
-    /// Cancels the PodVolumeBackups of a running Backup, which then ends and frees Velero's queue.
+    /// Deletes a Backup that has stored nothing, if it still has this resourceVersion.
+    Withdraw(String, Option<String>),
+    /// Stops the PodVolumeBackups of a running Backup, which then ends and frees Velero's queue.
     CancelVolumes(String),
+    /// Patches the PodVolumeBackup of this name.
+    PatchVolume(String, Value),
     /// Creates this DeleteBackupRequest, again if Velero has refused it.
     Delete(Value),
     /// Applies this Schedule.
@@ -101,6 +146,12 @@ pub struct Decision {
     pub notes: Vec<Note>,
     /// When to look again if nothing changes.
     pub requeue: Option<Duration>,
+    /// The new [`AppBackup::frozen_pods`]. It is written before the status.
+    pub frozen_pods: Option<String>,
+    /// Whether to decide again, with [`Observed::pods`].
+    pub asks_for_pods: bool,
+    /// Whether to decide again, with [`Observed::others_wait`].
+    pub asks_for_queue: bool,
 }
 
 /// Whether Velero takes its backups on a schedule.
@@ -176,16 +227,35 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     }
     if let Err(why) = &wanted {
         for record in status.history.iter_mut().filter(|r| r.phase == REQUESTED) {
-            history::end(record, "FailedValidation", why, now);
+            history::end(record, "FailedValidation", why, seen, now);
         }
     }
     let deadline = history::expire(status, seen, obstacle, now);
     history::trim(status);
+    report_hooks(&mut decision, seen);
+    let status = &mut decision.status;
+    decision.asks_for_queue = history::running(status).any(|record| {
+        history::idle(record, seen).is_some_and(|(since, _)| now >= since + volumes::IDLE_LIMIT)
+    });
     decision.notes.extend(history::failures(app, status));
     summarize(status, seen, wanted.as_ref().err(), obstacle);
 
     decision.steps = removals(status, seen);
-    let polled = is_scheduled(app) || obstacle.is_some() || !decision.steps.is_empty();
+    for record in history::running(status).filter(|r| r.phase == "InProgress") {
+        let copies = volumes::of(&seen.volumes, &record.name).into_iter();
+        decision.steps.extend(copies.filter_map(|copy| {
+            Some(Step::PatchVolume(
+                object::name(copy).into(),
+                volumes::release(copy)?,
+            ))
+        }));
+    }
+    let polled = is_scheduled(app)
+        || obstacle.is_some()
+        || !decision.steps.is_empty()
+        || decision.frozen_pods.is_some()
+        || decision.asks_for_queue
+        || (decision.asks_for_pods && seen.pods.is_none());
     decision.requeue = deadline
         .map(|at| schedule::until(at, now))
         .into_iter()
@@ -204,6 +274,31 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         status.clusters.push(app.spec.cluster.clone());
     }
     decision
+}
+
+/// Reports the pods that may be frozen, until a backup has run all its hooks or those pods are gone.
+fn report_hooks(decision: &mut Decision, seen: &Observed) {
+    let Some(record) = hooks::doubtful(&decision.status, seen) else {
+        return;
+    };
+    decision.asks_for_pods = true;
+    decision.frozen_pods = match &seen.pods {
+        Some(pods) => hooks::frozen(record, seen, pods),
+        None => seen.app.frozen_pods().map(Into::into),
+    };
+    let (name, Some(frozen)) = (record.name.clone(), &decision.frozen_pods) else {
+        return;
+    };
+    if seen.app.frozen_pods() != Some(frozen) {
+        decision
+            .notes
+            .push(Note::warning(PODS_MAY_BE_FROZEN, frozen.as_str()));
+    }
+    // The failure of a sync or an operation is made from this message.
+    let history = decision.status.history.iter_mut();
+    for record in history.filter(|r| r.name == name && seen.was_running(&name)) {
+        record.message = (record.message.take()).map(|failure| format!("{failure}\n{frozen}"));
+    }
 }
 
 /// Puts an action into the status. A note says that it has nothing to act on.
@@ -225,7 +320,7 @@ fn accept_action(
         if status.history.iter().all(|r| r.name != name) {
             // Requests that pile up in an outage would all back up the same moment.
             for record in status.history.iter_mut().filter(|r| r.phase == REQUESTED) {
-                history::end(record, CANCELED, "a newer request replaced it", now);
+                history::end(record, CANCELED, "a newer request replaced it", seen, now);
             }
             status
                 .history
@@ -241,7 +336,7 @@ fn accept_action(
             .is_none_or(|all| all.iter().any(|b| Some(b.name()) == target));
     for record in history::running(status).filter(|r| target.map_or(cancels, |name| name == r.name))
     {
-        history::end(record, CANCELED, "spec.action canceled it", now);
+        history::end(record, CANCELED, "spec.action canceled it", seen, now);
         hit = true;
     }
     let message = format!(

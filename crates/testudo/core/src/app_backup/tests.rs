@@ -16,6 +16,11 @@ fn asked() -> Observed {
         schedule: Seen::Absent,
         obstacle: None,
         settings: Settings::default(),
+        velero_namespace: "velero".into(),
+        volumes: Vec::new(),
+        results: BTreeMap::new(),
+        others_wait: false,
+        pods: None,
     }
 }
 
@@ -140,4 +145,166 @@ fn a_schedule_starts_once_another_invalid_field_is_corrected() {
     assert_eq!(seen.at(0), []);
     seen.app.spec.template.ttl = None;
     assert!(matches!(seen.at(1)[..], [Step::Schedule(_)]));
+}
+
+/// A backup that Velero has begun, of a pod with hooks in the spec, one with hooks in its annotations, and one without any.
+fn with_hooks() -> Observed {
+    let mut seen = asked();
+    let exec = |flag| json!([{"exec": {"command": ["fsfreeze", flag, "/my data"]}}]);
+    seen.app.spec.template.hooks = Some(json!({"resources": [
+        {"labelSelector": {"matchLabels": {"app": "db"}}, "pre": exec("-f"), "post": exec("-u")},
+    ]}));
+    let pod = |name: &str, annotations: Value| {
+        json!({
+            "metadata": {"namespace": "shop", "name": name, "labels": {"app": name}, "annotations": annotations},
+            "spec": {"containers": [{"name": "main"}]}, "status": {"phase": "Running"},
+        })
+    };
+    let annotated = json!({
+        "hook.backup.velero.io/command": "lock",
+        "post.hook.backup.velero.io/command": r#"["unlock", "-a"]"#,
+        "post.hook.backup.velero.io/container": "side",
+    });
+    seen.pods = Some(vec![
+        pod("db", json!({})),
+        pod("kv", annotated),
+        pod("web", json!({})),
+    ]);
+    seen.at(0);
+    seen.begun(json!({"phase": "InProgress"}));
+    seen
+}
+
+impl Observed {
+    fn begun(&mut self, mut status: Value) {
+        status["startTimestamp"] = json!(minute(0));
+        status["progress"] = json!({"totalItems": 3});
+        let backup = json!({"metadata": {"name": "bak-a-0"}, "spec": self.app.spec.template, "status": status});
+        self.backups = Seen::Present(vec![serde_json::from_value(backup).unwrap()]);
+    }
+
+    fn frozen(&self, n: i64) -> Option<String> {
+        decide(self, minute(n)).frozen_pods
+    }
+
+    fn message(&self) -> &str {
+        self.app
+            .record("bak-a-0")
+            .unwrap()
+            .message
+            .as_ref()
+            .unwrap()
+    }
+}
+
+#[test]
+fn pods_may_be_frozen_unless_velero_has_run_all_hooks() {
+    let ran = |attempted, failed| json!({"hooksAttempted": attempted, "hooksFailed": failed});
+    for (phase, hooks, frozen) in [
+        ("InProgress", Value::Null, false),
+        ("Completed", ran(4, 0), false),
+        ("PartiallyFailed", ran(4, 0), false),
+        ("PartiallyFailed", ran(4, 1), true),
+        ("PartiallyFailed", ran(3, 0), true),
+        ("Failed", Value::Null, true),
+    ] {
+        let mut seen = with_hooks();
+        seen.begun(json!({"phase": phase, "hookStatus": hooks}));
+        assert_eq!(seen.frozen(1).is_some(), frozen, "{phase} {hooks}");
+    }
+    let mut seen = with_hooks();
+    seen.velero_says(json!({"phase": "Failed", "startTimestamp": minute(0)}));
+    assert_eq!(seen.frozen(1), None, "it failed before its first object");
+}
+
+#[test]
+fn each_frozen_pod_is_named_with_its_post_hook_until_it_is_replaced() {
+    let mut seen = with_hooks();
+    seen.begun(json!({"phase": "Failed"}));
+    seen.app.spec.template.hooks = None;
+    seen.at(1);
+    let frozen = seen.frozen(2).unwrap();
+    assert!(frozen.starts_with("Pod shop/db, shop/kv on cluster east may still be frozen"));
+    assert!(frozen.ends_with(
+        "Run: kubectl --context east -n shop exec db -c main -- fsfreeze -u '/my data'; \
+         kubectl --context east -n shop exec kv -c side -- unlock -a"
+    ));
+    assert!(seen.message().ends_with(&frozen));
+    for pod in seen.pods.iter_mut().flatten() {
+        pod["metadata"]["creationTimestamp"] = json!(minute(2));
+    }
+    assert_eq!(seen.frozen(3), None);
+}
+
+#[test]
+fn a_backup_that_timed_out_may_still_run_its_post_hooks() {
+    let mut seen = with_hooks();
+    seen.at(30);
+    assert_eq!(seen.phase(), TIMED_OUT);
+    assert!(seen.frozen(30).is_some());
+    seen.begun(json!({"phase": "PartiallyFailed", "hookStatus": {"hooksAttempted": 4}}));
+    assert_eq!(seen.frozen(31), None);
+}
+
+fn copy(phase: &str, message: &str) -> Value {
+    json!({
+        "metadata": {"name": "copy", "creationTimestamp": minute(0), "labels": {velero::BACKUP_NAME: "bak-a-0"}},
+        "spec": {"node": "n1", "pod": {"namespace": "shop", "name": "db"}, "volume": "data"},
+        "status": {"phase": phase, "message": message},
+    })
+}
+
+#[test]
+fn a_failed_backup_names_its_volumes_and_quotes_the_other_errors() {
+    let mut seen = asked();
+    seen.at(0);
+    seen.velero_namespace = "openshift-adp".into();
+    seen.begun(json!({"phase": "PartiallyFailed", "errors": 2}));
+    seen.volumes = vec![copy("Failed", "disk error")];
+    let errors = json!({"errors": {"velero": [" message: /pod volume backup failed: disk error", " message: /no list"]}});
+    seen.results.insert("bak-a-0".into(), Seen::Present(errors));
+    seen.at(1);
+    assert_eq!(
+        seen.message(),
+        "Backup openshift-adp/bak-a-0 (cluster east) is PartiallyFailed: volume data of pod shop/db on node n1: disk error; \
+         message: /no list. Run: velero --kubecontext east -n openshift-adp backup describe bak-a-0 --details"
+    );
+}
+
+#[test]
+fn a_backup_that_no_agent_works_for_makes_way_for_other_applications() {
+    for (phase, others_wait, ends) in [
+        ("", true, true),
+        ("", false, false),
+        ("InProgress", true, false),
+    ] {
+        let mut seen = asked();
+        seen.at(0);
+        seen.begun(json!({"phase": "InProgress"}));
+        (seen.volumes, seen.others_wait) = (vec![copy(phase, "")], others_wait);
+        assert_eq!(seen.at(2), []);
+        assert_eq!(seen.at(3).len(), usize::from(ends));
+        assert!(!ends || seen.message().contains("pod shop/db on node n1"));
+    }
+}
+
+#[test]
+fn nothing_is_left_in_a_state_that_blocks_velero() {
+    let mut seen = asked();
+    seen.at(0);
+    seen.begun(json!({"phase": "InProgress"}));
+    seen.volumes = vec![copy("Canceled", "expose error")];
+    let failed = json!({"phase": "Failed", "message": "expose error"});
+    assert!(matches!(&seen.at(1)[..], [Step::PatchVolume(_, patch)] if patch["status"] == failed));
+
+    let stop = |phase| volumes::stop(&copy(phase, "")).unwrap_or_default();
+    assert_eq!(stop("New")["status"]["phase"], "Failed");
+    assert_eq!(stop("InProgress"), json!({"spec": {"cancel": true}}));
+    assert_eq!(stop("Completed"), Value::Null);
+
+    for (phase, deleted) in [("Queued", true), ("ReadyToStart", false)] {
+        seen.velero_says(json!({"phase": phase}));
+        let removal = seen.backup("bak-a-0").unwrap().removal();
+        assert_eq!(matches!(removal, Step::Withdraw(..)), deleted);
+    }
 }

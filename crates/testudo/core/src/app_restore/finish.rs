@@ -9,7 +9,8 @@ use farshore_testudo_api::app_restore::{RestorePhase, reason};
 use farshore_testudo_api::velero::{COMPLETED, has_ended};
 use serde_json::Value;
 
-use super::{Pass, Step, Target, is_active, is_queued};
+use super::{Pass, Step, Target, import, is_active, is_queued, queue};
+use crate::app_backup::volumes;
 
 /// How long the clean-up may delay the end. It goes on afterwards.
 const LIMIT: Duration = Duration::from_mins(10);
@@ -25,6 +26,10 @@ impl Pass<'_> {
         let outcome = self.out.status.outcome.unwrap_or(RestorePhase::Failed);
         if left.is_empty() {
             (self.out.status.outcome, self.out.requeue) = (None, None);
+            let backup = observed.target.iter().find_map(|t| t.backup.as_ref());
+            if backup.is_some_and(import::is_held) {
+                self.out.steps.push(Step::ReleaseBackup);
+            }
         }
         if observed.restore.phase().has_ended() {
             return;
@@ -88,14 +93,26 @@ impl Pass<'_> {
                     phase(copy)
                 ));
             }
-            if copy["spec"]["cancel"] != true {
+            if !target.lacks_cancel && copy["spec"]["cancel"] != true {
                 self.out.steps.push(Step::CancelVolume(name(copy).into()));
+            } else if is_queued(copy) && queue::pod_of(copy, target).is_none() {
+                // No node agent can begin it, and Velero would wait for it until the restore's timeout.
+                let patch = volumes::fail(copy, "Testudo stopped the restore");
+                self.out
+                    .steps
+                    .push(Step::FailVolume(name(copy).into(), patch));
             }
         }
         for pod in &target.pods {
             if self.owns(pod) {
                 left.push(format!("trafficless pod {} still exists", path(pod)));
-                self.delete_pod(pod);
+                // Without the pod's mount, a copy that goes on would fill the node's own disk.
+                let copies_on = |copy: &Value| {
+                    is_active(copy) && copy["spec"]["pod"]["uid"] == pod["metadata"]["uid"]
+                };
+                if !(target.lacks_cancel && target.volume_restores.iter().any(copies_on)) {
+                    self.delete_pod(pod);
+                }
             }
         }
         left

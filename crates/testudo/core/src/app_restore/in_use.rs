@@ -3,12 +3,12 @@
 use farshore_common::object::{find, has_finished, label, name, namespace, path, text, volumes_of};
 use farshore_common::words;
 use farshore_testudo_api::app_restore::{Volume, reason};
-use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::{names, velero};
 use serde_json::Value;
 
 use super::plan::mapped;
 use super::{Pass, Plan, Target, skeleton};
+use crate::application;
 use crate::kinds::{self, Kind};
 use crate::readiness::Fault;
 
@@ -72,37 +72,9 @@ impl Pass<'_> {
         let (source, rest) = key.split_once('/')?;
         let (resource, wanted) = rest.split_once('/')?;
         let there = mapped(&self.observed.restore.spec.template, source);
-        target
-            .workloads
-            .iter()
-            .find(|(kind, w)| kind.plural == resource && namespace(w) == there && name(w) == wanted)
-    }
-
-    /// Velero gives a retained PV without data to the drill's claim, and the copy would start on the application's storage.
-    pub(super) fn drill_on_live_storage(&self, plan: &Plan) -> Option<Fault> {
-        let restore = &self.observed.restore;
-        restore.metadata.labels.as_ref()?.get(labels::DRILL)?;
-        let mut claims = plan.contents.of(kinds::PERSISTENT_VOLUME_CLAIM).iter();
-        let (claim, volume) = claims.find_map(|claim| {
-            let there = mapped(&restore.spec.template, namespace(claim));
-            let planned = plan
-                .volumes
-                .iter()
-                .find(|v| v.namespace == there && v.pvc == name(claim))?;
-            let volume = find(
-                plan.contents.of(kinds::PERSISTENT_VOLUME),
-                "",
-                text(&claim["spec"]["volumeName"]),
-            )?;
-            let is_retained = volume["spec"]["persistentVolumeReclaimPolicy"] != "Delete";
-            (is_retained && !planned.state.is_carried()).then_some((claim, volume))
-        })?;
-        let why = format!(
-            "the backup has no data for PVC {}, so the drill would use the source's PV {}. Back up the PVC or label it velero.io/exclude-from-backup=true, then sync again",
-            path(claim),
-            name(volume)
-        );
-        Some(Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, why))
+        target.workloads.iter().find(|(kind, w)| {
+            application::resource(*kind) == resource && namespace(w) == there && name(w) == wanted
+        })
     }
 
     /// Velero restores a retained PV without data as it is. To write to that one later is to write to the source.

@@ -5,12 +5,18 @@
 //! pods before the outcome becomes the phase.
 
 mod differences;
+mod drill_copy;
+pub mod endpoints;
 mod finish;
+mod held;
+pub mod import;
 mod in_use;
 mod monitor;
+pub mod placement;
 mod plan;
 mod prepare;
 pub mod prune;
+pub mod queue;
 pub mod skeleton;
 #[cfg(test)]
 mod tests;
@@ -22,22 +28,25 @@ use std::time::Duration;
 use farshore_common::meta;
 use farshore_common::text::shell;
 
+pub use differences::is_restored_by;
 use farshore_common::{Cause, Note, Problem, Seen, object};
 use farshore_testudo_api::app_restore::{AppRestore, AppRestoreStatus, Part, RestorePhase, reason};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::{names, velero};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-pub use plan::{Contents, DATA, Plan, ROUTES};
+pub use plan::{Contents, DATA, Plan, ROUTES, digest, takes, takes_namespace, takes_resource};
 use serde_json::Value;
 
+use super::app_backup::errors;
 use super::kinds::Kind;
 use super::readiness::{Fault, unavailable};
 use super::schedule;
 use super::settings::Settings;
+use crate::application::FurtherKinds;
 
-/// Time between looks while pods are waited for, which wake nobody.
-const SOON: Duration = Duration::from_secs(2);
+/// The shortest and the longest time between looks while pods are waited for, which wake nobody.
+const SOON: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
 /// Time between other looks at a restore that has not ended.
 const LATER: Duration = Duration::from_secs(15);
 
@@ -52,6 +61,10 @@ pub struct Observed {
     pub plan: Result<Option<Plan>, Fault>,
     /// The target, or why it could not be read.
     pub target: Result<Target, Cause>,
+    /// Velero's namespace there.
+    pub velero_namespace: String,
+    /// `spec.template.resourceModifier`. Read with the plan.
+    pub resource_modifier: Option<Value>,
 }
 
 /// The cluster that is restored on. Read in the order of the fields, so that what an ended Restore made is seen.
@@ -61,26 +74,46 @@ pub struct Target {
     pub restore: Option<Value>,
     /// Its PodVolumeRestores.
     pub volume_restores: Vec<Value>,
+    /// The Velero Backup.
+    pub backup: Option<Value>,
+    /// The backup in the object store. Read only before the Velero Restore exists.
+    pub stored: Option<import::Import>,
+    /// Whether the credential lacks a permission for importing it.
+    pub import_forbidden: bool,
     /// The PodVolumeBackups that Velero here knows of the backup.
     pub volume_backups: Vec<Value>,
+    /// Those of the namespaces that are restored into that exist.
+    pub namespaces: Vec<Value>,
     /// Pods in the namespaces that are restored into.
     pub pods: Vec<Value>,
     /// PVCs there.
     pub claims: Vec<Value>,
     /// Workloads there.
     pub workloads: Vec<(Kind, Value)>,
+    /// The kinds among them beyond the basic ones. Read for a standby.
+    pub further_kinds: FurtherKinds,
     /// PersistentVolumes that are bound there and have the name of one in the backup.
     pub same_name_volumes: Vec<Value>,
     /// Services and Ingresses there. Read only before a restore of a standby's resources.
     pub routes: Vec<(Kind, Value)>,
     /// The StorageClasses. Read only before a restore of a standby's data.
     pub storage_classes: Vec<Value>,
+    /// The PersistentVolumes of [`placement::volumes_to_read`].
+    pub bound_volumes: Vec<Value>,
+    /// The nodes. Read only with those.
+    pub nodes: Vec<Value>,
     /// Those of [`Plan::extensions`] that the API server does not serve, as `<plural>.<group>`.
     pub unserved: Vec<String>,
     /// AppRestores that have trafficless pods there, and have ended or are gone.
     pub ended_runs: BTreeSet<String>,
-    /// Velero's list of what it did to each object. Read only when [`skeleton::may_be_outdated`].
+    /// Velero's list of what it did to each object. Read only when [`has_warnings`].
     pub results: Option<Seen<Value>>,
+    /// Velero's errors and warnings. Read only when [`has_errors`] or [`has_warnings`].
+    pub messages: Option<Seen<Value>>,
+    /// The Restores of other applications in Velero's queue. Counted only when [`queue::may_yield`], unless [`queue::has_priority`].
+    pub waiting: usize,
+    /// Whether Velero is older than 1.17, and cannot cancel the copy of a volume.
+    pub lacks_cancel: bool,
     /// Whether Velero works for somebody else. Read only when [`is_overdue`].
     pub busy: bool,
 }
@@ -98,8 +131,14 @@ pub enum Step {
     DeleteRestore,
     /// Deletes the target's Backup object, not the backup: Velero then reads it from the store again.
     ForgetBackup,
+    /// Creates the Backup unless it exists, and these of its PodVolumeBackups.
+    Import(Box<import::Import>),
+    /// Leaves an imported Backup to Velero.
+    ReleaseBackup,
     /// Cancels the PodVolumeRestore of this name.
     CancelVolume(String),
+    /// Sends this patch to the PodVolumeRestore of this name, which fails it.
+    FailVolume(String, Value),
     /// Asks for a larger PVC. The restore goes on if that is refused: the data may still fit.
     GrowClaim {
         /// Its namespace.
@@ -165,6 +204,22 @@ pub fn is_overdue(status: &AppRestoreStatus, settings: &Settings, now: Timestamp
         .last_progress_time
         .as_ref()
         .is_some_and(|at| now >= at.0 + settings.volume_restore_max_wait)
+}
+
+/// Whether Velero has stored the results of a Restore.
+fn has_results(restore: &Value) -> bool {
+    let phase = object::phase(restore);
+    velero::has_ended(phase) || phase.starts_with("Finalizing")
+}
+
+/// Whether Velero has stored errors of this Restore.
+pub fn has_errors(restore: &Value) -> bool {
+    has_results(restore) && restore["status"]["errors"].as_i64() > Some(0)
+}
+
+/// Whether Velero has stored warnings of this Restore, and no errors. A refused update is only a warning to Velero.
+pub fn has_warnings(restore: &Value) -> bool {
+    has_results(restore) && !has_errors(restore) && restore["status"]["warnings"].as_i64() > Some(0)
 }
 
 /// The next status and steps of an AppRestore.
@@ -285,6 +340,14 @@ impl<'a> Pass<'a> {
             .map_or(self.now, |at| at.0)
     }
 
+    /// Looks again for pods, the later the longer they have been waited for.
+    fn poll_pods(&mut self) {
+        let waited = self
+            .now
+            .duration_since(self.since().max(self.last_progress()));
+        self.out.requeue = Some((waited.unsigned_abs() / 10).clamp(SOON.0, SOON.1));
+    }
+
     fn timeout(&self) -> Duration {
         let own = self
             .observed
@@ -356,7 +419,7 @@ impl<'a> Pass<'a> {
 
     /// The command for a fault that names no object.
     fn command(&self, fault: &str) -> String {
-        let (cluster, velero) = (self.cluster(), velero::NAMESPACE);
+        let (cluster, velero) = (self.cluster(), &*self.observed.velero_namespace);
         let namespace = self
             .out
             .status
@@ -380,16 +443,12 @@ impl<'a> Pass<'a> {
                     shell(namespace)
                 )
             }
-            _ => format!(
-                "velero --kubecontext {} restore describe {} --details",
-                shell(cluster),
-                names::restore(self.name())
-            ),
+            _ => errors::describe_command(cluster, velero, "restore", &names::restore(self.name())),
         }
     }
 
     fn delete_pod(&mut self, pod: &Value) {
-        self.out.requeue = Some(SOON);
+        self.poll_pods();
         if !object::is_deleted(pod) {
             self.out.steps.push(Step::DeletePod {
                 namespace: object::namespace(pod).into(),

@@ -2,13 +2,16 @@
 
 use farshore_common::object::{name, phase};
 use farshore_common::{Seen, words};
-use farshore_testudo_api::app_restore::{RestorePhase, Volume, VolumeState, reason};
+use farshore_testudo_api::app_restore::{
+    RESTORE_WARNINGS, RestorePhase, Volume, VolumeState, reason,
+};
 use farshore_testudo_api::velero;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Pass, SOON, Target, is_overdue, is_queued, prune, skeleton, verify};
+use super::{Pass, Target, is_overdue, is_queued, prune, skeleton, verify};
+use crate::app_backup::errors;
 use crate::readiness::Fault;
 
 impl Pass<'_> {
@@ -31,7 +34,8 @@ impl Pass<'_> {
         let overdue = is_overdue(&self.out.status, &observed.settings, self.now);
         // Velero cannot finalize without the object store, and a failover does not wait for that.
         let over = velero::has_ended(phase(restore))
-            || (phase(restore).starts_with("Finalizing") && self.is_withdrawn());
+            || (phase(restore).starts_with("Finalizing") && self.is_withdrawn())
+            || self.finalizes_too_long(target);
         let velero = velero::Status::deserialize(&restore["status"]).unwrap_or_default();
         self.record(&velero, target, over);
 
@@ -40,6 +44,7 @@ impl Pass<'_> {
             .spec
             .standby
             .and_then(|_| self.in_use(target))
+            .or_else(|| self.terminating(target))
         {
             return self.fail(fault);
         }
@@ -53,7 +58,7 @@ impl Pass<'_> {
                 "Velero Restore {} is {} ({})",
                 name(restore),
                 velero.phase(),
-                words::list(&why)
+                errors::quote_all(&why)
             );
             return self.fail(Fault::new(reason::RESTORE_FAILED, why));
         }
@@ -66,6 +71,9 @@ impl Pass<'_> {
                 ),
                 _ => self.summarize(&velero, target),
             };
+        }
+        if let Some(fault) = self.holds_the_queue(target).filter(|_| !over) {
+            return self.fail(fault);
         }
         let fault = self.awaited(restore, target);
         if !is_queued(restore) && self.now >= self.since() + self.timeout() {
@@ -83,7 +91,7 @@ impl Pass<'_> {
             self.out.status.last_progress_time = Some(Time(self.now));
         }
         if over {
-            self.out.requeue = Some(SOON);
+            self.poll_pods();
         }
         self.wait(fault, self.last_progress(), max_wait);
     }
@@ -156,6 +164,22 @@ impl Pass<'_> {
             })
     }
 
+    /// Reports Velero's warnings about the application, or their number if they could not be read.
+    fn note_warnings(&mut self, velero: &velero::Status, warnings: Option<Vec<String>>) {
+        let said = match warnings {
+            Some(all) if all.is_empty() => return,
+            Some(all) => format!(": {}", errors::quote_all(&all)),
+            None => format!(" (Velero warnings: {})", velero.warnings.unwrap_or(0)),
+        };
+        let message = format!(
+            "Objects on cluster {} may be outdated{said}. Run: {}",
+            self.cluster(),
+            self.command(reason::RESTORE_FAILED)
+        );
+        let differences = &mut self.out.status.differences;
+        differences.insert(RESTORE_WARNINGS.into(), message);
+    }
+
     fn summarize(&mut self, velero: &velero::Status, target: &Target) {
         let (failed, verified) = (
             self.volumes(VolumeState::Failed),
@@ -169,13 +193,17 @@ impl Pass<'_> {
         let results = target.results.as_ref().and_then(Seen::present);
         let outdated = results.map(skeleton::outdated).unwrap_or_default();
         let errors = velero.errors.unwrap_or(0);
-        let fault = if !failed.is_empty() {
+        let messages = target.messages.as_ref();
+        let stored = messages.and_then(Seen::present);
+        let namespaces = &self.out.status.target_namespaces;
+        let warnings = stored.map(|all| errors::warnings(all, namespaces));
+        let mut fault = if !failed.is_empty() {
             let say = |v: &&Volume| {
                 format!(
                     "PVC {}/{}: {}",
                     v.namespace,
                     v.pvc,
-                    v.message.as_deref().unwrap_or_default()
+                    errors::quote(v.message.as_deref().unwrap_or_default())
                 )
             };
             Fault::new(
@@ -215,8 +243,25 @@ impl Pass<'_> {
                 self.observed.restore.spec.backup_source,
                 self.cluster()
             );
+            if messages.is_some() {
+                self.note_warnings(velero, warnings);
+            }
             return self.conclude(RestorePhase::Succeeded, None, message);
         };
+        let own_words = match errors {
+            0 => warnings,
+            _ => stored.map(errors::of),
+        };
+        if let Some(all) = own_words.filter(|all| !all.is_empty()) {
+            fault.cause = format!(
+                "{}. Velero reports: {}",
+                fault.cause,
+                errors::quote_all(&all)
+            )
+            .into();
+        } else if let Some(why) = messages.and_then(Seen::unknown) {
+            fault.cause = format!("{}. Velero's errors cannot be read ({why})", fault.cause).into();
+        }
         let partly = failed.is_empty() || !verified.is_empty();
         self.fail(fault);
         if partly {

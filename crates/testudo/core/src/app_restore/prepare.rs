@@ -3,16 +3,18 @@
 use std::time::Duration;
 
 use farshore_common::object::{is_deleted, is_owned_by, label, name, namespace};
-use farshore_common::words;
-use farshore_testudo_api::app_restore::{RestorePhase, VolumeState, reason};
+use farshore_testudo_api::app_restore::{Part, RestorePhase, VolumeState, reason};
 use farshore_testudo_api::meta::{MANAGER, labels};
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
+use farshore_testudo_api::sync::condition;
 use farshore_testudo_api::{names, velero};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
-use super::plan::{mapped, takes};
-use super::{Pass, Plan, SOON, Step, Target, prune, skeleton};
+use super::held::Held;
+use super::placement::{self, Placements};
+use super::plan::{mapped, only_for, takes};
+use super::{Pass, Plan, Step, Target, drill_copy, endpoints, prune, skeleton};
+use crate::app_backup::errors;
 use crate::kinds;
 use crate::modifiers::system::{patch, rule};
 use crate::modifiers::{BackedUpPod, Refusal, for_velero, images};
@@ -20,10 +22,8 @@ use crate::readiness::Fault;
 
 /// How long a restore may be unable to begin.
 const LIMIT: Duration = Duration::from_mins(5);
-/// The same for a target in use: time for pods to stop.
+/// The same for a target in use: time for pods to stop, or for a namespace to go.
 const IN_USE_LIMIT: Duration = Duration::from_mins(1);
-/// After this time PodVolumeBackups are not late but lost.
-const RESYNC_AFTER: Duration = Duration::from_secs(90);
 /// The most bytes of an in-memory volume that are restored into memory: a trafficless pod has little.
 const IN_MEMORY_LIMIT: i64 = 32 << 20;
 /// The most bytes of a PVC outside the backup that are restored to a node's own disk, and dropped there.
@@ -34,10 +34,15 @@ impl Pass<'_> {
         if let Err(fault) = self.start() {
             let limit = match fault.reason {
                 reason::BACKUP_UNAVAILABLE | reason::BUILD_RESTORE_SPEC_FAILED => Duration::ZERO,
-                reason::TARGET_IN_USE => IN_USE_LIMIT,
+                reason::TARGET_IN_USE | reason::NAMESPACE_TERMINATING => IN_USE_LIMIT,
                 _ => LIMIT,
             };
             self.wait(fault, self.since(), limit);
+        }
+        if let Ok(target) = &self.observed.target
+            && target.stored.is_some()
+        {
+            self.note_permission(target);
         }
     }
 
@@ -59,7 +64,9 @@ impl Pass<'_> {
                 ),
             ));
         }
-        let Some(plan) = observed.plan.as_ref().map_err(Clone::clone)? else {
+        let plan = observed.plan.as_ref().map_err(Clone::clone)?;
+        self.import(target)?;
+        let Some(plan) = plan else {
             return Err(Fault::new(
                 reason::BACKUP_SYNC_TIMEOUT,
                 "Velero has not found the backup in the object store yet",
@@ -74,15 +81,20 @@ impl Pass<'_> {
                 "PVC {}/{}: {}",
                 lost.namespace,
                 lost.pvc,
-                lost.message.as_deref().unwrap_or_default()
+                errors::quote(lost.message.as_deref().unwrap_or_default())
             );
             return Err(Fault::new(reason::BACKUP_UNAVAILABLE, why));
         }
-        self.await_volume_backups(plan, target)?;
         let status = &mut self.out.status;
         status.target_namespaces.clone_from(&plan.namespaces);
         status.volumes.clone_from(&plan.volumes);
         status.replicas.clone_from(&plan.replicas);
+        let held = Held::new(
+            &observed.restore.spec,
+            &plan.contents,
+            &target.further_kinds,
+        );
+        status.replicas.extend(held.iter().flat_map(Held::replicas));
         for pod in &target.pods {
             if self.owns(pod)
                 || target
@@ -93,9 +105,9 @@ impl Pass<'_> {
             }
         }
         if let Some(fault) = self
-            .in_use(target)
+            .terminating(target)
+            .or_else(|| self.in_use(target))
             .or_else(|| self.shared_storage(plan, target))
-            .or_else(|| self.drill_on_live_storage(plan))
             .or_else(|| fills_the_node(plan).filter(|_| self.is_data()))
         {
             return Err(fault);
@@ -107,56 +119,44 @@ impl Pass<'_> {
                 "the Velero Restore could not be created. See the events of this AppRestore",
             ));
         }
+        self.await_workloads(plan, target)?;
         let modifiers = self
-            .modifiers(plan)
+            .modifiers(held.as_ref(), plan, target)
             .map_err(|refusal| Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, refusal.message))?;
+        if modifiers.is_some() && observed.resource_modifier.is_some() {
+            let why = "Velero takes one ConfigMap of modifiers. Remove either template.resourceModifier, or resourceModifierRules and imageRewrites";
+            return Err(Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, why));
+        }
         self.compare(plan, target);
-        self.request(modifiers);
+        let not_held = |held: &Held| held.not_held(self.cluster(), &observed.velero_namespace);
+        if let Some(message) = held.as_ref().and_then(not_held) {
+            let differences = &mut self.out.status.differences;
+            differences.insert(condition::WORKLOADS_NOT_HELD.into(), message);
+        }
+        self.request(held.as_ref(), plan, modifiers);
         Ok(())
     }
 
-    /// Velero creates a Backup before its PodVolumeBackups, and restores a volume without one as an empty one.
-    fn await_volume_backups(&mut self, plan: &Plan, target: &Target) -> Result<(), Fault> {
-        let is_known = |stored: &Value| {
-            let same = |known: &Value| {
-                name(known) == name(stored)
-                    && known["status"]["snapshotID"] == stored["status"]["snapshotID"]
-            };
-            target.volume_backups.iter().any(same)
-        };
-        let missing: Vec<&str> = plan
-            .contents
-            .volume_backups
-            .iter()
-            .filter(|b| !is_known(b))
-            .map(name)
-            .collect();
-        if missing.is_empty() {
-            return Ok(());
-        }
-        let source = self.observed.restore.spec.source_cluster.as_deref();
-        if source.is_some_and(|source| source != self.cluster())
-            && self.now >= self.last_progress() + RESYNC_AFTER
-        {
-            self.out.status.last_progress_time = Some(Time(self.now));
-            self.out.steps.push(Step::ForgetBackup);
-        }
-        Err(Fault::new(
-            reason::BACKUP_SYNC_TIMEOUT,
-            format!("Velero lacks PodVolumeBackup {}", words::list(&missing)),
-        ))
-    }
-
-    fn modifiers(&self, plan: &Plan) -> Result<Option<String>, Refusal> {
+    fn modifiers(
+        &self,
+        held: Option<&Held>,
+        plan: &Plan,
+        target: &Target,
+    ) -> Result<Option<String>, Refusal> {
         let spec = &self.observed.restore.spec;
         let mut rules = Vec::new();
         if spec.standby.is_some() && spec.template.preserve_node_ports == Some(false) {
             rules = skeleton::without_node_ports(plan.contents.of(kinds::SERVICE));
+            rules.extend(drill_copy::rules(&spec.template, &plan.contents));
+        }
+        if spec.standby == Some(Part::Resources) {
+            rules.extend(endpoints::rules(&plan.contents));
         }
         let workloads = skeleton::WORKLOADS
             .into_iter()
             .flat_map(|kind| plan.contents.of(kind).iter().map(move |w| (kind, w)))
-            .filter(|(kind, w)| takes(&spec.template, *kind, w));
+            .filter(|(kind, w)| takes(&spec.template, *kind, w))
+            .chain(held.into_iter().flat_map(Held::workloads));
         rules.extend(images::rules(&spec.image_rewrites, workloads)?);
         if spec.standby.is_some() {
             rules.extend(skeleton::with_mapped_classes(
@@ -165,6 +165,7 @@ impl Pass<'_> {
             ));
         }
         rules.extend_from_slice(&spec.resource_modifier_rules);
+        rules.extend(held.into_iter().flat_map(Held::rules));
         if self.is_data() {
             let run = format!(
                 "/metadata/labels/{}",
@@ -189,6 +190,7 @@ impl Pass<'_> {
                 .filter(|claim| self.is_data() && is_owned_by(claim, "Pod"))
                 .map(collected),
         );
+        let placements = Placements::of(&placement::carriers(spec, plan, target));
         let with_prune = |pod: &Value| {
             let there = mapped(&spec.template, namespace(pod));
             let volumes: Vec<_> = (plan.volumes.iter())
@@ -199,8 +201,15 @@ impl Pass<'_> {
                 })
                 .collect();
             let extra = (self.is_data() && !volumes.is_empty()).then(|| prune::container(&volumes));
+            let has_links = volumes
+                .iter()
+                .any(|v| prune::may_have_links(v, &target.claims));
+            let first = (extra.is_some() && has_links).then(|| prune::unlinker(&volumes));
             BackedUpPod {
                 pod: with_own_volumes(pod, there, plan),
+                first,
+                placement: placements.spec(pod),
+                markers: placements.markers(pod),
                 extra,
             }
         };
@@ -213,16 +222,26 @@ impl Pass<'_> {
         for_velero(&rules, &pods)
     }
 
-    fn request(&mut self, modifiers: Option<String>) {
+    fn request(&mut self, held: Option<&Held>, plan: &Plan, modifiers: Option<String>) {
         let restore = &self.observed.restore;
         let uid = restore.metadata.uid.as_deref().unwrap_or_default();
         let mut template = restore.spec.template.clone();
+        if let Some(held) = held {
+            held.narrow(&mut template);
+        }
         template.backup_name = Some(restore.spec.backup_source.clone());
         // Existing manifests have `None`, which Velero rejects.
         template.existing_resource_policy = template
             .existing_resource_policy
             .map(|policy| policy.to_lowercase());
+        if restore.spec.standby == Some(Part::Resources) {
+            endpoints::narrow(&plan.contents, &mut template);
+            self.leave_out_unserved(&mut template);
+        }
         let mut spec = json!(template);
+        if let Some(given) = &self.observed.resource_modifier {
+            spec["resourceModifier"] = given.clone();
+        }
         if let Some(modifiers) = modifiers {
             let name = names::modifiers(self.name(), uid);
             spec["resourceModifier"] = json!({"kind": "ConfigMap", "name": name});
@@ -246,7 +265,7 @@ impl Pass<'_> {
         })));
         self.enter(RestorePhase::Initiating);
         self.out.status.message = None;
-        self.out.requeue = Some(SOON);
+        self.poll_pods();
     }
 }
 
@@ -254,13 +273,8 @@ impl Pass<'_> {
 /// the target does not have, the garbage collector takes it.
 fn collected(claim: &Value) -> ResourceModifierRule {
     let owners = claim["metadata"]["ownerReferences"].to_string();
-    let mut rule = rule(
-        "persistentvolumeclaims",
-        vec![patch("add", "/metadata/ownerReferences", &owners)],
-    );
-    rule.conditions.namespaces = vec![namespace(claim).into()];
-    rule.conditions.resource_name_regex = Some(format!("^{}$", regex::escape(name(claim))));
-    rule
+    let patches = vec![patch("add", "/metadata/ownerReferences", &owners)];
+    only_for(claim, rule("persistentvolumeclaims", patches))
 }
 
 /// Velero can back up the files of a PVC without the PVC. They have no place on the target but an emptyDir.

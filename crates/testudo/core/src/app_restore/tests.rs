@@ -54,6 +54,8 @@ impl RestoreEnv {
             plan: Ok(Some(Plan::of(&spec, contents()))),
             restore: AppRestore::new("rec", spec),
             settings: Settings::default(),
+            velero_namespace: "velero".into(),
+            resource_modifier: None,
             target: Ok(Target {
                 volume_backups: vec![copy()],
                 claims: vec![claim("data-db-0")],
@@ -413,18 +415,6 @@ fn only_what_the_same_sync_restored_is_named_as_stale() {
 }
 
 #[test]
-fn a_drill_does_not_get_a_retained_volume_of_the_source() {
-    let mut env = RestoreEnv::pending();
-    env.0.restore.metadata.labels = Some([(labels::DRILL.into(), "friday".into())].into());
-    assert_ne!(RestoreEnv(env.0.clone()).at(0), []);
-    let mut backup = contents();
-    backup.volume_backups.clear();
-    env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
-    assert_eq!(env.at(0), []);
-    assert_eq!(env.reason(), "BuildRestoreSpecFailed");
-}
-
-#[test]
 fn volumes_that_no_standby_gets_are_named() {
     let (mut env, mut backup) = (RestoreEnv::pending(), contents());
     backup.objects.get_mut("pods").unwrap()[0]["spec"]["volumes"] = json!([
@@ -446,4 +436,203 @@ fn a_large_volume_without_its_pvc_is_not_restored_to_the_disk_of_a_node() {
         env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
         assert_eq!(env.at(0).is_empty(), refused);
     }
+}
+
+fn stored() -> import::Import {
+    let mut running = copy();
+    running["metadata"] =
+        json!({"name": "late", "uid": "x", "finalizers": ["velero.io/pod-volume-finalizer"]});
+    running["status"] = json!({"phase": "New"});
+    let labels = json!({"velero.io/storage-location": "s3-source", "team": "a"});
+    import::Import {
+        backup: json!({
+            "metadata": {"name": "b", "namespace": "oadp", "uid": "old", "resourceVersion": "7", "labels": labels, "ownerReferences": [{}]},
+            "spec": {"storageLocation": "s3-source"}, "status": {"phase": "Completed"},
+        }),
+        volume_backups: vec![copy(), running],
+        location: "s3-east".into(),
+    }
+}
+
+#[test]
+fn an_imported_backup_is_neither_run_nor_taken_for_an_orphan() {
+    let mut backup = stored().backup();
+    assert_eq!(
+        backup["metadata"],
+        json!({"name": "b", "labels": {"team": "a"}, "annotations": {"testudo.softcdata.com/imported-volumes": "2"}})
+    );
+    assert_eq!(backup["status"]["phase"], "Completed");
+    backup["metadata"]["uid"] = json!("new");
+    let copies = stored().volume_backups(&backup);
+    assert_eq!(
+        json!(copies.iter().map(object::phase).collect::<Vec<_>>()),
+        json!(["Completed", "Failed"])
+    );
+    for copy in copies {
+        assert_eq!(copy["metadata"]["ownerReferences"][0]["uid"], "new");
+        assert_eq!(copy["spec"]["backupStorageLocation"], "s3-east");
+        assert!(copy["metadata"]["finalizers"].is_null());
+    }
+    assert!(import::is_held(&backup) && import::release(&backup, 1).is_none());
+    assert_eq!(
+        import::release(&backup, 2).unwrap()["metadata"]["labels"],
+        json!({"velero.io/storage-location": "s3-east"})
+    );
+}
+
+#[test]
+fn an_import_is_completed_whoever_began_it() {
+    let mut env = RestoreEnv::pending();
+    let imports = |env: &mut RestoreEnv| match &env.at(0)[..] {
+        [Step::Import(what)] => what.volume_backups.len(),
+        steps => panic!("{steps:?}"),
+    };
+    env.target().stored = Some(stored());
+    env.target().backup = Some(json!({"metadata": {"uid": "new"}}));
+    assert_eq!(imports(&mut env), 1);
+    env.target().volume_backups[0]["metadata"]["ownerReferences"] = json!([{"uid": "deleted"}]);
+    assert_eq!(imports(&mut env), 2);
+    env.target().import_forbidden = true;
+    assert_eq!(env.at(0), []);
+    assert!(env.status().differences["BackupImportForbidden"].contains("testudo-access.yaml"));
+    assert_eq!(env.at(90), [Step::ForgetBackup]);
+}
+
+#[test]
+fn no_restore_is_left_to_wait_for_what_is_being_deleted() {
+    let cases: [Case; 2] = [
+        (
+            "Namespace shop (cluster west) is terminating since then",
+            |t| {
+                t.namespaces =
+                    vec![json!({"metadata": {"name": "shop", "deletionTimestamp": "then"}})]
+            },
+        ),
+        (
+            "shop/data-db-0 (cluster west) is terminating since then",
+            |t| t.claims[0]["metadata"]["deletionTimestamp"] = json!("then"),
+        ),
+    ];
+    for (said, delete) in cases {
+        let (mut pending, mut queued) = (RestoreEnv::pending(), RestoreEnv::queued());
+        delete(pending.target());
+        delete(queued.target());
+        assert_eq!(pending.at(0), []);
+        assert_eq!(queued.at(1), [Step::DeleteModifiers, Step::DeleteRestore]);
+        for env in [pending, queued] {
+            assert!(
+                env.status().message.as_ref().unwrap().contains(said),
+                "{:?}",
+                env.status()
+            );
+        }
+    }
+}
+
+impl RestoreEnv {
+    fn unschedulable() -> Self {
+        let mut env = Self::restored("InProgress");
+        let target = env.target();
+        target.volume_restores[0]["status"] = json!({});
+        target.pods[0]["status"] =
+            json!({"conditions": [{"type": "PodScheduled", "status": "False"}]});
+        env.at(0);
+        env
+    }
+}
+
+#[test]
+fn a_stuck_restore_ends_early_only_while_other_applications_wait() {
+    for (waiting, written, limit) in [(0, false, 600), (1, false, 45), (1, true, 180)] {
+        let mut env = RestoreEnv::unschedulable();
+        env.target().waiting = waiting;
+        env.0.restore.status.as_mut().unwrap().volumes_written = written;
+        assert_eq!(env.at(limit - 1), []);
+        env.at(limit);
+        assert_eq!(env.reason(), "TrafficlessPodUnschedulable");
+    }
+}
+
+#[test]
+fn a_repair_makes_way_for_nobody() {
+    let mut restore = RestoreEnv::unschedulable().0.restore;
+    let late = Timestamp::from_second(45).unwrap();
+    restore.metadata.labels = Some([(labels::OWNER_NAME.into(), "ds".into())].into());
+    assert!(!queue::may_yield(&restore, late));
+    restore.metadata.name = Some(names::data_restore("ds", "b"));
+    assert!(queue::may_yield(&restore, late));
+}
+
+#[test]
+fn a_velero_that_cannot_cancel_keeps_the_pod_of_a_running_copy_and_has_the_others_failed() {
+    let mut env = RestoreEnv::copying();
+    env.target().lacks_cancel = true;
+    env.ask("Cancel");
+    assert_eq!(env.at(1), []);
+
+    let mut env = RestoreEnv::unschedulable();
+    env.target().lacks_cancel = true;
+    env.target().pods.clear();
+    assert!(matches!(env.at(1)[..], [Step::FailVolume(..)]));
+    assert!(
+        env.status()
+            .message
+            .as_ref()
+            .unwrap()
+            .contains("pod shop/db-0 was deleted")
+    );
+}
+
+#[test]
+fn finalizing_is_awaited_for_long_only_with_hooks() {
+    for (hooks, outcome) in [
+        (None, Some(RestorePhase::Succeeded)),
+        (Some(json!({})), None),
+    ] {
+        let mut env = RestoreEnv::restored("Finalizing");
+        env.0.restore.spec.template.hooks = hooks;
+        assert_eq!([env.at(1), env.at(30)].concat(), []);
+        env.at(31);
+        assert_eq!(env.status().outcome, outcome);
+    }
+}
+
+#[test]
+fn a_volume_without_its_pod_is_reported_with_the_refusal_of_that_pod() {
+    let mut env = RestoreEnv::restored("PartiallyFailed");
+    let target = env.target();
+    target.restore.as_mut().unwrap()["status"]["errors"] = json!(1);
+    (target.pods, target.volume_restores) = (vec![], vec![]);
+    let errors =
+        json!({"errors": {"namespaces": {"shop": ["pods \"db-0\" is forbidden: exceeded quota"]}}});
+    target.messages = Some(Seen::Present(errors));
+    env.at(1);
+    let message = env.status().message.as_ref().unwrap();
+    assert!(
+        message.contains("PVC shop/data-db-0") && message.contains("exceeded quota"),
+        "{message}"
+    );
+}
+
+#[test]
+fn given_modifiers_are_passed_on_and_never_dropped() {
+    let given = json!({"kind": "ConfigMap", "name": "mine"});
+    let mut env = RestoreEnv::pending();
+    env.0.resource_modifier = Some(given.clone());
+    let mut with_own = RestoreEnv(env.0.clone());
+    assert_eq!(with_own.at(0), []);
+    assert_eq!(with_own.reason(), "BuildRestoreSpecFailed");
+    env.0.restore.spec.standby = None;
+    assert!(
+        matches!(&env.at(0)[..], [Step::CreateRestore(r)] if r["spec"]["resourceModifier"] == given)
+    );
+}
+
+#[test]
+fn a_pod_that_separates_hard_links_is_not_stuck() {
+    let mut env = RestoreEnv::unschedulable();
+    env.target().waiting = 1;
+    env.target().pods[0]["status"] =
+        json!({"initContainerStatuses": [{"name": prune::UNLINKER, "state": {"running": {}}}]});
+    assert_eq!((env.at(500), env.reason()), (vec![], ""));
 }

@@ -1,7 +1,8 @@
 //! The reconciler of AppRestores.
 
+mod import;
 mod observe;
-mod stored;
+pub(crate) mod stored;
 
 use std::time::Duration;
 
@@ -24,7 +25,13 @@ pub(crate) async fn reconcile(cx: &Context, mut restore: AppRestore) -> Result<R
         let forced = in_use::is_forced(&restore.metadata);
         let overdue = forced || cx.now() >= deleted.0 + DELETION_LIMIT;
         if overdue || is_at_rest(&restore) {
-            let cleaned = act(cx, &restore, &[Step::DeleteModifiers, Step::DeleteRestore]).await;
+            // The operator may have died before it released the backup.
+            let steps = [
+                Step::DeleteModifiers,
+                Step::DeleteRestore,
+                Step::ReleaseBackup,
+            ];
+            let cleaned = act(&cx.unwatched(), &restore, &steps).await;
             if !overdue {
                 cleaned?;
             }
@@ -39,7 +46,7 @@ pub(crate) async fn reconcile(cx: &Context, mut restore: AppRestore) -> Result<R
     let decision = decide(&observed, cx.now());
     cx.write_status(&mut restore, &decision.status).await?;
     cx.publish(&restore, &decision.notes).await;
-    if let Err(error) = act(cx, &restore, &decision.steps).await {
+    if let Err(error) = act(cx, &observed.restore, &decision.steps).await {
         cx.publish(
             &restore,
             &[Note::warning("ReconcileError", error.to_string())],
@@ -71,6 +78,13 @@ async fn act(cx: &Context, restore: &AppRestore, steps: &[Step]) -> Result<()> {
                 velero(kinds::BACKUP)
                     .delete(&restore.spec.backup_source)
                     .await?
+            }
+            Step::Import(stored) => Box::pin(import::create(&target, stored)).await?,
+            Step::ReleaseBackup => {
+                Box::pin(import::release(&target, &restore.spec.backup_source)).await?
+            }
+            Step::FailVolume(copy, patch) => {
+                velero(kinds::POD_VOLUME_RESTORE).merge(copy, patch).await?
             }
             Step::CancelVolume(copy) => {
                 velero(kinds::POD_VOLUME_RESTORE)

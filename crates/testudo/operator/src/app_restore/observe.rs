@@ -1,64 +1,133 @@
 //! Reads what the decision about an AppRestore needs.
 
+use farshore_common::object::{name as name_of, phase, text};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
 use farshore_testudo_api::meta::labels;
-use farshore_testudo_api::{AppRestore, names, velero};
-use farshore_testudo_core::app_restore::skeleton::{WORKLOADS, may_be_outdated};
+use farshore_testudo_api::upstream_fields::{RestoreSettings, RestoreTemplateFields};
+use farshore_testudo_api::{AppRestore, Cluster, DataSync, names, velero};
+use farshore_testudo_core::app_restore::placement::volumes_to_read;
+use farshore_testudo_core::app_restore::skeleton::{WORKLOADS, is_basic};
 use farshore_testudo_core::app_restore::{
-    Observed, Plan, ROUTES, Target, is_active, is_overdue, wants_to_start,
+    Observed, Plan, ROUTES, Target, has_errors, has_warnings, is_active, is_overdue, queue,
+    wants_to_start,
 };
-use farshore_testudo_core::kinds;
-use farshore_testudo_core::readiness::Fault;
+use farshore_testudo_core::readiness::{Fault, unavailable};
+use farshore_testudo_core::{kinds, location};
 use jiff::Timestamp;
 use kube::ResourceExt;
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::import;
 use super::stored::{self, Stored};
-use crate::{ClusterClient, Context, Result, Velero};
+use crate::{ClusterClient, Context, Result, Velero, application};
 
-pub(super) async fn observe(cx: &Context, restore: AppRestore) -> Observed {
-    let mut plan = Ok(None);
-    let target = target(cx, &restore, &mut plan).await.map_err(Into::into);
+/// The first Velero that can cancel the copy of a volume.
+const CANCELS_SINCE: [u32; 3] = [1, 17, 0];
+
+pub(super) async fn observe(cx: &Context, mut restore: AppRestore) -> Observed {
+    let cluster = cx.cluster(&restore.spec.cluster).await;
+    let (mut plan, mut resource_modifier) = (Ok(None), None);
+    let read = async {
+        let added = added_fields(cx, &restore).await?;
+        resource_modifier = added.resource_modifier.map(|given| json!(given));
+        if let Some(schedule) = added.schedule_name.filter(|name| !name.is_empty())
+            && restore
+                .spec
+                .template
+                .backup_name
+                .as_deref()
+                .unwrap_or_default()
+                .is_empty()
+        {
+            match backup_of_schedule(cx, &cluster, &restore, &schedule).await? {
+                Some(backup) => restore.spec.backup_source = backup,
+                None if wants_to_start(&restore) => {
+                    let why = format!("Velero has no completed backup of Schedule {schedule}");
+                    plan = Err(Fault::new(reason::BACKUP_SYNC_TIMEOUT, why));
+                }
+                None => {}
+            }
+        }
+        Box::pin(target(cx, &cluster, &restore, &mut plan)).await
+    };
+    let target = read.await.map_err(Into::into);
     Observed {
         restore,
         settings: cx.settings(),
         plan,
         target,
+        velero_namespace: cluster.namespace,
+        resource_modifier,
     }
+}
+
+/// Syncs and drills set none of these fields.
+async fn added_fields(cx: &Context, restore: &AppRestore) -> Result<RestoreTemplateFields> {
+    if restore.spec.standby.is_some() {
+        return Ok(RestoreTemplateFields::default());
+    }
+    let settings = cx.hub::<RestoreSettings>().get(&restore.name_any()).await?;
+    Ok(settings.unwrap_or_default().spec.template)
+}
+
+/// The backup that Velero already restores, else the newest completed one of a Schedule.
+async fn backup_of_schedule(
+    cx: &Context,
+    cluster: &ClusterClient,
+    restore: &AppRestore,
+    schedule: &str,
+) -> Result<Option<String>> {
+    let objects = |kind| cluster.velero::<Value>(kind);
+    let name = names::restore(&restore.name_any());
+    if let Some(begun) = objects(kinds::RESTORE).get(&name).await? {
+        return Ok(Some(text(&begun["spec"]["backupName"]).into()));
+    }
+    if let Some((repository, source)) = place(&restore.spec, None) {
+        // Velero needs it to find the backups of another cluster. If it is not usable, the plan or the timeout reports that.
+        _ = (cx.unwatched())
+            .ensure_location(&cluster.unwatched(), repository, source)
+            .await;
+    }
+    let of_schedule = format!("velero.io/schedule-name={}", names::label(schedule));
+    let backups = objects(kinds::BACKUP).list(&of_schedule).await?;
+    let completed = backups.iter().filter(|b| phase(b) == velero::COMPLETED);
+    let newest = completed.max_by_key(|b| text(&b["status"]["startTimestamp"]));
+    Ok(newest.map(|backup| name_of(backup).into()))
 }
 
 async fn target(
     cx: &Context,
+    cluster: &ClusterClient,
     restore: &AppRestore,
     plan: &mut Result<Option<Plan>, Fault>,
 ) -> Result<Target> {
     let (spec, status) = (&restore.spec, restore.status.clone().unwrap_or_default());
-    let cluster = cx.cluster(&spec.cluster).await;
     let objects = |kind| cluster.velero::<Value>(kind);
     let name = names::restore(&restore.name_any());
     let mut target = Target {
         restore: objects(kinds::RESTORE).get(&name).await?,
+        backup: objects(kinds::BACKUP).get(&spec.backup_source).await?,
         ..Target::default()
     };
     if target.restore.is_none() && wants_to_start(restore) {
-        let backup = objects(kinds::BACKUP).get(&spec.backup_source).await?;
-        *plan = read_plan(cx, &cluster, spec, backup).await;
+        if plan.is_ok() {
+            *plan = read_plan(cx, cluster, spec, &mut target).await;
+        }
         if let Ok(Some(plan)) = plan {
-            let of_backup = format!(
-                "{}={}",
-                velero::BACKUP_NAME,
-                names::label(&spec.backup_source)
-            );
-            target.volume_backups = objects(kinds::POD_VOLUME_BACKUP).list(&of_backup).await?;
+            target.volume_backups = import::volume_backups(cluster, &spec.backup_source).await?;
             read_namespaces(
-                &cluster,
+                cluster,
                 &plan.namespaces,
                 !plan.volumes.is_empty() || spec.standby == Some(Part::Data),
                 &mut target,
             )
             .await?;
-            read_leftovers(cx, &cluster, plan, &mut target).await?;
-            read_differences(&cluster, spec, plan, &mut target).await?;
+            if spec.standby.is_some() {
+                application::add_further(cx, cluster, restore, &plan.namespaces, &mut target)
+                    .await?;
+            }
+            read_leftovers(cx, cluster, plan, &mut target).await?;
+            read_differences(cluster, spec, plan, &mut target).await?;
         }
         return Ok(target);
     }
@@ -72,17 +141,31 @@ async fn target(
         });
     }
     read_namespaces(
-        &cluster,
+        cluster,
         &status.target_namespaces,
         !status.volumes.is_empty(),
         &mut target,
     )
     .await?;
-    if let (Some(Part::Resources), Some(repository), Some(source)) =
-        (spec.standby, &spec.storage_repository, &spec.source_cluster)
-        && target.restore.as_ref().is_some_and(may_be_outdated)
+    if !status.replicas.keys().all(|key| is_basic(key)) {
+        application::add_further(cx, cluster, restore, &status.target_namespaces, &mut target)
+            .await?;
+    }
+    if status.outcome.is_none() {
+        read_results(cx, spec, &name, &mut target).await;
+    }
+    if !target.volume_restores.is_empty() {
+        let registered = cx.unwatched().hub::<Cluster>().get(&spec.cluster).await?;
+        let version = registered.and_then(|c| location::version(&c.status?.velero_version?));
+        target.lacks_cancel = version.is_some_and(|version| version < CANCELS_SINCE);
+    }
+    if let Some(own) = target.restore.as_ref().filter(|r| is_active(r))
+        && queue::may_yield(restore, cx.now())
+        && !has_priority(&cx.unwatched(), restore).await?
     {
-        target.results = Some(stored::results(cx, repository, source, &name).await);
+        let all = cluster.unwatched().velero::<Value>(kinds::RESTORE);
+        let waits = |other| queue::waits_behind(&other, own).then_some(());
+        target.waiting = all.filter_map("", waits).await?.len();
     }
     if status.outcome.is_none() && is_overdue(&status, &cx.settings(), cx.now()) {
         let since = status.last_progress_time.map(|at| at.0);
@@ -91,25 +174,53 @@ async fn target(
     Ok(target)
 }
 
+/// Whether this is the restore of a DataSync whose instance has priority.
+async fn has_priority(cx: &Context, restore: &AppRestore) -> Result<bool> {
+    let Some(owner) = restore.labels().get(labels::OWNER_NAME) else {
+        return Ok(false);
+    };
+    let Some(sync) = cx.hub::<DataSync>().get(owner).await? else {
+        return Ok(false);
+    };
+    let instance = cx.hub().get(&sync.spec.instance).await?;
+    Ok(instance.as_ref().is_some_and(queue::has_priority))
+}
+
+/// The StorageRepository that holds the backup, and the cluster on which it was taken. `known` is its Backup on the target.
+fn place<'a>(spec: &'a AppRestoreSpec, known: Option<&'a Value>) -> Option<(&'a str, &'a str)> {
+    let given = |name: &'a Option<String>| name.as_deref().filter(|name| !name.is_empty());
+    let source = given(&spec.source_cluster).unwrap_or(&spec.cluster);
+    let of_location =
+        || text(&known?["spec"]["storageLocation"]).strip_suffix(&format!("-{source}"));
+    Some((
+        given(&spec.storage_repository).or_else(of_location)?,
+        source,
+    ))
+}
+
+/// What Velero has stored about a Restore with errors, or with warnings about a standby's objects.
+async fn read_results(cx: &Context, spec: &AppRestoreSpec, name: &str, target: &mut Target) {
+    let place = place(spec, target.backup.as_ref());
+    let (Some(restore), Some((repository, source))) = (&target.restore, place) else {
+        return;
+    };
+    let warned = spec.standby == Some(Part::Resources) && has_warnings(restore);
+    if warned && restore["spec"]["existingResourcePolicy"] == "update" {
+        target.results = Some(stored::results(cx, repository, source, name).await);
+    }
+    if warned || has_errors(restore) {
+        let key = format!("{source}/restores/{name}/restore-{name}-results.gz");
+        target.messages = Some(stored::json(cx, repository, &key).await);
+    }
+}
+
 async fn read_plan(
     cx: &Context,
     cluster: &ClusterClient,
     spec: &AppRestoreSpec,
-    known: Option<Value>,
+    target: &mut Target,
 ) -> Result<Option<Plan>, Fault> {
-    let source = spec
-        .source_cluster
-        .as_ref()
-        .filter(|name| !name.is_empty())
-        .unwrap_or(&spec.cluster);
-    let location = known
-        .as_ref()
-        .and_then(|backup| backup["spec"]["storageLocation"].as_str());
-    let named = spec
-        .storage_repository
-        .as_deref()
-        .filter(|name| !name.is_empty());
-    let repository = named.or_else(|| location?.strip_suffix(&format!("-{source}"))).ok_or_else(|| {
+    let (repository, source) = place(spec, target.backup.as_ref()).ok_or_else(|| {
         Fault::new(reason::BACKUP_UNAVAILABLE, "the location of the backup is unknown. Set spec.storageRepository and spec.sourceCluster")
     })?;
     // The location changes at each backup sync, and would wake every restore that waits.
@@ -121,11 +232,18 @@ async fn read_plan(
     let stored = Stored {
         cx,
         repository: repository.into(),
-        source: source.clone(),
+        source: source.into(),
         backup: &spec.backup_source,
     };
-    stored.check().await?;
-    match known {
+    // This ends a run on cached reads, so the archive is downloaded once.
+    let allowed = import::is_allowed(cluster).await.map_err(|why| {
+        Fault::new(
+            reason::CLUSTER_UNREACHABLE,
+            unavailable(&spec.cluster, &why.0),
+        )
+    })?;
+    (target.stored, target.import_forbidden) = (Some(stored.import().await?), !allowed);
+    match target.backup {
         Some(_) => Ok(Some(Plan::of(spec, stored.contents().await?))),
         None => Ok(None),
     }
@@ -138,6 +256,8 @@ async fn read_namespaces(
     target: &mut Target,
 ) -> Result<()> {
     for namespace in namespaces {
+        let found = cluster.json(kinds::NAMESPACE, "").get(namespace).await?;
+        target.namespaces.extend(found);
         target
             .pods
             .extend(cluster.json(kinds::POD, namespace).list("").await?);
@@ -201,7 +321,17 @@ async fn read_differences(
 ) -> Result<()> {
     match spec.standby {
         Some(Part::Data) => {
-            target.storage_classes = cluster.json(kinds::STORAGE_CLASS, "").list("").await?
+            target.storage_classes = cluster.json(kinds::STORAGE_CLASS, "").list("").await?;
+            for name in volumes_to_read(spec, plan, target) {
+                let volume = cluster
+                    .json(kinds::PERSISTENT_VOLUME, "")
+                    .get(&name)
+                    .await?;
+                target.bound_volumes.extend(volume);
+            }
+            if !target.bound_volumes.is_empty() {
+                target.nodes = cluster.json(kinds::NODE, "").list("").await?;
+            }
         }
         Some(Part::Resources) => {
             for namespace in &plan.namespaces {

@@ -5,8 +5,10 @@ use std::io;
 use bytes::Bytes;
 use farshore_common::Seen;
 use farshore_testudo_api::app_restore::reason;
+use farshore_testudo_api::names;
 use farshore_testudo_api::velero::COMPLETED;
 use farshore_testudo_core::app_restore::Contents;
+use farshore_testudo_core::app_restore::import::Import;
 use farshore_testudo_core::readiness::Fault;
 use flate2::read::GzDecoder;
 use serde_json::Value;
@@ -14,7 +16,7 @@ use serde_json::Value;
 use crate::Context;
 
 /// A backup's place in the store.
-pub(super) struct Stored<'a> {
+pub(crate) struct Stored<'a> {
     pub cx: &'a Context,
     pub repository: String,
     pub source: String,
@@ -22,12 +24,16 @@ pub(super) struct Stored<'a> {
 }
 
 impl Stored<'_> {
-    /// Refuses a backup that is missing or has failed. Velero would restore what there is of it.
-    pub async fn check(&self) -> Result<(), Fault> {
+    /// Velero's objects of the backup. Refuses one that is missing or has failed: Velero would restore what there is of it.
+    pub async fn import(&self) -> Result<Import, Fault> {
         let backup: Value = serde_json::from_slice(&self.file("velero-backup.json").await?)
             .map_err(|why| self.damaged(why.into()))?;
         match backup["status"]["phase"].as_str().unwrap_or_default() {
-            COMPLETED | "PartiallyFailed" => Ok(()),
+            COMPLETED | "PartiallyFailed" => Ok(Import {
+                volume_backups: self.volume_backups().await?,
+                location: names::location(&self.repository, &self.source),
+                backup,
+            }),
             "Failed" => Err(Fault::new(reason::BACKUP_UNAVAILABLE, "the backup failed")),
             phase => Err(Fault::new(
                 reason::BACKUP_SYNC_TIMEOUT,
@@ -38,10 +44,17 @@ impl Stored<'_> {
 
     pub async fn contents(&self) -> Result<Contents, Fault> {
         let archive = self.file(&format!("{}.tar.gz", self.backup)).await?;
-        let volumes = self
+        unpack(&archive, self.volume_backups().await?).map_err(|why| self.damaged(why))
+    }
+
+    async fn volume_backups(&self) -> Result<Vec<Value>, Fault> {
+        let file = self
             .file(&format!("{}-podvolumebackups.json.gz", self.backup))
             .await?;
-        unpack(&archive, &volumes).map_err(|why| self.damaged(why))
+        // Go writes an empty list as null.
+        let list: io::Result<Option<Vec<Value>>> =
+            unzip(&file).and_then(|list| Ok(serde_json::from_value(list)?));
+        Ok(list.map_err(|why| self.damaged(why))?.unwrap_or_default())
     }
 
     async fn file(&self, name: &str) -> Result<Bytes, Fault> {
@@ -74,14 +87,19 @@ impl Stored<'_> {
 }
 
 /// What a Velero Restore did to each object. Absent if Velero could not store that, as with a read-only key.
-pub(super) async fn results(
+pub(crate) async fn results(
     cx: &Context,
     repository: &str,
     source: &str,
     restore: &str,
 ) -> Seen<Value> {
     let key = format!("{source}/restores/{restore}/restore-{restore}-resource-list.json.gz");
-    match cx.stored(repository, &key).await {
+    json(cx, repository, &key).await
+}
+
+/// One of Velero's compressed JSON files.
+pub(crate) async fn json(cx: &Context, repository: &str, key: &str) -> Seen<Value> {
+    match cx.stored(repository, key).await {
         Seen::Present(bytes) => unzip(&bytes).map_or_else(
             |why| Seen::Unknown(format!("{key} is corrupt ({why})").into()),
             Seen::Present,
@@ -97,21 +115,15 @@ fn unzip(json: &[u8]) -> io::Result<Value> {
     ))?)?)
 }
 
-fn unpack(archive: &[u8], volumes: &[u8]) -> io::Result<Contents> {
-    // Go writes an empty list as null.
-    let volumes: Option<Vec<Value>> = serde_json::from_value(unzip(volumes)?)?;
+fn unpack(archive: &[u8], volume_backups: Vec<Value>) -> io::Result<Contents> {
     let mut contents = Contents {
-        volume_backups: volumes.unwrap_or_default(),
+        volume_backups,
         ..Contents::default()
     };
     for entry in tar::Archive::new(GzDecoder::new(archive)).entries()? {
         let entry = entry?;
         let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-        contents.note(&path);
-        if let Some(resource) = Contents::resource_of(&path) {
-            let object = serde_json::from_str(&io::read_to_string(entry)?)?;
-            contents.objects.entry(resource).or_default().push(object);
-        }
+        contents.add(&path, entry)?;
     }
     Ok(contents)
 }

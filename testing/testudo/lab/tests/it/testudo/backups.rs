@@ -123,3 +123,35 @@ async fn a_schedule_follows_its_policy_and_a_lost_cluster_holds_nothing_for_ever
     );
     user.delete("AppBackup", "b").await
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_by_schedule_name_takes_the_newest_backup_with_its_volumes() -> Result<()> {
+    let user = lab().await?;
+    user.deploy("east", &App::new("shop").stateful_set("db", 1))
+        .await?;
+    let template = json!({"includedNamespaces": ["shop"], "defaultVolumesToRestic": true, "storageLocation": "lab"});
+    user.create(
+        "AppBackup",
+        "b",
+        json!({"cluster": "east", "schedule": "* * * * *", "template": template}),
+    )
+    .await?;
+    user.until("AppBackup", "b", |s| {
+        s["history"][1]["phase"] == "Completed"
+    })
+    .await?;
+    user.change("AppBackup", "b", json!({"paused": true}))
+        .await?;
+    let newest = latest(&user, "Completed").await?["history"][0]["name"].take();
+    let template = json!({"scheduleName": "app-schedule-b", "namespaceMapping": {"shop": "copy"}});
+    user.create(
+        "AppRestore",
+        "r",
+        json!({"cluster": "east", "backupSource": "b", "template": template}),
+    )
+    .await?;
+    let status = user.in_state("AppRestore", "r", "Succeeded").await?;
+    assert!(text(&status["message"]).contains(text(&newest)), "{status}");
+    assert_eq!(status["volumes"][0]["state"], "Verified");
+    Ok(())
+}

@@ -78,7 +78,7 @@ async fn each_failure_of_velero_is_named_and_tears_the_standby_only_if_it_wrote(
             "east",
             |s| _ = s.fail_volume_backups.insert("web".into()),
             "BackupFailed",
-            "PartiallyFailed",
+            "PartiallyFailed: volume data of pod shop/web-",
             false,
         ),
         (
@@ -150,13 +150,75 @@ async fn each_failure_of_velero_is_named_and_tears_the_standby_only_if_it_wrote(
     arrives(&user).await;
 }
 
+/// Takes from the credential of west what release 0.1.0 did not grant for importing backups.
+async fn forbid_import(user: &User) {
+    let roles = user.objects("west", "Role", "velero");
+    let role = roles.get("testudo").await.unwrap();
+    let kept: Vec<&Value> = items(&role["rules"])
+        .filter(|rule| {
+            rule["resources"] != json!(["podvolumebackups"])
+                && rule["resources"] != json!(["backups"])
+        })
+        .collect();
+    roles
+        .patch("testudo", json!({"rules": kept}))
+        .await
+        .unwrap();
+}
+
 #[tokio::test(start_paused = true)]
-async fn a_restore_waits_for_late_volume_backups_and_has_lost_ones_synced_again() {
+async fn a_sync_imports_its_backup_and_leaves_it_to_velero_afterwards() {
     let user = paused(&App::shop()).await.unwrap();
+    switch(&user, "west", |s| s.sync_paused = true);
+    user.testudo.kill_at_each_write(true);
+    arrives(&user).await;
+    user.testudo.kill_at_each_write(false);
+    let status = arrives(&user).await;
+    let name = text(&status["lastSuccess"]["backupName"]);
+    let backups = user.objects("west", "Backup", "velero");
+    let labelled = |b: &Value| b["metadata"]["labels"]["velero.io/storage-location"] == "lab-east";
+    let copy = user
+        .until_object(backups.clone(), name, &labelled)
+        .await
+        .unwrap();
+    let original = user
+        .objects("east", "Backup", "velero")
+        .get(name)
+        .await
+        .unwrap();
+    for field in ["phase", "startTimestamp", "expiration"] {
+        assert_eq!(copy["status"][field], original["status"][field]);
+    }
+    let volumes = user.objects("west", "PodVolumeBackup", "velero");
+    let of_backup = format!("velero.io/backup-name={name}");
+    let owners: Vec<Value> = (volumes.list(&of_backup).await.unwrap().iter())
+        .map(|volume| volume["metadata"]["ownerReferences"][0]["uid"].clone())
+        .collect();
+    assert_eq!(owners, vec![copy["metadata"]["uid"].clone(); 2]);
+
+    // Retention deletes the backups on east, and Velero then deletes their copies.
+    mend(&user, "west");
+    user.delete("DisasterInstance", "shop").await.unwrap();
+    user.until_object(backups, name, &Value::is_null)
+        .await
+        .unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_the_permission_a_restore_waits_for_velero_and_has_lost_volume_backups_synced_again()
+ {
+    let user = paused(&App::shop()).await.unwrap();
+    forbid_import(&user).await;
     switch(&user, "west", |s| {
         s.sync_volume_delay = Duration::from_secs(5)
     });
-    arrives(&user).await;
+    let status = arrives(&user).await;
+    let condition = items(&status["conditions"]).find(|c| c["type"] == "BackupImportForbidden");
+    says(
+        condition.unwrap(),
+        "BackupImportForbidden",
+        "apply -f charts/testudo-access.yaml",
+    );
     mend(&user, "west");
     switch(&user, "west", |s| {
         _ = s.sync_loses_volumes.insert("web".into())

@@ -1,0 +1,183 @@
+//! Pods that a backup may have left frozen. Velero runs no post hook after it has restarted, after its wait for the volumes
+//! has timed out, or after a pre hook has failed with `onError: Fail`. It reports only how many hooks it ran.
+
+use farshore_common::object::{self, annotation, items, name, namespace, path, phase, text};
+use farshore_common::text::shell;
+use farshore_common::words;
+use farshore_testudo_api::app_backup::{AppBackupStatus, BackupRecord, BackupState};
+use farshore_testudo_api::velero::BackupSpec;
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::Value;
+
+use super::Observed;
+
+/// Characters of a command beyond which it is not shown. A part of a command is of no use.
+const LONGEST_COMMAND: usize = 600;
+
+/// The latest backup that came as far as its hooks, unless it completed.
+pub(super) fn doubtful<'a>(
+    status: &'a AppBackupStatus,
+    seen: &Observed,
+) -> Option<&'a BackupRecord> {
+    let app = &seen.app;
+    // Velero counts the objects before it runs a hook.
+    let failed_early = |r: &BackupRecord| {
+        let velero = r.velero_status.as_ref();
+        velero.is_some_and(|v| v.progress.is_none() && v.hook_status.is_none())
+    };
+    let latest = status.history.iter().find(|r| {
+        r.cluster == app.spec.cluster
+            && r.managed_status != BackupState::InProgress
+            && r.start_timestamp.is_some()
+            && (r.managed_status == BackupState::Completed || !failed_early(r))
+    })?;
+    // An old failure is the latest again when the backups after it have expired.
+    let current = app.frozen_pods().is_some()
+        || seen.backup(&latest.name).is_some()
+        || seen.was_running(&latest.name);
+    (current && latest.managed_status != BackupState::Completed && takes_pods(&app.spec.template))
+        .then_some(latest)
+}
+
+fn takes_pods(spec: &BackupSpec) -> bool {
+    let has = |lists: [&Vec<String>; 2]| {
+        let mut all = lists.into_iter().flatten();
+        all.any(|r| ["pods", "pod", "po", "*"].contains(&r.to_lowercase().as_str()))
+    };
+    let included = [
+        &spec.included_resources,
+        &spec.included_namespace_scoped_resources,
+    ];
+    let excluded = [
+        &spec.excluded_resources,
+        &spec.excluded_namespace_scoped_resources,
+    ];
+    (included.iter().all(|list| list.is_empty()) || has(included)) && !has(excluded)
+}
+
+/// Names those of `pods` whose post hooks this backup may have left out, with the commands that run them.
+pub(super) fn frozen(record: &BackupRecord, seen: &Observed, pods: &[Value]) -> Option<String> {
+    let template = &seen.app.spec.template;
+    // The template may have been corrected since.
+    let spec = match seen.backup(&record.name) {
+        Some(backup) => backup.spec.hooks.as_ref(),
+        None => template.hooks.as_ref(),
+    };
+    let spec = spec.unwrap_or(&Value::Null);
+    let hooked: Vec<(&Value, usize, Vec<Hook>)> = pods
+        .iter()
+        .filter(|pod| phase(pod) == "Running" && selects(template, pod))
+        .filter(|pod| existed_at(pod, record.completion_timestamp.as_ref()))
+        .map(|pod| (pod, hooks(spec, pod, "pre").len(), hooks(spec, pod, "post")))
+        .collect();
+    let expected: usize = hooked.iter().map(|(_, pre, post)| pre + post.len()).sum();
+    let ran = record.velero_status.as_ref();
+    if ran.and_then(|v| v.hook_status.as_ref()).is_some_and(|ran| {
+        ran.hooks_failed.unwrap_or(0) == 0 && ran.hooks_attempted.unwrap_or(0) >= expected as i64
+    }) {
+        return None;
+    }
+    let suspects: Vec<_> = hooked
+        .iter()
+        .filter(|(_, pre, post)| *pre > 0 && !post.is_empty())
+        .collect();
+    let commands: Vec<String> = (suspects.iter().take(3))
+        .map(|(pod, _, post)| thaw_command(&record.cluster, pod, post))
+        .collect();
+    (!suspects.is_empty()).then(|| {
+        format!(
+            "Pod {} on cluster {} may still be frozen: the post hooks of Backup {} may have failed or not run. Run: {}",
+            words::list_by(&suspects, |(pod, ..)| path(pod)),
+            record.cluster,
+            record.name,
+            commands.join("; ")
+        )
+    })
+}
+
+fn existed_at(pod: &Value, at: Option<&Time>) -> bool {
+    let created = text(&pod["metadata"]["creationTimestamp"]).parse::<Timestamp>();
+    created
+        .ok()
+        .zip(at)
+        .is_none_or(|(created, at)| created <= at.0)
+}
+
+fn selects(spec: &BackupSpec, pod: &Value) -> bool {
+    let mut selectors = (spec.label_selector.iter())
+        .chain(&spec.or_label_selectors)
+        .peekable();
+    let (included, excluded) = (&spec.included_namespaces, &spec.excluded_namespaces);
+    in_namespaces(included, excluded, pod)
+        && object::label(pod, "velero.io/exclude-from-backup") != "true"
+        && (selectors.peek().is_none() || selectors.any(|s| object::matches(s, pod)))
+}
+
+/// A pattern is taken by its beginning: a pod too many is named, never one too few.
+fn in_namespaces<S: AsRef<str>>(included: &[S], excluded: &[S], pod: &Value) -> bool {
+    let fits = |pattern: &S| match pattern.as_ref().split_once(['*', '?', '[']) {
+        Some((head, _)) => namespace(pod).starts_with(head),
+        None => namespace(pod) == pattern.as_ref(),
+    };
+    (included.is_empty() || included.iter().any(fits))
+        && excluded.iter().all(|name| name.as_ref() != namespace(pod))
+}
+
+struct Hook {
+    /// Empty for the pod's first.
+    container: String,
+    command: Vec<String>,
+}
+
+/// The hooks of a stage. One in the pod's annotations replaces those of the spec.
+fn hooks(spec: &Value, pod: &Value, stage: &str) -> Vec<Hook> {
+    let legacy = (stage == "pre").then(String::new);
+    for prefix in [format!("{stage}.")].into_iter().chain(legacy) {
+        let field = |key| annotation(pod, &format!("{prefix}hook.backup.velero.io/{key}"));
+        let command = field("command");
+        if !command.is_empty() {
+            return vec![Hook {
+                container: field("container").into(),
+                command: serde_json::from_str(command).unwrap_or_else(|_| vec![command.into()]),
+            }];
+        }
+    }
+    let texts = |list: &Value| -> Vec<String> { items(list).map(|t| text(t).into()).collect() };
+    let applies = |group: &&Value| {
+        let selector = serde_json::from_value(group["labelSelector"].clone()).unwrap_or_default();
+        let (included, excluded) = (&group["includedNamespaces"], &group["excludedNamespaces"]);
+        in_namespaces(&texts(included), &texts(excluded), pod) && object::matches(&selector, pod)
+    };
+    items(&spec["resources"])
+        .filter(applies)
+        .flat_map(|group| items(&group[stage]))
+        .map(|hook| Hook {
+            container: text(&hook["exec"]["container"]).into(),
+            command: texts(&hook["exec"]["command"]),
+        })
+        .collect()
+}
+
+fn thaw_command(cluster: &str, pod: &Value, post: &[Hook]) -> String {
+    let kubectl = format!(
+        "kubectl --context {} -n {}",
+        shell(cluster),
+        shell(namespace(pod))
+    );
+    let exec = |hook: &Hook| {
+        let container = match hook.container.as_str() {
+            "" => text(&pod["spec"]["containers"][0]["name"]),
+            named => named,
+        };
+        let words: Vec<String> = hook.command.iter().map(|word| shell(word)).collect();
+        let (pod, container) = (shell(name(pod)), shell(container));
+        format!("{kubectl} exec {pod} -c {container} -- {}", words.join(" "))
+    };
+    let command = post.iter().map(exec).collect::<Vec<_>>().join("; ");
+    if command.len() <= LONGEST_COMMAND {
+        command
+    } else {
+        format!("{kubectl} exec -it {} -- sh", shell(name(pod)))
+    }
+}

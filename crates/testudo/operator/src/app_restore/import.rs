@@ -1,0 +1,69 @@
+//! Imports a stored backup on the target.
+
+use farshore_common::kind::{Kind, kind};
+use farshore_common::object::name;
+use farshore_testudo_api::{names, velero};
+use farshore_testudo_core::app_restore::import::{self, Import};
+use farshore_testudo_core::kinds;
+use serde_json::{Value, json};
+
+use crate::{ClusterClient, Result, Velero};
+
+const ACCESS_REVIEW: Kind = kind(
+    "authorization.k8s.io/v1",
+    "SelfSubjectAccessReview",
+    "selfsubjectaccessreviews",
+);
+
+/// Whether the credential allows an import. That of release 0.1.0 could create the Backup, but not complete it.
+pub(super) async fn is_allowed(cluster: &ClusterClient) -> Result<bool> {
+    for (verb, of) in [
+        ("create", kinds::POD_VOLUME_BACKUP),
+        ("patch", kinds::BACKUP),
+    ] {
+        let attributes = json!({"group": "velero.io", "resource": of.plural, "verb": verb, "namespace": cluster.namespace});
+        let review = json!({"apiVersion": ACCESS_REVIEW.api_version, "kind": ACCESS_REVIEW.kind, "spec": {"resourceAttributes": attributes}});
+        let reviews = cluster.json(ACCESS_REVIEW, "");
+        if reviews.create_new(&review).await?["status"]["allowed"] != true {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Creates the Backup and the PodVolumeBackups, unless Velero's sync is first.
+pub(super) async fn create(cluster: &ClusterClient, import: &Import) -> Result<()> {
+    let backups = cluster.velero::<Value>(kinds::BACKUP);
+    // The source's Velero may be newer, with fields that this one lacks.
+    let owner = match backups.create_pruned(&import.backup()).await? {
+        Some(created) => created,
+        None => backups.require(name(&import.backup)).await?,
+    };
+    let copies = cluster.velero::<Value>(kinds::POD_VOLUME_BACKUP);
+    for copy in import.volume_backups(&owner) {
+        copies.create_pruned(&copy).await?;
+    }
+    Ok(())
+}
+
+/// Leaves a Backup to Velero, if it was imported.
+pub(super) async fn release(cluster: &ClusterClient, backup: &str) -> Result<()> {
+    let backups = cluster.velero::<Value>(kinds::BACKUP);
+    let Some(held) = backups.get(backup).await?.filter(import::is_held) else {
+        return Ok(());
+    };
+    match import::release(&held, volume_backups(cluster, backup).await?.len()) {
+        Some(patch) if is_allowed(cluster).await? => backups.merge(backup, &patch).await,
+        // Velero's sync creates it again.
+        _ => backups.delete(backup).await,
+    }
+}
+
+/// The PodVolumeBackups that Velero would restore a backup with.
+pub(super) async fn volume_backups(cluster: &ClusterClient, backup: &str) -> Result<Vec<Value>> {
+    let of_backup = format!("{}={}", velero::BACKUP_NAME, names::label(backup));
+    cluster
+        .velero(kinds::POD_VOLUME_BACKUP)
+        .list(&of_backup)
+        .await
+}
