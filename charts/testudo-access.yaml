@@ -163,6 +163,10 @@ rules:
   - apiGroups: ["velero.io"]
     resources: ["podvolumebackups"]
     verbs: ["create"]
+  # Such a Backup gets the label of its location when its restore has ended.
+  - apiGroups: ["velero.io"]
+    resources: ["backups"]
+    verbs: ["patch"]
   # They share the node agents' queue with the copies of a restore.
   - apiGroups: ["velero.io"]
     resources: ["datauploads", "datadownloads"]
