@@ -107,6 +107,10 @@ spec:
                     description: Whether the files of all pod volumes are backed up.
                     nullable: true
                     type: boolean
+                  defaultVolumesToRestic:
+                    description: Deprecated by Velero. If true, it is taken as defaultVolumesToFsBackup.
+                    nullable: true
+                    type: boolean
                   excludedClusterScopedResources:
                     description: Cluster-scoped resources to exclude.
                     items:
@@ -302,7 +306,7 @@ spec:
               timeout:
                 description: Timeout of a backup, excluding its time in Velero's queue. Default 2h.
                 nullable: true
-                pattern: ^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?$
+                pattern: ^(([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?|[0-9]{1,6}\.[0-9]{1,9}[hms])$
                 type: string
               useOwnerReferencesInBackup:
                 description: Passed to the Velero Schedule.

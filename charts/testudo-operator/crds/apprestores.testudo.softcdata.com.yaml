@@ -377,6 +377,28 @@ spec:
                     description: Whether Services keep their node ports.
                     nullable: true
                     type: boolean
+                  resourceModifier:
+                    description: >-
+                      A ConfigMap of resource modifiers in Velero's namespace. It is used if the
+                      AppRestore has no rules of its own.
+                    nullable: true
+                    properties:
+                      apiGroup:
+                        description: >-
+                          APIGroup is the group for the resource being referenced. If APIGroup is not
+                          specified, the specified Kind must be in the core API group. For any other
+                          third-party types, APIGroup is required.
+                        type: string
+                      kind:
+                        description: Kind is the type of resource being referenced
+                        type: string
+                      name:
+                        description: Name is the name of resource being referenced
+                        type: string
+                    required:
+                    - kind
+                    - name
+                    type: object
                   restorePVs:
                     description: Whether PersistentVolumes are restored from snapshots.
                     nullable: true
@@ -385,6 +407,10 @@ spec:
                     description: Resources whose status is restored too.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  scheduleName:
+                    description: A Velero Schedule. Without backupName, its newest completed backup is restored.
+                    nullable: true
+                    type: string
                   uploaderConfig:
                     description: Settings of the uploader.
                     type: object

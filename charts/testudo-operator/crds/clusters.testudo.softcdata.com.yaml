@@ -32,10 +32,10 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: Registers a workload cluster on which Velero is installed.
+        description: Registers a workload cluster.
         properties:
           spec:
-            description: Registers a workload cluster on which Velero is installed.
+            description: Registers a workload cluster.
             properties:
               endpoint:
                 description: URL of the API server. The operator's system trust store must include its CA.
@@ -87,8 +87,8 @@ spec:
                 type: string
               veleroInstall:
                 description: >-
-                  How this cluster reaches images and the object store. The operator does not
-                  install Velero.
+                  Has the operator install and upgrade Velero, unless the cluster has one of its
+                  own. May be empty.
                 nullable: true
                 properties:
                   bslEndpoint:
@@ -98,21 +98,30 @@ spec:
                     nullable: true
                     type: string
                   imageRegistry:
-                    description: Has no effect. Set the image of trafficless pods in the DataSync.
+                    description: >-
+                      Replaces `docker.io/velero` in the images of Velero and its AWS plugin.
+                      Trafficless pods do not use it.
                     nullable: true
                     type: string
                   registryCredentialSecretRef:
-                    description: Has no effect. Trafficless pods use the application's pull secrets.
+                    description: >-
+                      Secret of the type kubernetes.io/dockerconfigjson in the operator's namespace,
+                      with which Velero's pods pull those images.
                     nullable: true
                     properties:
                       name:
-                        description: Name of the object.
-                        minLength: 1
+                        description: Name of the object. Without it, there is no reference.
                         type: string
-                    required:
-                    - name
                     type: object
                 type: object
+              veleroNamespace:
+                description: >-
+                  The namespace in which Velero runs, such as `openshift-adp` with OADP. Default
+                  `velero`.
+                maxLength: 63
+                nullable: true
+                pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?)?$
+                type: string
             type: object
             x-kubernetes-validations:
             - message: >-
@@ -132,7 +141,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "Ready, and warnings while they apply: VeleroVersionUntested, TokenExpiring, NodeAgentDegraded."
+                description: "Ready, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

@@ -66,7 +66,7 @@ spec:
                   type: string
                 description: >-
                   Maps each protected namespace to a namespace for the drill, which must not
-                  exist yet. On the secondary cluster, every protected namespace needs an entry.
+                  exist yet. On the instance's own clusters, every protected namespace needs an entry.
                 type: object
               restorePolicy:
                 description: Overrides the instance's policy, except for its rules with `drill` in `applyTo`.
@@ -371,14 +371,8 @@ spec:
                             mergePatches:
                               description: Reserved. A rule that sets it is rejected.
                               items:
-                                description: A merge patch.
-                                properties:
-                                  patchData:
-                                    description: YAML or JSON.
-                                    type: string
-                                required:
-                                - patchData
-                                type: object
+                                description: A patch as text, or an object with that text in patchData.
+                                x-kubernetes-preserve-unknown-fields: true
                               type: array
                             patches:
                               description: Applied in order.
@@ -409,14 +403,8 @@ spec:
                             strategicPatches:
                               description: Reserved. A rule that sets it is rejected.
                               items:
-                                description: A merge patch.
-                                properties:
-                                  patchData:
-                                    description: YAML or JSON.
-                                    type: string
-                                required:
-                                - patchData
-                                type: object
+                                description: A patch as text, or an object with that text in patchData.
+                                x-kubernetes-preserve-unknown-fields: true
                               type: array
                           type: object
                       required:
@@ -586,14 +574,8 @@ spec:
                             mergePatches:
                               description: Reserved. A rule that sets it is rejected.
                               items:
-                                description: A merge patch.
-                                properties:
-                                  patchData:
-                                    description: YAML or JSON.
-                                    type: string
-                                required:
-                                - patchData
-                                type: object
+                                description: A patch as text, or an object with that text in patchData.
+                                x-kubernetes-preserve-unknown-fields: true
                               type: array
                             patches:
                               description: Applied in order.
@@ -624,14 +606,8 @@ spec:
                             strategicPatches:
                               description: Reserved. A rule that sets it is rejected.
                               items:
-                                description: A merge patch.
-                                properties:
-                                  patchData:
-                                    description: YAML or JSON.
-                                    type: string
-                                required:
-                                - patchData
-                                type: object
+                                description: A patch as text, or an object with that text in patchData.
+                                x-kubernetes-preserve-unknown-fields: true
                               type: array
                           type: object
                       required:
@@ -780,9 +756,7 @@ spec:
                 description: Accepts an instance that is neither Protected nor Active.
                 type: boolean
               targetCluster:
-                description: >-
-                  The cluster to run on. Defaults to the instance's secondary. It cannot be the
-                  primary.
+                description: The cluster to run on. Defaults to the instance's secondary.
                 nullable: true
                 type: string
               veleroHooks:

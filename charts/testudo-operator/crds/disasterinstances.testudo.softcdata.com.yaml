@@ -20,6 +20,9 @@ spec:
     - jsonPath: .status.fsmState
       name: State
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Recoverable")].status
+      name: Recoverable
+      type: string
     - jsonPath: .status.primaryCluster
       name: Primary
       type: string
@@ -55,6 +58,29 @@ spec:
                 description: DisasterPolicy of the data sync. Overrides the config's.
                 nullable: true
                 type: string
+              holdKinds:
+                description: "Custom resources that are treated as workloads: kept at zero replicas on the standby, and stopped and started by a failover. Some operators delete the PVCs of replicas that are scaled away. Check yours before you list its kind."
+                items:
+                  description: A namespaced custom resource with a number of replicas.
+                  properties:
+                    replicasPath:
+                      description: >-
+                        The field with the number of replicas, such as `.spec.size`. By default, that
+                        of its scale subresource.
+                      maxLength: 253
+                      nullable: true
+                      pattern: ^\.spec(\.[A-Za-z0-9_-]+)+$
+                      type: string
+                    resource:
+                      description: The name of its CustomResourceDefinition, such as `databases.example.com`.
+                      maxLength: 253
+                      pattern: ^[a-z0-9-]+(\.[a-z0-9-]+){2,}$
+                      type: string
+                  required:
+                  - resource
+                  type: object
+                maxItems: 32
+                type: array
               labelSelector:
                 description: Limits what is synced, stopped and started to the objects with these labels.
                 nullable: true
@@ -120,6 +146,11 @@ spec:
                 x-kubernetes-validations:
                 - message: "spec.podRestoreMethod must be replica: no other method is implemented"
                   rule: self == 'replica' || self == ''
+              propagateDeletions:
+                description: >-
+                  Deletes an object on the standby when it is deleted on the primary. Only
+                  objects that a sync has created are deleted, and never a PVC or a namespace.
+                type: boolean
               resourceSyncPolicy:
                 description: DisasterPolicy of the resource sync. Overrides the config's.
                 nullable: true
@@ -427,14 +458,8 @@ spec:
                             mergePatches:
                               description: Reserved. A rule that sets it is rejected.
                               items:
-                                description: A merge patch.
-                                properties:
-                                  patchData:
-                                    description: YAML or JSON.
-                                    type: string
-                                required:
-                                - patchData
-                                type: object
+                                description: A patch as text, or an object with that text in patchData.
+                                x-kubernetes-preserve-unknown-fields: true
                               type: array
                             patches:
                               description: Applied in order.
@@ -465,14 +490,8 @@ spec:
                             strategicPatches:
                               description: Reserved. A rule that sets it is rejected.
                               items:
-                                description: A merge patch.
-                                properties:
-                                  patchData:
-                                    description: YAML or JSON.
-                                    type: string
-                                required:
-                                - patchData
-                                type: object
+                                description: A patch as text, or an object with that text in patchData.
+                                x-kubernetes-preserve-unknown-fields: true
                               type: array
                           type: object
                       required:
@@ -642,14 +661,8 @@ spec:
                             mergePatches:
                               description: Reserved. A rule that sets it is rejected.
                               items:
-                                description: A merge patch.
-                                properties:
-                                  patchData:
-                                    description: YAML or JSON.
-                                    type: string
-                                required:
-                                - patchData
-                                type: object
+                                description: A patch as text, or an object with that text in patchData.
+                                x-kubernetes-preserve-unknown-fields: true
                               type: array
                             patches:
                               description: Applied in order.
@@ -680,14 +693,8 @@ spec:
                             strategicPatches:
                               description: Reserved. A rule that sets it is rejected.
                               items:
-                                description: A merge patch.
-                                properties:
-                                  patchData:
-                                    description: YAML or JSON.
-                                    type: string
-                                required:
-                                - patchData
-                                type: object
+                                description: A patch as text, or an object with that text in patchData.
+                                x-kubernetes-preserve-unknown-fields: true
                               type: array
                           type: object
                       required:
@@ -875,7 +882,7 @@ spec:
                   type: string
                 type: array
               conditions:
-                description: "`Protected`, `RoleDrift` and `Overlap`."
+                description: "`Protected`, `Recoverable`, `RoleDrift`, `Overlap` and further warnings."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

@@ -369,14 +369,8 @@ spec:
                                 mergePatches:
                                   description: Reserved. A rule that sets it is rejected.
                                   items:
-                                    description: A merge patch.
-                                    properties:
-                                      patchData:
-                                        description: YAML or JSON.
-                                        type: string
-                                    required:
-                                    - patchData
-                                    type: object
+                                    description: A patch as text, or an object with that text in patchData.
+                                    x-kubernetes-preserve-unknown-fields: true
                                   type: array
                                 patches:
                                   description: Applied in order.
@@ -407,14 +401,8 @@ spec:
                                 strategicPatches:
                                   description: Reserved. A rule that sets it is rejected.
                                   items:
-                                    description: A merge patch.
-                                    properties:
-                                      patchData:
-                                        description: YAML or JSON.
-                                        type: string
-                                    required:
-                                    - patchData
-                                    type: object
+                                    description: A patch as text, or an object with that text in patchData.
+                                    x-kubernetes-preserve-unknown-fields: true
                                   type: array
                               type: object
                           required:
@@ -584,14 +572,8 @@ spec:
                                 mergePatches:
                                   description: Reserved. A rule that sets it is rejected.
                                   items:
-                                    description: A merge patch.
-                                    properties:
-                                      patchData:
-                                        description: YAML or JSON.
-                                        type: string
-                                    required:
-                                    - patchData
-                                    type: object
+                                    description: A patch as text, or an object with that text in patchData.
+                                    x-kubernetes-preserve-unknown-fields: true
                                   type: array
                                 patches:
                                   description: Applied in order.
@@ -622,14 +604,8 @@ spec:
                                 strategicPatches:
                                   description: Reserved. A rule that sets it is rejected.
                                   items:
-                                    description: A merge patch.
-                                    properties:
-                                      patchData:
-                                        description: YAML or JSON.
-                                        type: string
-                                    required:
-                                    - patchData
-                                    type: object
+                                    description: A patch as text, or an object with that text in patchData.
+                                    x-kubernetes-preserve-unknown-fields: true
                                   type: array
                               type: object
                           required:
@@ -813,6 +789,9 @@ spec:
                 minLength: 1
                 nullable: true
                 type: string
+              lossless:
+                description: "Makes a failover sync once more after the source has stopped, so that no write is lost. The application is down for that sync: see the instance's condition `ExpectedDowntime`. With `force`, the failover continues if that sync cannot be made."
+                type: boolean
               operationType:
                 description: The operation to run.
                 enum:
@@ -1022,7 +1001,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "`Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `VolumesLeftBehind`, `MixedRecoveryPoints` and `StandbyDiffers`."
+                description: "`Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `Lossless`, `VolumesLeftBehind`, `MixedRecoveryPoints` and `StandbyDiffers`."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

@@ -68,7 +68,7 @@ spec:
               ttl:
                 description: "How long backups are kept, in h, m or s: 720h for 30 days. For AutoBackup only."
                 nullable: true
-                pattern: ^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?$
+                pattern: ^(([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?|[0-9]{1,6}\.[0-9]{1,9}[hms])$
                 type: string
               type:
                 description: What the policy schedules.

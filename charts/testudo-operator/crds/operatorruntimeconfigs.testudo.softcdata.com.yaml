@@ -39,12 +39,24 @@ spec:
                 description: inProgressMaxWait (2h), unknownMaxWait (10m).
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              backupRuntime:
+                description: The same as `backup`.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               cluster:
                 description: reconcileInterval (1m).
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              clusterRuntime:
+                description: The same as `cluster`.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               instance:
                 description: steadyRequeue (1m).
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              instanceRuntime:
+                description: The same as `instance`.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               operation:
@@ -53,16 +65,32 @@ spec:
                   retentionDays (30).
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              operationRuntime:
+                description: The same as `operation`.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               restore:
                 description: inProgressMaxWait (1h), podVolumeRestorePendingMaxWait (10m).
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              restoreRuntime:
+                description: The same as `restore`.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               storage:
                 description: requeueInterval (10s).
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              storageRuntime:
+                description: The same as `storage`.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               sync:
                 description: historyRetention (20).
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              syncRuntime:
+                description: The same as `sync`.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             type: object

@@ -51,15 +51,14 @@ spec:
                 minLength: 1
                 type: string
               caSecretRef:
-                description: Secret in the same namespace with the store's CA in the key `ca.crt`.
+                description: >-
+                  Secret in the same namespace with the store's CA, or its self-signed
+                  certificate, in the key `ca.crt`.
                 nullable: true
                 properties:
                   name:
-                    description: Name of the object.
-                    minLength: 1
+                    description: Name of the object. Without it, there is no reference.
                     type: string
-                required:
-                - name
                 type: object
               checksumAlgorithm:
                 description: >-
@@ -181,7 +180,7 @@ spec:
                 nullable: true
                 type: string
               reason:
-                description: Available or ValidationFailed.
+                description: Available, ValidationFailed or RestorePointsMissing.
                 nullable: true
                 type: string
               status:
