@@ -66,6 +66,7 @@ types:
     storageLocation: string
     volumeSnapshotLocations: [string]
     defaultVolumesToFsBackup: boolean
+    defaultVolumesToRestic: boolean
     orderedResources: map
     csiSnapshotTimeout: duration
     itemOperationTimeout: duration

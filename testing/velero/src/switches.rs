@@ -85,7 +85,7 @@ impl Default for Timings {
             file: Duration::from_millis(2),
             validation: Duration::from_secs(60),
             backup_sync: Duration::from_secs(60),
-            sync_tick: Duration::from_secs(1),
+            sync_tick: Duration::from_secs(60),
             terminating: Duration::from_secs(600),
             garbage_collection: Duration::from_secs(3600),
             pod_volume_timeout: Duration::from_secs(4 * 3600),
@@ -123,8 +123,6 @@ pub struct Switches {
     pub sync_loses_volumes: BTreeSet<String>,
     /// An empty volume gets no snapshot, as with the restic uploader, and a restore ignores it.
     pub skip_empty_volumes: bool,
-    /// No effect: it is the default.
-    pub snapshot_empty_volumes: bool,
     /// The backup of these volumes fails.
     pub fail_volume_backups: BTreeSet<String>,
     /// The restore of these volumes fails after half of the files, as on a full disk.

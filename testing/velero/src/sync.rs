@@ -107,6 +107,8 @@ async fn import(server: &Process, store: &Store<'_>, location: &str, name: &str)
             continue;
         }
         volume.unset("metadata", &LOCAL);
+        volume["apiVersion"] = backup["apiVersion"].clone();
+        volume["kind"] = "PodVolumeBackup".into();
         volume["metadata"]["namespace"] = backup.namespace().into();
         volume["metadata"]["ownerReferences"] = owned_by(&backup);
         volume["metadata"]["labels"][BACKUP_UID] = backup.uid().into();

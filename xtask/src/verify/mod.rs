@@ -14,7 +14,7 @@ struct Part {
     about: &'static str,
     /// Arguments of `hack/tools`.
     tools: &'static [&'static str],
-    /// A variable that must name the files of a peer which no package provides.
+    /// A variable that must name the files of a peer which no package provides. `VARIABLE/file` asks for that file too.
     peer: Option<&'static str>,
     run: fn(&mut Shell) -> anyhow::Result<()>,
 }
@@ -31,12 +31,9 @@ pub fn run(arguments: &[String]) -> anyhow::Result<()> {
     let mut summary = Vec::new();
     for part in select(arguments)? {
         println!("\n=== {}", part.name);
-        let unset = |variable: &&str| std::env::var_os(variable).is_none_or(|v| v.is_empty());
-        let (count, result) = match part.peer.filter(unset) {
-            Some(variable) if arguments.is_empty() => {
-                (&mut skipped, format!("skipped: {variable} is not set"))
-            }
-            Some(variable) => (&mut failed, format!("FAILED: {variable} is not set")),
+        let (count, result) = match part.peer.and_then(missing) {
+            Some(why) if arguments.is_empty() => (&mut skipped, format!("skipped: {why}")),
+            Some(why) => (&mut failed, format!("FAILED: {why}")),
             None => match Shell::with(part.tools).and_then(|mut shell| (part.run)(&mut shell)) {
                 Ok(()) => (&mut passed, "ok".into()),
                 Err(error) => (&mut failed, format!("FAILED: {error:#}")),
@@ -51,6 +48,16 @@ pub fn run(arguments: &[String]) -> anyhow::Result<()> {
         bail!("verification failed");
     }
     Ok(())
+}
+
+/// Why a peer is not there.
+fn missing(peer: &str) -> Option<String> {
+    let (variable, file) = peer.split_once('/').unwrap_or((peer, ""));
+    let Some(folder) = std::env::var_os(variable).filter(|value| !value.is_empty()) else {
+        return Some(format!("{variable} is not set"));
+    };
+    let lacks = !file.is_empty() && !std::path::Path::new(&folder).join(file).is_file();
+    lacks.then(|| format!("{variable} has no {file}"))
 }
 
 /// A misspelt name is refused before anything runs.
@@ -74,6 +81,19 @@ mod tests {
         assert_eq!(select(&[]).unwrap().len(), PARTS.len());
         assert_eq!(select(&["seeds".into()]).unwrap()[0].name, "seeds");
         assert!(select(&["seeds".into(), "sedes".into()]).is_err());
+    }
+
+    #[test]
+    fn a_peer_is_missing_without_its_variable_or_its_file() {
+        assert_eq!(missing("CARGO_MANIFEST_DIR/Cargo.toml"), None);
+        assert_eq!(
+            missing("CARGO_MANIFEST_DIR/velero").unwrap(),
+            "CARGO_MANIFEST_DIR has no velero"
+        );
+        assert_eq!(
+            missing("NO_SUCH_PEERS/velero").unwrap(),
+            "NO_SUCH_PEERS is not set"
+        );
     }
 
     #[test]

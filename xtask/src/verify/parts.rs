@@ -6,6 +6,7 @@ use super::Part;
 use super::shell::{Shell, run, run_each};
 
 const UPSTREAM_CRDS: &str = "FARSHORE_UPSTREAM_CRDS";
+const VELERO: &str = "FARSHORE_PEERS/velero";
 
 pub(super) const PARTS: &[Part] = &[
     Part {
@@ -28,6 +29,13 @@ pub(super) const PARTS: &[Part] = &[
         tools: &["kubectl"],
         peer: Some(UPSTREAM_CRDS),
         run: upstream_crds,
+    },
+    Part {
+        name: "velero",
+        about: "the same Backups and Restores with the simulated Velero and the real one from FARSHORE_PEERS",
+        tools: &["minio", "iproute2"],
+        peer: Some(VELERO),
+        run: velero,
     },
     Part {
         name: "crash-points",
@@ -111,7 +119,7 @@ pub(super) const PARTS: &[Part] = &[
         name: "bed-testudo",
         about: "Testudo's story on the test bed, with real Velero from FARSHORE_PEERS",
         tools: &[],
-        peer: Some("FARSHORE_PEERS"),
+        peer: Some(VELERO),
         run: |shell| run(&mut shell.cargo("run --quiet -p farshore-bed -- test testudo")),
     },
 ];
@@ -136,12 +144,24 @@ fn scenarios(shell: &mut Shell) -> Result<()> {
     on_real_servers(shell, &[&ENGINES[..], &others].concat())
 }
 
-fn upstream_crds(shell: &mut Shell) -> Result<()> {
-    let folder = std::env::var(UPSTREAM_CRDS)?;
-    // Tests run in their crate's folder.
+/// Tests run in their crate's folder, so they get the absolute path.
+fn pass_folder(shell: &mut Shell, variable: &'static str) -> Result<()> {
+    let folder = std::env::var(variable).context(variable)?;
     let absolute = std::fs::canonicalize(&folder);
-    let absolute = absolute.with_context(|| format!("{UPSTREAM_CRDS}={folder}"))?;
-    shell.set(UPSTREAM_CRDS, absolute);
+    let absolute = absolute.with_context(|| format!("{variable}={folder}"))?;
+    shell.set(variable, absolute);
+    Ok(())
+}
+
+fn velero(shell: &mut Shell) -> Result<()> {
+    pass_folder(shell, "FARSHORE_PEERS")?;
+    pass_folder(shell, UPSTREAM_CRDS)?;
+    shell.kube_assets()?;
+    shell.tests(&["comparison::"], &["--include-ignored"])
+}
+
+fn upstream_crds(shell: &mut Shell) -> Result<()> {
+    pass_folder(shell, UPSTREAM_CRDS)?;
     // `scenarios` covers real API servers; every scenario on both takes hours.
     let embedded = shell.tests(&ENGINES, &["--skip=upgrade::"]);
     embedded.and(on_real_servers(shell, &FAILOVERS))

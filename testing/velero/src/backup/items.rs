@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::policy::Policy;
 use super::scope::Scope;
+use crate::Version;
 use crate::api::{self, Result, unless};
 use crate::archive::{Id, Items};
 use crate::discovery::{CLAIMS, DEFINITIONS, NAMESPACES, PODS, Resources, VOLUMES};
@@ -212,7 +213,14 @@ impl<'a> Run<'a> {
         }
         for other in id.additional(&object) {
             if unless(404, self.bring_along(other.clone()).await)?.is_none() {
-                let about = format!(" resource: /{} name: /{}", id.resource, other.name);
+                let name = format!(" name: /{}", other.name);
+                if self.server.version() > Version::V1_14 {
+                    let message =
+                        "Related item was not found in Kubernetes API, can't add to item block";
+                    self.results
+                        .log_warning(&other.namespace, &name, message, "");
+                }
+                let about = format!(" resource: /{}{name}", id.resource);
                 let message = "Additional item was not found in Kubernetes API, can't back it up";
                 self.results
                     .log_warning(&other.namespace, &about, message, "");

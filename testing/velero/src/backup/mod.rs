@@ -125,8 +125,8 @@ fn admit(
             spec[field] = value.clone();
         }
     }
-    let mut errors = filter::validate(&spec, "backup");
-    errors.extend(refusals(server, backup, spec.text("storageLocation")));
+    let mut errors = refusals(server, backup, spec.text("storageLocation"));
+    errors.extend(filter::validate(&spec, "backup"));
     errors.extend(scope::complete(&mut spec));
     if spec["snapshotMoveData"] == true {
         errors.push("the simulated Velero has no CSI data movement: use file-system backup".into());
@@ -210,18 +210,16 @@ async fn run(
     let mut stored =
         unless(404, server.api.report(backup, progress).await)?.unwrap_or_else(|| backup.clone());
     server.dwell(backup).await;
-    run.finish_volumes().await;
+    let copies = run.finish_volumes().await;
     server.detour(backup).await?;
-    let volume_info = run.volume_info();
+    let volume_info = run.volume_info(&copies);
     json_patch::merge(&mut stored["status"], &run.results.status());
 
     // The log is uploaded on a best-effort basis.
     let _ = store
         .put(&backup_file(name, "-logs.gz"), run.results.log().into())
         .await;
-    store
-        .put(&backup_metadata(name), stored.to_string().into())
-        .await?;
+    store.put(&backup_metadata(name), encode(stored)).await?;
     let listed = archive::resource_list(
         run.items
             .values()
@@ -240,7 +238,7 @@ async fn run(
         // Go writes a list to which nothing was appended as null.
         (
             "-podvolumebackups.json.gz",
-            json!((!run.volumes.is_empty()).then_some(&run.volumes))
+            json!((!copies.is_empty()).then_some(&copies))
                 .to_string()
                 .into(),
         ),
@@ -249,7 +247,6 @@ async fn run(
         ("-volumeinfo.json.gz", volume_info.to_string().into()),
         ("-volumesnapshots.json.gz", "null".into()),
         ("-itemoperations.json.gz", "[]".into()),
-        ("-csi-volumesnapshotclasses.json.gz", "null".into()),
     ];
     for (suffix, bytes) in files {
         if let Err(error) = store.put(&backup_file(name, suffix), bytes).await {
@@ -261,6 +258,23 @@ async fn run(
     Ok(run.results.status())
 }
 
+/// `velero-backup.json`, with the empty fields that Go's type adds.
+fn encode(mut backup: Value) -> Vec<u8> {
+    json_patch::merge(&mut backup["spec"], &json!({"hooks": {}, "metadata": {}}));
+    for resource in backup.list_mut("spec.hooks.resources") {
+        for stage in ["pre", "post"] {
+            for hook in resource
+                .list_mut(stage)
+                .iter_mut()
+                .filter(|hook| !hook.has("exec.timeout"))
+            {
+                hook["exec"]["timeout"] = "0s".into();
+            }
+        }
+    }
+    backup.to_string().into()
+}
+
 async fn finalize(server: &Process, mut backup: Value) -> Result {
     server.dwell(&backup).await;
     let status =
@@ -268,7 +282,7 @@ async fn finalize(server: &Process, mut backup: Value) -> Result {
     json_patch::merge(&mut backup["status"], &status);
     let store = Store::named(server, backup.text("spec.storageLocation"))?;
     let uploaded = store
-        .put(&backup_metadata(backup.name()), backup.to_string().into())
+        .put(&backup_metadata(backup.name()), encode(backup.clone()))
         .await;
     uploaded.map_err(|error| format!("error uploading backup json: {error}"))?;
     server.api.report(&backup, status).await.map(drop)

@@ -153,7 +153,10 @@ impl Run<'_> {
             let claim = match volume.text("persistentVolumeClaim.claimName") {
                 "" => Value::Null,
                 _ if !self.scope.includes(CLAIMS, true) => continue,
-                claim => api.get(&api::core(pod.namespace(), CLAIMS), claim).await?,
+                claim => match api.get(&api::core(pod.namespace(), CLAIMS), claim).await {
+                    Err(error) if error.code == 404 && pod.phase() != "Running" => Value::Null,
+                    found => found?,
+                },
             };
             let bound = unless(
                 404,
@@ -187,8 +190,9 @@ impl Run<'_> {
         self.server.before(self.deadline, &ended).await
     }
 
-    /// A canceled copy keeps the Backup waiting. After a timeout the Backup records no copy, not even a completed one.
-    pub async fn finish_volumes(&mut self) {
+    /// Returns the copies as the bucket gets them: without their kind, and after a timeout not even the completed ones. A
+    /// canceled copy keeps the Backup waiting.
+    pub async fn finish_volumes(&mut self) -> Vec<Value> {
         let server = self.server;
         let counted = || {
             let mut copies = self.volumes.iter();
@@ -202,19 +206,48 @@ impl Run<'_> {
                 "timed out waiting for all PodVolumeBackups to complete",
                 "",
             );
-            self.volumes.clear();
+            return Vec::new();
         }
-        for copy in &mut self.volumes {
-            *copy = Value::clone(&agent::current(server, copy));
-            if let Some(failure) = agent::failure(server, copy) {
+        let mut copies = Vec::new();
+        for copy in &self.volumes {
+            let mut copy = Value::clone(&agent::current(server, copy));
+            if let Some(failure) = agent::failure(server, &copy) {
                 self.results.log_error(VELERO, "", &failure, "");
             }
+            copy.unset("", &["apiVersion", "kind"]);
+            copies.push(copy);
         }
+        copies
+    }
+
+    fn why_skipped(&self, claim: &Value) -> String {
+        let has_opted_out = |pod: &&Value| {
+            pod.namespace() == claim.namespace()
+                && self
+                    .items
+                    .contains_key(&Id::new(PODS, pod.namespace(), pod.name()))
+                && pod.list("spec.volumes").iter().any(|volume| {
+                    volume.text("persistentVolumeClaim.claimName") == claim.name()
+                        && !self.is_opted_in(pod, volume.text("name"))
+                })
+        };
+        let pod = self.pods.iter().find(has_opted_out);
+        let opted_out = pod.map(|pod| {
+            format!(
+                "podvolume: opted out due to annotation in pod {};",
+                pod.name()
+            )
+        });
+        opted_out.unwrap_or_default()
+            + "volumeSnapshot: not satisfy the criteria for VolumePolicy or the legacy snapshot way;"
     }
 
     /// The file `volumeinfo.json`.
-    pub fn volume_info(&self) -> Value {
+    pub fn volume_info(&self, copies: &[Value]) -> Value {
         let describe = |claim: Option<&Value>, mut entry: Value| {
+            for flag in ["snapshotDataMoved", "preserveLocalSnapshot"] {
+                entry[flag] = false.into();
+            }
             if let Some(claim) = claim {
                 let name = claim.text("spec.volumeName");
                 let bound = self
@@ -224,34 +257,40 @@ impl Run<'_> {
                 let about = json!({"reclaimPolicy": bound.at("spec.persistentVolumeReclaimPolicy"), "labels": bound.at("metadata.labels")});
                 json_patch::merge(
                     &mut entry,
-                    &json!({"pvcName": claim.name(), "pvcNamespace": claim.namespace(), "pvName": name, "pvInfo": about}),
+                    &json!({"pvcName": claim.name(), "pvcNamespace": claim.namespace(), "pvName": name}),
                 );
+                entry["pvInfo"] = about;
             }
             entry
         };
         let mut entries = Vec::new();
-        for copy in &self.volumes {
+        for copy in copies {
             let (spec, status) = (&copy["spec"], &copy["status"]);
-            let entry = json!({
-                "backupMethod": "PodVolumeBackup", "skipped": false,
-                "result": if copy.phase() == "Completed" { "succeeded" } else { "failed" },
-                "pvbInfo": {
-                    "snapshotHandle": status.text("snapshotID"), "size": status.at("progress.totalBytes").as_u64().unwrap_or(0), "uploaderType": "kopia",
-                    "volumeName": spec["volume"], "podName": spec["pod"]["name"], "podNamespace": spec["pod"]["namespace"], "nodeName": spec["node"],
-                },
-            });
-            entries.push(describe(
-                self.items.get(&Id::new(
-                    CLAIMS,
-                    spec.text("pod.namespace"),
-                    copy.annotation(PVC_NAME),
-                )),
-                entry,
-            ));
+            let mut entry = json!({});
+            json_patch::merge(
+                &mut entry,
+                &json!({
+                    "backupMethod": "PodVolumeBackup", "skipped": false,
+                    "startTimestamp": status["startTimestamp"], "completionTimestamp": status["completionTimestamp"],
+                    "result": if copy.phase() == "Completed" { "succeeded" } else { "failed" },
+                    "pvbInfo": {
+                        "snapshotHandle": status["snapshotID"], "size": status["progress"]["totalBytes"], "Phase": copy.phase(),
+                        "incrementalSize": status["incrementalBytes"].as_u64().filter(|size| *size > 0), "uploaderType": "kopia",
+                        "volumeName": spec["volume"], "podName": spec["pod"]["name"], "podNamespace": spec["pod"]["namespace"], "nodeName": spec["node"],
+                    },
+                }),
+            );
+            let name = copy.annotation(PVC_NAME);
+            let claim = self
+                .items
+                .get(&Id::new(CLAIMS, spec.text("pod.namespace"), name));
+            if claim.is_some() || name.is_empty() {
+                entries.push(describe(claim, entry));
+            }
         }
         for (id, claim) in &self.items {
             if id.resource == CLAIMS && claim.phase() == "Bound" && !self.has_copy_of(claim) {
-                let why = "no running pod offers it for file-system backup";
+                let why = self.why_skipped(claim);
                 entries.push(describe(
                     Some(claim),
                     json!({"skipped": true, "skippedReason": why}),

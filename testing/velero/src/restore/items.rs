@@ -136,9 +136,10 @@ impl<'a> Run<'a> {
     pub async fn restore_items(&mut self) {
         let (items, spec) = (self.items.clone(), &self.restore["spec"]);
         if items.is_empty() {
-            return self
-                .results
-                .warn(VELERO, "zero items to be restored: does not exist".into());
+            return self.results.warn(
+                VELERO,
+                r#"zero items to be restored: directory "/tmp/0/resources": does not exist"#.into(),
+            );
         }
         let namespaces = Filter::of(spec, "Namespaces");
         let cluster = spec["includeClusterResources"]

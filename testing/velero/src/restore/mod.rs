@@ -92,7 +92,7 @@ async fn work(server: &Process, restore: Value) -> Result {
             .api
             .report(
                 &restore,
-                json!({"progress": {"totalItems": total, "itemsRestored": total}}),
+                json!({"progress": (!run.items.is_empty()).then(|| json!({"totalItems": total, "itemsRestored": total}))}),
             )
             .await,
     )?;
@@ -121,7 +121,7 @@ async fn work(server: &Process, restore: Value) -> Result {
 
 /// Also through a read-only location. A failure does not show in the Restore.
 async fn upload(run: &Run<'_>) {
-    let name = run.restore.name();
+    let (name, volumes) = (run.restore.name(), run.restored_volumes().await);
     for (key, text) in [
         (restore_file(name, "-results.gz"), run.results.file()),
         (
@@ -131,7 +131,7 @@ async fn upload(run: &Run<'_>) {
         (restore_file(name, "-itemoperations.json.gz"), "[]".into()),
         (
             format!("restores/{name}/{name}-volumeinfo.json.gz"),
-            run.restored_volumes().to_string(),
+            volumes.to_string(),
         ),
     ] {
         if let Err(error) = run.store.put(&key, text.into()).await {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::items::Run;
+use super::items::{CREATED, Run};
 use crate::api::{self, Result};
 use crate::archive::Id;
 use crate::discovery::{CLAIMS, PODS};
@@ -97,15 +97,48 @@ impl Run<'_> {
         }
     }
 
-    /// The restore's file `volumeinfo.json`.
-    pub fn restored_volumes(&self) -> Value {
-        let describe = |copy: &Value| {
-            let spec = &copy["spec"];
-            json!({
-                "restoreMethod": "PodVolumeRestore",
-                "pvrInfo": {"snapshotHandle": spec["snapshotID"], "uploaderType": "kopia", "volumeName": spec["volume"], "podName": spec["pod"]["name"], "podNamespace": spec["pod"]["namespace"]},
-            })
-        };
-        self.volume_restores.iter().map(describe).collect()
+    /// The restore's file `volumeinfo.json`: the copies into claims that have ended.
+    pub async fn restored_volumes(&self) -> Value {
+        let mut entries = Vec::new();
+        for copy in &self.volume_restores {
+            let copy = agent::current(self.server, copy);
+            let (spec, namespace) = (&copy["spec"], copy.text("spec.pod.namespace"));
+            let pod = self
+                .pods
+                .iter()
+                .find(|pod| pod.uid() == spec.text("pod.uid"));
+            let volume = named(
+                pod.map_or(&[], |pod| pod.list("spec.volumes")),
+                spec.text("volume"),
+            );
+            let claim = volume.text("persistentVolumeClaim.claimName");
+            if !agent::has_ended(&copy) || claim.is_empty() {
+                continue;
+            }
+            let id = Id::new(CLAIMS, spec.text("sourceNamespace"), claim);
+            let mut found = Value::Null;
+            if self.outcomes.get(&id) == Some(&CREATED) {
+                found = self
+                    .server
+                    .api
+                    .get(&api::core(namespace, CLAIMS), claim)
+                    .await
+                    .unwrap_or_default();
+            }
+            let mut entry = json!({});
+            json_patch::merge(
+                &mut entry,
+                &json!({
+                    "restoreMethod": "PodVolumeRestore", "snapshotDataMoved": false,
+                    "pvcName": claim, "pvcNamespace": namespace, "pvName": found.at("spec.volumeName"),
+                    "pvrInfo": {
+                        "snapshotHandle": spec["snapshotID"], "size": copy.at("status.progress.totalBytes"), "uploaderType": "kopia", "Phase": "",
+                        "volumeName": spec["volume"], "podName": spec["pod"]["name"], "podNamespace": namespace,
+                    },
+                }),
+            );
+            entries.push(entry);
+        }
+        entries.into()
     }
 }

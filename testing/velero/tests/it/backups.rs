@@ -12,7 +12,7 @@ async fn a_backup_goes_through_the_phases_of_its_release_and_waits_for_its_turn(
         .await;
     assert_eq!(
         east.backup("first", json!({})).await["progress"]["totalItems"],
-        4
+        3
     );
     assert_eq!(
         east.backup("second", json!({})).await,
@@ -39,7 +39,7 @@ async fn a_backup_goes_through_the_phases_of_its_release_and_waits_for_its_turn(
         east.phases("second"),
         "Queued ReadyToStart InProgress Finalizing Completed"
     );
-    assert_eq!(east.s3.keys("bucket", "east/backups/first/").len(), 12);
+    assert_eq!(east.s3.keys("bucket", "east/backups/first/").len(), 9);
     let copy = &east.file("backups/first/first-podvolumebackups.json.gz")[0];
     assert_eq!(
         east.phases(copy["metadata"]["name"].as_str().unwrap()),
@@ -89,7 +89,7 @@ async fn a_backup_completes_without_the_volumes_that_no_running_pod_mounts() {
     let status = east.backup("first", json!({})).await;
     assert_eq!(
         json!([status["phase"], status["warnings"]]),
-        json!(["Completed", 3])
+        json!(["Completed", 1])
     );
     let snapshots = |name| {
         let copies = east.file(&format!("backups/{name}/{name}-podvolumebackups.json.gz"));
@@ -105,16 +105,16 @@ async fn a_backup_completes_without_the_volumes_that_no_running_pod_mounts() {
             })
             .collect::<serde_json::Value>()
     };
-    assert_eq!(snapshots("first"), json!([["db", true], ["empty", false]]));
+    assert_eq!(snapshots("first"), json!([["db", true], ["empty", true]]));
 
-    east.switch(|s| s.snapshot_empty_volumes = true).await;
+    east.switch(|s| s.skip_empty_volumes = true).await;
     east.backup(
         "some",
         json!({"labelSelector": {"matchLabels": {"app": "empty"}}}),
     )
     .await;
-    assert_eq!(snapshots("some"), json!([["empty", true]]));
-    let listed = json!({"v1/Namespace": ["shop"], "v1/Pod": ["shop/empty"], "v1/PersistentVolumeClaim": ["shop/empty"], "v1/PersistentVolume": ["empty"]});
+    assert_eq!(snapshots("some"), json!([["empty", false]]));
+    let listed = json!({"v1/Pod": ["shop/empty"], "v1/PersistentVolumeClaim": ["shop/empty"], "v1/PersistentVolume": ["empty"]});
     assert_eq!(east.file("backups/some/some-resource-list.json.gz"), listed);
 
     let policy =
@@ -245,7 +245,7 @@ async fn backups_are_scheduled_deleted_and_expired() {
         .await["phase"],
         "FailedValidation"
     );
-    let template = json!({"includedNamespaces": ["shop"], "includedResources": ["pods"], "defaultVolumesToFsBackup": true, "ttl": "10m"});
+    let template = json!({"includedNamespaces": ["shop"], "includedResources": ["pods", "pvc"], "defaultVolumesToFsBackup": true, "ttl": "10m"});
     east.ask("Schedule", "nine", json!({"schedule": "CRON_TZ=Asia/Tokyo */2 9 * * *", "template": template, "skipImmediately": true})).await;
     pass(300).await;
     east.patch("schedules/nine", json!({"spec": {"paused": true}}))
@@ -332,4 +332,43 @@ async fn a_backup_gets_the_defaults_of_the_server_and_stores_its_metadata_before
         Vec::from_iter(files.take(3)),
         ["first-logs.gz", "velero-backup.json", "first.tar.gz"]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn pods_are_backed_up_in_turn_and_only_old_releases_run_post_hooks_before_the_copy_ends() {
+    let east = east().await;
+    east.claim("second", "Delete").await;
+    east.pod("second", "second", "Running").await;
+    east.disks.of("second").write("a", "one", (east.now)());
+    let hooks = json!({"hooks": {"resources": [{"name": "thaw", "post": [{"exec": {"command": ["thaw"]}}]}]}});
+    let thawed = || std::mem::take(&mut *east.disks.commands.lock().unwrap());
+    east.switch(|s| s.prepare_queue_full = true).await;
+    east.backup("first", hooks.clone()).await;
+    assert_eq!(
+        (east.list("podvolumebackups").await.len(), thawed()),
+        (1, vec![])
+    );
+    east.switch(|s| s.prepare_queue_full = false).await;
+    assert_eq!(thawed(), ["db: thaw", "second: thaw"]);
+
+    east.switch(|s| (s.version, s.prepare_queue_full) = (Version::V1_14, true))
+        .await;
+    assert_eq!(east.backup("old", hooks).await["phase"], "InProgress");
+    assert_eq!(thawed(), ["db: thaw", "second: thaw"]);
+    let copies = east
+        .list("podvolumebackups?labelSelector=velero.io/backup-name=old")
+        .await;
+    let [canceled, interrupted] =
+        [0, 1].map(|index| copies[index]["metadata"]["name"].as_str().unwrap());
+    east.patch(
+        &format!("podvolumebackups/{canceled}"),
+        json!({"spec": {"cancel": true}}),
+    )
+    .await;
+    east.switch(|s| (s.prepare_queue_full, s.timings.file) = (false, Duration::from_secs(60)))
+        .await;
+    assert_eq!(east.phases(canceled), "InProgress");
+    east.velero.restart_node_agents();
+    pass(1).await;
+    assert_eq!(east.phases(interrupted), "InProgress Failed");
 }

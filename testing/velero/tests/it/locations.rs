@@ -52,6 +52,8 @@ async fn a_backup_is_synced_ahead_of_its_volumes_and_restores_without_them() {
     );
     let synced = west.status(LOCATION).await["lastSyncedTime"].take();
     west.switch(|s| s.sync_paused = false).await;
+    west.velero.restart_server();
+    pass(1).await;
     west.restore("early", json!({})).await;
     west.bind(SHOP, "db").await;
     pass(10).await;
@@ -87,4 +89,37 @@ async fn a_backup_is_synced_ahead_of_its_volumes_and_restores_without_them() {
     .await;
     pass(61).await;
     assert!(west.list("backups").await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn backups_are_synced_once_a_minute_whatever_the_location_says() {
+    let east = east().await;
+    let west = east.west().await;
+    east.backup("first", json!({})).await;
+    let hurry = json!({"spec": {"backupSyncPeriod": "1s"}, "status": {"lastSyncedTime": null}});
+    west.patch(LOCATION, hurry).await;
+    pass(55).await;
+    assert!(west.list("backups").await.is_empty());
+    pass(5).await;
+    assert_eq!(west.status("backups/first").await["phase"], "Completed");
+
+    west.patch(LOCATION, json!({"spec": {"backupSyncPeriod": "90s"}}))
+        .await;
+    east.backup("second", json!({})).await;
+    pass(110).await;
+    assert!(west.get("backups/second").await.is_null());
+    pass(10).await;
+    assert_eq!(west.status("backups/second").await["phase"], "Completed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_changed_secret_shows_only_at_the_next_validation() {
+    let east = east().await;
+    let secret = "/api/v1/namespaces/velero/secrets/cloud-credentials";
+    east.patch(secret, json!({"stringData": {"cloud": ""}}))
+        .await;
+    pass(50).await;
+    assert_eq!(east.phases("store"), "Available");
+    pass(10).await;
+    assert_eq!(east.phases("store"), "Available Unavailable");
 }

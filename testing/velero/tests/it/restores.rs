@@ -33,7 +33,7 @@ async fn files_arrive_only_through_a_new_pod_whose_restore_wait_runs() {
     let status = west.restore("one", json!({})).await;
     assert_eq!(
         json!([status["phase"], status["progress"]]),
-        json!(["InProgress", {"totalItems": 3, "itemsRestored": 3}])
+        json!(["InProgress", {"totalItems": 4, "itemsRestored": 4}])
     );
     assert!(west.restore("two", json!({})).await.is_null());
     assert!(copy_of(&west, "one").await["status"].is_null());
@@ -423,6 +423,7 @@ async fn items_come_in_order_through_a_location_of_another_name_and_files_keep_o
     east.backup("first", json!({"includedResources": null}))
         .await;
     west.ask("BackupStorageLocation", "theirs", location).await;
+    pass(60).await;
     let backup = west.get("backups/first").await;
     assert_eq!(
         [

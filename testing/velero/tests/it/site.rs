@@ -31,11 +31,15 @@ pub fn says(value: &Value, words: &str) {
 }
 
 #[derive(Default)]
-pub struct Disks(Mutex<BTreeMap<String, Volume>>);
+pub struct Disks {
+    volumes: Mutex<BTreeMap<String, Volume>>,
+    /// The hooks that have run, each after the name of its pod.
+    pub commands: Mutex<Vec<String>>,
+}
 
 impl Disks {
     pub fn of(&self, claim: &str) -> Volume {
-        self.0
+        self.volumes
             .lock()
             .unwrap()
             .entry(claim.into())
@@ -48,6 +52,17 @@ impl Nodes for Disks {
     fn volume(&self, volume: &PodVolume) -> Option<Volume> {
         Some(self.of(volume.claim.as_ref().unwrap_or(&volume.volume)))
     }
+
+    fn exec(&self, _: &str, pod: &str, _: &str, command: &[&str]) -> Result<(), String> {
+        self.commands
+            .lock()
+            .unwrap()
+            .push(format!("{pod}: {}", command.join(" ")));
+        match command {
+            ["false"] => Err("command terminated with exit code 1".into()),
+            _ => Ok(()),
+        }
+    }
 }
 
 pub struct Site {
@@ -58,7 +73,7 @@ pub struct Site {
     pub now: Now,
     /// The keys of the bucket in the order in which they appeared, up to Velero's last request.
     pub uploads: Arc<Mutex<Vec<String>>>,
-    client: kube::Client,
+    pub client: kube::Client,
     phases: Arc<Mutex<BTreeMap<String, Vec<String>>>>,
 }
 
@@ -152,6 +167,9 @@ impl Site {
             "provider": "aws", "default": true, "objectStorage": {"bucket": "bucket", "prefix": "east"},
             "config": {"region": "lab", "s3Url": "http://s3.test", "s3ForcePathStyle": "true"},
         })).await;
+        // A server syncs backups when it starts.
+        site.velero.restart_server();
+        pass(1).await;
         site
     }
 
