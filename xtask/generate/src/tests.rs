@@ -110,7 +110,8 @@ fn the_containerfile_and_the_pages_name_the_current_images_and_versions() {
     assert!(pages.contains(&IMAGES.join(" ")));
     for image in pages
         .split_whitespace()
-        .filter(|word| word.contains("$REGISTRY/"))
+        // `$image` stands for Velero's, which have versions of their own.
+        .filter(|word| word.contains("$REGISTRY/") && *word != "$REGISTRY/$image")
     {
         assert!(image.ends_with(env!("CARGO_PKG_VERSION")), "{image}");
     }

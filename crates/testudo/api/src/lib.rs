@@ -53,4 +53,5 @@ pub const GROUP: &str = "testudo.softcdata.com";
 /// Their `apiVersion`.
 pub const API_VERSION: &str = "testudo.softcdata.com/v1";
 /// Pattern of a duration: `90s`, `1h30m`, `1.5h`.
-const DURATION: &str = r"^(([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?|[0-9]{1,6}\.[0-9]{1,9}[hms])$";
+const DURATION: &str =
+    r"^(([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?|[0-9]{1,6}\.[0-9]{1,9}[hms])$";

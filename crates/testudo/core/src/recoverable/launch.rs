@@ -9,7 +9,7 @@ use farshore_common::text::shell;
 use farshore_common::{Cause, ObjectRef, Problem};
 use serde_json::{Value, json};
 
-use super::references::{self, kinds};
+use super::reference::{self, kinds};
 use super::{Observed, Report, Severity, Standby};
 use crate::app_backup::errors::quote;
 use crate::application::{Application, Workload, WorkloadKind};
@@ -211,7 +211,7 @@ pub(super) fn judge(
 ) {
     for (launch, trial) in standby.objects.launches.iter().zip(&standby.trials) {
         // Admission refuses a pod for these too, and they are reported by name.
-        let lacks = references::of_pod(&launch.pod())
+        let lacks = reference::of_pod(&launch.pod())
             .iter()
             .any(|(reference, _)| {
                 [

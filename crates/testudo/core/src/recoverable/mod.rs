@@ -15,6 +15,7 @@ mod launch;
 mod needs;
 mod nodes;
 mod quota;
+mod reference;
 mod references;
 mod report;
 #[cfg(test)]
@@ -31,7 +32,8 @@ use farshore_testudo_api::sync::condition::{STALE_FILES, differences};
 use farshore_testudo_api::sync::{Run, SyncStatus};
 pub use launch::{Admission, Launch, Trial};
 pub use needs::{Api, BackupNeeds, Binding, Denied, Needs, SourceNeeds};
-pub use references::{Objects, Reference, kinds};
+pub use reference::{Reference, kinds};
+pub use references::Objects;
 pub use report::{Finding, Report, STANDBY_INCOMPLETE, Severity};
 use serde_json::Value;
 

@@ -13,7 +13,7 @@ use farshore_testudo_api::instance::DisasterInstance;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::references::{Reference, kinds};
+use super::reference::{Reference, kinds};
 use super::{Objects, Observed, Report, Severity, Standby, is_restoring};
 use crate::app_restore::{Contents, Plan, takes};
 

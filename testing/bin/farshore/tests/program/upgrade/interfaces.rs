@@ -119,8 +119,20 @@ fn every_crd_field_is_kept_and_none_is_newly_required() {
 fn assert_schemas_kept(name: &str, lines: &Lines) {
     match recorded::new_release() {
         Some(_) => recorded::assert_kept(name, lines),
-        None => recorded::assert_kept(name, &with_weaker(lines)),
+        None => recorded::assert_kept(name, &(&with_weaker(lines) | &now_untyped(name, lines))),
     }
+}
+
+/// The released lines of the fields that now take and keep any value.
+fn now_untyped(name: &str, lines: &Lines) -> Lines {
+    let untyped = Vec::from_iter(lines.iter().filter_map(|l| l.strip_suffix(" any open")));
+    let is_untyped = |line: &String| {
+        let mut rests = untyped.iter().filter_map(|path| line.strip_prefix(path));
+        rests.any(|rest| rest.starts_with([' ', '.']))
+    };
+    let released = recorded::releases().into_iter();
+    let released = released.flat_map(|release| recorded::list(&release, name));
+    released.filter(is_untyped).collect()
 }
 
 #[test]

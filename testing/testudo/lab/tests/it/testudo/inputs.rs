@@ -98,7 +98,7 @@ async fn softcdatas_spellings_are_accepted_beside_the_released_ones() -> Result<
         "veleroRule": {"mergePatches": ["{}", {"patchData": "{}"}], "strategicPatches": ["{}"]}});
     user.protect(
         &App::shop(),
-        json!({"restorePolicy": {"modifierRules": [rule]}}),
+        json!({"restorePolicy": {"useUnifiedDirectionResolver": true, "modifierRules": [rule]}}),
     )
     .await?;
     Ok(())
