@@ -75,7 +75,12 @@ impl Application {
             CREATE INDEX ON stock (sold);
             INSERT INTO stock SELECT generate_series(0, 9999), 0;
             CREATE TABLE orders (id bigint PRIMARY KEY, item int NOT NULL, code text NOT NULL UNIQUE)";
-        self.query(sql).await.map(drop)
+        self.query(sql).await?;
+        // The templates have two thirds of the files, which emulated nodes take minutes to restore.
+        self.query("UPDATE pg_database SET datistemplate = false")
+            .await?;
+        self.query("DROP DATABASE template0").await?;
+        self.query("DROP DATABASE template1").await.map(drop)
     }
 
     /// The IDs of all orders.
