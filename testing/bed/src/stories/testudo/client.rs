@@ -69,7 +69,7 @@ async fn write(api: &Api, site: Cluster) -> anyhow::Result<()> {
         let answer = timeout(Duration::from_secs(60), answers.next_line()).await??;
         ensure!(
             answer == Some(id.to_string()),
-            "the database does not answer"
+            "the database is unreachable"
         );
         ledger::append("commit", site, &id.to_string())?;
         sleep(Duration::from_millis(500)).await;
