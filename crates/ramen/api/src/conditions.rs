@@ -2,6 +2,8 @@
 
 /// DRPolicy, DRCluster: it can be used.
 pub const VALIDATED: &str = "Validated";
+/// Any kind, present only while it is not True: the installed CRD has every field that the operator uses.
+pub const CRD_CURRENT: &str = "CRDCurrent";
 /// DRCluster: the cluster is cut off from the shared storage.
 pub const FENCED: &str = "Fenced";
 /// DRCluster: nothing of a fence is left.
@@ -50,3 +52,13 @@ pub const GLOBAL_STATE: &str = "GlobalState";
 pub const GLOBAL_SECONDARY: &str = "GlobalSecondary";
 /// VRG that is being deleted: all VRGs of the global group on this cluster are.
 pub const GLOBAL_DELETION: &str = "GlobalDeletion";
+/// VRG: PVCs match its selector that never belonged to it. They are left alone. Absent while there are none.
+pub const FOREIGN_PVCS: &str = "ForeignPVCs";
+/// VRG: the volumes' handles on the other cluster are known. Absent if the storage reports none.
+pub const DESTINATION_INFO_AVAILABLE: &str = "DestinationInfoAvailable";
+/// VRG: False while a read or a write of its operator fails, else absent.
+pub const RECONCILED: &str = "Reconciled";
+/// Reason of both conditions of a VRG's PVC that no storage replicates.
+pub const NOT_REPLICATED: &str = "NotReplicated";
+/// Secondary VRG: False while it can read none of its S3 stores, else absent.
+pub const STANDBY_READY: &str = "StandbyReady";

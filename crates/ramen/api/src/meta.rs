@@ -37,7 +37,7 @@ pub mod labels {
     pub const OWNER_NAME: &str = "ramendr.openshift.io/owner-name";
     /// "true" on what Ramen made.
     pub const CREATED_BY_RAMEN: &str = "ramendr.openshift.io/created-by-ramen";
-    /// On a PVC: its VolumeGroupReplication. It is never removed.
+    /// On a PVC: its VolumeGroupReplication.
     pub const VGR_OWNER: &str = "volumegroupreplication-owner";
     /// "true" on a Secret of the hub that holds the kubeconfig of the cluster that it is named after.
     pub const CLUSTER_ACCESS: &str = "ramendr.openshift.io/cluster-access";
@@ -80,6 +80,13 @@ pub mod annotations {
     pub const DIGEST: &str = "ramendr.openshift.io/digest";
     /// On the stored copy of a PV: its volume's handle on the other cluster.
     pub const DESTINATION_HANDLE: &str = "ramendr.openshift.io/destination-volume-handle";
+    /// On the stored copy of a VolumeGroupReplicationContent: its group's handle on the other cluster.
+    pub const DESTINATION_GROUP_HANDLE: &str =
+        "ramendr.openshift.io/destination-volume-group-handle";
+    /// On the same, if its spec has that handle already: the handle on the cluster that stored it.
+    pub const SOURCE_GROUP_HANDLE: &str = "ramendr.openshift.io/source-volume-group-handle";
+    /// On a PVC or PV that RamenDR has uploaded.
+    pub const ARCHIVED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-archived";
     /// "protected" on a PVC.
     pub const PROTECTED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-protected";
     /// "retained" on a PV whose reclaim policy was Delete.
@@ -101,6 +108,9 @@ pub mod finalizers {
     pub const DRPC: &str = "drpc.ramendr.openshift.io/finalizer";
     pub const VRG: &str = "volumereplicationgroups.ramendr.openshift.io/vrg-protection";
     pub const PVC: &str = "volumereplicationgroups.ramendr.openshift.io/pvc-vr-protection";
+    /// On a PVC that RamenDR has replicated with VolSync.
+    pub const VOLSYNC_PVC: &str =
+        "volumereplicationgroups.ramendr.openshift.io/pvc-volsync-protection";
 }
 
 /// Name of the VolumeGroupReplication that all applications of a replication group share.

@@ -10,6 +10,7 @@ pub mod cluster;
 pub mod drpc;
 pub mod group;
 pub mod kinds;
+pub mod lateness;
 pub mod peer_classes;
 pub mod policy;
 mod report;
