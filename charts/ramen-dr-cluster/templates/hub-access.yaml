@@ -10,6 +10,9 @@ rules:
   - apiGroups: ["ramendr.openshift.io"]
     resources: ["volumereplicationgroups", "drclusterconfigs", "maintenancemodes"]
     verbs: ["get", "list", "watch", "create", "patch", "delete", "update"]
+  - apiGroups: ["csiaddons.openshift.io"]
+    resources: ["networkfences"]
+    verbs: ["get", "list", "watch", "create", "patch", "delete", "update"]
 {{- if .Values.directAccess }}
 ---
 apiVersion: v1
@@ -40,6 +43,12 @@ rules:
     verbs: ["get", "list", "watch"]
   - apiGroups: ["replication.storage.openshift.io"]
     resources: ["volumereplicationclasses", "volumegroupreplicationclasses"]
+    verbs: ["get", "list", "watch"]
+  - apiGroups: ["csiaddons.openshift.io"]
+    resources: ["networkfences"]
+    verbs: ["get", "list", "watch", "create", "patch", "delete"]
+  - apiGroups: ["csiaddons.openshift.io"]
+    resources: ["networkfenceclasses"]
     verbs: ["get", "list", "watch"]
   - apiGroups: ["snapshot.storage.k8s.io"]
     resources: ["volumesnapshotclasses"]

@@ -50,6 +50,8 @@ const KINDS: [(&str, &str, bool, &str); 38] = [
     ("replication.storage.openshift.io", "v1alpha1", true, "VolumeReplication VolumeGroupReplication"),
     ("replication.storage.openshift.io", "v1alpha1", false, "VolumeReplicationClass VolumeGroupReplicationClass \
         VolumeGroupReplicationContent"),
+    ("csiaddons.openshift.io", "v1alpha1", false, "NetworkFence NetworkFenceClass"),
+    ("csiaddons.openshift.io", "v1alpha1", true, "CSIAddonsNode"),
     ("cluster.open-cluster-management.io", "v1", false, "ManagedCluster"),
     ("cluster.open-cluster-management.io", "v1beta1", true, "Placement PlacementDecision"),
     ("work.open-cluster-management.io", "v1", true, "ManifestWork"),

@@ -93,6 +93,20 @@ pub mod annotations {
     pub const RETAINED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-retained";
     /// "True" on a PV or PVC that came from the store.
     pub const RESTORED: &str = "volumereplicationgroups.ramendr.openshift.io/ramen-restore";
+    /// On a DRCluster: the peer that has its NetworkFences.
+    pub const FENCED_FROM: &str = "ramendr.openshift.io/fenced-from";
+    /// On a DRCluster: the networks from which the storage last saw its nodes, with commas between them.
+    pub const DETECTED_CIDRS: &str = "ramendr.openshift.io/detected-cidrs";
+    /// "true" on a DRCluster: carries out a `clusterFence: Fenced` that was set under release 0.1.0.
+    pub const ENABLE_FENCING: &str = "ramendr.openshift.io/enable-fencing";
+    /// On a DRCluster, followed by `driver`, `secret-name`, `secret-namespace` and `clusterid`: storage without a NetworkFenceClass.
+    pub const STORAGE_PREFIX: &str = "drcluster.ramendr.openshift.io/storage-";
+    /// On a NetworkFence and its ManifestWork: the cluster that it fences.
+    pub const DR_CLUSTER: &str = "drcluster.ramendr.openshift.io/drcluster-name";
+    /// On a NetworkFence: a number that rises with each change of its state.
+    pub const FENCE_REQUEST: &str = "ramendr.openshift.io/fence-request";
+    /// On a NetworkFence: the message that its status had before that change.
+    pub const PREVIOUS_RESULT: &str = "ramendr.openshift.io/previous-result";
     /// "true" on the replication class to take where several fit.
     pub const DEFAULT_CLASS: &str = "replication.storage.openshift.io/is-default-class";
     /// "true" on a Placement that leaves its decision to Ramen.
@@ -104,6 +118,8 @@ pub mod annotations {
 pub mod finalizers {
     pub const POLICY: &str = "drpolicies.ramendr.openshift.io/ramen";
     pub const CLUSTER: &str = "drclusters.ramendr.openshift.io/ramen";
+    /// RamenDR puts it on a DRClusterConfig. It is only ever removed.
+    pub const CLUSTER_CONFIG: &str = "drclusterconfigs.ramendr.openshift.io/finalizer";
     /// On a DRPC and its placement.
     pub const DRPC: &str = "drpc.ramendr.openshift.io/finalizer";
     pub const VRG: &str = "volumereplicationgroups.ramendr.openshift.io/vrg-protection";

@@ -12,6 +12,9 @@ kinds! {
     VGR = "replication.storage.openshift.io/v1alpha1" "VolumeGroupReplication" "volumegroupreplications";
     VGR_CLASS = "replication.storage.openshift.io/v1alpha1" "VolumeGroupReplicationClass" "volumegroupreplicationclasses";
     VGR_CONTENT = "replication.storage.openshift.io/v1alpha1" "VolumeGroupReplicationContent" "volumegroupreplicationcontents";
+    NETWORK_FENCE = "csiaddons.openshift.io/v1alpha1" "NetworkFence" "networkfences";
+    FENCE_CLASS = "csiaddons.openshift.io/v1alpha1" "NetworkFenceClass" "networkfenceclasses";
+    CSI_ADDONS_NODE = "csiaddons.openshift.io/v1alpha1" "CSIAddonsNode" "csiaddonsnodes";
     SNAPSHOT_CLASS = "snapshot.storage.k8s.io/v1" "VolumeSnapshotClass" "volumesnapshotclasses";
     GROUP_SNAPSHOT_CLASS = "groupsnapshot.storage.k8s.io/v1beta1" "VolumeGroupSnapshotClass" "volumegroupsnapshotclasses";
     MANAGED_CLUSTER = "cluster.open-cluster-management.io/v1" "ManagedCluster" "managedclusters";
@@ -20,5 +23,6 @@ kinds! {
     PLACEMENT = "cluster.open-cluster-management.io/v1beta1" "Placement" "placements";
     PLACEMENT_DECISION = "cluster.open-cluster-management.io/v1beta1" "PlacementDecision" "placementdecisions";
     PLACEMENT_RULE = "apps.open-cluster-management.io/v1" "PlacementRule" "placementrules";
+    CRD = "apiextensions.k8s.io/v1" "CustomResourceDefinition" "customresourcedefinitions";
     APPLICATION_SET = "argoproj.io/v1alpha1" "ApplicationSet" "applicationsets";
 }
