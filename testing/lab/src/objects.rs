@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 /// Group, version, whether namespaced, kinds.
 #[rustfmt::skip]
-const KINDS: [(&str, &str, bool, &str); 38] = [
+const KINDS: [(&str, &str, bool, &str); 40] = [
     ("", "v1", true, "Pod ReplicationController PersistentVolumeClaim ConfigMap Secret Service Endpoints ServiceAccount Event ResourceQuota LimitRange"),
     ("", "v1", false, "Namespace Node PersistentVolume"),
     ("apps", "v1", true, "Deployment ReplicaSet StatefulSet DaemonSet ControllerRevision"),
