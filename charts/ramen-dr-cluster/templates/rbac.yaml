@@ -35,7 +35,7 @@ rules:
     verbs: ["get", "list", "watch", "create", "patch", "delete"]
   - apiGroups: ["replication.storage.openshift.io"]
     resources: ["volumegroupreplicationcontents"]
-    verbs: ["get", "list", "watch", "create"]
+    verbs: ["get", "list", "watch", "create", "delete"]
   - apiGroups: ["storage.k8s.io"]
     resources: ["storageclasses"]
     verbs: ["list", "watch"]
@@ -62,6 +62,49 @@ rules:
   - apiGroups: [""]
     resources: ["events"]
     verbs: ["create", "patch"]
+  {{- /* With --reuse-values, the values of release 0.1.0 lack the key. */}}
+  {{- $settings := default .Values.config .Values.config.kubeObjectProtection }}
+  {{- if $settings.disabled }}
+  {{- else }}
+  # kubeObjectProtection. Velero's namespace may not exist yet, so these cannot be in a Role there.
+  - apiGroups: ["velero.io"]
+    resources: ["backups", "restores"]
+    verbs: ["list", "watch", "create", "delete"]
+  - apiGroups: ["velero.io"]
+    resources: ["backupstoragelocations"]
+    verbs: ["list", "watch", "create", "patch", "delete"]
+  {{- if .Values.config.s3StoreProfiles }}
+  - apiGroups: [""]
+    resources: ["secrets"]
+    verbs: ["create"]
+  - apiGroups: [""]
+    resources: ["secrets"]
+    resourceNames:
+      {{- range .Values.config.s3StoreProfiles }}
+      - {{ printf "v%s" .s3SecretRef.name | quote }}
+      {{- end }}
+    verbs: ["get", "patch", "delete"]
+  {{- end }}
+  # The hooks of Recipes.
+  - apiGroups: [""]
+    resources: ["pods/exec"]
+    verbs: ["get", "create"]
+  - apiGroups: ["apps"]
+    resources: ["deployments", "statefulsets"]
+    verbs: ["list", "patch"]
+  - apiGroups: ["apps"]
+    resources: ["daemonsets", "replicasets"]
+    verbs: ["list"]
+  - apiGroups: ["batch"]
+    resources: ["jobs"]
+    verbs: ["get", "list", "create", "delete"]
+  - apiGroups: ["ramendr.openshift.io"]
+    resources: ["recipes"]
+    verbs: ["create", "delete"]
+  {{- end }}
+  - apiGroups: ["ramendr.openshift.io"]
+    resources: ["recipes"]
+    verbs: ["list", "watch"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

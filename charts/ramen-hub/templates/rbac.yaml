@@ -23,7 +23,7 @@ rules:
     verbs: ["get", "list", "watch", "patch"]
   - apiGroups: ["cluster.open-cluster-management.io"]
     resources: ["placementdecisions"]
-    verbs: ["list", "watch", "create"]
+    verbs: ["list", "watch", "create", "patch"]
   - apiGroups: ["cluster.open-cluster-management.io"]
     resources: ["placementdecisions/status"]
     verbs: ["patch"]
@@ -36,6 +36,10 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["applicationsets"]
     verbs: ["list"]
+  # To report a CRD that lacks fields.
+  - apiGroups: ["apiextensions.k8s.io"]
+    resources: ["customresourcedefinitions"]
+    verbs: ["get", "list", "watch"]
   - apiGroups: [""]
     resources: ["events"]
     verbs: ["create", "patch"]
@@ -48,7 +52,7 @@ rules:
     verbs: ["get", "list", "watch", "create", "patch", "delete"]
   - apiGroups: ["view.open-cluster-management.io"]
     resources: ["managedclusterviews"]
-    verbs: ["get", "list", "watch", "create", "delete"]
+    verbs: ["get", "list", "watch", "create", "patch", "delete"]
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

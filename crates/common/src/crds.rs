@@ -6,6 +6,9 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
 use schemars::JsonSchema;
+use serde_json::Value;
+
+use crate::object::items;
 
 /// Derived CRDs, made ready to install.
 pub fn finished(mut all: Vec<CustomResourceDefinition>) -> Vec<CustomResourceDefinition> {
@@ -20,7 +23,21 @@ pub fn finished(mut all: Vec<CustomResourceDefinition>) -> Vec<CustomResourceDef
 }
 
 /// Adds the fields of `T` to the spec of a CRD, at any depth.
-pub fn with_fields<T: JsonSchema>(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
+pub fn with_fields<T: JsonSchema>(crd: CustomResourceDefinition) -> CustomResourceDefinition {
+    with_fields_in::<T>(crd, "spec")
+}
+
+/// Adds the fields of `T` to the status of a CRD, at any depth.
+pub fn with_status_fields<T: JsonSchema>(
+    crd: CustomResourceDefinition,
+) -> CustomResourceDefinition {
+    with_fields_in::<T>(crd, "status")
+}
+
+fn with_fields_in<T: JsonSchema>(
+    mut crd: CustomResourceDefinition,
+    part: &str,
+) -> CustomResourceDefinition {
     let schema = schemars::generate::SchemaSettings::openapi3()
         .with(|settings| settings.inline_subschemas = true)
         .with_transform(kube::core::schema::StructuralSchemaRewriter)
@@ -30,15 +47,11 @@ pub fn with_fields<T: JsonSchema>(mut crd: CustomResourceDefinition) -> CustomRe
     let fields: BTreeMap<String, JSONSchemaProps> = fields
         .and_then(|fields| serde_json::from_value(fields).ok())
         .unwrap_or_default();
-    let specs = crd.spec.versions.iter_mut().filter_map(|version| {
+    let parts = crd.spec.versions.iter_mut().filter_map(|version| {
         let root = version.schema.as_mut()?.open_api_v3_schema.as_mut()?;
-        root.properties
-            .as_mut()?
-            .get_mut("spec")?
-            .properties
-            .as_mut()
+        root.properties.as_mut()?.get_mut(part)?.properties.as_mut()
     });
-    specs.for_each(|spec| extend(spec, fields.clone()));
+    parts.for_each(|part| extend(part, fields.clone()));
     crd
 }
 
@@ -46,14 +59,76 @@ fn extend(
     fields: &mut BTreeMap<String, JSONSchemaProps>,
     added: BTreeMap<String, JSONSchemaProps>,
 ) {
-    for (name, schema) in added {
-        match fields
-            .get_mut(&name)
-            .and_then(|old| old.properties.as_mut())
-        {
-            Some(below) => extend(below, schema.properties.unwrap_or_default()),
+    for (name, mut schema) in added {
+        match fields.get_mut(&name).and_then(fields_of) {
+            Some(below) => extend(
+                below,
+                fields_of(&mut schema)
+                    .map(std::mem::take)
+                    .unwrap_or_default(),
+            ),
             None => drop(fields.insert(name, schema)),
         }
+    }
+}
+
+/// The fields of an object, or of a list's items.
+fn fields_of(schema: &mut JSONSchemaProps) -> Option<&mut BTreeMap<String, JSONSchemaProps>> {
+    match &mut schema.items {
+        Some(JSONSchemaPropsOrArray::Schema(items)) => items.properties.as_mut(),
+        _ => schema.properties.as_mut(),
+    }
+}
+
+/// The paths of the fields that the CRD `wanted` has, and that an API server with the CRD `installed` would drop.
+pub fn dropped_fields(wanted: &Value, installed: &Value) -> Vec<String> {
+    let mut dropped = Vec::new();
+    for version in items(&wanted["spec"]["versions"]) {
+        let same =
+            items(&installed["spec"]["versions"]).find(|other| other["name"] == version["name"]);
+        let (wanted, installed) = (&version["schema"], &same.unwrap_or(&Value::Null)["schema"]);
+        for part in ["spec", "status"] {
+            let installed = &installed["openAPIV3Schema"];
+            compare_field(
+                &wanted["openAPIV3Schema"],
+                installed,
+                part,
+                part,
+                &mut dropped,
+            );
+        }
+    }
+    dropped
+}
+
+fn compare_field(
+    wanted: &Value,
+    installed: &Value,
+    name: &str,
+    path: &str,
+    dropped: &mut Vec<String>,
+) {
+    let Some(mut wanted) = wanted["properties"].get(name) else {
+        return;
+    };
+    let Some(mut field) = installed["properties"].get(name) else {
+        dropped.extend(
+            (installed["x-kubernetes-preserve-unknown-fields"] != true).then(|| path.into()),
+        );
+        return;
+    };
+    while let Some((below, other)) = ["items", "additionalProperties"]
+        .iter()
+        .find_map(|key| wanted.get(key).zip(field.get(key)))
+    {
+        (wanted, field) = (below, other);
+    }
+    for name in wanted["properties"]
+        .as_object()
+        .into_iter()
+        .flat_map(|fields| fields.keys())
+    {
+        compare_field(wanted, field, name, &format!("{path}.{name}"), dropped);
     }
 }
 

@@ -28,11 +28,11 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DRClusterSpec {
-    /// The networks of the cluster's nodes. Only their syntax is checked.
+    /// The networks of the cluster's nodes. Fencing blocks them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cidrs: Vec<String>,
-    /// Set ManuallyFenced after you have disconnected the cluster from the shared storage, and ManuallyUnfenced after you have
-    /// reconnected it. Fenced and Unfenced are not supported.
+    /// Fenced disconnects the cluster from the shared storage with a NetworkFence, and Unfenced reconnects it. Set
+    /// ManuallyFenced or ManuallyUnfenced after you have done so yourself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_fence: Option<Fence>,
     /// The region. Informational only.
@@ -53,7 +53,7 @@ string_enum! {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DRClusterStatus {
-    /// Starting, Available, Fenced or Unfenced.
+    /// Starting, Available, Fencing, Fenced, Unfencing or Unfenced.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub phase: String,
     /// The ID that the cluster first reported. The hub sends nothing to a cluster that reports a different ID.

@@ -6,7 +6,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Opaque};
+use super::{Action, Opaque, upstream_fields};
 
 /// Protects the PVCs of one application and decides on which cluster it runs.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -36,6 +36,11 @@ use super::{Action, Opaque};
     ),
     printcolumn(name = "desiredState", type_ = "string", json_path = ".spec.action"),
     printcolumn(name = "currentState", type_ = "string", json_path = ".status.phase"),
+    printcolumn(
+        name = "Protected",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"Protected\")].status"
+    ),
     printcolumn(
         name = "progression",
         type_ = "string",
@@ -75,8 +80,8 @@ use super::{Action, Opaque};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DRPlacementControlSpec {
-    /// The application's Placement or PlacementRule, in this namespace. With the direct transport the kind may be empty; you then
-    /// deploy the application yourself on the cluster in status.preferredDecision.
+    /// The application's Placement or PlacementRule, in this namespace. The kind is optional. With the direct transport the whole
+    /// reference may be empty; you then deploy the application yourself on the cluster in status.preferredDecision.
     #[x_kube(validation = ("self == oldSelf", "placementRef is immutable"))]
     pub placement_ref: ObjectReference,
     /// The DRPolicy.
@@ -95,19 +100,21 @@ pub struct DRPlacementControlSpec {
     /// Relocate stops the application first and loses no data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<Action>,
-    /// The application's namespaces, for a DRPC in the ops namespace. Only their PVCs are protected.
+    /// The application's namespaces, for a DRPC in the ops namespace. Without kubeObjectProtection only their PVCs are protected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub protected_namespaces: Vec<String>,
     /// Not supported. No action runs while it is set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
-    /// Has no effect: only PVs and PVCs are protected.
+    /// Also captures the application's other resources with Velero, and restores them on the other cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "upstream_fields::kube_object_protection")]
     pub kube_object_protection: Option<Opaque>,
     /// Has no effect: VolSync is not supported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "upstream_fields::vol_sync")]
     pub vol_sync_spec: Option<Opaque>,
-    /// Has no effect.
+    /// Copies the sa.scc annotations of the protected namespaces to the standby, if the hub's configuration has the same key.
     #[serde(
         rename = "retainNamespaceSCCAcrossPeers",
         default,
@@ -153,11 +160,21 @@ string_enum! {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DRPlacementControlStatus {
-    /// Phase of the application.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// WaitForUser, Initiating, Deploying, Deployed, FailingOver, FailedOver, Relocating, Relocated or Deleting.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "upstream_fields::known"
+    )]
+    #[schemars(with = "Option<String>")]
     pub phase: Option<Phase>,
     /// The current step of the action. Completed once the other cluster is a secondary again.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "upstream_fields::known"
+    )]
+    #[schemars(with = "Option<String>")]
     pub progression: Option<Progression>,
     /// The generation that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

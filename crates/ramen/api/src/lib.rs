@@ -8,14 +8,18 @@
 #[macro_use]
 extern crate farshore_common;
 
+pub mod added;
 pub mod cluster;
 pub mod conditions;
 pub mod config;
 pub mod crds;
 pub mod drpc;
 pub mod global_group;
+pub mod kube_objects;
 pub mod meta;
 pub mod policy;
+pub mod recipe;
+mod upstream_fields;
 pub mod volsync;
 pub mod vrg;
 

@@ -6,6 +6,8 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::upstream_fields;
+
 /// Pairs two DRClusters and sets how often volumes are replicated between them.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
@@ -32,6 +34,8 @@ use serde::{Deserialize, Serialize};
         json_path = ".metadata.creationTimestamp"
     )
 )]
+#[x_kube(validation = ("has(oldSelf.replicationClassSelector) == has(self.replicationClassSelector)", "replicationClassSelector is immutable"))]
+#[x_kube(validation = ("has(oldSelf.volumeSnapshotClassSelector) == has(self.volumeSnapshotClassSelector)", "volumeSnapshotClassSelector is immutable"))]
 #[serde(rename_all = "camelCase")]
 pub struct DRPolicySpec {
     /// Time between syncs, such as 5m. It must equal the schedulingInterval parameter of a replication class. `0m` leaves the
@@ -55,7 +59,12 @@ pub struct DRPolicySpec {
     #[x_kube(validation = ("self == oldSelf", "drClusters is immutable"))]
     pub dr_clusters: Vec<String>,
     /// Has no effect: addresses are not translated.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "upstream_fields::optional_reference"
+    )]
+    #[schemars(with = "Option<upstream_fields::OptionalName>")]
     pub network_mapping_ref: Option<LocalRef>,
 }
 

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::policy::{PeerClass, PeerClasses};
-use super::{Action, Opaque};
+use super::{Action, Opaque, upstream_fields};
 
 /// Keeps the PVCs of one application primary or secondary on this cluster. A DRPC creates one on each of its clusters.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -47,6 +47,7 @@ pub struct VolumeReplicationGroupSpec {
     pub sync: Option<PeerClasses>,
     /// Has no effect: VolSync is not supported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "upstream_fields::vol_sync")]
     pub vol_sync: Option<Opaque>,
     /// A relocation is about to remove the application.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -60,8 +61,9 @@ pub struct VolumeReplicationGroupSpec {
     /// Not supported: the VRG does nothing while it is set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
-    /// Has no effect: only PVs and PVCs are protected.
+    /// Also captures the application's other resources with Velero, and restores them on the other cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "upstream_fields::kube_object_protection")]
     pub kube_object_protection: Option<Opaque>,
     /// The namespaces of the PVCs, for a VRG in the ops namespace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -72,6 +74,7 @@ pub struct VolumeReplicationGroupSpec {
         default,
         skip_serializing_if = "Option::is_none"
     )]
+    #[schemars(schema_with = "upstream_fields::static_ip_translation")]
     pub static_ip_translation_spec: Option<Opaque>,
 }
 
@@ -129,8 +132,13 @@ pub struct AsyncSpec {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeReplicationGroupStatus {
-    /// Unknown until DataReady is true.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Primary or Secondary. Unknown until DataReady is true.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "upstream_fields::known"
+    )]
+    #[schemars(with = "Option<String>")]
     pub state: Option<State>,
     /// The PVCs that are protected or about to be.
     #[serde(default, rename = "protectedPVCs")]

@@ -123,12 +123,19 @@ fn assert_schemas_kept(name: &str, lines: &Lines) {
     }
 }
 
-/// The released lines of the fields that now take and keep any value.
+/// The released lines of the fields that now take and keep any value, and the enum values of those that take any string.
 fn now_untyped(name: &str, lines: &Lines) -> Lines {
     let untyped = Vec::from_iter(lines.iter().filter_map(|l| l.strip_suffix(" any open")));
+    let free = lines
+        .iter()
+        .filter(|line| line.split(' ').any(|word| word == "free"));
+    let free = BTreeSet::from_iter(free.filter_map(|line| Some(line.split_once(" string")?.0)));
     let is_untyped = |line: &String| {
         let mut rests = untyped.iter().filter_map(|path| line.strip_prefix(path));
         rests.any(|rest| rest.starts_with([' ', '.']))
+            || line
+                .split_once(" allows ")
+                .is_some_and(|(path, _)| free.contains(path))
     };
     let released = recorded::releases().into_iter();
     let released = released.flat_map(|release| recorded::list(&release, name));
