@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{is_deleted, is_owned_by, label, name, namespace};
+use farshore_common::object::{is_deleted, is_owned_by, items, label, name, namespace, text};
 use farshore_testudo_api::app_restore::{Part, RestorePhase, VolumeState, reason};
 use farshore_testudo_api::meta::{MANAGER, labels};
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::held::Held;
 use super::placement::{self, Placements};
-use super::plan::{mapped, only_for, takes};
+use super::plan::{is_about, mapped, only_for, takes};
 use super::{Pass, Plan, Step, Target, drill_copy, endpoints, prune, skeleton};
 use crate::app_backup::errors;
 use crate::kinds;
@@ -28,6 +28,9 @@ const IN_USE_LIMIT: Duration = Duration::from_mins(1);
 const IN_MEMORY_LIMIT: i64 = 32 << 20;
 /// The most bytes of a PVC outside the backup that are restored to a node's own disk, and dropped there.
 const ON_NODE_LIMIT: i64 = 1 << 30;
+
+/// The scheduling gate of a trafficless pod that has no work to do.
+const NOTHING_TO_RESTORE: &str = "testudo.softcdata.com/nothing-to-restore";
 
 impl Pass<'_> {
     pub(super) fn prepare(&mut self) {
@@ -205,10 +208,12 @@ impl Pass<'_> {
                 .iter()
                 .any(|v| prune::may_have_links(v, &target.claims));
             let first = (extra.is_some() && has_links).then(|| prune::unlinker(&volumes));
+            let gates = (self.is_data() && restores_nothing(pod, &spec.template, plan))
+                .then(|| json!({"schedulingGates": [{"name": NOTHING_TO_RESTORE}]}));
             BackedUpPod {
                 pod: with_own_volumes(pod, there, plan),
                 first,
-                placement: placements.spec(pod),
+                placement: gates.or_else(|| placements.spec(pod)),
                 markers: placements.markers(pod),
                 extra,
             }
@@ -267,6 +272,21 @@ impl Pass<'_> {
         self.out.status.message = None;
         self.poll_pods();
     }
+}
+
+/// Whether a pod has no PVC to bind, no files to receive and no hook to run. Velero cannot leave it out of a restore, but it
+/// need not start.
+fn restores_nothing(pod: &Value, template: &velero::RestoreSpec, plan: &Plan) -> bool {
+    let has_data = items(&pod["spec"]["volumes"]).any(|volume| {
+        let mut copies = plan.contents.volume_backups.iter();
+        volume["persistentVolumeClaim"].is_object()
+            || copies.any(|copy| is_about(copy, namespace(pod), name(pod), text(&volume["name"])))
+    });
+    let annotations = pod["metadata"]["annotations"].as_object();
+    let mut keys = annotations.into_iter().flat_map(|all| all.keys());
+    !has_data
+        && template.hooks.is_none()
+        && !keys.any(|key| key.contains(".hook.restore.velero.io/"))
 }
 
 /// The claim of an ephemeral volume would stay for ever, and keep a pod of that name from starting. With its owner, which

@@ -636,3 +636,37 @@ fn a_pod_that_separates_hard_links_is_not_stuck() {
         json!({"initContainerStatuses": [{"name": prune::UNLINKER, "state": {"running": {}}}]});
     assert_eq!((env.at(500), env.reason()), (vec![], ""));
 }
+
+#[test]
+fn only_a_pod_without_data_and_hooks_is_kept_from_starting() {
+    let gated_pods = |web: Value, copied: bool, hooks: Option<Value>| {
+        let mut env = RestoreEnv::pending();
+        let mut backup = contents();
+        backup.objects.entry("pods").or_default().push(web);
+        if copied {
+            let mut copy = copy();
+            copy["spec"]["pod"]["name"] = "web".into();
+            env.target().volume_backups.push(copy.clone());
+            backup.volume_backups.push(copy);
+        }
+        let spec = &mut env.0.restore.spec;
+        spec.template.hooks = hooks;
+        spec.resource_modifier_rules = vec![crate::modifiers::system::trafficless(
+            "busybox",
+            &[],
+            &Default::default(),
+        )];
+        env.0.plan = Ok(Some(Plan::of(spec, backup)));
+        let Some(Step::WriteModifiers(map)) = env.at(0).into_iter().next() else {
+            panic!("{:?}", env.status());
+        };
+        map.to_string().matches("nothing-to-restore").count()
+    };
+    let mut web = pod("web", "", "Running");
+    web["spec"]["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
+    assert_eq!(gated_pods(web.clone(), false, None), 1);
+    assert_eq!(gated_pods(web.clone(), true, None), 0);
+    assert_eq!(gated_pods(web.clone(), false, Some(json!({}))), 0);
+    web["metadata"]["annotations"] = json!({"post.hook.restore.velero.io/command": "true"});
+    assert_eq!(gated_pods(web, false, None), 0);
+}

@@ -14,6 +14,9 @@ pub(in crate::simulators) async fn choose(
     pod: &Value,
     constraints: Constraints<'_>,
 ) -> Result<Choice, SimError> {
+    if items(&pod["spec"]["schedulingGates"]).next().is_some() {
+        return Ok(Choice::Wait("the pod has scheduling gates".into()));
+    }
     let claims = Objects::new(&sim.client, "PersistentVolumeClaim", constraints.namespace);
     for name in constraints.claims {
         let claim = claims.get(name).await?;
