@@ -3,13 +3,19 @@
 use std::time::Duration;
 
 use anyhow::Context;
+use futures::Stream;
 use http::Method;
+use kube::api::WatchEvent;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use serde_json::Value;
 
 use crate::layout::Cluster;
 
 pub const CORE: &str = "/api/v1";
+pub const APPS: &str = "/apis/apps/v1";
+pub const OCM: &str = "/apis/cluster.open-cluster-management.io/v1beta1";
+pub const RAMEN: &str = "/apis/ramendr.openshift.io/v1alpha1";
+pub const REPLICATION: &str = "/apis/replication.storage.openshift.io/v1alpha1";
 pub const KUBEVIRT: &str = "/apis/kubevirt.io/v1";
 pub const CDI: &str = "/apis/cdi.kubevirt.io/v1beta1";
 
@@ -50,7 +56,30 @@ impl Api {
         self.send(Method::DELETE, path, None).await.map(drop)
     }
 
-    async fn send(&self, method: Method, path: &str, body: Option<Value>) -> anyhow::Result<Value> {
+    /// Creates the object, unless one of its name exists.
+    pub async fn ensure(&self, path: &str, object: Value) -> anyhow::Result<()> {
+        unless(409, self.create(path, object).await)
+    }
+
+    /// Deletes the object, if it exists.
+    pub async fn remove(&self, path: &str) -> anyhow::Result<()> {
+        unless(404, self.delete(path).await)
+    }
+
+    pub async fn events(
+        &self,
+        path: &str,
+    ) -> anyhow::Result<impl Stream<Item = kube::Result<WatchEvent<Value>>> + use<>> {
+        let request = http::Request::get(path).body(Vec::new())?;
+        Ok(self.0.request_events::<Value>(request).await?)
+    }
+
+    pub async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Value>,
+    ) -> anyhow::Result<Value> {
         let kind = if method == Method::PATCH {
             "application/merge-patch+json"
         } else {
@@ -69,6 +98,13 @@ impl Api {
             .await
             .with_context(|| format!("{method} {path}"))
     }
+}
+
+fn unless(code: u16, result: anyhow::Result<()>) -> anyhow::Result<()> {
+    result.or_else(|error| match error.downcast_ref() {
+        Some(kube::Error::Api(status)) if status.code == code => Ok(()),
+        _ => Err(error),
+    })
 }
 
 /// The string at a JSON pointer, or an empty one.
@@ -91,6 +127,21 @@ pub fn name(object: &Value) -> &str {
     text(object, "/metadata/name")
 }
 
+pub fn namespace(object: &Value) -> &str {
+    text(object, "/metadata/namespace")
+}
+
+pub fn uid(object: &Value) -> &str {
+    text(object, "/metadata/uid")
+}
+
+/// The condition of this type, or null.
+pub fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
+    let mut conditions = items(object, "/status/conditions").iter();
+    let found = conditions.find(|condition| condition["type"] == kind);
+    found.unwrap_or(&Value::Null)
+}
+
 pub fn is_deleted(object: &Value) -> bool {
     !object["metadata"]["deletionTimestamp"].is_null()
 }
@@ -101,8 +152,7 @@ pub fn is_ready(object: &Value) -> bool {
 
 /// Whether the condition of this type is True.
 pub fn holds(object: &Value, kind: &str) -> bool {
-    let mut conditions = items(object, "/status/conditions").iter();
-    conditions.any(|condition| condition["type"] == kind && condition["status"] == "True")
+    condition(object, kind)["status"] == "True"
 }
 
 /// The path of a resource's collection in the namespace of `object`.

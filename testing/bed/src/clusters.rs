@@ -62,7 +62,18 @@ fn start_store() -> anyhow::Result<()> {
     daemons::start(Cluster::Hub, "minio", &minio)
 }
 
-async fn start_control_plane(cluster: Cluster) -> anyhow::Result<()> {
+pub async fn start_control_plane(cluster: Cluster) -> anyhow::Result<()> {
+    // Ramen's bed counts the operators' requests, signs the certificates of OCM's agents, and has a stand-in for a node.
+    let is_ramen = Engine::current() == Engine::Ramen;
+    let (audit, without_nodes) = if is_ramen {
+        (
+            "--audit-policy-file ../files/audit.yaml --audit-log-path audit.json --audit-log-maxsize 2000",
+            "--cluster-signing-cert-file ../pki/ca.crt --cluster-signing-key-file ../pki/ca.key
+             --controllers '*,-node-lifecycle-controller'",
+        )
+    } else {
+        ("", "")
+    };
     let (name, address, loopback) = (cluster.name(), cluster.address(), cluster.loopback());
     let services = format!("{}.0/24", cluster.service_prefix());
     network::set_reachable(cluster, true).await?;
@@ -81,11 +92,11 @@ async fn start_control_plane(cluster: Cluster) -> anyhow::Result<()> {
          --enable-admission-plugins NodeRestriction,OwnerReferencesPermissionEnforcement
          --service-account-issuer https://{name}.bed.example --service-account-key-file tls/tokens.pub
          --service-account-signing-key-file tls/tokens.key --service-cluster-ip-range {services}
-         --enable-aggregator-routing --kubelet-preferred-address-types InternalIP"
+         --enable-aggregator-routing --kubelet-preferred-address-types InternalIP {audit}"
     );
     daemons::start(cluster, "kube-apiserver", &apiserver)?;
     daemons::start(cluster, "relay", &format!("farshore-bed relay {name}"))?;
-    for node in cluster.nodes() {
+    for node in cluster.nodes().filter(|_| !is_ramen) {
         nodes::power_on(node)?;
     }
     let api = Api::new(cluster, "admin").await?;
@@ -97,9 +108,12 @@ async fn start_control_plane(cluster: Cluster) -> anyhow::Result<()> {
     let common = "--kubeconfig admin.kubeconfig --leader-elect=false --secure-port 0";
     let manager = format!(
         "kube-controller-manager {common} --use-service-account-credentials
-         --service-account-private-key-file tls/tokens.key --root-ca-file ../pki/ca.crt"
+         --service-account-private-key-file tls/tokens.key --root-ca-file ../pki/ca.crt {without_nodes}"
     );
     daemons::start(cluster, "kube-controller-manager", &manager)?;
+    if is_ramen {
+        return Ok(());
+    }
     daemons::start(
         cluster,
         "kube-scheduler",

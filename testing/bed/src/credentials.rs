@@ -35,6 +35,7 @@ pub fn create() -> anyhow::Result<()> {
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let ca = CertifiedIssuer::self_signed(ca, KeyPair::generate()?)?;
     fs::write(pki.join("ca.crt"), ca.pem())?;
+    fs::write(pki.join("ca.key"), ca.key().serialize_pem())?;
     for cluster in Cluster::ALL {
         let folder = cluster.folder();
         fs::create_dir_all(folder.join("tls"))?;
@@ -51,6 +52,8 @@ pub fn create() -> anyhow::Result<()> {
         fs::write(folder.join("tls/tokens.key"), signer.serialize_pem())?;
         fs::write(folder.join("tls/tokens.pub"), signer.public_key_pem())?;
         fs::write(folder.join("tokens.csv"), tokens(cluster)?)?;
+        let from_pods = kubeconfig(&[(cluster.name(), cluster, cluster.address())], "admin")?;
+        fs::write(folder.join("pods.kubeconfig"), from_pods.to_string())?;
         for (user, ..) in USERS {
             let config = kubeconfig(&[(cluster.name(), cluster, cluster.loopback())], user)?;
             fs::write(

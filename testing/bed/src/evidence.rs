@@ -43,7 +43,7 @@ pub async fn on_failure(result: anyhow::Result<()>) -> anyhow::Result<()> {
         let objects = format!(
             "k() {{ kubectl --context {name} --request-timeout 20s \"$@\"; }}
             k get events -A --sort-by .metadata.creationTimestamp
-            kinds=$(k api-resources -o name | grep -E 'siterecovery|testudo|velero|^virtualmachine(instance)?s[.]' | paste -sd, || true)
+            kinds=$(k api-resources -o name | grep -E 'siterecovery|testudo|velero|ramendr|replication.storage|networkfence|manifestworks|placement|^virtualmachine(instance)?s[.]' | paste -sd, || true)
             k get -A -o yaml nodes,pods,pv,pvc,leases${{kinds:+,$kinds}}"
         );
         save(format!("{name}.objects"), user(&objects).await)?;
@@ -89,6 +89,7 @@ async fn print_problems(cluster: Cluster) -> anyhow::Result<()> {
         }
     }
     let site_recovery = "siterecovery.trilio.io/v1alpha1";
+    let ramen = "ramendr.openshift.io/v1alpha1";
     let (group, kinds): (_, &[&str]) = match (Engine::current(), cluster) {
         (Engine::SiteRecovery, Cluster::Hub) => {
             (site_recovery, &["protectionzones", "protectionrequests"])
@@ -99,6 +100,10 @@ async fn print_problems(cluster: Cluster) -> anyhow::Result<()> {
             &["clusters", "disasterinstances"],
         ),
         (Engine::Testudo, _) => return Ok(()),
+        (Engine::Ramen, Cluster::Hub) => {
+            (ramen, &["drclusters", "drpolicies", "drplacementcontrols"])
+        }
+        (Engine::Ramen, _) => (ramen, &["volumereplicationgroups"]),
     };
     for kind in kinds {
         for object in api.list(&format!("/apis/{group}/{kind}")).await? {

@@ -110,6 +110,14 @@ async fn testudo_images() -> anyhow::Result<String> {
     ))
 }
 
+/// The lines of the image script for Ramen's one node, which runs only the application of an exec hook.
+async fn ramen_images() -> anyhow::Result<String> {
+    Ok(format!(
+        "cp {} own && own testudo.Containerfile busybox docker.io/library/busybox:1.36",
+        quote(&packages::busybox().await?)
+    ))
+}
+
 /// Leaves `node.img` and `vmlinuz` in the bed's folder.
 pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Result<()> {
     let work = layout::state().join("build");
@@ -125,6 +133,7 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
     let (product, others) = match engine {
         Engine::SiteRecovery => (PRODUCT, site_recovery_images()),
         Engine::Testudo => ("testudo-operator", testudo_images().await?),
+        Engine::Ramen => ("", ramen_images().await?),
     };
 
     progress("Building the images from the Containerfile");

@@ -2,21 +2,20 @@
 
 use std::fs;
 
-use anyhow::Context;
 use serde_json::{Value, json};
 
-use crate::api::{Api, holds};
+use crate::api::Api;
 use crate::layout::{self, Cluster};
 use crate::peers::Peers;
 use crate::shell::{quote, until, user};
-use crate::{credentials, daemons, images};
+use crate::{crds, credentials, daemons, images};
 
-/// The kinds that virt-controller watches, by API group and version. A `*` marks those without a namespace.
-const KINDS: [(&str, &str, &str); 8] = [
+/// The kinds that virt-controller watches.
+const KINDS: [crds::Kinds; 8] = [
     (
         "kubevirt.io",
         "v1",
-        "KubeVirt VirtualMachine VirtualMachineInstance VirtualMachineInstanceMigration VirtualMachineInstancePreset VirtualMachineInstanceReplicaSet",
+        "KubeVirt+ VirtualMachine+ VirtualMachineInstance VirtualMachineInstanceMigration VirtualMachineInstancePreset VirtualMachineInstanceReplicaSet",
     ),
     (
         "instancetype.kubevirt.io",
@@ -35,7 +34,7 @@ const KINDS: [(&str, &str, &str); 8] = [
     (
         "cdi.kubevirt.io",
         "v1beta1",
-        "DataVolume DataSource *CDI *CDIConfig *StorageProfile",
+        "DataVolume+ DataSource *CDI *CDIConfig *StorageProfile",
     ),
 ];
 
@@ -100,30 +99,7 @@ pub async fn install(site: Cluster) -> anyhow::Result<()> {
         ))
         .await?;
     }
-    let path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-    let present = api.list(path).await?;
-    for (group, version, kinds) in KINDS {
-        for crd in kinds
-            .split(' ')
-            .map(|kind| schemaless_crd(group, version, kind))
-        {
-            if !present
-                .iter()
-                .any(|other| other["metadata"]["name"] == crd["metadata"]["name"])
-            {
-                api.create(path, crd).await?;
-            }
-        }
-    }
-    until("the CRDs", async || {
-        let established = api
-            .list(path)
-            .await?
-            .iter()
-            .all(|crd| holds(crd, "Established"));
-        established.then_some(()).context("one is not established")
-    })
-    .await?;
+    crds::complete(&api, &KINDS).await?;
     user(&format!(
         "{kubectl} create --validate=false -f testing/bed/files/site.yaml"
     ))
@@ -176,33 +152,6 @@ pub fn start(site: Cluster) -> anyhow::Result<()> {
         images::LAUNCHER
     );
     daemons::start(site, "virt-controller", &controller)
-}
-
-fn schemaless_crd(group: &str, version: &str, kind: &str) -> Value {
-    let (scope, kind) = kind
-        .strip_prefix('*')
-        .map_or(("Namespaced", kind), |kind| ("Cluster", kind));
-    let lower = kind.to_lowercase();
-    let plural = lower
-        .strip_suffix('y')
-        .map_or(format!("{lower}s"), |stem| format!("{stem}ies"));
-    let (short_names, subresources) = match kind {
-        "VirtualMachine" => (vec!["vm"], json!({"status": {}})),
-        "VirtualMachineInstance" => (vec!["vmi"], json!({})),
-        "DataVolume" => (vec!["dv"], json!({"status": {}})),
-        "KubeVirt" => (vec![], json!({"status": {}})),
-        _ => (vec![], json!({})),
-    };
-    json!({
-        "metadata": {"name": format!("{plural}.{group}")},
-        "spec": {
-            "group": group, "scope": scope, "names": {"kind": kind, "plural": plural, "shortNames": short_names},
-            "versions": [{
-                "name": version, "served": true, "storage": true, "subresources": subresources,
-                "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}},
-            }],
-        },
-    })
 }
 
 fn webhooks(site: Cluster, table: &[(&str, &str, &[&str])]) -> anyhow::Result<Value> {

@@ -8,7 +8,7 @@ pub const NAMESPACE: &str = "farshore-bed";
 pub const GATEWAY: &str = "10.77.0.1";
 /// Where guests report their writes.
 pub const LEDGER: &str = "10.77.0.1:9100";
-/// The object store of Testudo's bed, with the keys that are valid only there.
+/// The object store of Testudo's bed, and the keys of every bed's stores, which are valid only there.
 pub const STORE: &str = "10.77.0.1:9000";
 pub const STORE_KEYS: [&str; 2] = ["bed-access", "bed-secret"];
 
@@ -17,34 +17,31 @@ pub const STORE_KEYS: [&str; 2] = ["bed-access", "bed-secret"];
 pub enum Engine {
     SiteRecovery,
     Testudo,
+    Ramen,
 }
 
 impl Engine {
     /// That of the running bed.
     pub fn current() -> Self {
-        if Self::marker().exists() {
-            Self::Testudo
-        } else {
-            Self::SiteRecovery
-        }
+        [Self::Testudo, Self::Ramen]
+            .into_iter()
+            .find(|engine| engine.marker().exists())
+            .unwrap_or(Self::SiteRecovery)
     }
 
     /// Records it for all processes of a new bed.
     pub fn select(self) -> std::io::Result<()> {
-        match self {
-            Self::SiteRecovery => Ok(()),
-            Self::Testudo => std::fs::write(Self::marker(), ""),
-        }
+        std::fs::write(self.marker(), "")
     }
 
-    fn marker() -> PathBuf {
-        state().join("testudo")
+    fn marker(self) -> PathBuf {
+        state().join(format!("{self:?}").to_lowercase())
     }
 
     /// Testudo's hub is east, which saves a control plane and a node.
     pub fn clusters(self) -> &'static [Cluster] {
         match self {
-            Self::SiteRecovery => &Cluster::ALL,
+            Self::SiteRecovery | Self::Ramen => &Cluster::ALL,
             Self::Testudo => &Cluster::SITES,
         }
     }
@@ -69,10 +66,18 @@ impl Cluster {
         }
     }
 
+    /// The other site.
+    pub fn peer(self) -> Self {
+        match self {
+            Self::East => Self::West,
+            _ => Self::East,
+        }
+    }
+
     pub fn nodes(self) -> impl Iterator<Item = Node> {
         let count = match (Engine::current(), self) {
             (Engine::SiteRecovery, Self::East) => 2,
-            (Engine::Testudo, Self::Hub) => 0,
+            (Engine::Testudo, Self::Hub) | (Engine::Ramen, Self::Hub | Self::West) => 0,
             _ => 1,
         };
         (1..=count).map(move |number| Node {

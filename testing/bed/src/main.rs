@@ -2,6 +2,7 @@
 
 mod api;
 mod clusters;
+mod crds;
 mod credentials;
 mod daemons;
 mod evidence;
@@ -13,10 +14,12 @@ mod network;
 mod nodes;
 mod packages;
 mod peers;
+mod ramen_bed;
 mod relay;
 mod shell;
 mod stand_ins;
 mod stories;
+mod watch;
 
 use std::fs;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
@@ -33,7 +36,8 @@ use shell::progress;
 
 /// Clusters with real control planes, and real nodes under QEMU.
 ///
-/// FARSHORE_PEERS names a folder with virt-api, virt-controller and drbd/*.ko, or with Velero's programs;
+/// FARSHORE_PEERS names a folder with virt-api, virt-controller and drbd/*.ko, or with the programs of Velero and of
+/// Ramen's peers;
 /// FARSHORE_UPSTREAM_CRDS one with the peers' CRDs.
 #[derive(Parser)]
 #[command(name = "cargo xtask bed", bin_name = "cargo xtask bed")]
@@ -49,6 +53,9 @@ enum Command {
         /// Run Site Recovery's story with late API answers and little CPU in place of the main one
         #[arg(long)]
         slow: bool,
+        /// Measure Ramen beside the original operator in place of the story
+        #[arg(long, conflicts_with = "slow")]
+        benchmark: bool,
         /// Leave the bed running afterwards
         #[arg(long)]
         keep: bool,
@@ -71,6 +78,8 @@ enum Command {
     Relay { cluster: Cluster },
     #[command(hide = true)]
     StandIns { site: Cluster },
+    #[command(hide = true)]
+    Array,
     #[command(hide = true)]
     Ledger,
     #[command(hide = true)]
@@ -124,9 +133,13 @@ async fn run(command: Command) -> anyhow::Result<()> {
         Command::Test {
             build,
             slow,
+            benchmark,
             keep,
             from,
-        } => test(build, slow, keep, from).await,
+        } => {
+            let steps = stories::steps(build.engine, slow, benchmark, from.as_deref())?;
+            test(build, steps, keep, from).await
+        }
         Command::Exec { command } => {
             let error = shell::in_bed(&command[0])
                 .args(&command[1..])
@@ -141,23 +154,31 @@ async fn run(command: Command) -> anyhow::Result<()> {
             println!("{}", nodes::run(node, &script).await?);
             Ok(())
         }
+        Command::Create if Engine::current() == Engine::Ramen => {
+            evidence::on_failure(ramen_bed::create().await).await
+        }
         Command::Create => evidence::on_failure(clusters::create().await).await,
         Command::Story { steps } => evidence::on_failure(stories::run(&steps).await).await,
         Command::Relay { cluster } => relay::serve(cluster).await,
         Command::StandIns { site } => stand_ins::serve(site).await,
+        Command::Array => stand_ins::array::serve().await,
         Command::Ledger => ledger::serve().await,
         Command::Client => stories::testudo::client::serve().await,
     }
 }
 
-async fn test(build: Build, slow: bool, keep: bool, from: Option<String>) -> anyhow::Result<()> {
-    let steps = stories::steps(build.engine, slow, from.as_deref())?;
+async fn test(
+    build: Build,
+    steps: Vec<String>,
+    keep: bool,
+    from: Option<String>,
+) -> anyhow::Result<()> {
     if from.is_none() {
         claim(build.engine).await?;
     } else if network::path().exists() {
         ensure!(
             build.engine == Engine::current(),
-            "--from: the running bed is for the other engine"
+            "--from: the running bed is for another engine"
         );
     }
     let result = interruptible(async {
@@ -200,7 +221,11 @@ async fn up(build: Build) -> anyhow::Result<()> {
     fs::write(layout::state().join("summary"), summary)?;
     credentials::create()?;
     images::link_programs(&programs, &packages, &peers)?;
-    images::build_node_disk(&packages, &peers).await?;
+    if build.engine == Engine::Ramen {
+        ramen_bed::link_programs().await?;
+    } else {
+        images::build_node_disk(&packages, &peers).await?;
+    }
     network::create().await?;
     run_inside(&["create".into()]).await
 }

@@ -22,7 +22,7 @@ pub fn power_on(node: Node) -> anyhow::Result<()> {
     // Velero's Go runtime sleeps for microseconds thousands of times a second, and an emulated context switch is slow.
     let timer_slack_ns = match Engine::current() {
         Engine::Testudo => 2_000_000,
-        Engine::SiteRecovery => 50_000,
+        Engine::SiteRecovery | Engine::Ramen => 50_000,
     };
     // With random addresses, QEMU would translate each program again whenever it starts.
     let kernel = format!(

@@ -50,6 +50,9 @@ pub async fn check(engine: Engine) -> anyhow::Result<()> {
             }
         }
     }
+    if engine == Engine::Ramen && !found("curl").await {
+        missing.push("curl");
+    }
     if !missing.is_empty() {
         problems.push(format!(
             "Packages are missing. Run: apt-get install --no-install-recommends {}",
@@ -57,7 +60,7 @@ pub async fn check(engine: Engine) -> anyhow::Result<()> {
         ));
     }
     let fetched = |name| layout::packages().join(name).exists();
-    let complete = fetched("kubernetes") && (engine != Engine::Testudo || fetched("minio"));
+    let complete = fetched("kubernetes") && (engine == Engine::SiteRecovery || fetched("minio"));
     if !complete && !found("micromamba").await {
         problems.push(
             "micromamba is missing. It fetches Kubernetes and MinIO from conda-forge.".into(),
@@ -118,21 +121,31 @@ pub struct TestudoPackages {
 }
 
 pub async fn fetch_for_testudo() -> anyhow::Result<TestudoPackages> {
-    let minio =
-        "micromamba create --yes --quiet --prefix \"$PWD/conda\" --channel conda-forge minio-server
-                 mkdir out && cp conda/bin/minio out";
     // Without a first database, and without the JIT compiler, which is a third of the size.
     let postgresql = format!(
         r#"{DEBIAN} --format=tar --include=postgresql-15 --dpkgopt=force-confold \
             --essential-hook='mkdir "$1/etc/postgresql-common" && echo create_main_cluster=false >"$1/etc/postgresql-common/createcluster.conf"' \
             --customize-hook='cd "$1/usr/lib" && rm -r */libLLVM* */libz3* postgresql/15/lib/bitcode postgresql/15/lib/llvmjit*' bookworm out"#
     );
-    let busybox = "apt-get download -qq busybox-static && dpkg-deb -x busybox-static*.deb . && mv bin/busybox out";
     Ok(TestudoPackages {
-        minio: once("minio", "MinIO", minio).await?,
+        minio: minio().await?,
         postgresql: once("postgresql.tar", "PostgreSQL", &postgresql).await?,
-        busybox: once("busybox", "BusyBox", busybox).await?,
+        busybox: busybox().await?,
     })
+}
+
+/// The folder with minio.
+pub async fn minio() -> anyhow::Result<PathBuf> {
+    let minio =
+        "micromamba create --yes --quiet --prefix \"$PWD/conda\" --channel conda-forge minio-server
+                 mkdir out && cp conda/bin/minio out";
+    once("minio", "MinIO", minio).await
+}
+
+/// Debian's static BusyBox.
+pub async fn busybox() -> anyhow::Result<PathBuf> {
+    let busybox = "apt-get download -qq busybox-static && dpkg-deb -x busybox-static*.deb . && mv bin/busybox out";
+    once("busybox", "BusyBox", busybox).await
 }
 
 /// Runs a script that leaves its result in `out`, unless the cache has that result already.

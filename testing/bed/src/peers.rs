@@ -9,6 +9,16 @@ use crate::shell::run;
 
 const KUBEVIRT: [&str; 2] = ["virt-api", "virt-controller"];
 pub const VELERO: [&str; 3] = ["velero", "velero-restore-helper", "velero-plugin-for-aws"];
+pub const RAMEN: [&str; 8] = [
+    "registration",
+    "work",
+    "placement",
+    "view-agent",
+    "csi-addons-manager",
+    "ramen",
+    "velero",
+    "velero-plugin-for-aws",
+];
 
 pub struct Peers {
     /// The folder with virt-api and virt-controller.
@@ -57,11 +67,23 @@ impl Peers {
         if engine == Engine::SiteRecovery {
             return Ok(self.of_site_recovery());
         }
+        if engine == Engine::Ramen {
+            ramen()?;
+            self.upstream_crds()?;
+            return Ok("real OCM, view agent, csi-addons, Velero and MinIO; the original Ramen; a stand-in for the storage".into());
+        }
         let version = "./velero version --client-only | awk '/Version:/ { print $2 }'";
         let version = run(&velero()?, version).await?;
         Ok(format!(
             "real Velero {version}, its node agent and its AWS plugin; MinIO; PostgreSQL"
         ))
+    }
+
+    pub fn upstream_crds(&self) -> anyhow::Result<&Path> {
+        let folder = self.crds.as_deref();
+        folder.context(
+            "Ramen's bed needs the peers' CRDs in the folder that FARSHORE_UPSTREAM_CRDS names",
+        )
     }
 
     fn of_site_recovery(&self) -> String {
@@ -82,11 +104,20 @@ impl Peers {
 
 /// The folder with Velero's programs. Nothing stands in for them: the lab does that.
 pub fn velero() -> anyhow::Result<PathBuf> {
-    let complete = |folder: &PathBuf| VELERO.iter().all(|name| folder.join(name).is_file());
+    required("Testudo", &VELERO)
+}
+
+/// The folder with the programs of Ramen's peers, and the original operator.
+pub fn ramen() -> anyhow::Result<PathBuf> {
+    required("Ramen", &RAMEN)
+}
+
+fn required(engine: &str, programs: &[&str]) -> anyhow::Result<PathBuf> {
+    let complete = |folder: &PathBuf| programs.iter().all(|name| folder.join(name).is_file());
     folder("FARSHORE_PEERS")?.filter(complete).with_context(|| {
         format!(
-            "Testudo's bed needs these programs in the folder that FARSHORE_PEERS names: {}",
-            VELERO.join(", ")
+            "{engine}'s bed needs these programs in the folder that FARSHORE_PEERS names: {}",
+            programs.join(", ")
         )
     })
 }

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use k8s_openapi::jiff::Timestamp;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 
@@ -20,6 +21,14 @@ pub fn elapsed_seconds() -> u64 {
         .ok()
         .and_then(|text| text.parse().ok());
     earlier.unwrap_or(0) + STARTED.elapsed().as_secs()
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the bed runs in real time, and judges the times that the product reports"
+)]
+pub fn now() -> Timestamp {
+    Timestamp::now()
 }
 
 /// Prints a line of progress, with the time since the first one.
@@ -83,6 +92,14 @@ pub fn quote(path: &Path) -> String {
 /// Polls until `check` succeeds. Emulated nodes are slow, so the timeout only catches what is stuck.
 pub async fn until<T>(
     what: &str,
+    check: impl AsyncFnMut() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    until_every(Duration::from_secs(2), what, check).await
+}
+
+pub async fn until_every<T>(
+    period: Duration,
+    what: &str,
     mut check: impl AsyncFnMut() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     const TIMEOUT: Duration = Duration::from_secs(900);
@@ -101,6 +118,6 @@ pub async fn until<T>(
             reported = minutes;
             progress(&format!("  still waiting for {what}: {error:#}"));
         }
-        sleep(Duration::from_secs(2)).await;
+        sleep(period).await;
     }
 }

@@ -1,6 +1,9 @@
 //! Controllers that play the parts of a site which the bed does not have.
 
+pub mod array;
 mod cdi;
+pub mod gitops;
+mod kubelet;
 mod launcher_pod;
 mod provisioner;
 mod virt_controller;
@@ -14,6 +17,13 @@ use crate::layout::{Cluster, Engine};
 
 pub async fn serve(site: Cluster) -> anyhow::Result<()> {
     let admin = Api::new(site, "admin").await?;
+    if Engine::current() == Engine::Ramen {
+        return if site == Cluster::Hub {
+            tokio::try_join!(kubelet::serve(site, &admin), gitops::serve(&admin)).map(drop)
+        } else {
+            kubelet::serve(site, &admin).await
+        };
+    }
     let provisioner = repeat("provisioner", async || provisioner::reconcile(&admin).await);
     if Engine::current() == Engine::Testudo {
         return provisioner.await;

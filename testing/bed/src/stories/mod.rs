@@ -1,5 +1,6 @@
 //! One story for each engine. A story is a list of steps, and can be continued from any of them.
 
+mod ramen;
 mod site_recovery;
 pub mod testudo;
 
@@ -10,10 +11,21 @@ use crate::layout::Engine;
 use crate::shell::progress;
 
 /// The names of the steps to take.
-pub fn steps(engine: Engine, slow: bool, from: Option<&str>) -> anyhow::Result<Vec<String>> {
+pub fn steps(
+    engine: Engine,
+    slow: bool,
+    benchmark: bool,
+    from: Option<&str>,
+) -> anyhow::Result<Vec<String>> {
     let mut names = match engine {
+        Engine::SiteRecovery | Engine::Testudo if benchmark => {
+            bail!("--benchmark: only Ramen has one")
+        }
+        Engine::Testudo | Engine::Ramen if slow => {
+            bail!("--slow: only Site Recovery has that story")
+        }
         Engine::SiteRecovery => names(site_recovery::steps(slow)),
-        Engine::Testudo if slow => bail!("--slow: only Site Recovery has that story"),
+        Engine::Ramen => names(ramen::steps(benchmark)),
         Engine::Testudo => names(testudo::Step::value_variants()),
     };
     let first = from.map_or(Some(0), |from| names.iter().position(|name| name == from));
@@ -33,6 +45,7 @@ pub async fn run(steps: &[String]) -> anyhow::Result<()> {
         let taken = match Engine::current() {
             Engine::SiteRecovery => site_recovery::take(step(name)?).await,
             Engine::Testudo => testudo::take(step(name)?).await,
+            Engine::Ramen => ramen::take(step(name)?).await,
         };
         taken.with_context(|| format!("step {name}"))?;
     }
@@ -49,9 +62,9 @@ mod tests {
 
     #[test]
     fn a_story_continues_only_from_a_step_of_its_own() {
-        let rest = steps(Engine::SiteRecovery, true, Some("limit-cpu")).unwrap();
+        let rest = steps(Engine::SiteRecovery, true, false, Some("limit-cpu")).unwrap();
         assert_eq!(rest, ["limit-cpu", "slow-failover"]);
-        let error = steps(Engine::Testudo, false, Some("limit-cpu")).unwrap_err();
+        let error = steps(Engine::Testudo, false, false, Some("limit-cpu")).unwrap_err();
         assert!(error.to_string().contains("start-app, install"), "{error}");
     }
 }

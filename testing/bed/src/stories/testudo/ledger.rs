@@ -9,15 +9,8 @@ use clap::ValueEnum;
 use k8s_openapi::jiff::Timestamp;
 
 use crate::layout::{self, Cluster};
+pub use crate::shell::now;
 use crate::shell::{progress, until};
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the bed runs in real time, and judges the times that the product reports"
-)]
-pub fn now() -> Timestamp {
-    Timestamp::now()
-}
 
 pub fn append(event: &str, site: Cluster, subject: &str) -> anyhow::Result<()> {
     let mut file = File::options()
