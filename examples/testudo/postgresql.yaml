@@ -59,6 +59,7 @@ data:
     pg_basebackup --pgdata - --format tar --wal-method none --checkpoint fast --no-manifest >base.new
     sync base.new
     mv base.new base.tar
+    sync .
   after-copy: |
     set -eu
     cd "$VOLUME"
