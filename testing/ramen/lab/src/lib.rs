@@ -8,6 +8,7 @@ pub mod bench;
 pub mod classes;
 mod crds;
 pub mod demo;
+mod fence_crds;
 mod knobs;
 mod lab;
 mod oracle;
@@ -18,9 +19,9 @@ mod user;
 pub use app::{App, Removal};
 pub use array::{Array, Role, Start};
 pub use farshore_lab::topology::{SITES, peer_of};
-pub use knobs::{Knobs, Vendor};
+pub use knobs::{Destination, Knobs, Vendor};
 pub use lab::{Options, Ramen, programs};
-pub use oracle::Oracle;
+pub use oracle::{Oracle, marks};
 pub use records::Records;
 pub use user::User;
 
@@ -32,6 +33,8 @@ pub const BUCKET: &str = "ramen";
 pub const GROUP: &str = "global-replication-group-01";
 /// The label that names the global group of a VRG or DRPC.
 pub const GLOBAL_VGR: &str = "ramendr.openshift.io/global-vgr";
+/// With `true` on a PVC or a namespace, the oracle holds that Ramen leaves it alone. Its owner sets `false` before deleting it.
+pub const FOREIGN: &str = "example.com/foreign";
 
 /// Short for the kind.
 pub const DRPC: &str = "DRPlacementControl";

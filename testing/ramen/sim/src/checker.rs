@@ -150,8 +150,15 @@ impl Checker {
                 .contains(&(cluster.into(), name.into(), epoch, state.into()))
         };
         let (action, target) = requested(drpc);
+        // A relocation that was withdrawn ends as a relocation to its source, whichever cluster the spec still names.
+        let withdrawn = action.is_empty() && primary["action"] == "Relocate";
+        let action = if action.is_empty() {
+            "Relocate"
+        } else {
+            action
+        };
         invariant!(
-            !holds(drpc, "Available") || home == target,
+            !holds(drpc, "Available") || home == target || withdrawn,
             "evaluated",
             "DRPC {name} reports Available of a spec that names {target}, and is primary on {home}"
         );

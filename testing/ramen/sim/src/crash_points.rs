@@ -35,6 +35,7 @@ pub fn flows() -> Vec<(String, Schedule)> {
         steps: vec![Step {
             action,
             apart_ms: 500,
+            after_ms: 0,
             faults: Vec::new(),
         }],
     };

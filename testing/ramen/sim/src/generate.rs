@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use farshore_lab::rng::Rng;
+use farshore_ramen_lab::Oracle;
 use farshore_ramen_lab::classes::{GLOBAL, GLOBAL_2, OFFLOADED, REGIONAL};
 use farshore_simulation::faults::random_wire_fault;
 
@@ -10,7 +11,7 @@ use super::app_name;
 use super::schedule::Action::{self, Disable, DisableAll, Disaster, Enable, Move};
 use super::schedule::DrAction::{Failover, Relocate};
 use super::schedule::Place::{self, Primary, Secondary};
-use super::schedule::{App, Checkpoint, Fault, FaultKind, Schedule, Step, VendorFault};
+use super::schedule::{App, Checkpoint, Fault, FaultKind, Refused, Schedule, Step, VendorFault};
 
 /// So many seeds in a row share a checkpoint.
 const SEEDS_PER_CHECKPOINT: u64 = 10;
@@ -44,6 +45,7 @@ pub fn schedule(seed: u64) -> Schedule {
     let step = |action| Step {
         action,
         apart_ms: millis(rng, 1, 10_000),
+        after_ms: 0,
         faults: (0..rng.between(0, 3))
             .map(|_| fault(rng, action, apps))
             .collect(),
@@ -57,11 +59,72 @@ pub fn schedule(seed: u64) -> Schedule {
                 .push(Fault::new(Some("app-1 Cleaning Up"), 0, back));
         }
     }
+    add_obstacles(&mut Rng::new(seed, "obstacles"), &checkpoint, &mut steps);
     Schedule {
         steps,
         checkpoint,
         seed,
         enumerated: false,
+    }
+}
+
+/// Adds what other people do to the clusters and the stores.
+fn add_obstacles(rng: &mut Rng, checkpoint: &Checkpoint, steps: &mut [Step]) {
+    for step in &mut *steps {
+        let state = format!("app-1 {}", rng.one_of(progressions(step.action)));
+        if step.action == Move(Relocate) && rng.chance(15) {
+            step.faults
+                .push(Fault::new(Some(&state), 0, FaultKind::Withdraw));
+        } else if rng.chance(10) {
+            let site = *rng.one_of(&[Primary, Secondary]);
+            let what = FaultKind::Refuses(site, *rng.one_of(&[Refused::Vrgs, Refused::Claims]));
+            step.faults
+                .push(Fault::new(Some(&state), millis(rng, 2_000, 100_000), what));
+        }
+    }
+    // It comes first, because the deadlines hold only until a fault has hindered the operators.
+    if matches!(steps[0].action, Move(_) | Disaster) && rng.chance(35) {
+        steps[0] = incident(rng, checkpoint.apps[0].discovered);
+    }
+    steps[0]
+        .faults
+        .push(Fault::new(None, 0, FaultKind::ForeignKeys));
+}
+
+/// A move that meets one obstacle, and no other fault.
+fn incident(rng: &mut Rng, discovered: bool) -> Step {
+    let noticed_ms = Oracle::NOTICE.as_millis() as u64 + 10_000;
+    let standing = |what| (Fault::new(None, noticed_ms + 20_000, what), noticed_ms);
+    let refuses = |what| {
+        (
+            Fault::new(None, 45_000, FaultKind::Refuses(Secondary, what)),
+            0,
+        )
+    };
+    let mut how = *rng.one_of(&[Relocate, Relocate, Failover]);
+    let (fault, after_ms) = match rng.between(0, 10) {
+        0..=4 if discovered => (Fault::new(None, 0, FaultKind::NewNamespace(0)), noticed_ms),
+        0..=2 => standing(FaultKind::Link),
+        3..=5 => standing(FaultKind::ForeignClaim(0)),
+        6 => refuses(Refused::Vrgs),
+        7 => refuses(Refused::Claims),
+        8 => {
+            how = Relocate;
+            let fails = FaultKind::Vendor(Secondary, VendorFault::PromotionFails);
+            let lasts = Oracle::OUTAGE.as_millis() as u64 + 30_000;
+            (Fault::new(None, lasts, fails), 0)
+        }
+        _ => {
+            how = Relocate;
+            let state = format!("app-1 {}", rng.one_of(progressions(Move(how))));
+            (Fault::new(Some(&state), 0, FaultKind::Withdraw), 0)
+        }
+    };
+    Step {
+        action: Move(how),
+        apart_ms: millis(rng, 1, 2_000),
+        after_ms,
+        faults: vec![fault],
     }
 }
 
@@ -81,7 +144,8 @@ fn checkpoint(seed: u64) -> Checkpoint {
             ..App::new(class, policy)
         }
     };
-    let apps: Vec<App> = (0..count).map(app).collect();
+    let mut apps: Vec<App> = (0..count).map(app).collect();
+    apps[0].discovered = seed % 5 == 3;
     let first = Enable(count - usize::from(count > 2));
     Checkpoint {
         seed,

@@ -37,6 +37,9 @@ pub struct App {
     pub policy: String,
     /// Whether a PlacementRule places it.
     pub rule: bool,
+    /// Whether its DRPC is in the operations namespace, and names its namespace in `protectedNamespaces`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub discovered: bool,
 }
 
 /// One action, awaited for a while. Its faults end before the next.
@@ -47,6 +50,9 @@ pub struct Step {
     pub action: Action,
     /// Milliseconds from their edit of one DRPC to that of the next.
     pub apart_ms: u64,
+    /// Milliseconds from the faults that have no trigger to the action.
+    #[serde(default)]
+    pub after_ms: u64,
     /// What goes wrong meanwhile.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Fault>,
@@ -113,6 +119,43 @@ pub enum FaultKind {
     StatusLost,
     /// All DRPCs get the spec that they had when the step began, and that status or none.
     OldBackup(bool),
+    /// An admission policy of a site refuses some writes.
+    Refuses(Place, Refused),
+    /// The other site has a PVC of somebody else that an application's selector matches.
+    ForeignClaim(usize),
+    /// Other tools write keys beside those of each VRG, and label the applications' namespaces.
+    ForeignKeys,
+    /// A discovered application gets a second namespace, with a PVC.
+    NewNamespace(usize),
+    /// Users remove the action from all DRPCs.
+    Withdraw,
+}
+
+/// The writes that a site refuses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Refused {
+    /// Those of VRGs by the work agent, or by the hub itself.
+    Vrgs,
+    /// The creation of PVCs.
+    Claims,
+}
+
+impl FaultKind {
+    /// Whether the operators still see everything, and the source can still run the applications. Only then do they have deadlines.
+    pub fn keeps_deadlines(&self) -> bool {
+        use VendorFault::{Invalid, PromotionFails};
+        matches!(
+            self,
+            Self::Link
+                | Self::Vendor(Place::Secondary, PromotionFails | Invalid)
+                | Self::Refuses(Place::Secondary, _)
+                | Self::ForeignClaim(_)
+                | Self::ForeignKeys
+                | Self::NewNamespace(_)
+                | Self::Withdraw
+        )
+    }
 }
 
 /// Where a fault strikes. Roles are those at the beginning of the step.
@@ -169,6 +212,7 @@ impl App {
             claims: 1,
             policy: policy.into(),
             rule: false,
+            discovered: false,
         }
     }
 }

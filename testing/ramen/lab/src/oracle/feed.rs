@@ -12,11 +12,22 @@ use futures::stream::BoxStream;
 use serde_json::Value;
 use tokio::time::{Instant, sleep_until};
 
-use super::Oracle;
-use crate::{DRPC, PV, PVC, VGR, VRG};
+use super::{Oracle, WORK};
+use crate::{DRPC, PV, PVC, VGR, VR, VRG};
 
 const HUB: &[&str] = &[DRPC, "PlacementDecision", "PlacementRule"];
-const SITE: &[&str] = &[VRG, VGR, PVC, PV, "Pod", "VolumeAttachment"];
+const SITE: &[&str] = &[
+    VRG,
+    VGR,
+    VR,
+    PVC,
+    PV,
+    "Namespace",
+    "Pod",
+    "VolumeAttachment",
+];
+/// Only the deadlines need these, which are not judged on real servers.
+const EMBEDDED: &[&str] = &[WORK];
 /// How long a change from a watch waits for earlier ones of other kinds. Those of the hub wait twice as long, because
 /// the hub acts on what the sites have said.
 const HOLD: Duration = Duration::from_millis(400);
@@ -31,7 +42,11 @@ pub(super) fn start(lab: &Lab, oracle: &Arc<Oracle>) {
         };
         if let Some(server) = cluster.server.embedded() {
             server.observe(move |commit| {
-                if let Some(kind) = kinds.iter().find(|kind| commit.object["kind"] == **kind) {
+                if let Some(kind) = kinds
+                    .iter()
+                    .chain(EMBEDDED)
+                    .find(|kind| commit.object["kind"] == **kind)
+                {
                     oracle.see(name, kind, commit.object, commit.deleted);
                 }
             });

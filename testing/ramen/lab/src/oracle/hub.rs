@@ -5,12 +5,14 @@ use serde_json::Value;
 
 use super::{Commit, State, is_freshly_true};
 use crate::simulators::gitops::PLACEMENT;
-use crate::{GLOBAL_VGR, NAMESPACE, VGR, VRG, peer_of};
+use crate::{GLOBAL_VGR, NAMESPACE, SITES, VGR, VRG, peer_of};
 
 /// What is known of a DRPC.
 #[derive(Default)]
 pub(super) struct Control {
     pub placement: String,
+    /// Those of its PVCs.
+    pub namespaces: Vec<String>,
     pub deleting: bool,
     /// The last action that it had, if it ever had one.
     pub last_action: Option<String>,
@@ -31,14 +33,7 @@ pub(super) struct Control {
 impl State {
     pub(super) fn control(&mut self, commit: &Commit<'_>) -> Vec<String> {
         let (drpc, spec) = (commit.object(), &commit.object()["spec"]);
-        let namespace = match annotation(
-            drpc,
-            "drplacementcontrol.ramendr.openshift.io/app-namespace",
-        ) {
-            "" => namespace_of(drpc),
-            namespace => namespace,
-        };
-        let key = (namespace.to_owned(), name_of(drpc).to_owned());
+        let key = (vrg_namespace(drpc).to_owned(), name_of(drpc).to_owned());
         let placement = (
             namespace_of(drpc).to_owned(),
             text(&spec["placementRef"]["name"]).to_owned(),
@@ -88,6 +83,7 @@ impl State {
         if placed && primary["cluster"] != target {
             control.placed_by = primary["action"].as_str().map(Into::into);
         }
+        control.namespaces = namespaces(drpc).into_iter().map(Into::into).collect();
         control.announced |= is_freshly_true(drpc, "GlobalAction");
         (control.group, control.deleting, control.placement) =
             (group.into(), is_deleting(drpc), placement.1.clone());
@@ -117,10 +113,23 @@ impl State {
         let lies = !action.is_empty()
             && current
             && commit.began(completed)
-            && self.array.places(&key.0, &placement.1).contains(&source);
+            && self.places(drpc).contains(&source);
         Vec::from_iter(
             lies.then(|| format!("says Completed while the application still runs on {source}")),
         )
+    }
+
+    /// The sites on which the application of a DRPC runs.
+    pub(super) fn places(&self, drpc: &Value) -> Vec<&'static str> {
+        let (app, all) = (
+            text(&drpc["spec"]["placementRef"]["name"]),
+            namespaces(drpc),
+        );
+        let runs = |site: &&str| {
+            all.iter()
+                .any(|namespace| self.array.places(namespace, app).contains(site))
+        };
+        SITES.into_iter().filter(runs).collect()
     }
 
     /// A DRPC that is being deleted has no vote.
@@ -216,6 +225,25 @@ impl State {
             self.controls.entry(key.clone()).or_default().home = (*cluster).into();
         }
         broken
+    }
+}
+
+/// The namespace of a DRPC's VRGs, or of a VRG.
+pub(super) fn vrg_namespace(object: &Value) -> &str {
+    match annotation(
+        object,
+        "drplacementcontrol.ramendr.openshift.io/app-namespace",
+    ) {
+        "" => namespace_of(object),
+        namespace => namespace,
+    }
+}
+
+/// The namespaces of the PVCs of a DRPC or a VRG.
+pub(super) fn namespaces(object: &Value) -> Vec<&str> {
+    match Vec::from_iter(items(&object["spec"]["protectedNamespaces"]).map(text)) {
+        none if none.is_empty() => vec![vrg_namespace(object)],
+        named => named,
     }
 }
 

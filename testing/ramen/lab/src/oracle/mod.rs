@@ -1,27 +1,41 @@
 //! The oracle: checks what Ramen does against every change on the three clusters and against the records in the array. It shares no
 //! code with the operators.
 
+mod deadlines;
 mod feed;
 mod hub;
+mod obstacles;
+mod ownership;
 mod site;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use deadlines::History;
 use farshore_lab::lab::Lab;
 use farshore_lab::objects::{name_of, namespace_of};
 use farshore_lab::topology::CLUSTERS;
+use farshore_velero_sim::S3;
 use hub::Control;
+pub use ownership::marks;
 use serde_json::{Value, json};
 
 use super::simulators::{Seen, key};
 use super::{Array, DRPC, PV, PVC, VGR, VRG};
+
+const WORK: &str = "ManifestWork";
 
 /// Checks the invariants of a Ramen lab.
 pub struct Oracle(Mutex<State>);
 
 struct State {
     array: Array,
+    /// The object store of each site.
+    stores: BTreeMap<&'static str, S3>,
+    /// The keys in them that another tool wrote.
+    foreign_keys: BTreeSet<(&'static str, String)>,
+    /// By `namespace/name` of each DRPC.
+    histories: BTreeMap<String, History>,
     /// Whether changes come in their true order across clusters. Watches of real servers keep it within one only.
     ordered: bool,
     clusters: BTreeMap<&'static str, Seen>,
@@ -64,9 +78,12 @@ impl Commit<'_> {
 
 impl Oracle {
     /// Begins to watch a lab.
-    pub(super) fn start(lab: &Lab, array: Array) -> Arc<Self> {
+    pub(super) fn start(lab: &Lab, array: Array, stores: BTreeMap<&'static str, S3>) -> Arc<Self> {
         let oracle = Arc::new(Self(Mutex::new(State {
             array,
+            stores,
+            foreign_keys: BTreeSet::new(),
+            histories: BTreeMap::new(),
             ordered: lab.cluster("hub").server.embedded().is_some(),
             clusters: CLUSTERS.map(|name| (name, Seen::default())).into(),
             controls: BTreeMap::new(),
@@ -117,6 +134,7 @@ impl Oracle {
     fn state(&self) -> MutexGuard<'_, State> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         state.check_starts();
+        state.check_foreign_keys();
         state
     }
 
@@ -159,7 +177,7 @@ impl Oracle {
             before: &before,
             after: &after,
         };
-        let broken = match kind {
+        let mut broken = match kind {
             DRPC => state.control(commit),
             "PlacementDecision" | "PlacementRule" => state.decision(kind, commit),
             VRG => state.group(commit),
@@ -168,6 +186,7 @@ impl Oracle {
             PV => state.volume(commit),
             _ => Vec::new(),
         };
+        broken.extend(state.ownership(kind, commit));
         let subject = |how| format!("{kind} {}/{} on {cluster} {how}", key.1, key.2);
         state.violations.extend(broken.into_iter().map(subject));
         if !gone {
@@ -190,11 +209,11 @@ impl State {
             let own = self
                 .handles
                 .insert((namespace.clone(), claim.clone()), start.handle.clone());
-            let here = self.controls.range((namespace.clone(), String::new())..);
-            let mut here = here
-                .take_while(|(key, _)| key.0 == *namespace)
-                .map(|(_, control)| control);
-            let control = here.find(|control| control.placement == start.app && !control.deleting);
+            let control = self.controls.values().find(|control| {
+                control.placement == start.app
+                    && control.namespaces.contains(namespace)
+                    && !control.deleting
+            });
             let (Some(own), Some(action)) = (own, control.and_then(|c| c.placed_by.as_deref()))
             else {
                 continue;

@@ -8,6 +8,7 @@ use farshore_lab::objects::{
 };
 use serde_json::Value;
 
+use super::hub::namespaces;
 use super::{Commit, State, is_freshly_true};
 use crate::simulators::claims_of;
 use crate::{GLOBAL_VGR, NAMESPACE, PV, PVC, Role, VRG, peer_of};
@@ -93,8 +94,7 @@ impl State {
             .within(VRG, "")
             .filter(|vrg| label(vrg, GLOBAL_VGR) == name_of(vgr) && !is_deleting(vrg))
         {
-            let namespace = namespace_of(vrg);
-            let who = format!("VRG {namespace}/{}", name_of(vrg));
+            let who = format!("VRG {}/{}", namespace_of(vrg), name_of(vrg));
             if deleted {
                 broken.push(format!("was deleted while {who} lives"));
                 continue;
@@ -106,12 +106,13 @@ impl State {
             {
                 broken.push(format!("turned secondary before {who} said PVCsNotInUse"));
             }
-            for claim in seen
-                .within(PVC, namespace)
+            for claim in namespaces(vrg)
+                .into_iter()
+                .flat_map(|namespace| seen.within(PVC, namespace))
                 .filter(|claim| covers(vrg, claim) && has_finalizer(claim, FINALIZER))
             {
                 let used = seen
-                    .within("Pod", namespace)
+                    .within("Pod", namespace_of(claim))
                     .flat_map(claims_of)
                     .any(|name| name == name_of(claim));
                 if used || attached.contains(text(&claim["spec"]["volumeName"])) {
@@ -136,8 +137,8 @@ impl State {
             return broken;
         }
         let vrg = seen
-            .within(VRG, namespace_of(claim))
-            .find(|vrg| covers(vrg, claim))
+            .within(VRG, "")
+            .find(|vrg| namespaces(vrg).contains(&namespace_of(claim)) && covers(vrg, claim))
             .unwrap_or(&Value::Null);
         let metro = asks(vrg, "secondary") && vrg["spec"]["sync"].is_object();
         let moving = is_deleting(claim)

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use farshore_lab::objects::{items, namespace_of, text};
-use farshore_ramen_lab::{DRPC, PVC, SITES, peer_of};
+use farshore_lab::objects::{items, text};
+use farshore_ramen_lab::{DRPC, Oracle, PVC, SITES, peer_of};
 use farshore_simulation::outcome::Broken;
 use farshore_simulation::steps::retry;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::RamenRun;
@@ -61,7 +61,10 @@ impl RamenRun {
         for app in &apps {
             self.within(4 * SHORT_WAIT, || !self.user.places(app).is_empty())
                 .await?;
-            let drpc = app.drpc();
+            let mut drpc = app.drpc();
+            if let Some(namespace) = &app.destination {
+                drpc["spec"]["protectedNamespaces"] = json!([namespace]);
+            }
             retry(|| self.user.apply("hub", &drpc)).await?;
             sleep(Duration::from_millis(apart_ms)).await;
         }
@@ -101,6 +104,32 @@ impl RamenRun {
         .await
     }
 
+    /// Takes a relocation back, and gives the applications the time to run again without help.
+    pub(super) async fn withdraw(&self, source: &'static str, apart_ms: u64) -> Result<(), Broken> {
+        self.state().requested = Some((DrAction::Relocate, source));
+        for n in self.protected() {
+            self.trace
+                .event(&format!("{}: no action", self.apps[n].name));
+            retry(|| async {
+                if !self.protected().contains(&n) {
+                    return Ok(());
+                }
+                let no_action = json!({"action": null});
+                self.user.change(&self.apps[n], no_action).await.map(drop)
+            })
+            .await?;
+            self.pause(apart_ms).await?;
+        }
+        let runs = |n: usize| {
+            !self.user.places(&self.apps[n]).is_empty()
+                && self.look("hub", DRPC, n, |drpc| holds(drpc, "Available"))
+        };
+        let over = || self.state().hindered || self.protected().into_iter().all(runs);
+        self.within(Oracle::RESTART + SHORT_WAIT, over)
+            .await
+            .map(drop)
+    }
+
     pub(super) async fn disable(&self, n: usize) -> Result<(), Broken> {
         if !self.protected().contains(&n) {
             return Ok(());
@@ -120,7 +149,7 @@ impl RamenRun {
         !claims
             .into_iter()
             .flatten()
-            .filter(|claim| namespace_of(claim) == self.apps[n].namespace)
+            .filter(|claim| self.is_in(n, claim))
             .flat_map(|claim| items(&claim["metadata"]["finalizers"]))
             .any(|finalizer| text(finalizer).contains("ramendr"))
     }

@@ -4,13 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_lab::topology::STORE;
-use farshore_ramen_lab::{DRPC, Knobs, Removal, Vendor};
+use farshore_ramen_lab::{DRPC, Knobs, Removal, Vendor, peer_of};
 use farshore_simulation::faults::{add_wire_fault, set_power};
 use farshore_simulation::outcome::Broken;
 use farshore_simulation::steps::retry;
 use farshore_simulation::steps::spawn_faults;
 use serde_json::{Value, json};
-use tokio::time::sleep;
 
 use super::RamenRun;
 use crate::schedule::{Fault, FaultKind, Step, VendorFault};
@@ -58,6 +57,7 @@ impl RamenRun {
     async fn inject(&self, fault: &Fault, then: &StepStart) -> Result<(), Broken> {
         self.trace.event(&format!("{fault:?}"));
         let primary = then.primary;
+        self.state().hindered |= !fault.what.keeps_deadlines();
         match &fault.what {
             FaultKind::KillAtWrite(place, n) => {
                 self.state()
@@ -71,6 +71,9 @@ impl RamenRun {
             FaultKind::AskOne(n, how, place) => self.ask(*n, *how, place.cluster(primary)).await?,
             FaultKind::Enable(count) => self.enable(*count, 0).await?,
             FaultKind::Disable(n) => self.disable(*n).await?,
+            FaultKind::Withdraw => self.withdraw(primary, then.apart_ms).await?,
+            FaultKind::ForeignKeys => self.add_foreign_keys().await?,
+            FaultKind::NewNamespace(n) => self.add_namespace(*n, primary).await?,
             FaultKind::StatusLost => self.restore(None, false).await?,
             FaultKind::OldBackup(status) => self.restore(Some(&then.drpcs), *status).await?,
             FaultKind::Wire(place, what) => {
@@ -81,7 +84,7 @@ impl RamenRun {
         }
         if fault.for_ms > 0 {
             self.switch(&fault.what, primary, true).await?;
-            sleep(Duration::from_millis(fault.for_ms)).await;
+            self.pause(fault.for_ms).await?;
             self.switch(&fault.what, primary, false).await?;
             self.trace.event(&format!("over: {:?}", fault.what));
         }
@@ -111,6 +114,10 @@ impl RamenRun {
             FaultKind::Vendor(place, fault) => {
                 ramen.set_vendor(place.cluster(primary), |vendor| turn(vendor, *fault, on));
             }
+            FaultKind::Refuses(place, what) => {
+                self.refuse(place.cluster(primary), *what, on).await?
+            }
+            FaultKind::ForeignClaim(n) => self.foreign_claim(*n, peer_of(primary), on).await?,
             FaultKind::SlowWorks(ms) => ramen.set(|k| k.work_delay = delay(ms, usual.work_delay)),
             FaultKind::SlowViews(ms) => ramen.set(|k| k.view_delay = delay(ms, usual.view_delay)),
             FaultKind::SlowGitOps(n) => {
@@ -145,7 +152,10 @@ impl RamenRun {
         match part {
             _ if was_down == is_down(part) => {}
             Part::Store => self.user.ramen.set_store(cluster, !begins),
-            Part::Power => set_power(&self.user.lab, cluster, !begins).await,
+            Part::Power => {
+                self.state().hindered = true;
+                set_power(&self.user.lab, cluster, !begins).await;
+            }
             Part::Api => {}
         }
         server.set_down(is_down(Part::Power) || is_down(Part::Api));

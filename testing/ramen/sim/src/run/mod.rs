@@ -2,6 +2,7 @@
 
 mod actions;
 mod faults;
+mod others;
 mod recovery;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,11 +23,14 @@ use farshore_simulation::steps::{
 };
 use farshore_simulation::trace::{Fields, Trace};
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::checker::Checker;
 use super::schedule::{Action, Checkpoint, DrAction, Schedule, Step};
 use super::{app_name, is_work, operator};
+
+/// The namespace of the DRPCs and VRGs of discovered applications.
+const OPS_NAMESPACE: &str = "ramen-ops";
 
 /// A run under way.
 struct RamenRun {
@@ -52,6 +56,8 @@ struct State {
     outages: BTreeMap<(faults::Part, &'static str), u32>,
     /// The writes that the operator of each cluster has left.
     kill_after: BTreeMap<String, u32>,
+    /// Whether a fault has hindered the operators, which need not keep the oracle's deadlines after that.
+    hindered: bool,
     /// The operators' writes since somebody last asked.
     writes: Vec<String>,
 }
@@ -88,10 +94,13 @@ impl RamenRun {
             CancellationToken::new(),
         )
         .await?;
-        let apps = checkpoint.apps.iter().enumerate().map(|(n, app)| App {
-            classes: vec![app.class.clone(); app.claims],
-            rule: app.rule,
-            ..App::of(&app_name(n), &app.class).under(&app.policy)
+        let apps = checkpoint.apps.iter().enumerate().map(|(n, drawn)| {
+            let mut app = App::of(&app_name(n), &drawn.class).under(&drawn.policy);
+            (app.classes, app.rule) = (vec![drawn.class.clone(); drawn.claims], drawn.rule);
+            if drawn.discovered {
+                app.destination = Some(std::mem::replace(&mut app.namespace, OPS_NAMESPACE.into()));
+            }
+            app
         });
         let run = Arc::new(Self {
             checkpoint: checkpoint.clone(),
@@ -192,6 +201,9 @@ impl RamenRun {
             self.user
                 .check_invariants()
                 .map_err(|how| ("oracle", how.to_string()))?;
+            if !self.state().hindered {
+                self.user.ramen.oracle.check_deadlines()?;
+            }
             invariant!(
                 self.violation.is_none(),
                 "converges",
@@ -203,6 +215,17 @@ impl RamenRun {
             }
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Lets time pass, and goes on checking.
+    async fn pause(&self, ms: u64) -> Result<(), Broken> {
+        let end = Instant::now() + Duration::from_millis(ms);
+        let polled = Duration::from_millis(ms).saturating_sub(POLL_INTERVAL);
+        self.within(polled, || false).await?;
+        if ms > 0 {
+            sleep_until(end).await;
+        }
+        Ok(())
     }
 
     async fn reach_checkpoint(&self) -> Result<(), Broken> {
@@ -226,12 +249,14 @@ impl RamenRun {
             self.recover().await?;
         }
         self.quiet(!schedule.enumerated).await?;
-        self.has_its_data()
+        self.has_its_data()?;
+        self.has_released().await
     }
 
     async fn run_step(self: &Arc<Self>, step: &Step, schedule: &Schedule) -> Result<(), Broken> {
         self.checker().triggers.end();
         let faults = self.arm_faults(step, schedule.fork_seed()).await;
+        self.pause(step.after_ms).await?;
         self.act(step.action, step.apart_ms).await?;
         self.trace.event(ACTION_ENDED);
         let mut missed = self.checker().triggers.end();

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_lab::objects::{condition, name_of, namespace_of, text};
+use farshore_lab::objects::{condition, name_of, text};
 use farshore_lab::topology::CLUSTERS;
 use farshore_ramen_lab::{DRPC, PVC, SITES, VGR, VR, VRG, peer_of};
 use farshore_simulation::invariant;
@@ -93,11 +93,7 @@ impl RamenRun {
     fn leftover(&self) -> Option<String> {
         let (away, protected) = (peer_of(self.home()), self.protected());
         let checker = self.checker();
-        let is_ours = |claim: &&Value| {
-            protected
-                .iter()
-                .any(|n| self.apps[*n].namespace == namespace_of(claim))
-        };
+        let is_ours = |claim: &&Value| protected.iter().any(|n| self.is_in(*n, claim));
         let claim = checker.model().all(away, PVC).find(is_ours)?;
         Some(format!("PVC {} is left on {away}", name_of(claim)))
     }
@@ -109,6 +105,7 @@ impl RamenRun {
                 return Ok(());
             }
             for n in 0..self.apps.len() {
+                self.remove_added_claim(n).await?;
                 self.help(n).await?;
             }
         }
@@ -136,12 +133,6 @@ impl RamenRun {
         };
         let annotation =
             |key: &str, value: &str| json!({"metadata": {"annotations": {key: value}}});
-        let delete = async |site: &str, name: &str| {
-            self.trace
-                .event(&format!("help: PVC {name} on {site} is deleted"));
-            let claims = self.user.objects(site, PVC, &app.namespace);
-            retry(|| claims.delete(name)).await
-        };
         let no_action = json!({"spec": {"action": null}});
         let wanted = self.state().requested;
         if said.contains(LEAVE) {
@@ -154,7 +145,7 @@ impl RamenRun {
             patch(no_action).await
         } else if said.contains("Set the action to Failover again") {
             self.ask_all(DrAction::Failover, home, 0).await
-        } else if reason == "Paused" {
+        } else if reason == "Paused" || reason == "RolledBack" {
             let (how, site) = wanted.unwrap_or((DrAction::Failover, home));
             patch(no_action).await?;
             self.ask(n, how, site).await
@@ -164,10 +155,6 @@ impl RamenRun {
             self.ask(n, how, site).await
         } else if said.contains("not a valid Secondary target") && said.contains(ACCEPT) {
             patch(annotation(ACCEPT, text(&drpc["spec"]["failoverCluster"]))).await
-        } else if let Some((_, command)) = message(&drpc, "Protected").split_once("--context ")
-            && let [site, "-n", _, "delete", "pvc", name] = Vec::from_iter(command.split(' '))[..]
-        {
-            delete(site, name).await
         } else if let Some((before, _)) = said.split_once(NOT_DELETED)
             && let Some((_, name)) = before.rsplit_once('/')
             && let Some(name) = name.split([' ', ',']).next()
@@ -175,10 +162,34 @@ impl RamenRun {
                 .iter()
                 .find(|site| before.contains(&format!("(cluster {site}) reports")))
         {
-            delete(site, name).await
+            self.delete_claim(site, app.site_namespace(), name).await
         } else {
-            Ok(())
+            self.delete_as_advised(n).await
         }
+    }
+
+    /// Runs the command in the condition Protected, if that deletes a PVC.
+    pub(super) async fn delete_as_advised(&self, n: usize) -> Result<(), Broken> {
+        let drpc = self.drpc(n);
+        let command = message(&drpc, "Protected").rsplit("--context ").next();
+        match Vec::from_iter(command.unwrap_or_default().split(' '))[..] {
+            [site, "-n", namespace, "delete", "pvc", name] => {
+                self.delete_claim(site, namespace, name).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) async fn delete_claim(
+        &self,
+        site: &str,
+        namespace: &str,
+        name: &str,
+    ) -> Result<(), Broken> {
+        self.trace
+            .event(&format!("PVC {namespace}/{name} on {site} is deleted"));
+        let claims = self.user.objects(site, PVC, namespace);
+        retry(|| claims.delete(name)).await
     }
 
     /// Soon the operators write nothing. With `restart` they are started again first, and so look at every object. The storage

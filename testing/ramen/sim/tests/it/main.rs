@@ -5,7 +5,7 @@
 use farshore_ramen_lab::{DRPC, GLOBAL_VGR, GROUP, NAMESPACE, VGR, VRG};
 use farshore_ramen_sim::checker::Checker;
 use farshore_ramen_sim::generate;
-use farshore_ramen_sim::schedule::Schedule;
+use farshore_ramen_sim::schedule::{FaultKind, Place, Refused, Schedule, VendorFault};
 use serde_json::{Value, json};
 
 /// A cluster, and an object that is written there.
@@ -77,6 +77,40 @@ fn a_drpc_that_says_or_begins_what_no_vrg_has_told_it_is_seen() {
         broken(&[drpc("Placed", says("Available", 2))]),
         Some("evaluated")
     );
+}
+
+#[test]
+fn only_a_withdrawn_relocation_may_be_available_on_another_cluster_than_the_spec_names() {
+    let without_action = |last: Value| {
+        let (hub, mut drpc) = drpc("Placed", says("Available", 2));
+        drpc["spec"]["action"] = Value::Null;
+        drpc["status"]["primary"]["action"] = last;
+        broken(&[(hub, drpc)])
+    };
+    assert_eq!(without_action(json!("Relocate")), None);
+    assert_eq!(without_action(Value::Null), Some("evaluated"));
+}
+
+/// So many seeds does `cargo xtask verify` run.
+#[test]
+fn the_first_150_seeds_meet_each_obstacle_while_the_deadlines_hold() {
+    let schedules = (0..150).map(generate::schedule);
+    let first_steps = schedules.map(|schedule| schedule.steps[0].faults.clone());
+    let judged =
+        first_steps.filter(|faults| faults.iter().all(|fault| fault.what.keeps_deadlines()));
+    let met = Vec::from_iter(judged.flatten().map(|fault| fault.what));
+    for obstacle in [
+        FaultKind::Link,
+        FaultKind::Vendor(Place::Secondary, VendorFault::PromotionFails),
+        FaultKind::Refuses(Place::Secondary, Refused::Vrgs),
+        FaultKind::Refuses(Place::Secondary, Refused::Claims),
+        FaultKind::ForeignClaim(0),
+        FaultKind::ForeignKeys,
+        FaultKind::NewNamespace(0),
+        FaultKind::Withdraw,
+    ] {
+        assert!(met.contains(&obstacle), "{obstacle:?}");
+    }
 }
 
 #[test]
