@@ -70,6 +70,10 @@ pub mod annotations {
     pub const ACCEPT_DATA_LOSS: &str = "ramendr.openshift.io/accept-data-loss";
     /// On a VRG: a number that rises with each promotion of one of the application's VRGs.
     pub const EPOCH: &str = "ramendr.openshift.io/epoch";
+    /// On a secondary VRG: the epoch and the DRPC's generation for which a relocation has checked that the cluster responds.
+    pub const RELOCATION_CHECK: &str = "ramendr.openshift.io/relocation-check";
+    /// On a DRPC: its `spec.kubeObjectProtection` as release 0.1.0 saw it. The field is inactive while it equals this.
+    pub const INACTIVE_KUBE_OBJECTS: &str = "ramendr.openshift.io/inactive-kube-object-protection";
     /// On a VRG: the cluster that was promoted in that epoch.
     pub const PRIMARY_CLUSTER: &str = "ramendr.openshift.io/primary-cluster";
     /// "true" on a VRG that a move is promoting, until the application is placed there. It may yet prove to lack PVCs.
@@ -80,10 +84,10 @@ pub mod annotations {
     pub const DIGEST: &str = "ramendr.openshift.io/digest";
     /// On the stored copy of a PV: its volume's handle on the other cluster.
     pub const DESTINATION_HANDLE: &str = "ramendr.openshift.io/destination-volume-handle";
-    /// On the stored copy of a VolumeGroupReplicationContent: its group's handle on the other cluster.
+    /// On a VolumeGroupReplicationContent that RamenDR has uploaded: its group's handle on the other cluster.
     pub const DESTINATION_GROUP_HANDLE: &str =
         "ramendr.openshift.io/destination-volume-group-handle";
-    /// On the same, if its spec has that handle already: the handle on the cluster that stored it.
+    /// On the stored copy of a VolumeGroupReplicationContent, whose spec is for the other cluster: its own group handle.
     pub const SOURCE_GROUP_HANDLE: &str = "ramendr.openshift.io/source-volume-group-handle";
     /// On a PVC or PV that RamenDR has uploaded.
     pub const ARCHIVED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-archived";

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use jiff::SignedDuration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -14,8 +15,10 @@ pub struct Knobs {
     pub vendors: BTreeMap<String, Vendor>,
     /// From a change of a ManifestWork to its application.
     pub work_delay: Duration,
-    /// From a change of an object to that of its ManagedClusterView. The real agent looks every 30 s.
+    /// The shortest time from a change of an object to that of its ManagedClusterView.
     pub view_delay: Duration,
+    /// Between two reads for each ManagedClusterView, in place of its `updateIntervalSeconds`.
+    pub view_interval: Option<Duration>,
     /// From the loss of a site to `ManagedClusterConditionAvailable=Unknown`.
     pub unknown_after: Duration,
     /// How long a VolumeAttachment outlives its last pod.
@@ -28,6 +31,7 @@ impl Default for Knobs {
             vendors: BTreeMap::new(),
             work_delay: Duration::ZERO,
             view_delay: Duration::from_millis(200),
+            view_interval: None,
             unknown_after: Duration::from_secs(15),
             detach: Duration::from_secs(1),
         }
@@ -49,6 +53,14 @@ pub struct Vendor {
     pub observed_generation: Option<bool>,
     /// Between two reports of `lastSyncTime`; zero is never. By default, the interval of the class.
     pub sync_every: Option<Duration>,
+    /// Added to the `lastSyncTime` that is reported. A negative one makes every sync look late.
+    pub clock_offset: SignedDuration,
+    /// A primary reports `Replicating=False` with this message and no new sync, as it does when it cannot mirror.
+    pub not_replicating: Option<String>,
+    /// A group of csi-addons that selects more claims keeps its members, and changes only its message.
+    pub max_group_claims: usize,
+    /// What the driver tells of the volumes' handles on the other site.
+    pub destination: Destination,
     /// Promotions fail with this message.
     pub fail_promote: Option<String>,
     /// Demotions fail with this message.
@@ -63,6 +75,17 @@ pub struct Vendor {
     pub maintenance: bool,
 }
 
+/// What a driver tells of the handles on the other site. The array uses the same on both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Destination {
+    /// Nothing: it lacks that capability.
+    Same,
+    /// That it does not know them yet.
+    Pending,
+    /// The handles.
+    Known,
+}
+
 impl Default for Vendor {
     fn default() -> Self {
         Self {
@@ -72,6 +95,10 @@ impl Default for Vendor {
             conditions: None,
             observed_generation: None,
             sync_every: None,
+            clock_offset: SignedDuration::ZERO,
+            not_replicating: None,
+            max_group_claims: 100,
+            destination: Destination::Same,
             fail_promote: None,
             fail_demote: None,
             invalid: None,

@@ -1,6 +1,7 @@
 //! How each PVC is replicated, by its StorageClass and the VRG's peer classes.
 
 use farshore_common::object::{annotation, find, label, name, path, text};
+use farshore_common::words::list_by;
 use farshore_ramen_api::meta::labels::{GROUP_REPLICATION_ID, REPLICATION_ID, STORAGE_ID};
 use farshore_ramen_api::meta::{annotations, global_vgr};
 use farshore_ramen_api::policy::PeerClass;
@@ -29,24 +30,33 @@ pub(super) struct Group<'a> {
     pub global: bool,
 }
 
-/// Classifies all PVCs or none: an application is protected completely. An error is a clause.
+/// A PVC that has no classes to be replicated by, and why.
+pub(super) type Unfit<'a> = (&'a Value, String);
+
+/// Classifies the PVCs. An error is a clause that says why those with classes cannot be protected together.
 pub(super) fn all<'a>(
     o: &'a Observed,
     claims: &[&'a Value],
-) -> Result<Vec<ClassifiedPvc<'a>>, String> {
-    let all = claims
+) -> Result<(Vec<ClassifiedPvc<'a>>, Vec<Unfit<'a>>), String> {
+    let (mut all, mut unfit) = (Vec::new(), Vec::new());
+    for claim in claims {
+        match one(o, claim) {
+            Ok(classified) => all.push(classified),
+            Err(why) => unfit.push((*claim, why)),
+        }
+    }
+    let (offloaded, others): (Vec<&ClassifiedPvc>, Vec<_>) = all
         .iter()
-        .map(|claim| one(o, claim))
-        .collect::<Result<Vec<_>, _>>()?;
-    let offloaded = |one: &ClassifiedPvc| one.group.is_some_and(|group| group.offloaded);
-    if all.iter().any(offloaded) && !all.iter().all(offloaded) {
-        return Err(
-            "invalid list of PVCs to protect, found a mix of offloaded and non-offloaded PVCs"
-                .into(),
-        );
+        .partition(|one| one.group.is_some_and(|group| group.offloaded));
+    if !offloaded.is_empty() && !others.is_empty() {
+        let [offloaded, others] =
+            [offloaded, others].map(|some| list_by(&some, |one| path(one.claim)));
+        return Err(format!(
+            "invalid list of PVCs to protect, found a mix of offloaded and non-offloaded PVCs (offloaded: {offloaded}; not offloaded: {others})"
+        ));
     }
     let Some(group) = o.global().map(str::to_owned).or_else(|| global(&all)) else {
-        return Ok(all);
+        return Ok((all, unfit));
     };
     for one in &all {
         match one.group.filter(|group| group.global) {
@@ -67,7 +77,7 @@ pub(super) fn all<'a>(
             Some(_) => {}
         }
     }
-    Ok(all)
+    Ok((all, unfit))
 }
 
 /// The shared VGR that these PVCs belong to.
@@ -77,10 +87,14 @@ pub(super) fn global(all: &[ClassifiedPvc]) -> Option<String> {
         .map(|group| global_vgr(group.id))
 }
 
-fn one<'a>(o: &'a Observed, claim: &'a Value) -> Result<ClassifiedPvc<'a>, String> {
-    let (pvc, class_name) = (path(claim), text(&claim["spec"]["storageClassName"]));
+/// Classifies a PVC. An error is a clause that follows its name.
+pub(super) fn one<'a>(o: &'a Observed, claim: &'a Value) -> Result<ClassifiedPvc<'a>, String> {
+    let class_name = text(&claim["spec"]["storageClassName"]);
+    if class_name.is_empty() {
+        return Err("it has no spec.storageClassName".into());
+    }
     let storage = find(&o.classes.storage, "", class_name)
-        .ok_or_else(|| format!("StorageClass {class_name:?} of PVC {pvc} does not exist"))?;
+        .ok_or_else(|| format!("StorageClass {class_name} does not exist"))?;
     let spec = &o.vrg.spec;
     let peers: &[PeerClass] = match (&spec.async_, &spec.sync) {
         (Some(replicated), _) => &replicated.peer_classes,
@@ -92,9 +106,7 @@ fn one<'a>(o: &'a Observed, claim: &'a Value) -> Result<ClassifiedPvc<'a>, Strin
         peer.storage_class_name == class_name && peer.storage_id.iter().any(|own| own == id)
     });
     if peer.is_none() && !peers.is_empty() {
-        return Err(format!(
-            "no peerClass has StorageClass {class_name} with storageid {id:?}, which PVC {pvc} uses"
-        ));
+        return Err(without_peer(o, storage, peers));
     }
     let plain = ClassifiedPvc {
         claim,
@@ -105,10 +117,17 @@ fn one<'a>(o: &'a Observed, claim: &'a Value) -> Result<ClassifiedPvc<'a>, Strin
     let Some(replicated) = &spec.async_ else {
         return Ok(plain);
     };
-    let choose = |kind, classes, key| {
-        choose(kind, classes, storage, replicated, key)
-            .map_err(|why| format!("{why}, for PVC {pvc}"))
-    };
+    // A PV that was made by hand may name any class.
+    if let Some(volume) = o.volume(claim).filter(|volume| {
+        !o.holds(claim) && volume["spec"]["csi"]["driver"] != storage["provisioner"]
+    }) {
+        return Err(format!(
+            "PV {} is not a volume of the CSI driver {}, which StorageClass {class_name} names",
+            name(volume),
+            text(&storage["provisioner"])
+        ));
+    }
+    let choose = |kind, classes, key| choose(kind, classes, storage, replicated, key);
     let Some(peer) = peer else {
         return Ok(ClassifiedPvc {
             class: Some(choose(VR_CLASS, &o.classes.replication, None)?),
@@ -117,13 +136,13 @@ fn one<'a>(o: &'a Observed, claim: &'a Value) -> Result<ClassifiedPvc<'a>, Strin
     };
     if peer.offloaded != is_offloaded(storage) {
         return Err(format!(
-            "mismatched peerClass offload support ({}) with current StorageClass ({class_name}) offload support ({}) for PVC ({pvc})",
+            "mismatched peerClass offload support ({}) with current StorageClass ({class_name}) offload support ({})",
             peer.offloaded, !peer.offloaded
         ));
     }
     if !peer.offloaded && peer.replication_id.is_empty() {
         return Err(format!(
-            "failed to find matching peerClass for PVC and VolSync is disabled: the storage does not replicate StorageClass {class_name} of PVC {pvc}"
+            "the storage does not replicate StorageClass {class_name}, and VolSync is not supported"
         ));
     }
     let class = (!peer.offloaded)
@@ -150,6 +169,25 @@ fn one<'a>(o: &'a Observed, claim: &'a Value) -> Result<ClassifiedPvc<'a>, Strin
         group,
         ..plain
     })
+}
+
+fn without_peer(o: &Observed, storage: &Value, peers: &[PeerClass]) -> String {
+    let (class, id) = (name(storage), label(storage, STORAGE_ID));
+    match peers.iter().find(|peer| peer.storage_class_name == class) {
+        _ if id.is_empty() => {
+            format!("no peerClass has StorageClass {class}, which lacks the label {STORAGE_ID}")
+        }
+        Some(peer) => format!(
+            "StorageClass {class} has the storageid {id}, but its peerClass has {}",
+            peer.storage_id.join(" and ")
+        ),
+        None if o.vrg.spec.sync.is_some() => format!(
+            "no peerClass has StorageClass {class}, so the clusters do not share it (use one DRPC and DRPolicy for shared and one for replicated storage)"
+        ),
+        None => format!(
+            "no peerClass has StorageClass {class}, so the clusters do not replicate it at this interval"
+        ),
+    }
 }
 
 /// The one class that fits. With `key`, it must share that label and its storage with the StorageClass.
@@ -186,13 +224,32 @@ fn choose<'a>(
         .collect();
     match (&fitting[..], &defaults[..]) {
         ([one], _) | (_, [one]) => Ok(one),
-        ([], _) => Err(format!(
-            "no {} found to match provisioner and schedule",
-            kind.kind
-        )),
+        ([], _) => {
+            let mut needs = vec![
+                format!("the provisioner {}", text(&storage["provisioner"])),
+                format!("the schedulingInterval {}", spec.scheduling_interval),
+            ];
+            let own = key.into_iter().flat_map(|key| [STORAGE_ID, key]);
+            needs.extend(own.map(|key| format!("the label {key}={}", label(storage, key))));
+            let selected = spec
+                .replication_class_selector
+                .match_labels
+                .iter()
+                .flatten();
+            needs.extend(selected.map(|(key, value)| {
+                format!("the label {key}={value} of replicationClassSelector")
+            }));
+            Err(format!(
+                "no {} found to match provisioner and schedule of StorageClass {} (it needs {})",
+                kind.kind,
+                name(storage),
+                needs.join(", ")
+            ))
+        }
         _ => Err(format!(
-            "multiple {}es found, and not exactly one has the annotation {}",
+            "multiple {}es found ({}), and not exactly one has the annotation {}",
             kind.kind,
+            list_by(&fitting, |class| name(class).into()),
             annotations::DEFAULT_CLASS
         )),
     }

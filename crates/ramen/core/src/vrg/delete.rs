@@ -1,20 +1,23 @@
 //! A VRG that is being deleted. Its PVCs stay; the replication ends, and what was stored of them goes.
 
 use farshore_common::meta::{self, annotation, path};
-use farshore_common::object::is_deleted;
+use farshore_common::object::{is_deleted, label, name};
 use farshore_common::words::{list, list_by};
-use farshore_common::{Note, Problem};
+use farshore_common::{Note, Problem, Seen};
 use farshore_ramen_api::conditions::{DATA_READY, GLOBAL_DELETION};
 use farshore_ramen_api::meta::annotations::LEAVE_GLOBAL_GROUP;
+use farshore_ramen_api::meta::labels::OWNER_NAME;
 use farshore_ramen_api::vrg::Role;
 use jiff::SignedDuration;
 use serde_json::Value;
 
 use super::pvc::{self, Volume};
-use super::replication::{self, ReplicationRef, Verdict, wants};
+use super::replication::{self, ReplicationRef, wants};
 use super::summary::{self, PvcState};
+use super::verdict::Verdict;
 use super::{POLL, Pass, Step, global, upload};
-use crate::{Write, stored};
+use crate::kinds::VGR_CONTENT;
+use crate::{Write, epoch, stored};
 
 /// How long a storage system in the middle of a transition, or an unreachable store, holds up the deletion.
 const DELETION_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
@@ -30,6 +33,7 @@ pub(super) fn run(pass: &mut Pass) {
     let released = release(pass, within_timeout);
     let left = released && forget(pass, within_timeout) && leave_group(pass);
     if left {
+        tidy(pass);
         pass.steps.push(Step::RemoveFinalizer);
         pass.notes
             .push(Note::normal("DeletionSuccess", "Deletion Success"));
@@ -42,7 +46,12 @@ pub(super) fn run(pass: &mut Pass) {
 fn release(pass: &mut Pass, within_timeout: bool) -> bool {
     let o = pass.o;
     let (mut lines, mut needed) = (Vec::new(), Vec::new());
-    for claim in o.members().filter(|claim| o.holds(claim)) {
+    // RamenDR labels the PVCs that it restores, and those of VolSync, without this finalizer.
+    let labelled = |claim: &Value| o.owns(claim) && !label(claim, OWNER_NAME).is_empty();
+    for claim in o
+        .members()
+        .filter(|claim| o.holds(claim) || labelled(claim))
+    {
         let unit = ReplicationRef::of_held(o, claim);
         let found = unit.find(o);
         let asked = |found: &Value| {
@@ -57,7 +66,7 @@ fn release(pass: &mut Pass, within_timeout: bool) -> bool {
                 needed.push(unit);
                 format!("{why}; waiting up to 2 minutes")
             }
-            Some(_) if o.global().is_none() => format!("{unit} is being deleted"),
+            Some(_) if !unit.is_shared(o) => format!("{unit} is being deleted"),
             _ => {
                 // In the middle of a move the PVC is deleted by GitOps, and this may be the only whole copy.
                 let volume = if o.is_home() {
@@ -103,8 +112,10 @@ fn forget(pass: &mut Pass, within_timeout: bool) -> bool {
     let what = format!("Cannot delete the S3 prefix {}/", path(&o.vrg.metadata));
     let by = format!("{} cannot be read", list(&unreadable));
     if within_timeout {
-        let advice = "After 2 minutes it is left behind. Check the DRClusters on the hub";
-        let problem = Problem::new(what, by).advise(advice);
+        let advice = "After 2 minutes it is left behind";
+        let problem = Problem::new(what, by)
+            .advise(advice)
+            .advise(o.check_profiles());
         pass.wait(DATA_READY, "Progressing", problem);
     } else if leaves(pass) {
         pass.notes.push(Note::warning(
@@ -113,6 +124,43 @@ fn forget(pass: &mut Pass, within_timeout: bool) -> bool {
         ));
     }
     !within_timeout
+}
+
+/// Removes what lies in stores that the spec no longer names, and contents that were restored for a group that never came
+/// to be. Nothing waits for these: after one failure they are named and left.
+fn tidy(pass: &mut Pass) {
+    let o = pass.o;
+    let failure = o.last_error.as_ref();
+    let prefix = |profile| {
+        format!(
+            "the prefix {}/ in S3 profile {profile}",
+            path(&o.vrg.metadata)
+        )
+    };
+    let mut left = Vec::new();
+    for (profile, seen) in &o.former_stores {
+        match (seen, failure) {
+            (Seen::Absent, _) => {}
+            (Seen::Present(copy), _) if (1..copy.epoch()).contains(&epoch(&o.vrg.metadata)) => {}
+            (Seen::Present(_), None) => pass.steps.push(Step::DeleteStored(profile.clone())),
+            (Seen::Unknown(why), _) | (_, Some(why)) => left.push((prefix(profile), why)),
+        }
+    }
+    let unbound = |content: &&Value| {
+        o.owns(content) && content["spec"]["volumeGroupReplicationRef"].is_null()
+    };
+    for content in o.contents.iter().filter(unbound) {
+        match failure {
+            None => pass.write([Write::delete(VGR_CONTENT, content)]),
+            Some(why) => left.push((format!("{} {}", VGR_CONTENT.kind, name(content)), why)),
+        }
+    }
+    for (what, why) in left {
+        let problem =
+            Problem::new(format!("Cannot delete {what}"), why).advise("Delete it manually");
+        pass.notes
+            .push(Note::warning("CleanupIncomplete", problem.to_string()));
+    }
 }
 
 /// Whether nothing but the deletion of the shared VGR keeps it.

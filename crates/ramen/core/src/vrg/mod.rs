@@ -8,7 +8,11 @@
 
 mod classify;
 mod delete;
+mod destination;
+mod foreign;
 mod global;
+pub mod kube_objects;
+mod localize;
 mod primary;
 mod pvc;
 mod replication;
@@ -18,27 +22,29 @@ mod summary;
 #[cfg(test)]
 mod tests;
 mod upload;
+mod verdict;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::conditions::{Truth, whole_second};
+use farshore_common::conditions::{self, Truth, whole_second};
 use farshore_common::meta::{self, annotation, label};
 use farshore_common::text::shell;
 
 use farshore_common::{Cause, Note, Problem, object, status_differs};
+use farshore_ramen_api::added::VrgAdded;
 use farshore_ramen_api::conditions::{
     AUTO_CLEANUP, CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
-    HOOKS_READY, KUBE_OBJECTS_READY, NO_CLUSTER_DATA_CONFLICT,
+    KUBE_OBJECTS_READY, NO_CLUSTER_DATA_CONFLICT, RECONCILED, STANDBY_READY,
 };
-use farshore_ramen_api::config::RamenConfig;
-use farshore_ramen_api::meta::{annotations, finalizers, labels};
+use farshore_ramen_api::config::{self, RamenConfig};
+use farshore_ramen_api::meta::{NO_S3, annotations, finalizers, labels};
 use farshore_ramen_api::vrg::{Role, State, VolumeReplicationGroupStatus};
 use farshore_ramen_api::{Action, VolumeReplicationGroup};
 pub use global::{Sibling, users};
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 use serde_json::Value;
 
 use super::peer_classes::Classes;
@@ -56,23 +62,27 @@ const POLL: Duration = Duration::from_secs(15);
 pub struct Observed {
     /// The VRG.
     pub vrg: VolumeReplicationGroup,
+    /// The rest of its status.
+    pub added: VrgAdded,
     /// Namespace of the operator.
     pub operator_namespace: String,
     /// Its settings.
     pub config: RamenConfig,
-    /// The PVCs in [`Self::namespaces`].
+    /// The PVCs in [`Self::namespaces`], and those elsewhere that [`Self::owned`] selects.
     pub claims: Vec<Value>,
     /// The cluster's classes, for a primary.
     pub classes: Classes,
     /// The stores, as far as [`Self::reads_stores`] says.
     pub stores: Stores,
+    /// The stores of [`Self::former_profiles`].
+    pub former_stores: Stores,
     /// The PVs of [`Self::volume_names`] that exist.
     pub volumes: Vec<Value>,
-    /// The VolumeReplications and VolumeGroupReplications in [`Self::namespaces`], or the shared one.
+    /// The VolumeReplications and VolumeGroupReplications in the namespaces that it has or had, and the shared one.
     pub replications: Vec<Value>,
     /// The VolumeGroupReplicationContents of those.
     pub contents: Vec<Value>,
-    /// The pods in [`Self::namespaces`], for a secondary that has PVCs.
+    /// The pods in the namespaces of its PVCs, for a secondary that has PVCs.
     pub pods: Vec<Value>,
     /// The VolumeAttachments of its PVs, likewise.
     pub attachments: Vec<Value>,
@@ -84,6 +94,8 @@ pub struct Observed {
     pub leaving: bool,
     /// Why the steps of the last decision failed.
     pub last_error: Option<Cause>,
+    /// Its Recipe and Velero's objects.
+    pub kube_objects: kube_objects::KubeObjects,
 }
 
 /// How much of the stores a decision needs.
@@ -116,6 +128,8 @@ pub enum Step {
     Store(String, Box<Stored>),
     /// Deletes what the store of this profile holds.
     DeleteStored(String),
+    /// For `kubeObjectProtection`. These come last, and are taken even if another step has failed.
+    KubeObjects(kube_objects::Step),
 }
 
 /// What follows.
@@ -123,6 +137,8 @@ pub enum Step {
 pub struct Decision {
     /// The status, to be written first.
     pub status: VolumeReplicationGroupStatus,
+    /// The rest of it.
+    pub added: VrgAdded,
     /// What to do then, in order.
     pub steps: Vec<Step>,
     /// Events.
@@ -136,11 +152,13 @@ impl Observed {
     pub fn new(vrg: VolumeReplicationGroup, operator_namespace: &str, config: RamenConfig) -> Self {
         Self {
             vrg,
+            added: VrgAdded::default(),
             operator_namespace: operator_namespace.into(),
             config,
             claims: Vec::new(),
             classes: Classes::default(),
             stores: Vec::new(),
+            former_stores: Vec::new(),
             volumes: Vec::new(),
             replications: Vec::new(),
             contents: Vec::new(),
@@ -150,6 +168,7 @@ impl Observed {
             group_users: Vec::new(),
             leaving: false,
             last_error: None,
+            kube_objects: Default::default(),
         }
     }
 
@@ -163,6 +182,32 @@ impl Observed {
             }
             _ => Vec::new(),
         }
+    }
+
+    /// What selects its PVCs there.
+    fn selector(&self) -> &LabelSelector {
+        self.recipe_selector()
+            .unwrap_or(&self.vrg.spec.pvc_selector)
+    }
+
+    /// The label selector for all that it has marked or made. None if its name does not fit a label.
+    pub fn owned(&self) -> Option<String> {
+        let (namespace, name) = meta::namespace_and_name(&self.vrg.metadata);
+        let keys = (labels::OWNER_NAMESPACE, labels::OWNER_NAME);
+        (name.len() <= 63).then(|| format!("{}={namespace},{}={name}", keys.0, keys.1))
+    }
+
+    /// The S3 profiles that it no longer names, once its deletion has come to empty them.
+    pub fn former_profiles(&self) -> Vec<String> {
+        let due = self.is_deleted() && self.is_home() && self.held().next().is_none();
+        let mut former = self.added.s3_profiles.clone();
+        former.retain(|profile| due && !self.vrg.spec.s3_profiles.contains(profile));
+        former
+    }
+
+    /// Whether it is a secondary that has nothing left to demote.
+    pub fn is_standby(&self) -> bool {
+        !self.is_primary() && !self.is_deleted() && self.held().next().is_none()
     }
 
     /// Name of the shared VGR, if it is one of a global group.
@@ -190,10 +235,12 @@ impl Observed {
     /// How much of the stores must be read, once the PVCs are.
     pub fn reads_stores(&self) -> Reading {
         match self.vrg.status.as_ref().and_then(|status| status.state) {
+            _ if !self.is_primary() && !self.is_deleted() && self.asks_stores() => Reading::Any,
             _ if !self.is_primary() => Reading::Nothing,
             _ if self.is_deleted() => Reading::All,
             _ if restore::is_needed(self) => Reading::Any,
             _ if self.awaits_application() => Reading::Nothing,
+            _ if self.is_recovering() && self.is_home() => Reading::Any,
             // Not before: a store that died with its site must not hold up the promotion.
             Some(State::Primary) => Reading::Heads,
             _ if self.is_vacated() => Reading::Heads,
@@ -201,9 +248,19 @@ impl Observed {
         }
     }
 
+    /// Whether a secondary must know whose a PVC is, or whether it could restore. A mere demotion waits for no store.
+    fn asks_stores(&self) -> bool {
+        let unchecked = self.vrg.status.as_ref().is_none_or(|status| {
+            status.observed_generation != self.vrg.metadata.generation
+                || conditions::get(&status.conditions, STANDBY_READY).is_some()
+        });
+        foreign::unheld(self).next().is_some() || (unchecked && self.is_standby())
+    }
+
     /// The PVs that must be read, once the stores are.
     pub fn volume_names(&self) -> BTreeSet<&str> {
         let stored = super::stored::newest(&self.stores)
+            .filter(|_| self.is_primary())
             .into_iter()
             .flat_map(|stored| stored.of(super::kinds::PERSISTENT_VOLUME_CLAIM));
         self.members()
@@ -214,20 +271,58 @@ impl Observed {
     }
 
     fn selects(&self, claim: &Value) -> bool {
-        object::matches(&self.vrg.spec.pvc_selector, claim)
+        self.namespaces().contains(&object::namespace(claim))
+            && self.has_volume(claim)
             && object::label(claim, labels::CREATED_BY_RAMEN) != "true"
             && object::label(claim, "app.kubernetes.io/created-by") != "volsync"
     }
 
     fn owns(&self, object: &Value) -> bool {
-        (
+        let owner = (
             object::label(object, labels::OWNER_NAMESPACE),
             object::label(object, labels::OWNER_NAME),
-        ) == meta::namespace_and_name(&self.vrg.metadata)
+        );
+        // Early releases of RamenDR set no labels.
+        let controls = |reference: &Value| {
+            reference["controller"] == true
+                && self.vrg.metadata.uid.as_deref() == Some(object::text(&reference["uid"]))
+        };
+        owner == meta::namespace_and_name(&self.vrg.metadata)
+            || object::items(&object["metadata"]["ownerReferences"]).any(controls)
     }
 
     fn holds(&self, claim: &Value) -> bool {
-        self.owns(claim) && object::has_finalizer(claim, finalizers::PVC)
+        // Whoever replaces a PVC's labels removes those of its owner.
+        let unlabelled = || object::label(claim, labels::OWNER_NAME).is_empty();
+        object::has_finalizer(claim, finalizers::PVC)
+            && (self.owns(claim) || (unlabelled() && self.selects(claim)))
+    }
+
+    /// The PVCs that it has marked.
+    pub fn held(&self) -> impl Iterator<Item = &Value> {
+        self.claims.iter().filter(|claim| self.holds(claim))
+    }
+
+    fn has_stores(&self) -> bool {
+        let profiles = &self.vrg.spec.s3_profiles;
+        profiles.iter().any(|profile| profile != NO_S3)
+    }
+
+    /// Whether a stored copy is known to come from this cluster.
+    fn has_written(&self, copy: &Stored) -> bool {
+        let here = annotation(&self.vrg.metadata, annotations::DESTINATION);
+        let mut from = copy.vrg.iter();
+        !here.is_empty()
+            && from.any(|vrg| annotation(&vrg.metadata, annotations::DESTINATION) == here)
+    }
+
+    /// Advice for a store that cannot be read. The hub has settings of its own, which may be right.
+    fn check_profiles(&self) -> String {
+        format!(
+            "Check the store, and on this cluster its profile in ConfigMap {}/{} and its Secret",
+            self.operator_namespace,
+            config::CLUSTER
+        )
     }
 
     fn volume(&self, claim: &Value) -> Option<&Value> {
@@ -262,6 +357,7 @@ impl Observed {
 struct Pass<'a> {
     o: &'a Observed,
     status: VolumeReplicationGroupStatus,
+    added: VrgAdded,
     report: Report,
     steps: Vec<Step>,
     notes: Vec<Note>,
@@ -275,7 +371,12 @@ impl Pass<'_> {
 
     /// Sets a condition to False. The hub quotes those that block an action and adds its own command, so they have none.
     fn wait(&mut self, type_: &str, reason: &str, problem: Problem) {
-        let message = with_last_error(problem, self.o.last_error.as_ref());
+        let error = self.o.last_error.as_ref();
+        let reason = match (reason, error) {
+            ("Progressing", Some(_)) => "Error",
+            _ => reason,
+        };
+        let message = with_last_error(problem, error);
         self.report.set(type_, false, reason, message);
     }
 }
@@ -288,6 +389,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     let mut pass = Pass {
         o,
         status: old.clone(),
+        added: o.added.clone(),
         report,
         steps: Vec::new(),
         notes: Vec::new(),
@@ -308,15 +410,13 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
             "Initializing VolumeReplicationGroup",
         );
     }
-    for type_ in [AUTO_CLEANUP, HOOKS_READY] {
-        pass.report
-            .set(type_, true, "Unused", "Recipes are not supported");
-    }
+    pass.report.set(
+        AUTO_CLEANUP,
+        true,
+        "Unused",
+        "Workloads are not removed by the operator",
+    );
     pass.report.unsupported(&[
-        (
-            "spec.kubeObjectProtection",
-            spec.kube_object_protection.is_some(),
-        ),
         (
             "spec.staticIPTranslationSpec",
             spec.static_ip_translation_spec.is_some(),
@@ -329,22 +429,29 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         ),
     ]);
     if o.is_deleted() {
-        delete::run(&mut pass);
+        if kube_objects::release(&mut pass) {
+            delete::run(&mut pass);
+        }
     } else if let Some(why) = fault(o) {
         pass.report.set(DATA_READY, false, "Error", why);
+        kube_objects::interrupt(&mut pass, "the spec of the VRG is invalid");
     } else {
         pass.steps.push(Step::AddFinalizer);
         pass.status.observed_epoch = Some(epoch(&o.vrg.metadata))
             .filter(|epoch| *epoch > 0)
             .or(old.observed_epoch);
         if o.is_primary() {
+            kube_objects::adopt(&mut pass);
             primary::run(&mut pass)
         } else {
             secondary::run(&mut pass)
         }
+        kube_objects::run(&mut pass);
     }
+    report_failure(&mut pass);
     let Pass {
         mut status,
+        mut added,
         report,
         steps,
         mut notes,
@@ -369,13 +476,70 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     }
     if status_differs(&old, &status) {
         status.last_update_time = Some(Time(whole_second(now)));
+        // Never by itself: the CRD of release 0.1.0 drops the field.
+        added.s3_profiles = profiles_so_far(o);
     }
     Decision {
         status,
+        added,
         steps,
         notes,
         requeue,
     }
+}
+
+/// Sets Reconciled. Not every step has a condition that waits for it.
+fn report_failure(pass: &mut Pass) {
+    let o = pass.o;
+    let mut present = o.vrg.metadata.finalizers.iter().flatten();
+    let finalized = present.any(|finalizer| finalizer == finalizers::VRG);
+    let mut steps = pass.steps.iter();
+    let pending = steps.any(|step| !finalized || *step != Step::AddFinalizer);
+    match o.last_error.as_ref().filter(|_| pending) {
+        Some(error) => pass.report.set(RECONCILED, false, "Error", failure(error)),
+        None => pass.report.remove(RECONCILED),
+    }
+}
+
+fn failure(error: &Cause) -> String {
+    format!("The cluster's operator cannot proceed: {error}")
+}
+
+/// The status of a VRG for which nothing can be decided, because a read has failed.
+pub fn unobserved(
+    vrg: &VolumeReplicationGroup,
+    error: &Cause,
+    now: Timestamp,
+) -> VolumeReplicationGroupStatus {
+    let old = vrg.status.clone().unwrap_or_default();
+    let mut report = Report::new(&old.conditions, vrg.metadata.generation, now);
+    report.set(RECONCILED, false, "Error", failure(error));
+    VolumeReplicationGroupStatus {
+        conditions: report.conditions,
+        ..old
+    }
+}
+
+/// The S3 profiles that may hold something of the VRG. A stored copy knows those from before they were recorded.
+fn profiles_so_far(o: &Observed) -> Vec<String> {
+    let copies = o.stores.iter().filter_map(|(_, seen)| seen.present());
+    let vrgs = copies.filter_map(|copy| copy.vrg.as_ref()).chain([&o.vrg]);
+    let named = vrgs.flat_map(|vrg| &vrg.spec.s3_profiles);
+    let all = BTreeSet::from_iter(named.chain(&o.added.s3_profiles));
+    all.into_iter().cloned().collect()
+}
+
+/// The first requirement of a selector that is invalid. Such a selector selects nothing, which would release every PVC.
+fn invalid_requirement(selector: &LabelSelector) -> Option<usize> {
+    let mut all = selector.match_expressions.iter().flatten();
+    all.position(|requirement| {
+        let has_values = requirement.values.iter().flatten().next().is_some();
+        match requirement.operator.as_str() {
+            "In" | "NotIn" => !has_values,
+            "Exists" | "DoesNotExist" => has_values,
+            _ => true,
+        }
+    })
 }
 
 /// Why nothing can be done with this spec.
@@ -400,7 +564,11 @@ fn fault(o: &Observed) -> Option<String> {
             "VolumeReplicationGroup is not in the admin namespace: spec.protectedNamespaces is allowed in namespace {:?} only",
             o.config.ramen_ops_namespace
         )
-    } else if meta::name(&o.vrg.metadata).len() > 63 {
+    } else if let Some(at) = invalid_requirement(&spec.pvc_selector) {
+        format!(
+            "spec.pvcSelector.matchExpressions[{at}] is invalid: use In or NotIn with values, or Exists or DoesNotExist without"
+        )
+    } else if o.owned().is_none() {
         "metadata.name exceeds the label limit of 63 characters. Recreate the VolumeReplicationGroup with a shorter name.".into()
     } else if spec.dry_run {
         "spec.dryRun is not supported, and nothing is promoted while it is set. Remove the field."

@@ -3,32 +3,24 @@
 use std::collections::BTreeMap;
 
 use farshore_common::Problem;
-use farshore_common::object::{has_finalizer, is_deleted, label, name, path, phase};
+use farshore_common::object::{has_finalizer, is_deleted, label, name, namespace, path, phase};
 use farshore_common::words::list_by;
-use farshore_ramen_api::conditions::{
-    CLUSTER_DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY, KUBE_OBJECTS_READY,
-    NO_CLUSTER_DATA_CONFLICT,
-};
+use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY};
 use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_api::vrg::{PvcGroup, Role};
 use serde_json::Value;
 
 use super::classify::{self, ClassifiedPvc};
 use super::pvc::{self, Volume};
-use super::replication::{self, ReplicationRef, Verdict};
+use super::replication::{self, ReplicationRef, group_of};
 use super::summary::{self, PvcState};
-use super::{Pass, Step, global, restore, upload};
-use crate::kinds::{VGR, VR};
+use super::verdict::Verdict;
+use super::{Observed, Pass, Step, destination, foreign, global, restore, upload};
+use crate::kinds::VGR;
 use crate::report::holds;
 
 pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;
-    pass.report.set(
-        KUBE_OBJECTS_READY,
-        true,
-        "Unused",
-        "Only PVs and PVCs are restored",
-    );
     let mut agreed = Ok(());
     if o.global().is_some() {
         pass.report.set(
@@ -39,11 +31,12 @@ pub(super) fn run(pass: &mut Pass) {
         );
         agreed = global::agree(pass, Role::Primary);
     }
+    let foreign = foreign::on_primary(pass);
     let restored = restore::run(pass);
     // The last data crosses with the demotion; there is nothing to prepare.
     pass.status.prepare_for_final_sync_complete = o.is_vacated();
     pass.status.final_sync_complete = o.vrg.spec.run_final_sync;
-    let ready = restored && replicate(pass, &agreed);
+    let ready = restored && replicate(pass, &agreed, foreign);
     if !restored {
         pass.report.set(
             DATA_READY,
@@ -54,7 +47,8 @@ pub(super) fn run(pass: &mut Pass) {
     }
     // A relocation waits for the stores while its siblings are secondary already, and so keep this one from being ready.
     let archives = ready || (restored && o.is_vacated());
-    if !archives || !upload::run(pass) {
+    let unknown = destination::report(pass);
+    if !archives || !upload::run(pass, unknown) {
         pass.report.set(
             CLUSTER_DATA_PROTECTED,
             false,
@@ -64,11 +58,19 @@ pub(super) fn run(pass: &mut Pass) {
     }
 }
 
-/// Returns whether all volumes are primary.
-fn replicate(pass: &mut Pass, agreed: &Result<(), String>) -> bool {
+/// Returns whether all volumes that can be replicated are primary.
+fn replicate<'a>(
+    pass: &mut Pass<'a>,
+    agreed: &Result<(), String>,
+    foreign: (Vec<&'a Value>, Option<Problem>),
+) -> bool {
     let o = pass.o;
-    let (claims, leaving) = select(pass);
-    let sorted = match classify::all(o, &claims) {
+    let (claims, leaving) = select(pass, foreign);
+    // A failover would not restore a PVC outside the VRG's namespaces, so it is not listed.
+    let (claims, outside): (Vec<_>, Vec<_>) = claims
+        .into_iter()
+        .partition(|claim| o.namespaces().contains(&namespace(claim)));
+    let (sorted, unfit) = match classify::all(o, &claims) {
         Ok(sorted) => sorted,
         Err(by) => {
             let classes = o.kubectl(
@@ -82,20 +84,35 @@ fn replicate(pass: &mut Pass, agreed: &Result<(), String>) -> bool {
         }
     };
     if let (None, Some(group)) = (o.global(), classify::global(&sorted)) {
-        pass.report.set(
-            DATA_READY,
-            false,
-            "Progressing",
+        let wait = Problem::new(
             format!("Joining group {group}"),
+            "the VRG is being labelled",
         );
+        pass.wait(DATA_READY, "Progressing", wait);
         pass.steps.push(Step::Join(group));
         return false;
     }
     let mut lines = Vec::new();
+    let mut needed = Vec::from_iter(
+        outside
+            .iter()
+            .map(|claim| ReplicationRef::of_held(o, claim)),
+    );
+    for (claim, why) in unfit {
+        let verdict = if o.holds(claim) {
+            needed.push(ReplicationRef::of_held(o, claim));
+            Verdict::Failed(why)
+        } else {
+            Verdict::Unreplicated(why)
+        };
+        lines.push(PvcState::held(pass, claim, verdict));
+    }
     let mut units = BTreeMap::<ReplicationRef, Vec<&ClassifiedPvc>>::new();
     for pvc in &sorted {
-        let unit = ReplicationRef::of(o, pvc.claim, pvc.group.map_or("", |group| group.id));
-        match hold(pass, pvc, &unit) {
+        let group = group(o, pvc);
+        let unit = ReplicationRef::of(o, pvc.claim, group);
+        needed.push(unit.clone());
+        match hold(pass, pvc.claim, group, &unit) {
             Err(verdict) => lines.push(PvcState::new(pass, pvc, verdict, None)),
             Ok(()) if o.vrg.spec.sync.is_some() => {
                 lines.push(PvcState::new(pass, pvc, Verdict::Synced, None))
@@ -110,6 +127,9 @@ fn replicate(pass: &mut Pass, agreed: &Result<(), String>) -> bool {
             let verdict = match agreed {
                 // What a PVC was told for an older spec says nothing of this one.
                 Err(why) if !was_ready(pass, pvc.claim) => Verdict::Waiting(why.clone()),
+                _ if verdict.is_reached() => unit
+                    .lacks(o, pvc.claim)
+                    .map_or_else(|| verdict.clone(), Verdict::Waiting),
                 _ => verdict.clone(),
             };
             lines.push(PvcState::new(pass, pvc, verdict, unit.find(o)));
@@ -120,14 +140,11 @@ fn replicate(pass: &mut Pass, agreed: &Result<(), String>) -> bool {
             });
         }
     }
-    let needed: Vec<ReplicationRef> = sorted
-        .iter()
-        .map(|pvc| ReplicationRef::of(o, pvc.claim, pvc.group.map_or("", |group| group.id)))
-        .collect();
     pass.write(replication::prune(o, &needed).0);
     for claim in leaving {
         let unit = ReplicationRef::of_held(o, claim);
-        if unit.kind != VR || unit.find(o).is_none() {
+        // csi-addons cannot delete a replication whose PVCs are gone.
+        if unit.is_shared(o) || needed.contains(&unit) || unit.find(o).is_none() {
             pass.write(pvc::release(o, claim, Volume::AsBefore));
         }
     }
@@ -147,40 +164,48 @@ fn replicate(pass: &mut Pass, agreed: &Result<(), String>) -> bool {
     summary::report(pass, lines, others.into_iter().collect())
 }
 
-/// The PVCs to protect, and those that leave protection.
-fn select<'a>(pass: &mut Pass<'a>) -> (Vec<&'a Value>, Vec<&'a Value>) {
+/// The PVCs to protect, and those that leave protection. Sets NoClusterDataConflict.
+fn select<'a>(
+    pass: &mut Pass<'a>,
+    (foreign, mut conflict): (Vec<&'a Value>, Option<Problem>),
+) -> (Vec<&'a Value>, Vec<&'a Value>) {
     let o = pass.o;
     let (mut stay, mut leave): (Vec<_>, Vec<_>) = o
         .members()
-        .filter(|claim| o.holds(claim) || !is_deleted(claim))
+        .filter(|claim| o.holds(claim) || !(is_deleted(claim) || foreign.contains(claim)))
         .partition(|claim| o.is_vacated() || (o.selects(claim) && !is_deleted(claim)));
-    if o.config.volume_unprotection_enabled || leave.is_empty() {
-        pass.report.set(
-            NO_CLUSTER_DATA_CONFLICT,
-            true,
-            "NoConflictDetected",
-            "No resource conflict",
+    if !o.config.volume_unprotection_enabled && !leave.is_empty() {
+        let names = list_by(&leave, |claim| path(claim));
+        let fact = format!("PVC {names} is deleted or no longer selected, but stays protected");
+        let edit = format!(
+            "-n {} edit configmap ramen-dr-cluster-operator-config",
+            o.operator_namespace
         );
-        return (stay, leave);
+        let problem = Problem::new(fact, "volumeUnprotectionEnabled is off")
+            .advise("To release the PVC, enable that setting or delete the VRG")
+            .run(o.kubectl(&edit));
+        conflict = Some(problem);
+        stay.append(&mut leave);
     }
-    let names = list_by(&leave, |claim| path(claim));
-    let fact = format!("PVC {names} is deleted or no longer selected, but stays protected");
-    let edit = format!(
-        "-n {} edit configmap ramen-dr-cluster-operator-config",
-        o.operator_namespace
-    );
-    let wait = Problem::new(fact, "volumeUnprotectionEnabled is off")
-        .advise("To release the PVC, enable that setting or delete the VRG")
-        .run(o.kubectl(&edit));
-    pass.wait(NO_CLUSTER_DATA_CONFLICT, "ClusterDataConflictPrimary", wait);
-    stay.append(&mut leave);
+    foreign::conflict(pass, "ClusterDataConflictPrimary", conflict);
     (stay, leave)
 }
 
+/// The replication group of a PVC; empty for none. A replication that exists is kept, whatever the classes say now:
+/// replacing it would delete the replica.
+fn group<'a>(o: &Observed, pvc: &ClassifiedPvc<'a>) -> &'a str {
+    let found = ReplicationRef::of_held(o, pvc.claim).find(o);
+    if o.global().is_none() && o.holds(pvc.claim) && found.is_some() {
+        label(pvc.claim, labels::CONSISTENCY_GROUP)
+    } else {
+        pvc.group.map_or("", |group| group.id)
+    }
+}
+
 /// Marks a PVC. An error says why it cannot be replicated yet.
-fn hold(pass: &mut Pass, pvc: &ClassifiedPvc, unit: &ReplicationRef) -> Result<(), Verdict> {
-    let (o, claim) = (pass.o, pvc.claim);
-    if has_finalizer(claim, finalizers::PVC) && !o.owns(claim) {
+fn hold(pass: &mut Pass, claim: &Value, group: &str, unit: &ReplicationRef) -> Result<(), Verdict> {
+    let o = pass.o;
+    if has_finalizer(claim, finalizers::PVC) && !o.holds(claim) {
         let owner = [labels::OWNER_NAMESPACE, labels::OWNER_NAME]
             .map(|key| label(claim, key))
             .join("/");
@@ -188,14 +213,21 @@ fn hold(pass: &mut Pass, pvc: &ClassifiedPvc, unit: &ReplicationRef) -> Result<(
             "PVC owned by another resource (VRG {owner})"
         )));
     }
-    if phase(claim) != "Bound" || o.volume(claim).is_none() {
-        return Err(Verdict::Waiting("PVC not bound yet".into()));
+    let volume = pvc::volume_name(claim);
+    match (phase(claim), o.volume(claim)) {
+        ("Bound", Some(_)) => {}
+        ("Lost", Some(_)) => {
+            return Err(Verdict::Failed(format!(
+                "its phase is Lost, because PV {volume} is not bound to it"
+            )));
+        }
+        ("Bound" | "Lost", None) => {
+            return Err(Verdict::Failed(format!("PV {volume} does not exist")));
+        }
+        _ => return Err(Verdict::Waiting("PVC not bound yet".into())),
     }
-    let writes = pvc::hold(
-        o,
-        claim,
-        pvc.group.map(|group| (group.id, unit.name.as_str())),
-    );
+    let group = (!group.is_empty()).then_some((group, unit.name.as_str()));
+    let writes = pvc::hold(o, claim, group);
     if writes.is_empty() {
         return Ok(());
     }
@@ -210,19 +242,30 @@ fn promote(
     agreed: &Result<(), String>,
 ) -> Verdict {
     let o = pass.o;
+    let own = label(pvc.claim, labels::CONSISTENCY_GROUP);
     let (write, verdict) = match unit.find(o) {
+        None if unit.existing(o).is_some() => {
+            return Verdict::Failed(format!("{unit} is not owned by this VRG"));
+        }
         None => (
             Some(unit.create(o, pvc)),
             Verdict::Waiting(format!("{unit} is not Primary yet")),
         ),
-        Some(found) if o.global().is_none() && !o.owns(found) => (
-            None,
-            Verdict::Failed(format!("{unit} is not owned by this VRG")),
-        ),
-        Some(found) => (
-            unit.request_role(found, Role::Primary, false),
-            unit.verdict(o, found, Role::Primary),
-        ),
+        Some(found) if !["", own].contains(&group_of(found)) => {
+            return Verdict::Failed(format!(
+                "{unit} is for the replication group {}, not {own}; the IDs of global groups must differ within their first 56 characters, and in more than case",
+                group_of(found)
+            ));
+        }
+        Some(found) => {
+            let verdict = match unit.verdict(o, found, Role::Primary) {
+                Verdict::Replicating => unit
+                    .late(pass, found)
+                    .map_or(Verdict::Replicating, Verdict::Degraded),
+                verdict => verdict,
+            };
+            (unit.request_role(found, Role::Primary, false), verdict)
+        }
     };
     match o.global() {
         None => pass.write(write),

@@ -10,6 +10,9 @@ use super::Observed;
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
 use crate::{Write, write};
 
+/// Prefix of csi-addons' finalizers and annotations on a PVC.
+pub(super) const CSI_ADDONS: &str = "replication.storage.openshift.io/";
+
 pub(super) fn volume_name(claim: &Value) -> &str {
     text(&claim["spec"]["volumeName"])
 }
@@ -26,12 +29,16 @@ pub(super) fn hold(o: &Observed, claim: &Value, group: Option<(&str, &str)>) -> 
     if let Some((id, vgr)) = group {
         wanted[labels::CONSISTENCY_GROUP] = json!(id);
         wanted[labels::VGR_OWNER] = json!(vgr);
+    } else {
+        // The label says which replication to look for.
+        wanted[labels::CONSISTENCY_GROUP] = Value::Null;
+        wanted[labels::VGR_OWNER] = Value::Null;
     }
     let labelled = wanted
         .as_object()
         .into_iter()
         .flatten()
-        .all(|(key, value)| value == label(claim, key));
+        .all(|(key, value)| text(value) == label(claim, key));
     let marks = json!({"metadata": {
         "labels": wanted,
         "annotations": {annotations::PROTECTED: "protected"},
@@ -65,22 +72,39 @@ pub(super) enum Volume {
     Kept,
 }
 
-/// Takes all marks from a PVC.
+/// Takes all marks from a PVC, also those that RamenDR has left.
 pub(super) fn release(o: &Observed, claim: &Value, volume: Volume) -> Vec<Write> {
-    let retained = o.volume(claim).filter(|pv| {
-        volume == Volume::AsBefore && !annotation(pv, annotations::RETAINED).is_empty()
-    });
-    let as_before = json!({"metadata": {"annotations": {annotations::RETAINED: null}}, "spec": {"persistentVolumeReclaimPolicy": "Delete"}});
+    let ours = [finalizers::PVC, finalizers::VOLSYNC_PVC];
+    let others = items(&claim["metadata"]["finalizers"]).filter(|f| !ours.contains(&text(f)));
     let unmarked = json!({"metadata": {
-        "labels": {labels::OWNER_NAMESPACE: null, labels::OWNER_NAME: null, labels::CONSISTENCY_GROUP: null},
-        "annotations": {annotations::PROTECTED: null},
-        "finalizers": write::finalizers(claim, finalizers::PVC, false),
+        "labels": {labels::OWNER_NAMESPACE: null, labels::OWNER_NAME: null, labels::CONSISTENCY_GROUP: null, labels::VGR_OWNER: null},
+        "annotations": {annotations::PROTECTED: null, annotations::RESTORED: null, annotations::ARCHIVED: null},
+        "finalizers": Vec::from_iter(others),
     }});
-    let policy = retained.map(|pv| Write::patch(PERSISTENT_VOLUME, pv, as_before));
-    policy
+    let as_before = o.volume(claim).filter(|_| volume == Volume::AsBefore);
+    as_before
+        .and_then(unmark)
         .into_iter()
         .chain([Write::patch(PERSISTENT_VOLUME_CLAIM, claim, unmarked)])
         .collect()
+}
+
+fn unmark(volume: &Value) -> Option<Write> {
+    let has = |key: &&str| !annotation(volume, key).is_empty();
+    let marks = [
+        annotations::RETAINED,
+        annotations::RESTORED,
+        annotations::ARCHIVED,
+        annotations::DESTINATION_HANDLE,
+    ];
+    let mut patch = Value::Null;
+    for key in marks.into_iter().filter(has) {
+        patch["metadata"]["annotations"][key] = Value::Null;
+    }
+    if has(&annotations::RETAINED) {
+        patch["spec"]["persistentVolumeReclaimPolicy"] = json!("Delete");
+    }
+    (!patch.is_null()).then(|| Write::patch(PERSISTENT_VOLUME, volume, patch))
 }
 
 /// Lets a deleted PVC go, so that it can be made again. csi-addons holds it too, for as long as it is replicated; ending that
@@ -88,8 +112,7 @@ pub(super) fn release(o: &Observed, claim: &Value, volume: Volume) -> Vec<Write>
 pub(super) fn make_way(claim: &Value) -> Option<Write> {
     let all = || items(&claim["metadata"]["finalizers"]);
     let holds = |finalizer: &&Value| {
-        *finalizer == finalizers::PVC
-            || text(finalizer).starts_with("replication.storage.openshift.io/")
+        *finalizer == finalizers::PVC || text(finalizer).starts_with(CSI_ADDONS)
     };
     let others: Vec<&Value> = all().filter(|finalizer| !holds(finalizer)).collect();
     all().find(holds).map(|_| {

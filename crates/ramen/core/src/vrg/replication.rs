@@ -1,11 +1,12 @@
-//! A VolumeReplication or VolumeGroupReplication: which one a PVC has, what it is made of, and what its status means.
+//! A VolumeReplication or VolumeGroupReplication: which one a PVC has, and what it is made of.
 
 use farshore_common::meta;
-use farshore_common::object::{is_deleted, items, label, name, namespace, text};
+use farshore_common::object::{is_deleted, label, name, namespace, text};
 use farshore_ramen_api::API_VERSION;
-use farshore_ramen_api::meta::{UNSCHEDULED, labels, own_vgr};
+use farshore_ramen_api::meta::{labels, own_vgr};
 use farshore_ramen_api::vrg::Role;
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 
 use super::classify::ClassifiedPvc;
 use super::{Observed, pvc};
@@ -26,33 +27,6 @@ impl std::fmt::Display for ReplicationRef {
     }
 }
 
-/// How far the volumes of a replication are.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) enum Verdict {
-    /// Not in the desired state yet, for this reason.
-    Waiting(String),
-    /// They do not get there, for this reason.
-    Failed(String),
-    /// Primary, and not replicated, for this reason.
-    Degraded(String),
-    /// In that state, and data is on its way.
-    Replicating,
-    /// In that state, and both sides have the same.
-    Synced,
-    /// In that state, says a provider that tells no more.
-    ProviderManaged,
-}
-
-impl Verdict {
-    pub fn is_reached(&self) -> bool {
-        !matches!(self, Self::Waiting(_) | Self::Failed(_))
-    }
-
-    pub fn is_protected(&self) -> bool {
-        matches!(self, Self::Synced | Self::ProviderManaged)
-    }
-}
-
 impl ReplicationRef {
     /// The shared VGR.
     pub fn shared(o: &Observed) -> Option<Self> {
@@ -61,6 +35,10 @@ impl ReplicationRef {
             namespace: o.operator_namespace.clone(),
             name: o.global()?.into(),
         })
+    }
+
+    pub fn is_shared(&self, o: &Observed) -> bool {
+        Self::shared(o).as_ref() == Some(self)
     }
 
     /// The replications that are the VRG's own.
@@ -84,12 +62,33 @@ impl ReplicationRef {
                 namespace,
                 name: name(claim).into(),
             },
-            id => Self {
-                kind: VGR,
-                namespace,
-                name: own_vgr(id, meta::name(&o.vrg.metadata)),
-            },
+            id => Self::of_group(o, claim, id),
         })
+    }
+
+    /// A VGR keeps the name that it has. A new one gets RamenDR's name, which is cut at 63 characters, unless that is taken.
+    fn of_group(o: &Observed, claim: &Value, id: &str) -> Self {
+        let named = |name: &str| Self {
+            kind: VGR,
+            namespace: namespace(claim).into(),
+            name: name.into(),
+        };
+        let is_it = |found: &Value| o.owns(found) && group_of(found) == id;
+        let mut here = o.replications.iter();
+        if let Some(found) = here.find(|vgr| namespace(vgr) == namespace(claim) && is_it(vgr)) {
+            return named(name(found));
+        }
+        let usual = named(&own_vgr(id, meta::name(&o.vrg.metadata)));
+        let digest = Sha256::digest(format!("{}/{id}", meta::path(&o.vrg.metadata)));
+        let digest = format!("{digest:x}");
+        let start: String = usual.name.chars().take(54).collect();
+        let unique = format!("{}-{digest:.8}", start.trim_end_matches(['-', '.']));
+        // The label has come from the other cluster, where a vendor may expect the same name.
+        if usual.existing(o).is_some() || label(claim, labels::VGR_OWNER) == unique {
+            named(&unique)
+        } else {
+            usual
+        }
     }
 
     /// The replication of a PVC that is held. Its labels tell, whatever has become of the classes since.
@@ -97,7 +96,14 @@ impl ReplicationRef {
         Self::of(o, claim, label(claim, labels::CONSISTENCY_GROUP))
     }
 
+    /// The object, if this VRG may write it.
     pub fn find<'a>(&self, o: &'a Observed) -> Option<&'a Value> {
+        self.existing(o)
+            .filter(|found| o.owns(found) || self.is_shared(o))
+    }
+
+    /// The object of this name, whoever owns it.
+    pub fn existing<'a>(&self, o: &'a Observed) -> Option<&'a Value> {
         o.replications.iter().find(|found| {
             found["kind"] == self.kind.kind
                 && namespace(found) == self.namespace
@@ -117,7 +123,7 @@ impl ReplicationRef {
                 let mut selector = if group.offloaded {
                     json!({})
                 } else {
-                    json!(o.vrg.spec.pvc_selector)
+                    json!(o.selector())
                 };
                 selector["matchLabels"][labels::CONSISTENCY_GROUP] = json!(group.id);
                 let mut spec = json!({"volumeGroupReplicationClassName": name(group.class), "external": group.offloaded, "source": {"selector": selector}});
@@ -156,83 +162,11 @@ impl ReplicationRef {
         let patch = json!({"spec": {"replicationState": role, "autoResync": resync}});
         (differs && !is_deleted(found)).then(|| Write::patch(self.kind, found, patch))
     }
+}
 
-    /// What its status says of this role.
-    pub fn verdict(&self, o: &Observed, found: &Value, role: Role) -> Verdict {
-        let (status, generation) = (&found["status"], &found["metadata"]["generation"]);
-        let said = |otherwise: &str, message: &Value| match text(message) {
-            "" => format!("{self} {otherwise}"),
-            message => format!("{self} {otherwise} ({message})"),
-        };
-        let not_yet = said(
-            &format!("is not {} yet", role.achieved()),
-            &status["message"],
-        );
-        if is_deleted(found) {
-            return Verdict::Waiting(format!("{self} is being deleted"));
-        }
-        let provider_managed = o.global().is_some()
-            && o.vrg
-                .spec
-                .async_
-                .as_ref()
-                .is_some_and(|spec| spec.scheduling_interval == UNSCHEDULED);
-        // A provider that vouches need not tell the generation. Where it does, an old answer is none.
-        let answered = status["observedGeneration"] == *generation
-            || (provider_managed && status["observedGeneration"].as_i64().unwrap_or(0) == 0);
-        let arrived = status["state"] == role.achieved().as_str();
-        if wants(found, role) && !answered && arrived && status["observedGeneration"].is_null() {
-            return Verdict::Waiting(format!(
-                "{self} reports no observedGeneration; its state alone is accepted only in a global group with interval {UNSCHEDULED}"
-            ));
-        }
-        if !wants(found, role) || !answered {
-            return Verdict::Waiting(not_yet);
-        }
-        if provider_managed && arrived {
-            return Verdict::ProviderManaged;
-        }
-        let condition = |type_: &str| {
-            items(&status["conditions"])
-                .find(|c| c["type"] == type_ && c["observedGeneration"] == *generation)
-        };
-        let is = |type_, truth: &str| condition(type_).is_some_and(|c| c["status"] == truth);
-        let checks: &[&str] = if role == Role::Primary {
-            &["Validated", "Completed"]
-        } else {
-            &["Completed"]
-        };
-        if let Some(failed) = checks
-            .iter()
-            .filter_map(|type_| condition(type_))
-            .find(|c| c["status"] == "False")
-        {
-            let message = failed
-                .get("message")
-                .filter(|message| *message != "")
-                .unwrap_or(&status["message"]);
-            return Verdict::Failed(said(&format!("cannot become {}", role.achieved()), message));
-        }
-        match role {
-            _ if condition("Completed").is_none() && arrived => {
-                Verdict::Waiting(format!("{self} reports no condition Completed"))
-            }
-            _ if !is("Completed", "True") => Verdict::Waiting(not_yet),
-            Role::Primary if is("Degraded", "True") => {
-                Verdict::Degraded(said("is degraded", &status["message"]))
-            }
-            Role::Primary => Verdict::Replicating,
-            Role::Secondary if is("Resyncing", "True") && is("Degraded", "True") => {
-                Verdict::Replicating
-            }
-            Role::Secondary if is("Resyncing", "False") && is("Degraded", "False") && arrived => {
-                Verdict::Synced
-            }
-            Role::Secondary => {
-                Verdict::Waiting(said("is demoted but not in sync", &status["message"]))
-            }
-        }
-    }
+/// The replication group whose PVCs a VGR selects.
+pub(super) fn group_of(vgr: &Value) -> &str {
+    text(&vgr["spec"]["source"]["selector"]["matchLabels"][labels::CONSISTENCY_GROUP])
 }
 
 /// Whether its spec asks for this role.

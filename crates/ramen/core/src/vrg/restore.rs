@@ -3,17 +3,20 @@
 
 use farshore_common::Problem;
 use farshore_common::conditions::{self, whole_second};
-use farshore_common::object::{find, is_deleted, name, namespace, path, text};
+use farshore_common::object::{
+    find, has_finalizer, is_deleted, label, name, namespace, path, text,
+};
 use farshore_common::words::list;
 use farshore_ramen_api::conditions::CLUSTER_DATA_READY;
-use farshore_ramen_api::meta::{annotations, finalizers};
+use farshore_ramen_api::meta::finalizers;
+use farshore_ramen_api::meta::labels::CONSISTENCY_GROUP;
 use farshore_ramen_api::vrg::State;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde_json::{Value, json};
 
-use super::replication::ReplicationRef;
-use super::{Observed, POLL, Pass, pvc};
+use super::replication::{ReplicationRef, group_of};
+use super::{Observed, POLL, Pass, classify, localize, pvc};
 use crate::Write;
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT};
 use crate::stored::{self, Stored};
@@ -21,17 +24,9 @@ use crate::stored::{self, Stored};
 /// A PVC that is deleted within this time after a move is restored again: GitOps may be late in removing an application
 /// whose relocation was called off.
 const LATE_REMOVAL: SignedDuration = SignedDuration::from_mins(2);
-/// A PV's references to Secrets, and what a StorageClass calls each.
-const SECRETS: [(&str, &str); 5] = [
-    ("nodeStageSecretRef", "node-stage"),
-    ("nodePublishSecretRef", "node-publish"),
-    ("nodeExpandSecretRef", "node-expand"),
-    ("controllerPublishSecretRef", "controller-publish"),
-    ("controllerExpandSecretRef", "controller-expand"),
-];
 
 /// The last restore, unless the application has been taken away since.
-fn last(o: &Observed) -> Option<&Condition> {
+pub(super) fn last(o: &Observed) -> Option<&Condition> {
     let status = o.vrg.status.as_ref()?;
     let called_off = status.prepare_for_final_sync_complete && !o.is_vacated();
     conditions::get(&status.conditions, CLUSTER_DATA_READY)
@@ -88,7 +83,10 @@ pub(super) fn run(pass: &mut Pass) -> bool {
         _ if unreadable.is_empty() => &nothing,
         _ => {
             pass.requeue = POLL;
-            let next = "Retrying every 15 s. If a site is permanently lost, delete its DRCluster to drop its profile";
+            let next = &format!(
+                "{}. If a site is permanently lost, delete its DRCluster to drop its profile",
+                o.check_profiles()
+            );
             return fail(
                 pass,
                 format!(
@@ -109,24 +107,24 @@ pub(super) fn run(pass: &mut Pass) -> bool {
         }
     }
     if !conflicts.is_empty() {
-        return fail(
-            pass,
-            list(&conflicts),
-            "Nothing is overwritten. Delete the conflicting object to continue",
-        );
+        let next = "Nothing is overwritten. Find out who uses a conflicting object; the restore continues when its name is free";
+        return fail(pass, list(&conflicts), next);
     }
     if !coming.is_empty() {
         let wait = Problem::new("Restoring PVs/PVCs", list(&coming));
         pass.wait(CLUSTER_DATA_READY, "Progressing", wait);
         return false;
     }
-    if last(o).is_none() && groups(pass, stored) {
-        let wait = Problem::new(
-            "Restoring VolumeGroupReplications",
-            "they are being created",
-        );
-        pass.wait(CLUSTER_DATA_READY, "Progressing", wait);
-        return false;
+    if last(o).is_none() {
+        match groups(pass, stored) {
+            Ok(()) => {}
+            Err(NotRestored::Conflict(why)) => return fail(pass, why, "Correct its classes"),
+            Err(NotRestored::Coming(why)) => {
+                let wait = Problem::new("Restoring VolumeGroupReplications", why);
+                pass.wait(CLUSTER_DATA_READY, "Progressing", wait);
+                return false;
+            }
+        }
     }
     let message = match claims.len() {
         0 => "Nothing to restore".into(),
@@ -177,13 +175,19 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), NotRestore
         // The hub misses the PVC, and asks a person.
         None if o.awaits_application() => return Ok(()),
         None => {
+            let mut stores = o.stores.iter();
+            let profile = stores.rfind(|(_, seen)| seen.present() == Some(stored));
             return Err(NotRestored::Conflict(format!(
-                "the store has PVC {pvc} without its PV {pv}"
+                "S3 profile {} has PVC {pvc}, but its PV {pv} is missing or corrupt",
+                profile.map_or("", |(profile, _)| profile)
             )));
         }
     };
     match o.volume(claim) {
-        None => pass.write([Write::create(PERSISTENT_VOLUME, localised(o, wanted))]),
+        None => pass.write([Write::create(
+            PERSISTENT_VOLUME,
+            localize::volume(o, stored, wanted),
+        )]),
         Some(volume) => {
             let bound = &volume["spec"]["claimRef"];
             if (text(&bound["namespace"]), text(&bound["name"])) != (namespace(claim), name(claim))
@@ -223,77 +227,57 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), NotRestore
         Some(_) if o.volume(claim).is_some() => Ok(()),
         Some(_) => Err(NotRestored::Coming(format!("PV {pv} is being created"))),
         None => {
-            let mut claim = claim.clone();
-            claim["metadata"]["annotations"][annotations::RESTORED] = json!("True");
-            claim["metadata"]["finalizers"] = json!([finalizers::PVC]);
+            let claim = localize::claim(claim);
             pass.write([Write::create(PERSISTENT_VOLUME_CLAIM, claim)]);
             Err(NotRestored::Coming(format!("PVC {pvc} is being created")))
         }
     }
 }
 
-/// A stored PV as this cluster reaches its volume.
-fn localised(o: &Observed, stored: &Value) -> Value {
-    let mut volume = stored.clone();
-    volume["metadata"]["annotations"][annotations::RESTORED] = json!("True");
-    let there = volume["metadata"]["annotations"]
-        .as_object_mut()
-        .and_then(|all| all.remove(annotations::DESTINATION_HANDLE));
-    let bound = &stored["spec"]["claimRef"];
-    volume["spec"]["claimRef"] = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": bound["namespace"], "name": bound["name"]});
-    let class = find(
-        &o.classes.storage,
-        "",
-        text(&stored["spec"]["storageClassName"]),
-    );
-    let parameters = class.map_or(&Value::Null, |class| &class["parameters"]);
-    let Some(csi) = volume["spec"].get_mut("csi") else {
-        return volume;
-    };
-    if let Some(there) = there {
-        csi["volumeHandle"] = there;
-    }
-    if let Some(id) = parameters.get("clusterID") {
-        csi["volumeAttributes"]["clusterID"] = id.clone();
-    }
-    for (field, purpose) in SECRETS {
-        let [name, namespace] = ["name", "namespace"]
-            .map(|part| text(&parameters[format!("csi.storage.k8s.io/{purpose}-secret-{part}")]));
-        // A template was filled in for this volume already.
-        if [name, namespace]
-            .iter()
-            .all(|part| !part.is_empty() && !part.contains('$'))
-        {
-            csi[field] = json!({"name": name, "namespace": namespace});
-        }
-    }
-    volume
-}
-
-/// Makes the groups that csi-addons knows by a handle. Returns whether one was missing.
-fn groups(pass: &mut Pass, stored: &Stored) -> bool {
-    let (o, before) = (pass.o, pass.steps.len());
-    for vgr in stored
-        .of(VGR)
-        .filter(|vgr| o.global().is_none() && o.namespaces().contains(&namespace(vgr)))
-    {
-        let unit = ReplicationRef {
-            kind: VGR,
-            namespace: namespace(vgr).into(),
-            name: name(vgr).into(),
+/// Makes the groups that csi-addons knows by a handle. An error says which is not there yet.
+fn groups(pass: &mut Pass, stored: &Stored) -> Result<(), NotRestored> {
+    let (o, mut coming) = (pass.o, Vec::new());
+    for vgr in stored.of(VGR).filter(|_| o.global().is_none()) {
+        let id = group_of(vgr);
+        let is_member = |claim: &&Value| {
+            namespace(claim) == namespace(vgr) && label(claim, CONSISTENCY_GROUP) == id
         };
-        if unit.find(o).is_none() {
-            let contents = stored.of(VGR_CONTENT).filter(|content| {
-                vgr["spec"]["volumeGroupReplicationContentName"] == name(content)
-            });
-            // Release 0.1.0 stored a part of the reference.
-            let contents = contents.cloned().map(stored::unbound);
-            pass.write(contents.map(|content| Write::create(VGR_CONTENT, content)));
-            pass.write([Write::create(
-                VGR,
-                json!({"metadata": unit.metadata(o), "spec": vgr["spec"]}),
-            )]);
+        // A leftover PVC has lost its labels, so the stored one is asked.
+        let member = stored.of(PERSISTENT_VOLUME_CLAIM).find(is_member);
+        let Some(claim) = member.filter(|claim| o.namespaces().contains(&namespace(claim))) else {
+            continue;
+        };
+        let unit = ReplicationRef::of(o, claim, id);
+        match unit.find(o) {
+            // Its successor must get the handle too.
+            Some(found) if is_deleted(found) => {
+                coming.push(format!("the old {unit} is still being deleted"));
+            }
+            Some(_) => {}
+            None => {
+                let member = classify::one(o, claim)
+                    .map_err(|why| NotRestored::Conflict(format!("PVC {}: {why}", path(claim))))?;
+                // csi-addons would remove from the group each volume whose PVC it does not find by the label.
+                let members = stored.of(PERSISTENT_VOLUME_CLAIM).filter(is_member);
+                let live = members.filter_map(|one| find(&o.claims, namespace(one), name(one)));
+                for claim in
+                    live.filter(|claim| o.selects(claim) && !has_finalizer(claim, finalizers::PVC))
+                {
+                    pass.write(pvc::hold(o, claim, Some((id, unit.name.as_str()))));
+                }
+                let wanted = &vgr["spec"]["volumeGroupReplicationContentName"];
+                let contents = stored.of(VGR_CONTENT).filter(|one| wanted == name(one));
+                let contents = contents.map(|one| localize::content(o, stored, one, &member));
+                pass.write(contents.map(|content| Write::create(VGR_CONTENT, content)));
+                let spec = localize::group_spec(vgr, &member);
+                let manifest = json!({"metadata": unit.metadata(o), "spec": spec});
+                pass.write([Write::create(VGR, manifest)]);
+                coming.push(format!("{unit} is being created"));
+            }
         }
     }
-    pass.steps.len() > before
+    match coming[..] {
+        [] => Ok(()),
+        _ => Err(NotRestored::Coming(list(&coming))),
+    }
 }

@@ -3,22 +3,23 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::object::{is_deleted, items, name, namespace, path};
-use farshore_common::words::list_by;
+use farshore_common::object::{is_deleted, items, path};
+use farshore_common::words::list;
 use farshore_common::{Problem, conditions};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY,
-    KUBE_OBJECTS_READY, NO_CLUSTER_DATA_CONFLICT,
+    STANDBY_READY,
 };
 use farshore_ramen_api::vrg::Role;
 use serde_json::Value;
 
 use super::pvc::{self, Volume};
-use super::replication::{ReplicationRef, Verdict, wants};
+use super::replication::{ReplicationRef, wants};
 use super::summary::{self, PvcState};
-use super::{Observed, Pass, Step, global};
-use crate::Write;
+use super::verdict::Verdict;
+use super::{Observed, POLL, Pass, Step, foreign, global};
+use crate::{Write, stored};
 
 pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;
@@ -27,12 +28,6 @@ pub(super) fn run(pass: &mut Pass) {
         true,
         "Unused",
         "PV and PVC restore skipped as Secondary",
-    );
-    pass.report.set(
-        KUBE_OBJECTS_READY,
-        true,
-        "Unused",
-        "k8s resource restore skipped as Secondary",
     );
     pass.report.set(
         CLUSTER_DATA_PROTECTED,
@@ -45,6 +40,8 @@ pub(super) fn run(pass: &mut Pass) {
     pass.status.last_group_sync_bytes = None;
     pass.status.pvcgroups.clear();
 
+    check_stores(pass);
+    let foreign = foreign::on_secondary(pass);
     let (held, left): (Vec<&Value>, Vec<&Value>) = o.members().partition(|claim| o.holds(claim));
     let mut units = BTreeMap::<ReplicationRef, Vec<&Value>>::new();
     for claim in held {
@@ -57,9 +54,10 @@ pub(super) fn run(pass: &mut Pass) {
     for unit in ReplicationRef::owned(o) {
         units.entry(unit).or_default();
     }
-    let shared = ReplicationRef::shared(o).map(|unit| demote_shared(pass, &unit));
+    let shared = ReplicationRef::shared(o).map(|unit| demote_shared(pass, &unit, &foreign));
     let (mut lines, mut orphans) = (Vec::new(), Vec::new());
     for (unit, claims) in &units {
+        let shared = shared.clone().filter(|_| unit.is_shared(o));
         let verdict = shared.clone().unwrap_or_else(|| demote(pass, unit, claims));
         // A VRG's own replication is deleted first: the PVC is what finds it again.
         let done = verdict.is_protected() && (shared.is_some() || unit.find(o).is_none());
@@ -94,6 +92,7 @@ pub(super) fn run(pass: &mut Pass) {
 
     let used = left
         .iter()
+        .filter(|claim| !foreign.contains(claim))
         .filter_map(|claim| Some(format!("PVC {}: {}", path(claim), busy(o, claim)?)));
     let ready = summary::report(pass, lines, used.chain(orphans).collect());
     if let Some(unit) = ReplicationRef::shared(o)
@@ -106,12 +105,27 @@ pub(super) fn run(pass: &mut Pass) {
             format!("{unit} is resyncing"),
         );
     }
-    name_leftovers(
-        pass,
-        left.into_iter()
-            .filter(|claim| !is_deleted(claim))
-            .collect(),
+}
+
+/// Sets StandbyReady, if the stores were read. A promotion needs one of them.
+fn check_stores(pass: &mut Pass) {
+    let o = pass.o;
+    let unreadable = stored::unreadable(&o.stores);
+    if o.stores.is_empty() && o.has_stores() {
+        return;
+    }
+    if unreadable.is_empty() || unreadable.len() < o.stores.len() {
+        return pass.report.remove(STANDBY_READY);
+    }
+    let by = format!("{} cannot be read", list(&unreadable));
+    let problem = Problem::new("This cluster could not restore the PVs and PVCs", by);
+    pass.report.set(
+        STANDBY_READY,
+        false,
+        "Error",
+        problem.advise(o.check_profiles()),
     );
+    pass.requeue = POLL;
 }
 
 /// Why a PVC keeps its volume from being demoted.
@@ -170,10 +184,11 @@ fn demote(pass: &mut Pass, unit: &ReplicationRef, claims: &[&Value]) -> Verdict 
 }
 
 /// Says whether the VRG's PVCs are in use, and demotes the shared VGR when no VRG's are. It is never made or deleted here
-fn demote_shared(pass: &mut Pass, unit: &ReplicationRef) -> Verdict {
+fn demote_shared(pass: &mut Pass, unit: &ReplicationRef, foreign: &[&Value]) -> Verdict {
     let o = pass.o;
     let agreed = global::agree(pass, Role::Secondary);
-    let own = match o.members().find(|claim| busy(o, claim).is_some()) {
+    let mut claims = o.members().filter(|claim| !foreign.contains(claim));
+    let own = match claims.find(|claim| busy(o, claim).is_some()) {
         None => Ok(()),
         Some(claim) => Err(format!("PVC {} is still in use", path(claim))),
     };
@@ -205,29 +220,4 @@ fn demote_shared(pass: &mut Pass, unit: &ReplicationRef) -> Verdict {
         Err(_) => {}
     }
     unit.verdict(o, found, Role::Secondary)
-}
-
-/// Such a PVC does no harm to a failover, which finds it bound to the right volume. A pod on it would.
-fn name_leftovers(pass: &mut Pass, left: Vec<&Value>) {
-    let Some(first) = left.first() else {
-        return pass.report.set(
-            NO_CLUSTER_DATA_CONFLICT,
-            true,
-            "NoConflictDetected",
-            "No resource conflict",
-        );
-    };
-    let cause = format!("PVC {} is left over", list_by(&left, |claim| path(claim)));
-    let delete = format!("-n {} delete pvc {}", namespace(first), name(first));
-    let wait = Problem::new(
-        "No PVC on the secondary should match the label selector",
-        cause,
-    )
-    .advise("The application's data is on the primary. Delete the leftover PVC")
-    .run(pass.o.kubectl(&delete));
-    pass.wait(
-        NO_CLUSTER_DATA_CONFLICT,
-        "ClusterDataConflictSecondary",
-        wait,
-    );
 }

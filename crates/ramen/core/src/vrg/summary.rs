@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use farshore_common::Problem;
 use farshore_common::object::{items, label, name, namespace, text};
 use farshore_common::words::{list, list_by};
-use farshore_ramen_api::conditions::{DATA_PROTECTED, DATA_READY};
+use farshore_ramen_api::conditions::{DATA_PROTECTED, DATA_READY, NOT_REPLICATED};
 use farshore_ramen_api::meta::labels::{
     GROUP_REPLICATION_ID, MAINTENANCE_MODES, REPLICATION_ID, STORAGE_ID,
 };
@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::Pass;
 use super::classify::ClassifiedPvc;
-use super::replication::Verdict;
+use super::verdict::Verdict;
 use crate::report::Report;
 
 // Ramen's design document prints these texts; they must not change.
@@ -84,11 +84,12 @@ impl PvcState {
         Self { entry, verdict }
     }
 
-    /// Of a PVC that is no longer primary.
+    /// Of a PVC that is no longer primary, or has no classes.
     pub fn held(pass: &Pass, claim: &Value, verdict: Verdict) -> Self {
         let entry = ProtectedPvc {
             namespace: namespace(claim).into(),
             name: name(claim).into(),
+            storage_class_name: text(&claim["spec"]["storageClassName"]).into(),
             last_sync_time: None,
             last_sync_duration: String::new(),
             last_sync_bytes: None,
@@ -103,6 +104,10 @@ impl PvcState {
             pass.report.generation,
             pass.report.now,
         );
+        // RamenDR has more, which nothing would keep up to date.
+        report
+            .conditions
+            .retain(|c| [DATA_READY, DATA_PROTECTED].contains(&c.type_.as_str()));
         let reached = if pass.o.is_primary() {
             "Ready"
         } else {
@@ -111,6 +116,7 @@ impl PvcState {
         let (ready, protected) = match &self.verdict {
             Verdict::Waiting(why) => (("Progressing", &**why), ("Progressing", &**why)),
             Verdict::Failed(why) => (("Error", &**why), ("Error", &**why)),
+            Verdict::Unreplicated(why) => ((NOT_REPLICATED, &**why), (NOT_REPLICATED, &**why)),
             Verdict::Degraded(why) => ((reached, READY), ("Error", &**why)),
             Verdict::Replicating if pass.o.is_primary() => {
                 ((reached, READY), ("Replicating", READY))
@@ -147,10 +153,12 @@ impl PvcState {
 }
 
 /// Each cause once, with the PVCs that it holds up.
-fn causes<'a>(lines: impl Iterator<Item = &'a PvcState>) -> Vec<String> {
+fn causes(lines: &[PvcState], of: fn(&Verdict) -> bool) -> Vec<String> {
     let mut causes = BTreeMap::<&str, Vec<&ProtectedPvc>>::new();
-    for line in lines {
-        if let Verdict::Waiting(why) | Verdict::Failed(why) = &line.verdict {
+    for line in lines.iter().filter(|line| of(&line.verdict)) {
+        if let Verdict::Waiting(why) | Verdict::Failed(why) | Verdict::Unreplicated(why) =
+            &line.verdict
+        {
             causes.entry(why).or_default().push(&line.entry);
         }
     }
@@ -166,10 +174,14 @@ pub(super) fn report(pass: &mut Pass, mut lines: Vec<PvcState>, others: Vec<Stri
     lines.sort_by(|a, b| {
         (&a.entry.namespace, &a.entry.name).cmp(&(&b.entry.namespace, &b.entry.name))
     });
-    let is_failed = |line: &&PvcState| matches!(line.verdict, Verdict::Failed(_));
-    let failed = causes(lines.iter().filter(is_failed));
-    let waiting = [causes(lines.iter()), others].concat();
     let all = |is: fn(&Verdict) -> bool| lines.iter().all(|line| is(&line.verdict));
+    let unreplicated = causes(&lines, |v| matches!(v, Verdict::Unreplicated(_)));
+    let failed = match all(|v| matches!(v, Verdict::Unreplicated(_))) {
+        true => unreplicated.clone(),
+        false => causes(&lines, |v| matches!(v, Verdict::Failed(_))),
+    };
+    let waiting = causes(&lines, |v| matches!(v, Verdict::Waiting(_)));
+    let waiting = [failed.clone(), waiting, others].concat();
     let primary = pass.o.is_primary();
     if !waiting.is_empty() {
         let (reason, what, causes) = match failed.is_empty() {
@@ -222,8 +234,17 @@ pub(super) fn report(pass: &mut Pass, mut lines: Vec<PvcState>, others: Vec<Stri
                 }
             })
             .collect();
+        degraded.sort();
         degraded.dedup();
         match all(Verdict::is_protected) {
+            false if !unreplicated.is_empty() => {
+                let mut problem = Problem::new("Not all PVCs are replicated", list(&unreplicated))
+                    .advise("Move that data to a replicated class, correct the class, or deselect the PVC");
+                if !degraded.is_empty() {
+                    problem = problem.advise(list(&degraded));
+                }
+                pass.report.set(DATA_PROTECTED, false, "Error", problem)
+            }
             false if !degraded.is_empty() => pass.report.set(
                 DATA_PROTECTED,
                 false,

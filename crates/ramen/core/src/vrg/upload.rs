@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{find, items, text};
+use farshore_common::object::{find, items, namespace, path, text};
 use farshore_common::words::list;
 use farshore_common::{Problem, Seen, quantity};
 use farshore_ramen_api::VolumeReplicationGroup;
-use farshore_ramen_api::conditions::CLUSTER_DATA_PROTECTED;
+use farshore_ramen_api::added::VrgAdded;
+use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, NOT_REPLICATED};
 use farshore_ramen_api::meta::annotations;
 use farshore_ramen_api::vrg::VolumeReplicationGroupStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
@@ -27,8 +28,20 @@ pub(super) fn superseded(o: &Observed) -> Option<i64> {
 }
 
 /// Returns whether it has set ClusterDataProtected; else an upload is under way, or the stores were not read.
-pub(super) fn run(pass: &mut Pass) -> bool {
+/// `withheld` are the PVCs whose handle on the other cluster is unknown, with the causes.
+pub(super) fn run(pass: &mut Pass, mut withheld: Vec<String>) -> bool {
     let o = pass.o;
+    // Also while a relocation removes the application, when readiness is not asked for.
+    withheld.extend(o.held().filter_map(|claim| {
+        let why = ReplicationRef::of_held(o, claim).lacks(o, claim)?;
+        Some(format!("PVC {}: {why}", path(claim)))
+    }));
+    // The stores keep what they have: leaving a PVC out would delete its last good copy.
+    if !withheld.is_empty() {
+        let wait = Problem::new("The PVs and PVCs are not uploaded", list(&withheld));
+        pass.wait(CLUSTER_DATA_PROTECTED, "Uploading", wait);
+        return true;
+    }
     if o.reads_stores() == Reading::Nothing || o.awaits_application() {
         return false;
     }
@@ -55,21 +68,37 @@ pub(super) fn run(pass: &mut Pass) -> bool {
         Seen::Absent => true,
         Seen::Unknown(_) => false,
     });
-    let uploads: Vec<Step> = behind
-        .map(|(profile, _)| Step::Store(profile.clone(), Box::new(wanted.clone())))
-        .collect();
-    let (uploading, unreadable) = (!uploads.is_empty(), stored::unreadable(&o.stores));
+    let outdated: Vec<&String> = behind.map(|(profile, _)| profile).collect();
+    let uploads = outdated
+        .iter()
+        .map(|profile| Step::Store(profile.to_string(), Box::new(wanted.clone())));
+    let unreplicated = Vec::from_iter(pass.status.protected_pvcs.iter().filter_map(|pvc| {
+        let mut reasons = pvc.conditions.iter().map(|c| &c.reason);
+        let path = format!("{}/{}", pvc.namespace, pvc.name);
+        reasons
+            .any(|reason| reason == NOT_REPLICATED)
+            .then_some(path)
+    }));
+    let (uploading, unreadable) = (!outdated.is_empty(), stored::unreadable(&o.stores));
     pass.steps.extend(uploads);
     if !unreadable.is_empty() || (uploading && o.last_error.is_some()) {
         let by = if unreadable.is_empty() {
-            "an upload failed".into()
+            format!("S3 profile {} is not up to date", list(&outdated))
         } else {
             format!("{} cannot be read", list(&unreadable))
         };
-        let advice = "Retrying every 15 s; the other stores stay up to date. Check the DRClusters on the hub";
-        let problem = Problem::new(what, by).advise(advice);
+        let advice = "Retrying every 15 s; the other stores stay up to date";
+        let mut problem = Problem::new(what, by).advise(advice);
+        if !unreadable.is_empty() {
+            problem = problem.advise(o.check_profiles());
+        }
         pass.wait(CLUSTER_DATA_PROTECTED, "UploadError", problem);
         pass.requeue = POLL;
+    } else if !uploading && !unreplicated.is_empty() {
+        // This is what keeps a relocation from deleting the only copy.
+        let by = format!("PVC {} is not replicated", list(&unreplicated));
+        let problem = Problem::new(what, by).advise("See the condition DataProtected");
+        pass.wait(CLUSTER_DATA_PROTECTED, "UploadError", problem);
     } else if !uploading {
         pass.report.set(
             CLUSTER_DATA_PROTECTED,
@@ -84,10 +113,23 @@ pub(super) fn run(pass: &mut Pass) -> bool {
     !uploading || !unreadable.is_empty() || o.last_error.is_some()
 }
 
-fn contents(pass: &Pass) -> Stored {
+/// Of the added status, only the last capture is stored.
+fn stored_captures(pass: &Pass) -> VrgAdded {
+    let mut kube_object_protection = pass.added.kube_object_protection.clone();
+    if let Some(status) = &mut kube_object_protection {
+        status.progress = Default::default();
+    }
+    VrgAdded {
+        kube_object_protection,
+        ..VrgAdded::default()
+    }
+}
+
+pub(super) fn contents(pass: &Pass) -> Stored {
     let o = pass.o;
     let mut objects = Vec::new();
-    for claim in o.members().filter(|claim| o.holds(claim)) {
+    let inside = |claim: &&Value| o.namespaces().contains(&namespace(claim));
+    for claim in o.held().filter(inside) {
         let Some(volume) = o.volume(claim) else {
             continue;
         };
@@ -105,15 +147,8 @@ fn contents(pass: &Pass) -> Stored {
         let mut pv = portable(kinds::PERSISTENT_VOLUME, volume);
         pv["spec"]["claimRef"] =
             json!({"namespace": claim["metadata"]["namespace"], "name": claim["metadata"]["name"]});
-        let handle = &volume["spec"]["csi"]["volumeHandle"];
-        let own = replication
-            .filter(|found| found["kind"] == kinds::VR.kind)
-            .map(|vr| &vr["status"]["destinationVolumeID"]);
-        if let Some(there) = own
-            .or_else(|| destination(content?, handle))
-            .filter(|there| !text(there).is_empty())
-        {
-            pv["metadata"]["annotations"][annotations::DESTINATION_HANDLE] = there.clone();
+        if let Ok(Some(there)) = super::destination::handle(o, claim) {
+            pv["metadata"]["annotations"][annotations::DESTINATION_HANDLE] = json!(there);
         }
         let mut pvc = portable(kinds::PERSISTENT_VOLUME_CLAIM, claim);
         let (asked, has) = (
@@ -158,6 +193,7 @@ fn contents(pass: &Pass) -> Stored {
             spec: o.vrg.spec.clone(),
             status: Some(status),
         }),
+        added: stored_captures(pass),
         objects,
         whole: true,
     }
@@ -179,7 +215,8 @@ fn portable_content(content: &Value) -> Value {
         }
     }
     if let there @ Value::String(_) = &content["status"]["destinationVolumeGroupID"] {
-        spec["volumeGroupReplicationHandle"] = there.clone();
+        let source = std::mem::replace(&mut spec["volumeGroupReplicationHandle"], there.clone());
+        stored["metadata"]["annotations"][annotations::SOURCE_GROUP_HANDLE] = source;
     }
     stored
 }

@@ -1,12 +1,14 @@
 //! Reads what the decision about a VRG needs.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_common::meta::path;
-use farshore_common::object::{items, name, text};
+use farshore_common::object::{self, items, name, namespace, text};
+use farshore_ramen_api::added::VrgAdded;
 use farshore_ramen_api::meta::labels::{CONSISTENCY_GROUP, VGR_OWNER};
 use farshore_ramen_api::{DRClusterConfig, VolumeReplicationGroup};
-use farshore_ramen_core::kinds;
+use farshore_ramen_core::kinds::{self, Kind};
 use farshore_ramen_core::vrg::{self, Observed, Reading};
 use farshore_runtime::frame::Frame;
 use serde_json::{Value, json};
@@ -17,10 +19,16 @@ use crate::Result;
 /// Time between two comparisons of all that is stored of a VRG. Just under that between two looks at one.
 const VERIFY_EVERY: Duration = Duration::from_mins(9);
 
-pub(super) async fn vrg(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Observed> {
+pub(super) async fn vrg(
+    cx: &Context,
+    vrg: VolumeReplicationGroup,
+    added: VrgAdded,
+) -> Result<Observed> {
     let frame = &cx.frame;
     let own = path(&vrg.metadata);
     let mut o = Observed::new(vrg, &frame.process().namespace, cx.config().await?);
+    o.added = added;
+    Box::pin(super::kube_objects::observe(cx, &mut o)).await?;
     o.last_error = cx.frame.failed_steps();
     let namespaces: Vec<String> = o.namespaces().into_iter().map(Into::into).collect();
     for namespace in &namespaces {
@@ -31,16 +39,28 @@ pub(super) async fn vrg(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Obs
                 .await?,
         );
     }
+    let owned = o.owned().unwrap_or_default();
+    for former in marked_in(frame, &o, &[kinds::PERSISTENT_VOLUME_CLAIM]).await? {
+        if !namespaces.contains(&former) {
+            let claims = frame.local::<Value>(kinds::PERSISTENT_VOLUME_CLAIM, &former);
+            o.claims.extend(claims.list(&owned).await?);
+        }
+    }
     if o.is_primary() && !o.is_deleted() {
         o.classes = config::replication_classes(frame).await?;
     }
     let reading = match o.reads_stores() {
         Reading::Heads if frame.is_due(VERIFY_EVERY) => Reading::All,
+        Reading::Nothing if o.is_standby() && frame.is_due(VERIFY_EVERY) => Reading::Any,
         reading => reading,
     };
     o.stores = cx
         .store(&o.config)
         .read(&o.vrg.spec.s3_profiles, &own, reading)
+        .await;
+    o.former_stores = cx
+        .store(&o.config)
+        .read(&o.former_profiles(), &own, Reading::All)
         .await;
     for name in Vec::from_iter(o.volume_names().into_iter().map(str::to_owned)) {
         o.volumes.extend(
@@ -50,6 +70,7 @@ pub(super) async fn vrg(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Obs
                 .await?,
         );
     }
+    let mut replicated = marked_in(frame, &o, &[kinds::VR, kinds::VGR]).await?;
     match o.global().map(str::to_owned) {
         Some(group) => {
             o.siblings = cx.state.siblings.members(frame, &group, &o.vrg).await?;
@@ -57,17 +78,41 @@ pub(super) async fn vrg(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Obs
             drop(cx.state.vgr_lock.lock().await);
             shared(frame, &mut o).await?;
         }
-        None => own_replications(frame, &mut o, &namespaces).await?,
+        None => replicated.extend(namespaces),
     }
+    own_replications(frame, &mut o, &replicated).await?;
     if o.is_deleted() {
+        if o.global().is_none() && !owned.is_empty() && o.contents.is_empty() {
+            let contents = frame.local(kinds::VGR_CONTENT, "").unwatched();
+            o.contents = contents.list_if_served(&owned).await?;
+        }
         let configs = frame.own::<DRClusterConfig>("").list("").await?;
         o.leaving = configs
             .iter()
             .any(|config| config.spec.leaving_vrgs.contains(&own));
     } else if !o.is_primary() && o.members().next().is_some() {
-        users(frame, &mut o, &namespaces).await?;
+        users(frame, &mut o).await?;
     }
     Ok(o)
+}
+
+/// The namespaces in which the VRG has marked or made objects of these kinds, whatever its spec says now.
+async fn marked_in(frame: &Frame, o: &Observed, kinds: &[Kind]) -> Result<BTreeSet<String>> {
+    let Some(owned) = o.owned() else {
+        return Ok(BTreeSet::new());
+    };
+    // What a cache misses, a later look finds. Only a deletion has none.
+    let frame = match o.is_deleted() {
+        true => frame.unwatched(),
+        false => frame.unwatched().cached(),
+    };
+    let mut namespaces = BTreeSet::new();
+    for kind in kinds {
+        let objects = frame.local::<Value>(*kind, "");
+        let place = |object: Value| Some(namespace(&object).to_owned());
+        namespaces.extend(objects.filter_map_if_served(&owned, place).await?);
+    }
+    Ok(namespaces)
 }
 
 /// Reads the shared VGR.
@@ -76,11 +121,21 @@ pub(super) async fn shared(frame: &Frame, o: &mut Observed) -> Result<()> {
         .local::<Value>(kinds::VGR, &o.operator_namespace)
         .get(o.global().unwrap_or_default())
         .await?;
-    o.replications = vgr.into_iter().collect();
+    let shared = format!(
+        "{}/{}",
+        o.operator_namespace,
+        o.global().unwrap_or_default()
+    );
+    o.replications.retain(|old| object::path(old) != shared);
+    o.replications.extend(vgr);
     Ok(())
 }
 
-async fn own_replications(frame: &Frame, o: &mut Observed, namespaces: &[String]) -> Result<()> {
+async fn own_replications(
+    frame: &Frame,
+    o: &mut Observed,
+    namespaces: &BTreeSet<String>,
+) -> Result<()> {
     for namespace in namespaces {
         for kind in [kinds::VR, kinds::VGR] {
             o.replications.extend(
@@ -107,12 +162,13 @@ async fn own_replications(frame: &Frame, o: &mut Observed, namespaces: &[String]
     Ok(())
 }
 
-async fn users(frame: &Frame, o: &mut Observed, namespaces: &[String]) -> Result<()> {
-    for namespace in namespaces {
+async fn users(frame: &Frame, o: &mut Observed) -> Result<()> {
+    let namespaces = BTreeSet::from_iter(o.members().map(|claim| namespace(claim).to_owned()));
+    for namespace in &namespaces {
         o.pods.extend(mounting_pods(frame, namespace).await?);
     }
     // While a pod is there its attachments add nothing, and they can only be listed for the whole cluster.
-    if !vrg::users(&Vec::from_iter(o.members().cloned()), &o.pods, &[]).is_empty() {
+    if !vrg::users(&Vec::from_iter(o.held().cloned()), &o.pods, &[]).is_empty() {
         return Ok(());
     }
     let volumes = o.volume_names();

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use farshore_common::CauseKind;
 use farshore_common::meta::{self, path};
 use farshore_ramen_api::VolumeReplicationGroup;
+use farshore_ramen_api::added::VrgAdded;
 use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_core::stored::Stored;
-use farshore_ramen_core::vrg::{Decision, Observed, Step, decide};
+use farshore_ramen_core::vrg::{Decision, Observed, Step, decide, unobserved};
+use farshore_ramen_core::{Write, kinds};
 use farshore_runtime::reconcile::Requeue;
 use serde_json::json;
 
@@ -16,9 +19,23 @@ use crate::{ReconcileError, Result, shared};
 /// Pause before a VRG looks again whose step was held back by a pod that is not its own: no watch tells it of that.
 const HELD_BACK: Duration = Duration::from_secs(5);
 
-pub(super) async fn reconcile(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Requeue> {
+pub(super) async fn reconcile(
+    cx: &Context,
+    mut vrg: VolumeReplicationGroup,
+    added: VrgAdded,
+) -> Result<Requeue> {
     let frame = &cx.frame;
-    let mut o = Box::pin(observe::vrg(cx, vrg)).await?;
+    let mut o = match Box::pin(observe::vrg(cx, vrg.clone(), added.clone())).await {
+        Ok(o) => o,
+        Err(error) => {
+            // The hub sees no log. An API server that is away cannot be told.
+            if error.0.kind != CauseKind::Unreachable {
+                let status = unobserved(&vrg, &error.0, frame.now());
+                crate::crds::write_status(frame, &mut vrg, &status, &added, &added).await?;
+            }
+            return Err(error);
+        }
+    };
     let mut decision = decide(&o, frame.now());
     let mut _vgr_lock = None;
     if let Some(group) = o
@@ -39,12 +56,16 @@ pub(super) async fn reconcile(cx: &Context, vrg: VolumeReplicationGroup) -> Resu
             decision = decide(&o, frame.now());
         }
     }
-    frame.write_status(&mut o.vrg, &decision.status).await?;
+    crate::crds::write_status(frame, &mut o.vrg, &decision.status, &added, &decision.added).await?;
     frame.publish(&o.vrg, &decision.notes).await;
     let done = Box::pin(act(cx, &mut o, &decision.steps)).await;
+    Box::pin(super::kube_objects::act(cx, &o, &decision.steps)).await;
     cx.frame.record_steps(&done);
     done.map(|()| {
-        Requeue::After(if o.group_users.is_empty() {
+        Requeue::After(if o.last_error.is_some() {
+            // The status still quotes it.
+            Duration::ZERO
+        } else if o.group_users.is_empty() {
             decision.requeue
         } else {
             HELD_BACK
@@ -63,14 +84,15 @@ async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
     let (frame, store, own) = (&cx.frame, cx.store(&o.config), path(&o.vrg.metadata));
     let failed =
         |profile: &str, why| ReconcileError::new(format!("writing to S3 profile {profile}: {why}"));
-    // One store that fails must not keep the others from being written.
-    let mut uploaded = Ok(());
+    // One store that fails, or one replication that is refused, must not keep the others from being written.
+    let mut outcome = Ok(());
     for step in steps {
         // Also those that write to S3.
         frame.confirm().await;
         match step {
             Step::AddFinalizer => frame.add_finalizer(&mut o.vrg, finalizers::VRG).await?,
             Step::RemoveFinalizer => frame.remove_finalizer(&mut o.vrg, finalizers::VRG).await?,
+            Step::KubeObjects(_) => {}
             Step::Join(group) => {
                 let (namespace, name) = meta::namespace_and_name(&o.vrg.metadata);
                 let patch = json!({"metadata": {"labels": {labels::GLOBAL_VGR: group}}});
@@ -79,9 +101,12 @@ async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
                     .merge(name, &patch)
                     .await?;
             }
+            Step::Write(write @ Write::Create(kind, _)) if *kind == kinds::VR => {
+                outcome = outcome.and(shared::write(frame, write).await);
+            }
             Step::Write(write) | Step::WriteShared(write) => shared::write(frame, write).await?,
             Step::Store(profile, stored) => {
-                uploaded = uploaded.and(
+                outcome = outcome.and(
                     store
                         .replace(profile, &own, stored)
                         .await
@@ -94,5 +119,5 @@ async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
                 .map_err(|why| failed(profile, why))?,
         }
     }
-    uploaded
+    outcome
 }

@@ -1,6 +1,7 @@
 //! The storage array of both sites. A volume has a copy on each; every pod that mounts it writes a numbered record each
 //! second; the secondary copy follows one record behind.
 
+mod fence;
 mod recorded;
 mod volume;
 
@@ -11,6 +12,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::Records;
+use super::knobs::Setting;
 use farshore_lab::objects::{label, name_of, namespace_of, text};
 use farshore_lab::simulators::apps::Driver;
 pub use volume::Role;
@@ -54,6 +56,10 @@ struct State {
     /// Sites and nodes without power.
     down: BTreeSet<String>,
     link_cut: bool,
+    /// Its simulators hear of each change of the link.
+    setting: Option<Arc<Setting>>,
+    /// The CIDRs that are fenced.
+    blocked: BTreeSet<String>,
 }
 
 struct Writer {
@@ -156,6 +162,21 @@ impl Array {
     /// Cuts the link over which it replicates, or heals it.
     pub fn set_link(&self, up: bool) {
         self.state().link_cut = !up;
+        let setting = self.state().setting.clone();
+        setting.inspect(|setting| setting.change(|_| ()));
+    }
+
+    pub(super) fn announce_to(&self, setting: &Arc<Setting>) {
+        self.state().setting = Some(setting.clone());
+    }
+
+    /// Whether the other site follows the volumes of this one. An error says why not.
+    pub(super) fn mirrors(&self, site: &'static str, group: &Group<'_>) -> Result<(), String> {
+        let mut state = self.state();
+        if !state.connected() {
+            return Err(format!("{} is unreachable", crate::peer_of(site)));
+        }
+        state.each(group, |volume| volume.mirrors(site))
     }
 
     /// Whether it replicates now.
@@ -248,7 +269,9 @@ impl Array {
                 .filter(|(_, pod)| !state.down.contains(&pod.node))
             {
                 for handle in &pod.handles {
-                    if let Some(volume) = state.volumes.get_mut(handle) {
+                    if let Some(volume) = state.volumes.get_mut(handle)
+                        && !(volume.is_stretched() && fence::blocks(&state.blocked, site))
+                    {
                         volume.write(site);
                     }
                 }
@@ -270,6 +293,7 @@ impl Driver for Nodes {
         for (pv, handle) in volumes.iter().zip(&handles) {
             let why = match state.volumes.get(handle).and_then(|v| v.copy(site)) {
                 None => "does not exist",
+                Some(_) if state.is_blocked(site, handle) => "is fenced",
                 Some(copy) if copy.role == Role::Secondary => "is secondary",
                 Some(_) => continue,
             };

@@ -74,7 +74,7 @@ impl Volume {
         self.copy(site).map(|copy| copy.role)
     }
 
-    fn is_stretched(&self) -> bool {
+    pub fn is_stretched(&self) -> bool {
         self.copies.contains_key(BOTH)
     }
 
@@ -135,6 +135,21 @@ impl Volume {
             self.replicated = records;
         }
         follows
+    }
+
+    pub fn mirrors(&self, site: &'static str) -> Result<(), String> {
+        let peer = peer_of(site);
+        match (self.copy(site), self.copy(peer)) {
+            (_, Some(theirs)) if theirs.role == Role::Primary => {
+                Err(format!("is also primary on {peer}"))
+            }
+            (Some(own), Some(theirs))
+                if theirs.resync_at.is_some() || !theirs.can_follow(&own.records) =>
+            {
+                Err(format!("needs a resync on {peer}"))
+            }
+            _ => Ok(()),
+        }
     }
 
     pub fn promote(

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::array::Group;
 use crate::classes::PROVISIONER;
-use crate::{NAMESPACE, PV, PVC, VGR, VR, Vendor};
+use crate::{Destination, NAMESPACE, PV, PVC, VGR, VR, Vendor};
 
 const MODE: &str = "MaintenanceMode";
 const CONTENT: &str = "VolumeGroupReplicationContent";
@@ -27,6 +27,7 @@ const FINALIZER: &str = "replication.storage.openshift.io/protection";
 const GATHER: Duration = Duration::from_millis(500);
 
 pub(super) fn start(site: &Site) {
+    site.array.announce_to(&site.setting);
     let controller = Controller {
         site: site.clone(),
         asked: BTreeMap::new(),
@@ -91,7 +92,7 @@ impl Simulator for Controller {
                 *asked = (version, Instant::now());
             }
             match knobs.delay.saturating_sub(asked.1.elapsed()) {
-                left if !left.is_zero() => Ok(Some(left)),
+                left if !left.is_zero() => self.stamp(key, object).await.map(|()| Some(left)),
                 _ if key.0 == MODE => self.activate(object, &knobs).await.map(|()| None),
                 _ => self.replicate(key, object, seen, &knobs).await,
             }
@@ -116,11 +117,48 @@ impl Controller {
         Ok(unnamed)
     }
 
+    /// Before the storage has done anything, csi-addons repeats a group's old status for its new generation.
+    async fn stamp(&self, key: &Key, object: &Value) -> Result<()> {
+        let (mut status, generation) =
+            (object["status"].clone(), &object["metadata"]["generation"]);
+        if !has_content(key, object) || !self.members.contains_key(key) || status.is_null() {
+            return Ok(());
+        }
+        status["observedGeneration"] = generation.clone();
+        if let Some(Value::Array(conditions)) = status.get_mut("conditions") {
+            for condition in conditions {
+                condition["observedGeneration"] = generation.clone();
+            }
+        }
+        report(&self.site.objects(key.0, &key.1), object, status).await
+    }
+
     async fn replicate(&mut self, key: &Key, object: &Value, seen: &Seen, knobs: &Vendor) -> Again {
         let (site, spec) = (self.site.clone(), &object["spec"]);
         let objects = site.objects(key.0, &key.1);
         let global = spec["external"] == true && key.1 == NAMESPACE;
         let members = members(key, spec, global, seen)?;
+        let (kind, field) = match key.0 {
+            VR => ("VolumeReplicationClass", "volumeReplicationClass"),
+            _ => (
+                "VolumeGroupReplicationClass",
+                "volumeGroupReplicationClassName",
+            ),
+        };
+        let class = site.objects(kind, "").get(text(&spec[field])).await?;
+        if !is_deleting(object) {
+            // As csi-addons does, it says nothing about what is not its own or names nothing.
+            if class["spec"]["provisioner"] != PROVISIONER || (key.0 == VR && members.is_empty()) {
+                return Ok(Some(RETRY));
+            }
+            if has_content(key, object) && members.len() > knobs.max_group_claims {
+                let mut status = object["status"].clone();
+                let limit = knobs.max_group_claims;
+                status["message"] = json!(format!("the selector matches over {limit} PVCs"));
+                status["observedGeneration"] = object["metadata"]["generation"].clone();
+                return report(&objects, object, status).await.map(|()| None);
+            }
+        }
         let handles = BTreeSet::from_iter(members.iter().map(|member| member.handle.to_owned()));
         let before = self
             .members
@@ -146,29 +184,18 @@ impl Controller {
                 .await
                 .map(|_| None);
         }
-        let (kind, field) = match key.0 {
-            VR => ("VolumeReplicationClass", "volumeReplicationClass"),
-            _ => (
-                "VolumeGroupReplicationClass",
-                "volumeGroupReplicationClassName",
-            ),
-        };
-        let class = site.objects(kind, "").get(text(&spec[field])).await?;
-        // As csi-addons does, it says nothing about what is not its own or names nothing.
-        if class["spec"]["provisioner"] != PROVISIONER || (key.0 == VR && members.is_empty()) {
-            return Ok(Some(RETRY));
-        }
         if has_content(key, object) {
-            self.content(object, &members).await?;
+            self.content(object, &members, knobs.destination).await?;
         }
+        let outcome = self.carry_out(object, &group, knobs);
         let (status, again) = Report {
             site: &site,
             object,
             class: &class,
-            members: (key.0 == VGR).then_some(&members),
+            members: &members,
             knobs,
         }
-        .of(self.carry_out(object, &group, knobs));
+        .of(outcome);
         report(&objects, object, status).await?;
         Ok(again)
     }
@@ -188,9 +215,11 @@ impl Controller {
                     .promote(site, group, knobs.refuse_second_primary)
                     .err()
             });
-            return refusal.map_or(Outcome::Promoted, |why| {
-                Outcome::Failed("FailedToPromote", why)
-            });
+            let stopped = knobs.not_replicating.clone();
+            return match refusal {
+                Some(why) => Outcome::Failed("FailedToPromote", why),
+                None => Outcome::Promoted(stopped.or_else(|| array.mirrors(site, group).err())),
+            };
         }
         let resync = (spec["autoResync"] == true || spec["replicationState"] == "resync")
             .then_some(knobs.resync);
@@ -203,7 +232,12 @@ impl Controller {
     }
 
     /// Creates the content of a group, or takes over one that was restored.
-    async fn content(&self, group: &Value, members: &[Member<'_>]) -> Result<()> {
+    async fn content(
+        &self,
+        group: &Value,
+        members: &[Member<'_>],
+        destination: Destination,
+    ) -> Result<()> {
         let (contents, name) = (
             self.site.objects(CONTENT, ""),
             text(&group["spec"][CONTENT_NAME]),
@@ -232,15 +266,21 @@ impl Controller {
         if farshore_chart::merged(&content["spec"], &own) != content["spec"] {
             content = contents.patch(name, json!({ "spec": own })).await?;
         }
-        let volumes = members
-            .iter()
-            .map(|m| json!({ "name": m.volume, "volumeHandle": m.handle }));
-        report(
-            &contents,
-            &content,
-            json!({ "persistentVolumeMappingList": Vec::from_iter(volumes) }),
-        )
-        .await
+        let volumes = members.iter().map(|member| {
+            let mut mapping = json!({ "name": member.volume, "volumeHandle": member.handle });
+            if destination == Destination::Known {
+                mapping["destinationVolumeHandle"] = json!(member.handle);
+            }
+            mapping
+        });
+        let mut status = json!({ "persistentVolumeMappingList": Vec::from_iter(volumes) });
+        match destination {
+            Destination::Same => {}
+            // csi-addons writes no status without it, and the group shows no sign of that.
+            Destination::Pending => return Ok(()),
+            Destination::Known => status["destinationVolumeGroupID"] = json!(name),
+        }
+        report(&contents, &content, status).await
     }
 
     async fn activate(&self, mode: &Value, knobs: &Vendor) -> Result<()> {

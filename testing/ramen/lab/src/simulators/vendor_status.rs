@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use farshore_lab::objects::text;
+use farshore_lab::objects::{condition, text};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{RETRY, Site};
-use crate::Vendor;
 use crate::array::Standing;
+use crate::{Destination, VR, Vendor};
 
 /// A bound claim that is replicated.
 pub(super) struct Member<'a> {
@@ -19,7 +19,8 @@ pub(super) struct Member<'a> {
 
 /// What came of a spec.
 pub(super) enum Outcome {
-    Promoted,
+    /// With the reason why it does not mirror, if it does not.
+    Promoted(Option<String>),
     Demoted(Standing),
     /// With reason and message.
     Failed(&'static str, String),
@@ -30,8 +31,7 @@ pub(super) struct Report<'a> {
     pub site: &'a Site,
     pub object: &'a Value,
     pub class: &'a Value,
-    /// Of a group.
-    pub members: Option<&'a Vec<Member<'a>>>,
+    pub members: &'a [Member<'a>],
     pub knobs: &'a Vendor,
 }
 
@@ -45,7 +45,7 @@ impl Report<'_> {
         let detailed = !external || self.knobs.conditions.unwrap_or(!interval.is_zero());
         let before = self.object["status"]["state"].as_str().unwrap_or("Unknown");
         let (state, message) = match &outcome {
-            Outcome::Promoted => ("Primary", "volume is marked primary"),
+            Outcome::Promoted(_) => ("Primary", "volume is marked primary"),
             Outcome::Demoted(Standing::InSync) => ("Secondary", "volume is marked secondary"),
             // Where the state is all that is said, it must mean that the data is safe.
             Outcome::Demoted(_) => (
@@ -56,18 +56,25 @@ impl Report<'_> {
         };
         let mut status = json!({ "state": state, "message": message });
         if detailed {
-            status["conditions"] = self.conditions(&outcome, message);
+            status["conditions"] = self.conditions(&outcome, message, interval);
         }
         if !external || self.knobs.observed_generation.unwrap_or(detailed) {
             status["observedGeneration"] = self.object["metadata"]["generation"].clone();
         }
-        if let Some(members) = self.members.filter(|_| !external || self.knobs.list_claims) {
-            status["persistentVolumeClaimsRefList"] =
-                members.iter().map(|m| json!({ "name": m.claim })).collect();
+        if self.object["kind"] == VR {
+            if let ([member], Destination::Known) = (self.members, self.knobs.destination) {
+                status["destinationVolumeID"] = json!(member.handle);
+            }
+        } else if !external || self.knobs.list_claims {
+            let claims = self.members.iter().map(|m| json!({ "name": m.claim }));
+            status["persistentVolumeClaimsRefList"] = claims.collect();
         }
         let again = match outcome {
-            Outcome::Promoted => {
-                self.last_sync(&mut status, self.knobs.sync_every.unwrap_or(interval))
+            Outcome::Promoted(stopped) => {
+                let every = self.knobs.sync_every.unwrap_or(interval);
+                let next = self.last_sync(&mut status, every, stopped.is_none());
+                // No event announces the end of a resync.
+                stopped.filter(|_| detailed).map(|_| RETRY).or(next)
             }
             Outcome::Demoted(Standing::InSync) => None,
             _ => Some(RETRY),
@@ -75,14 +82,14 @@ impl Report<'_> {
         (status, again)
     }
 
-    fn conditions(&self, outcome: &Outcome, message: &str) -> Value {
+    fn conditions(&self, outcome: &Outcome, message: &str, interval: Duration) -> Value {
         let (healthy, degraded, broken) = (
             ("False", "Healthy"),
             ("True", "VolumeDegraded"),
             ("True", "Error"),
         );
         let (completed, degraded) = match outcome {
-            Outcome::Promoted => (("True", "Promoted"), healthy),
+            Outcome::Promoted(_) => (("True", "Promoted"), healthy),
             Outcome::Demoted(Standing::InSync) => (("True", "Demoted"), healthy),
             Outcome::Demoted(_) => (("True", "Demoted"), degraded),
             Outcome::Failed(reason, _) => (("False", *reason), broken),
@@ -92,33 +99,68 @@ impl Report<'_> {
             Outcome::Demoted(Standing::Resyncing) => ("True", "ResyncTriggered"),
             _ => ("False", "NotResyncing"),
         };
-        let validated = match outcome {
-            Outcome::Invalid(_) => ("False", "PrerequisiteNotMet"),
-            _ => ("True", "PrerequisiteMet"),
+        // Completed says what has failed, and the status's own message why.
+        let summary = match outcome {
+            Outcome::Failed("FailedToDemote", _) => "the demotion failed",
+            Outcome::Failed(..) | Outcome::Invalid(_) => "the promotion failed",
+            _ => message,
         };
-        let all = [
-            ("Completed", completed),
-            ("Degraded", degraded),
-            ("Resyncing", resyncing),
-            ("Validated", validated),
+        let mut all = vec![
+            ["Completed", completed.0, completed.1, summary],
+            ["Degraded", degraded.0, degraded.1, message],
+            ["Resyncing", resyncing.0, resyncing.1, message],
         ];
-        json!(all.map(|(kind, (status, reason))| {
-            self.site
-                .condition(self.object, [kind, status, reason, message])
-        }))
+        all.extend(match outcome {
+            Outcome::Invalid(_) => Some(["Validated", "False", "PrerequisiteNotMet", message]),
+            Outcome::Failed("FailedToPromote", _) => {
+                Some(["Validated", "True", "PrerequisiteMet", "it is valid"])
+            }
+            // A success leaves it as it was.
+            _ => Some(condition(self.object, "Validated"))
+                .filter(|old| old.is_object())
+                .map(|old| ["type", "status", "reason", "message"].map(|field| text(&old[field]))),
+        });
+        // Storage that keeps its own time need not know.
+        let knows = !interval.is_zero() || self.knobs.not_replicating.is_some();
+        all.extend(match outcome {
+            Outcome::Promoted(Some(why)) if knows => {
+                Some(["Replicating", "False", "NotReplicating", why.as_str()])
+            }
+            Outcome::Promoted(None) if knows => {
+                Some(["Replicating", "True", "Replicating", "it mirrors"])
+            }
+            _ => None,
+        });
+        let kind = "DestinationInfoAvailable";
+        let is_single = self.object["kind"] == VR;
+        all.extend(match self.knobs.destination {
+            Destination::Pending if is_single || self.object["spec"]["external"] == true => Some([
+                kind,
+                "False",
+                "DestinationInfoPending",
+                "the driver has not told it",
+            ]),
+            Destination::Known if is_single => {
+                Some([kind, "True", "DestinationInfoUpdated", "it is known"])
+            }
+            _ => None,
+        });
+        let all = all.into_iter();
+        all.map(|one| self.site.condition(self.object, one))
+            .collect()
     }
 
-    /// Adds the last sync, which is now if one is due and the sites are connected, and says when the next is due.
-    fn last_sync(&self, status: &mut Value, every: Duration) -> Option<Duration> {
+    /// Adds the last sync, which is now if one is due and the volumes are mirrored, and says when the next is due.
+    fn last_sync(&self, status: &mut Value, every: Duration, mirrors: bool) -> Option<Duration> {
         if every.is_zero() {
             return None;
         }
-        let now = self.site.clock.now();
+        let now = self.site.clock.now() + self.knobs.clock_offset;
         let age = |last: Timestamp| now.duration_since(last).unsigned_abs();
         let mut last = text(&self.object["status"]["lastSyncTime"])
             .parse::<Timestamp>()
             .ok();
-        if last.is_none_or(|last| age(last) >= every) && self.site.array.connected() {
+        if last.is_none_or(|last| age(last) >= every) && mirrors {
             last = Some(now);
         }
         if let Some(last) = last {

@@ -6,18 +6,26 @@
 mod bad_input;
 mod claims;
 mod coverage;
+mod discovered;
 mod enabling;
+mod fencing;
 mod group_content;
 mod hub_loss;
+mod mirroring;
 mod moving;
 mod oracle;
+mod owning;
 mod quiet;
+mod schemas;
 mod schemes;
 mod setbacks;
 mod siblings;
 mod simulators;
+mod standby;
 mod steps;
+mod stores;
 mod story;
+mod takeover;
 
 use anyhow::Result;
 use farshore_ramen_lab::{Options, User};

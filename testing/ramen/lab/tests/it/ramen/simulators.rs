@@ -217,7 +217,7 @@ async fn a_plain_group_gets_a_content_and_a_retained_volume_is_released() -> Res
         .create(json!({ "metadata": { "name": "own" }, "spec": spec }))
         .await?;
     user.until(groups.clone(), "own", |vgr| {
-        condition(vgr, "Completed")["message"] == "no licence"
+        condition(vgr, "Completed")["status"] == "False" && vgr["status"]["message"] == "no licence"
     })
     .await?;
     user.ramen
@@ -278,7 +278,8 @@ async fn the_agents_apply_works_and_leave_the_views_of_a_lost_site_as_they_were(
     let work = |state| json!({ "metadata": { "name": "w" }, "spec": { "workload": { "manifests": [vrg(&app, state)] } } });
     works.create(work("primary")).await?;
     user.until(works.clone(), "w", |work| {
-        text(&condition(work, "Applied")["message"]).contains("forbidden")
+        let manifest = &work["status"]["resourceStatus"]["manifests"][0];
+        text(&manifest["conditions"][0]["message"]).contains("forbidden")
     })
     .await?;
     let role = json!({

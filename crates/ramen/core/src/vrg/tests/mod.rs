@@ -1,11 +1,15 @@
-use farshore_common::{Seen, conditions};
+use farshore_common::Seen;
 use farshore_ramen_api::conditions::GLOBAL_DELETION;
 use serde_json::json;
 
-use super::replication::{ReplicationRef, Verdict};
+use super::replication::ReplicationRef;
+use super::verdict::Verdict;
 use super::*;
 use crate::kinds::{self, Kind};
 use crate::stored::portable;
+
+mod csi_addons;
+mod ownership;
 
 const GROUP: &str = "global-g";
 
@@ -63,6 +67,7 @@ fn stored(o: &Observed, epoch: i64) -> Stored {
     let mut vrg = o.vrg.clone();
     vrg.metadata.annotations = Some([(annotations::EPOCH.into(), epoch.to_string())].into());
     Stored {
+        added: Default::default(),
         whole: true,
         vrg: Some(vrg),
         objects: vec![

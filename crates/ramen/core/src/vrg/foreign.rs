@@ -1,0 +1,130 @@
+//! PVCs that match the selector on a cluster where the application does not run. One that the store has, with the same
+//! PV, is the application's and left over. Any other is foreign: it is named and left alone, also after a promotion.
+
+use std::time::Duration;
+
+use farshore_common::object::{is_deleted, name, namespace, path, text};
+use farshore_common::words::{list, list_by};
+use farshore_common::{Problem, conditions};
+use farshore_ramen_api::conditions::{CLUSTER_DATA_READY, FOREIGN_PVCS, NO_CLUSTER_DATA_CONFLICT};
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::{Observed, Pass, pvc, restore, summary};
+use crate::kinds::PERSISTENT_VOLUME_CLAIM;
+use crate::stored;
+
+/// Time between two looks at the stores while a secondary has such a PVC.
+const RECHECK: Duration = Duration::from_mins(1);
+
+/// The PVCs that match and are not the VRG's now.
+pub(super) fn unheld(o: &Observed) -> impl Iterator<Item = &Value> {
+    let claims = o.claims.iter();
+    claims.filter(|claim| o.selects(claim) && !o.holds(claim) && !is_deleted(claim))
+}
+
+/// Whether the stores tell which PVCs the application has.
+fn is_known(o: &Observed) -> bool {
+    let complete = stored::newest(&o.stores).is_some_and(|stored| stored.vrg.is_some());
+    complete || (!o.stores.is_empty() && stored::unreadable(&o.stores).is_empty())
+}
+
+fn is_stored(o: &Observed, claim: &Value) -> bool {
+    let same = |stored: &Value| {
+        path(stored) == path(claim) && pvc::volume_name(stored) == pvc::volume_name(claim)
+    };
+    stored::newest(&o.stores).is_some_and(|stored| stored.of(PERSISTENT_VOLUME_CLAIM).any(same))
+}
+
+/// The foreign PVCs of a secondary. Sets ForeignPVCs and NoClusterDataConflict.
+pub(super) fn on_secondary<'a>(pass: &mut Pass<'a>) -> Vec<&'a Value> {
+    let o = pass.o;
+    let (left, others): (Vec<_>, Vec<_>) = unheld(o).partition(|claim| is_stored(o, claim));
+    let fact = "No PVC on the secondary should match the label selector";
+    let names = |claims: &[&Value]| list_by(claims, |claim| path(claim));
+    let (problem, foreign) = if others.is_empty() || is_known(o) {
+        let leftover = left.first().map(|first| {
+            let delete = format!("-n {} delete pvc {}", namespace(first), name(first));
+            Problem::new(fact, format!("PVC {} is left over", names(&left)))
+                .advise("The application's data is on the primary. Delete the leftover PVC")
+                .run(o.kubectl(&delete))
+        });
+        (report(pass, &others).or(leftover), others)
+    } else {
+        // ForeignPVCs stays as it is.
+        let why = match &stored::unreadable(&o.stores)[..] {
+            [] => "the VRG has no S3 store".into(),
+            unreadable => format!("{} cannot be read", list(unreadable)),
+        };
+        let problem = Problem::new(fact, format!("PVC {} does", names(&others)))
+            .advise(format!("Its owner is unknown, because {why}"));
+        (Some(problem), Vec::new())
+    };
+    if problem.is_some() {
+        pass.requeue = pass.requeue.min(RECHECK);
+    }
+    conflict(pass, "ClusterDataConflictSecondary", problem);
+    foreign
+}
+
+/// The foreign PVCs of a primary: those that were here before the application was. Sets ForeignPVCs, and returns the
+/// same problem.
+pub(super) fn on_primary<'a>(pass: &mut Pass<'a>) -> (Vec<&'a Value>, Option<Problem>) {
+    let o = pass.o;
+    let said = |type_| conditions::get(&pass.status.conditions, type_);
+    // They cannot be marked. So the condition records that there are some, and their age tells which.
+    let named = said(FOREIGN_PVCS).is_some();
+    let others = unheld(o).filter(|claim| summary::entry(pass, claim).is_none());
+    let foreign: Vec<&Value> = match restore::last(o) {
+        Some(restored) => {
+            let is_older = |claim: &&Value| {
+                let created = text(&claim["metadata"]["creationTimestamp"]).parse::<Timestamp>();
+                created.is_ok_and(|created| created <= restored.last_transition_time.0)
+            };
+            others.filter(|_| named).filter(is_older).collect()
+        }
+        // Nothing is marked before a store is read. Without one, users create the PVCs by hand.
+        None if !is_known(o) && !o.stores.is_empty() => return (Vec::new(), None),
+        None => {
+            let was_secondary = said(CLUSTER_DATA_READY).is_some_and(|c| c.reason == "Unused");
+            let ran_elsewhere = stored::newest(&o.stores).is_some_and(|copy| !o.has_written(copy));
+            let arrives = o.vrg.spec.action.is_some()
+                && is_known(o)
+                && (named || was_secondary || ran_elsewhere);
+            others
+                .filter(|claim| arrives && !is_stored(o, claim))
+                .collect()
+        }
+    };
+    let problem = report(pass, &foreign);
+    (foreign, problem)
+}
+
+fn report(pass: &mut Pass, foreign: &[&Value]) -> Option<Problem> {
+    let Some(first) = foreign.first() else {
+        pass.report.remove(FOREIGN_PVCS);
+        return None;
+    };
+    let names = list_by(foreign, |claim| path(claim));
+    let describe = format!("-n {} describe pvc {}", namespace(first), name(first));
+    let problem = Problem::new(
+        format!("PVC {names} matches the selector but is not one of the application's volumes"),
+        "the primary cluster has not stored it",
+    )
+    .advise("It is left alone and not replicated. Change its labels so that it no longer matches")
+    .run(pass.o.kubectl(&describe));
+    pass.report
+        .set(FOREIGN_PVCS, true, "SelectorMatches", problem.clone());
+    Some(problem)
+}
+
+/// Sets NoClusterDataConflict.
+pub(super) fn conflict(pass: &mut Pass, reason: &str, problem: Option<Problem>) {
+    let type_ = NO_CLUSTER_DATA_CONFLICT;
+    match problem {
+        Some(problem) => pass.report.set(type_, false, reason, problem),
+        None => pass
+            .report
+            .set(type_, true, "NoConflictDetected", "No resource conflict"),
+    }
+}
