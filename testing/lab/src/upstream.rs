@@ -12,6 +12,13 @@ const VARIABLE: &str = "FARSHORE_UPSTREAM_CRDS";
 /// The CRD to install for a peer's kind: the real one if a folder is named, else the lab's own.
 pub fn or_own(own: Value) -> Result<Value> {
     match std::env::var_os(VARIABLE).filter(|folder| !folder.is_empty()) {
+        // csi-addons' kinds for fencing are optional in the folder.
+        Some(folder)
+            if own["spec"]["group"] == "csiaddons.openshift.io"
+                && find(Path::new(&folder), name_of(&own))?.is_none() =>
+        {
+            Ok(own)
+        }
         // Farshore never writes an ApplicationSet, so its schema cannot refuse anything of ours.
         Some(folder) if own["spec"]["group"] != "argoproj.io" => {
             read(Path::new(&folder), name_of(&own))
@@ -21,16 +28,20 @@ pub fn or_own(own: Value) -> Result<Value> {
     }
 }
 
-/// Reads `<name>.yaml` from the folder or from one of its subfolders.
-fn read(folder: &Path, name: &str) -> Result<Value> {
+/// `<name>.yaml` in the folder or in one of its subfolders.
+fn find(folder: &Path, name: &str) -> Result<Option<PathBuf>> {
     let mut places: Vec<PathBuf> = std::fs::read_dir(folder)?
         .map(|entry| Ok(entry?.path()))
         .collect::<Result<_>>()?;
     places.sort();
-    let file = std::iter::once(folder.to_owned())
+    Ok(std::iter::once(folder.to_owned())
         .chain(places)
         .map(|place| place.join(format!("{name}.yaml")))
-        .find(|file| file.is_file())
+        .find(|file| file.is_file()))
+}
+
+fn read(folder: &Path, name: &str) -> Result<Value> {
+    let file = find(folder, name)?
         .with_context(|| format!("neither the folder nor a subfolder has {name}.yaml"))?;
     let reading = || format!("reading {}", file.display());
     let text = std::fs::read_to_string(&file).with_context(reading)?;

@@ -1,30 +1,29 @@
-//! Validation of a DRCluster, and the DRClusterConfig that the hub and the cluster exchange.
+//! Validation of a DRCluster, and what the hub sends to its cluster.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use farshore_common::conditions::{self, CERTIFICATE_INVALID, Truth};
 use farshore_common::meta::{self, annotation};
 use farshore_common::text::shell;
-use farshore_common::{Cause, CauseKind, Problem, Seen, object, words};
-use farshore_ramen_api::cluster::{
-    ClusterMaintenanceMode, DRClusterConfigSpec, DRClusterConfigStatus, DRClusterStatus, Fence,
-};
-use farshore_ramen_api::conditions::{CIDRS_VALIDATED, CLEAN, FENCED, PROCESSED, VALIDATED};
+use farshore_common::{Cause, CauseKind, Problem, Seen, words};
+use farshore_ramen_api::cluster::{ClusterMaintenanceMode, DRClusterConfigSpec, DRClusterStatus};
+use farshore_ramen_api::conditions::{CIDRS_VALIDATED, FAILOVER_ACTIVATED, PROCESSED, VALIDATED};
 use farshore_ramen_api::drpc::{Phase, RequiredMode};
-use farshore_ramen_api::meta::{annotations, labels};
-use farshore_ramen_api::{
-    DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy, MaintenanceMode,
-};
+use farshore_ramen_api::meta::annotations;
+use farshore_ramen_api::{Action, DRCluster, DRPlacementControl, DRPolicy, MaintenanceMode};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::kinds::{self, Kind};
-use super::peer_classes::Classes;
+use super::cidrs;
+use super::cluster_config::Config;
+use super::fence::{State, Verdict};
+use super::policy::unreadable;
 use super::report::Report;
 
 /// Reason of `Validated` while the name leads to another cluster than at first.
 pub const ID_CHANGED: &str = "ClusterIDChanged";
+
+const IN_PROGRESS: &str = "DRClusterConfigInProgress";
 
 /// The condition `Validated` of a cluster, while it reports a certificate error.
 pub fn certificate_fault(cluster: &DRCluster) -> Option<&Condition> {
@@ -42,13 +41,28 @@ pub struct Observed {
     /// Whether its bucket can be listed; an error is a reason and a sentence.
     pub store: Result<(), (&'static str, String)>,
     /// Its DRClusterConfig.
-    pub config: Seen<DRClusterConfig>,
+    pub config: Seen<Config>,
+    /// Why the cluster does not accept that.
+    pub refusal: Option<Cause>,
+    /// Its fence.
+    pub fence: Verdict,
     /// The policies that name it.
     pub policies: Vec<DRPolicy>,
     /// The VRGs that leave their global group.
     pub leaving: BTreeSet<String>,
     /// The maintenance modes that failovers to it need, and how far each is.
-    pub modes: Vec<(RequiredMode, Seen<MaintenanceMode>)>,
+    pub modes: Vec<ObservedMode>,
+}
+
+/// A MaintenanceMode that a failover needs.
+#[derive(Clone, Debug)]
+pub struct ObservedMode {
+    /// What is needed.
+    pub required: RequiredMode,
+    /// What the cluster shows.
+    pub seen: Seen<MaintenanceMode>,
+    /// Why it does not accept it.
+    pub refusal: Option<Cause>,
 }
 
 /// What follows.
@@ -74,11 +88,11 @@ pub fn asked(
         })
     };
     let vrg = |drpc: &DRPlacementControl| {
-        format!(
-            "{}/{}",
-            annotation(&drpc.metadata, annotations::APP_NAMESPACE),
-            meta::name(&drpc.metadata)
-        )
+        // The annotation may have been edited since.
+        let used = (drpc.status.as_ref()).and_then(|status| status.resource_conditions.as_ref());
+        let asked = annotation(&drpc.metadata, annotations::APP_NAMESPACE);
+        let namespace = used.map_or(asked, |vrg| &vrg.resource_meta.namespace);
+        format!("{namespace}/{}", meta::name(&drpc.metadata))
     };
     let arriving = here()
         .filter(|drpc| drpc.spec.failover_cluster == cluster)
@@ -92,6 +106,49 @@ pub fn asked(
     )
 }
 
+/// Whether a failover to this cluster that RamenDR began has yet to be taken over. Until then, the maintenance modes that it
+/// needs are not known.
+pub fn awaits_takeover(cluster: &str, drpcs: &[DRPlacementControl]) -> bool {
+    drpcs.iter().any(|drpc| {
+        (drpc.spec.action, drpc.spec.failover_cluster.as_str()) == (Some(Action::Failover), cluster)
+            && drpc.status.as_ref().is_some_and(|status| {
+                status.phase == Some(Phase::FailingOver) && status.primary.is_none()
+            })
+    })
+}
+
+/// [`Observed::store`] as the status has it.
+pub fn last_store(cluster: &DRCluster) -> Result<(), (&'static str, String)> {
+    let status = cluster.status.as_ref();
+    let validated = status.and_then(|status| conditions::get(&status.conditions, VALIDATED));
+    let fault = validated.and_then(|validated| {
+        let mut reasons = [
+            "s3ConnectionFailed",
+            "s3BucketNotFound",
+            "s3ListFailed",
+            "ConfigMapGetFailed",
+        ]
+        .into_iter();
+        Some((
+            reasons.find(|reason| *reason == validated.reason)?,
+            validated.message.clone(),
+        ))
+    });
+    fault.map_or(Ok(()), Err)
+}
+
+/// Fails if the cluster with this ID is another than the DRCluster has known.
+pub fn is_same(cluster: &DRCluster, id: &str) -> Result<(), Cause> {
+    match cluster
+        .status
+        .as_ref()
+        .map_or("", |status| &status.cluster_id)
+    {
+        known if known.is_empty() || known == id => Ok(()),
+        known => Err(format!("it now has ID {id} instead of {known}").into()),
+    }
+}
+
 /// Whether a DRPC's VRGs are deleted without waiting for their global group.
 fn leaves_group(drpc: &DRPlacementControl) -> bool {
     annotation(&drpc.metadata, annotations::LEAVE_GLOBAL_GROUP) == "true"
@@ -101,110 +158,27 @@ fn leaves_group(drpc: &DRPlacementControl) -> bool {
             .is_some_and(|status| !status.refused_by_group.is_empty())
 }
 
-/// The status of a DRClusterConfig, on a cluster that has `count` of them.
-pub fn offer(
-    config: &DRClusterConfig,
-    classes: &Classes,
-    count: usize,
-    now: Timestamp,
-) -> DRClusterConfigStatus {
-    let old = config
-        .status
-        .as_ref()
-        .map_or(&[][..], |status| &status.conditions);
-    let mut report = Report::new(old, config.metadata.generation, now);
-    match count {
-        0 | 1 => report.set(PROCESSED, true, "Succeeded", "Configuration processed and validated"),
-        _ => report.set(PROCESSED, false, "Failed", "multiple DRClusterConfigs found; delete those whose name matches no DRCluster on the hub"),
-    }
-    let with = |classes: &[serde_json::Value], key| {
-        classes
-            .iter()
-            .filter(|class| !object::label(class, key).is_empty())
-            .map(|class| object::name(class).to_owned())
-            .collect()
-    };
-    DRClusterConfigStatus {
-        conditions: report.conditions,
-        storage_classes: with(&classes.storage, labels::STORAGE_ID),
-        volume_snapshot_classes: with(&classes.snapshot, labels::STORAGE_ID),
-        volume_group_snapshot_classes: with(&classes.group_snapshot, labels::STORAGE_ID),
-        volume_replication_classes: with(&classes.replication, labels::REPLICATION_ID),
-        volume_group_replication_classes: with(
-            &classes.group_replication,
-            labels::GROUP_REPLICATION_ID,
-        ),
-    }
-}
-
-/// The names in such a status, by kind.
-pub fn offered(status: &DRClusterConfigStatus) -> [(Kind, &[String]); 5] {
-    [
-        (kinds::STORAGE_CLASS, &status.storage_classes),
-        (kinds::VR_CLASS, &status.volume_replication_classes),
-        (kinds::VGR_CLASS, &status.volume_group_replication_classes),
-        (kinds::SNAPSHOT_CLASS, &status.volume_snapshot_classes),
-        (
-            kinds::GROUP_SNAPSHOT_CLASS,
-            &status.volume_group_snapshot_classes,
-        ),
-    ]
-}
-
 /// Decides about a DRCluster.
 pub fn decide(o: &Observed, now: Timestamp) -> Decision {
-    let mut status = o.cluster.status.clone().unwrap_or_default();
+    let mut status = o.fence.status(&o.cluster, now);
     if let (Ok(id), true) = (&o.identity, status.cluster_id.is_empty()) {
         status.cluster_id.clone_from(id);
     }
     let mut report = Report::new(&status.conditions, o.cluster.metadata.generation, now);
     let (truth, reason, message) = validity(o, &status.cluster_id);
     report.set(VALIDATED, truth, reason, message);
-    match malformed(o) {
-        None => report.set(CIDRS_VALIDATED, true, "Succeeded", "spec.cidrs are valid"),
-        Some(why) => report.set(CIDRS_VALIDATED, false, "InvalidCIDRsFormat", why),
+    let (valid, reason, message) = cidrs::validate(&o.cluster);
+    report.set(CIDRS_VALIDATED, valid, reason, message);
+    let before = o.cluster.status.clone().unwrap_or_default();
+    if o.fence.state == State::Available
+        && truth != Truth::True
+        && ["", "Starting"].contains(&&*before.phase)
+    {
+        status.phase = "Starting".into();
     }
-    // A fence is a person's word, and must be heard while the cluster and its store are gone.
-    let unsupported = "Automatic fencing is not supported. Disconnect the cluster from the storage, then set spec.clusterFence to ManuallyFenced";
-    let (reason, message, phase) = match o.cluster.spec.cluster_fence {
-        Some(Fence::ManuallyFenced) => ("Fenced", "Cluster Manually fenced", "Fenced"),
-        Some(Fence::Fenced) => ("FenceError", unsupported, "Available"),
-        Some(Fence::ManuallyUnfenced | Fence::Unfenced) => (
-            "Unfenced",
-            "Cluster Manually Unfenced and clean",
-            "Unfenced",
-        ),
-        None if truth == Truth::True || !["", "Starting"].contains(&&*status.phase) => {
-            ("Unfenced", "Cluster Clean", "Available")
-        }
-        None => ("Unfenced", "Cluster Clean", "Starting"),
-    };
-    let fenced = reason == "Fenced";
-    report.set(FENCED, fenced, reason, message);
-    report.set(
-        CLEAN,
-        !fenced,
-        if fenced { "Fenced" } else { "Clean" },
-        message,
-    );
-    status.phase = phase.into();
     status.conditions = report.conditions;
-    status.maintenance_modes = o
-        .modes
-        .iter()
-        .map(|(required, seen)| {
-            let answer = seen
-                .present()
-                .and_then(|mode| mode.status.clone())
-                .unwrap_or_default();
-            ClusterMaintenanceMode {
-                storage_provisioner: required.storage_provisioner.clone(),
-                target_id: required.target_id.clone(),
-                state: answer.state,
-                conditions: answer.conditions,
-            }
-        })
-        .collect();
+    let mode = |mode| maintenance(mode, &before.maintenance_modes, now);
+    status.maintenance_modes = o.modes.iter().map(mode).collect();
     let intervals: BTreeSet<String> = o
         .policies
         .iter()
@@ -221,8 +195,39 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     Decision { status, config }
 }
 
+fn maintenance(
+    mode: &ObservedMode,
+    before: &[ClusterMaintenanceMode],
+    now: Timestamp,
+) -> ClusterMaintenanceMode {
+    let RequiredMode {
+        storage_provisioner,
+        target_id,
+    } = mode.required.clone();
+    let answer = mode.seen.present().and_then(|mode| mode.status.clone());
+    let mut answer = answer.unwrap_or_default();
+    if let Some(why) = &mode.refusal
+        && !conditions::is_true(&answer.conditions, FAILOVER_ACTIVATED)
+    {
+        let old = before.iter().find(|old| old.target_id == target_id);
+        let mut report = Report::new(old.map_or(&[], |old| &old.conditions), None, now);
+        report.set(FAILOVER_ACTIVATED, false, "NotApplied", why.to_string());
+        (answer.state, answer.conditions) = ("Error".into(), report.conditions);
+    }
+    ClusterMaintenanceMode {
+        storage_provisioner,
+        target_id,
+        state: answer.state,
+        conditions: answer.conditions,
+    }
+}
+
 fn validity(o: &Observed, known: &str) -> (Truth, &'static str, String) {
     let name = meta::name(&o.cluster.metadata);
+    if o.cluster.metadata.deletion_timestamp.is_some() && o.policies.is_empty() {
+        let message = "The deletion waits for the unfence; see the condition Fenced.";
+        return (Truth::False, "Deleting", message.into());
+    }
     if o.cluster.metadata.deletion_timestamp.is_some() {
         let policies = words::list_by(&o.policies, |policy| meta::name(&policy.metadata).into());
         return (
@@ -248,57 +253,110 @@ fn validity(o: &Observed, known: &str) -> (Truth, &'static str, String) {
                 "cluster {name} responds, but the TLS certificate check failed ({why}). Store a kubeconfig with its current CA in Secret {name}"
             ),
         ),
+        (Ok(_), ..) if o.refusal.is_some() => {
+            let fact = format!("Cluster {name} does not accept its DRClusterConfig");
+            let problem = Problem::new(fact, o.refusal.clone().unwrap_or_default());
+            (Truth::False, IN_PROGRESS, problem.into())
+        }
         (Err(why), ..) | (_, _, Seen::Unknown(why)) => (
             Truth::Unknown,
             "DrClustersDeployStatusCheckFailed",
-            words::unavailable(name, why),
+            unreadable(name, why),
         ),
         (_, Err((reason, why)), _) => (Truth::False, reason, why.clone()),
-        (_, _, config) => {
-            let status = config.present().and_then(|config| config.status.as_ref());
-            match malformed(o) {
-                Some(why) => (Truth::False, "ValidationFailed", why),
-                None if status
-                    .is_some_and(|status| conditions::is_true(&status.conditions, PROCESSED)) =>
-                {
-                    (Truth::True, "Succeeded", "Validated the cluster".into())
-                }
-                None => (
-                    Truth::False,
-                    "DRClusterConfigInProgress",
-                    Problem::new(
-                        format!("Cluster {name} is not validated yet"),
-                        "its operator has not processed the DRClusterConfig",
-                    )
-                    .run(format!(
-                        "kubectl --context {} -n ramen-system get pods",
-                        shell(name)
-                    ))
-                    .into(),
-                ),
-            }
-        }
+        _ => match (cidrs::malformed(&o.cluster), unprocessed(name, &o.config)) {
+            (Some(why), _) => (Truth::False, "ValidationFailed", why),
+            (_, Some(message)) => (Truth::False, IN_PROGRESS, message),
+            _ => (Truth::True, "Succeeded", "Validated the cluster".into()),
+        },
     }
 }
 
-fn malformed(o: &Observed) -> Option<String> {
-    let is_cidr = |text: &str| {
-        let (address, bits) = text.split_once('/')?;
-        let most = if address.parse::<IpAddr>().ok()?.is_ipv4() {
-            32
-        } else {
-            128
+fn unprocessed(name: &str, config: &Seen<Config>) -> Option<String> {
+    let status = config.present().and_then(|config| config.status.as_ref());
+    let (cause, command) =
+        match status.and_then(|status| conditions::get(&status.conditions, PROCESSED)) {
+            Some(processed) if processed.status == "True" => return None,
+            Some(processed) if processed.status == "False" => {
+                let message = words::in_context(&processed.message, name);
+                return Some(format!(
+                    "DRClusterConfig {name} on cluster {name} reports: {message}"
+                ));
+            }
+            _ if config.is_absent() => (
+                "its DRClusterConfig has not been created there",
+                "get drclusterconfig",
+            ),
+            _ => (
+                "its operator has not processed the DRClusterConfig",
+                "-n ramen-system get pods",
+            ),
         };
-        (bits.parse::<u8>().ok()? <= most).then_some(())
-    };
-    let (at, text) = o
-        .cluster
-        .spec
-        .cidrs
-        .iter()
-        .enumerate()
-        .find(|(_, text)| is_cidr(text).is_none())?;
-    Some(format!(
-        "spec.cidrs[{at}] is {text:?}; use a CIDR such as 10.0.0.0/24"
-    ))
+    let problem = Problem::new(format!("Cluster {name} is not validated yet"), cause);
+    Some(
+        problem
+            .run(format!("kubectl --context {} {command}", shell(name)))
+            .into(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn what_a_cluster_refuses_or_reports_is_quoted_and_the_message_stands_still() {
+        let processed = json!({"type": PROCESSED, "status": "False", "reason": "Failed", "message": "there are two", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let config = json!({"metadata": {}, "spec": {"clusterID": "id"}, "status": {"conditions": [processed]}});
+        let cluster = json!({"metadata": {"name": "west"}, "spec": {"s3ProfileName": "s3"}});
+        let required = RequiredMode {
+            storage_provisioner: "csi".into(),
+            target_id: "r".into(),
+        };
+        let mut o = Observed {
+            cluster: serde_json::from_value(cluster).unwrap(),
+            identity: Ok("id".into()),
+            store: Ok(()),
+            config: Seen::Present(serde_json::from_value(config).unwrap()),
+            refusal: None,
+            fence: Verdict {
+                state: State::Available,
+                message: String::new(),
+                carrier: None,
+            },
+            policies: Vec::new(),
+            leaving: BTreeSet::new(),
+            modes: vec![ObservedMode {
+                required,
+                seen: Seen::Absent,
+                refusal: Some("no quota".into()),
+            }],
+        };
+        let validated = |o: &Observed| validity(o, "id").2;
+        assert_eq!(
+            validated(&o),
+            "DRClusterConfig west on cluster west reports: there are two"
+        );
+        o.refusal = Some("ClusterID is immutable".into());
+        assert!(validated(&o).ends_with("DRClusterConfig: ClusterID is immutable."));
+        o.identity = Err("it has no claim".into());
+        assert_eq!(
+            validated(&o),
+            "cluster west cannot be read (it has no claim)"
+        );
+
+        let status = decide(&o, Timestamp::UNIX_EPOCH).status;
+        assert_eq!(status.phase, "Starting");
+        assert_eq!(
+            status.maintenance_modes[0].conditions[0].message,
+            "no quota"
+        );
+        o.cluster.status = Some(status.clone());
+        assert_eq!(
+            decide(&o, Timestamp::from_second(60).unwrap()).status,
+            status
+        );
+    }
 }

@@ -23,6 +23,8 @@ pub struct Classes {
     pub snapshot: Vec<Value>,
     /// VolumeGroupSnapshotClasses.
     pub group_snapshot: Vec<Value>,
+    /// NetworkFenceClasses.
+    pub fence: Vec<Value>,
 }
 
 impl Classes {
@@ -33,6 +35,7 @@ impl Classes {
             kinds::VR_CLASS => self.replication.push(class),
             kinds::VGR_CLASS => self.group_replication.push(class),
             kinds::SNAPSHOT_CLASS => self.snapshot.push(class),
+            kinds::FENCE_CLASS => self.fence.push(class),
             _ => self.group_snapshot.push(class),
         }
     }
@@ -103,6 +106,59 @@ pub fn find(clusters: [(&str, &Classes); 2], wanted: Wanted) -> Vec<PeerClass> {
         })
     };
     a.storage.iter().filter_map(pair).collect()
+}
+
+/// Why two clusters, each given with its name, have no peer class. It names the class that comes closest.
+pub(super) fn why_none(clusters: [(&str, &Classes); 2], wanted: Wanted) -> String {
+    let [(first, a), (second, b)] = clusters;
+    if let Some((cluster, _)) = clusters.iter().find(|(_, of)| of.storage.is_empty()) {
+        return format!("cluster {cluster} has no StorageClass with the label {STORAGE_ID}");
+    }
+    let pair = a.storage.iter().find_map(|here| {
+        let there = b.storage.iter().find(|class| name(class) == name(here))?;
+        (!same_storage(here, there)).then_some([here, there])
+    });
+    let Some([here, there]) = pair else {
+        let mut own = a.storage.iter().map(name);
+        return match own.find(|own| b.storage.iter().all(|class| name(class) != *own)) {
+            Some(class) => format!(
+                "StorageClass {class} is missing on {second}, or lacks the label {STORAGE_ID} there"
+            ),
+            None => "all StorageClasses are shared, and this policy is for replicated ones".into(),
+        };
+    };
+    let (class, interval) = (name(here), wanted.interval);
+    if interval.is_empty() {
+        return format!(
+            "StorageClass {class} has a different storageid on each cluster, and an empty spec.schedulingInterval is for shared storage"
+        );
+    }
+    if is_offloaded(here) != is_offloaded(there) {
+        return format!("StorageClass {class} has the label {OFFLOADED} on one cluster only");
+    }
+    let (kind, key, classes) = match is_offloaded(here) {
+        true => (
+            kinds::VGR_CLASS,
+            GROUP_REPLICATION_ID,
+            [&a.group_replication, &b.group_replication],
+        ),
+        false => (
+            kinds::VR_CLASS,
+            REPLICATION_ID,
+            [&a.replication, &b.replication],
+        ),
+    };
+    let mut sides = [(first, classes[0], here), (second, classes[1], there)].into_iter();
+    match sides.find(|(_, classes, storage)| wanted.ids(classes, storage, key).is_empty()) {
+        Some((cluster, ..)) => format!(
+            "StorageClass {class} on {cluster} has no {} with its provisioner and storageid, and schedulingInterval {interval:?}, that has the label {key} and matches spec.replicationClassSelector",
+            kind.kind
+        ),
+        None => format!(
+            "the label {key} of StorageClass {class} and its {}es differs between the clusters",
+            kind.kind
+        ),
+    }
 }
 
 fn replicated(sides: [(&Classes, &Value); 2], wanted: Wanted) -> Option<PeerClass> {

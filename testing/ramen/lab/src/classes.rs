@@ -14,13 +14,15 @@ pub const GROUP: &str = "sc-group";
 pub const VOLUME: &str = "sc-volume";
 /// The same, and a failover needs a MaintenanceMode.
 pub const MAINTENANCE: &str = "sc-maintenance";
-/// One storage for both sites. Only a lab with `Options::metro` has it.
+/// One storage for both sites, with a NetworkFenceClass of the same name. Only a lab with `Options::metro` starts with it.
 pub const METRO: &str = "sc-metro";
 /// All but [`METRO`].
 pub const REGIONAL: [&str; 6] = [GLOBAL, GLOBAL_2, OFFLOADED, GROUP, VOLUME, MAINTENANCE];
 
 /// The array's CSI driver.
 pub const PROVISIONER: &str = "array.lab.farshore.io";
+/// The Secret in `ramen-system` that the NetworkFenceClass names. Fencing fails until it is created.
+pub const FENCE_SECRET: &str = "fence";
 /// The parameter of a StorageClass whose volumes have one copy for both sites.
 pub(super) const STRETCHED: &str = "stretched";
 
@@ -70,6 +72,14 @@ pub fn manifests(site: &str, class: &str) -> Vec<Value> {
             labels[key("offloaded")] = json!("true");
             all.push(replication("VolumeGroupReplicationClass", "0m", &own));
         }
+    }
+    if class == METRO {
+        let secret = |part: &str| format!("csiaddons.openshift.io/networkfence-secret-{part}");
+        all.push(json!({
+            "apiVersion": "csiaddons.openshift.io/v1alpha1", "kind": "NetworkFenceClass",
+            "metadata": { "name": class, "annotations": { key("storageid"): storage } },
+            "spec": { "provisioner": PROVISIONER, "parameters": { secret("name"): FENCE_SECRET, secret("namespace"): crate::NAMESPACE } },
+        }));
     }
     all.push(json!({
         "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": { "name": class, "labels": labels },

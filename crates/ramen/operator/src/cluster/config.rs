@@ -1,17 +1,40 @@
 //! The reconciler of the DRClusterConfig: names the classes that are labelled for disaster recovery.
 
+use farshore_common::CauseKind;
 use farshore_ramen_api::DRClusterConfig;
+use farshore_ramen_api::added::ClusterConfigAdded;
+use farshore_ramen_api::meta::finalizers;
+use farshore_ramen_core::cluster_config::{Observed, decide};
+use farshore_ramen_core::kinds;
 use farshore_ramen_core::peer_classes::Classes;
-use farshore_ramen_core::{cluster, kinds};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::reconcile::Requeue;
+use kube::ResourceExt;
+use serde_json::Value;
 
 use super::Context;
 use crate::Result;
 
-pub(super) async fn reconcile(cx: &Context, mut config: DRClusterConfig) -> Result<Requeue> {
+pub(super) async fn reconcile(
+    cx: &Context,
+    mut config: DRClusterConfig,
+    added: ClusterConfigAdded,
+) -> Result<Requeue> {
     let frame = &cx.frame;
+    if config.metadata.deletion_timestamp.is_some() {
+        let removed = frame
+            .remove_finalizer(&mut config, finalizers::CLUSTER_CONFIG)
+            .await;
+        return removed.map(|()| Requeue::Change);
+    }
+    // A role of release 0.1.0 lacks these.
+    let (fence, nodes) = match fencing(frame).await {
+        Ok((classes, nodes)) => (classes, Ok(nodes)),
+        Err(error) if error.0.kind == CauseKind::Forbidden => (Vec::new(), Err(error.0)),
+        Err(error) => return Err(error),
+    };
     let classes = Classes {
+        fence,
         snapshot: frame
             .local(kinds::SNAPSHOT_CLASS, "")
             .list_if_served("")
@@ -22,10 +45,31 @@ pub(super) async fn reconcile(cx: &Context, mut config: DRClusterConfig) -> Resu
             .await?,
         ..replication_classes(frame).await?
     };
-    let count = frame.own::<DRClusterConfig>("").list("").await?.len();
-    let status = cluster::offer(&config, &classes, count, frame.now());
-    frame.write_status(&mut config, &status).await?;
+    let all = frame.own::<DRClusterConfig>("").list("").await?;
+    let o = Observed {
+        config: config.clone(),
+        names: all.iter().map(ResourceExt::name_any).collect(),
+        classes,
+        nodes,
+    };
+    let (status, new) = decide(&o, frame.now());
+    crate::crds::write_status(frame, &mut config, &status, &added, &new).await?;
     Ok(Requeue::Change)
+}
+
+/// The NetworkFenceClasses, and the CSIAddonsNodes that report their clients.
+async fn fencing(frame: &Frame) -> Result<(Vec<Value>, Vec<Value>)> {
+    let classes = frame
+        .local(kinds::FENCE_CLASS, "")
+        .list_if_served("")
+        .await?;
+    if classes.is_empty() {
+        return Ok((classes, Vec::new()));
+    }
+    let nodes = frame
+        .local(kinds::CSI_ADDONS_NODE, "")
+        .wake_on(&["/status/networkFenceClientStatus"]);
+    Ok((classes, nodes.list_if_served("").await?))
 }
 
 /// The cluster's classes, without those for snapshots.

@@ -3,19 +3,25 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_common::meta::label;
-use farshore_ramen_api::cluster::{MaintenanceModeSpec, Mode};
-use farshore_ramen_api::meta::{NO_S3, finalizers, labels};
-use farshore_ramen_api::{DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy};
-use farshore_ramen_core::cluster::{self, Observed, decide};
-use farshore_ramen_core::kinds;
+use farshore_common::conditions::get;
+use farshore_common::meta::{self, annotation, label};
+use farshore_common::{Cause, CauseKind};
+use farshore_ramen_api::cluster::{DRClusterConfigSpec, Fence, MaintenanceModeSpec, Mode};
+use farshore_ramen_api::conditions::CIDRS_VALIDATED;
+use farshore_ramen_api::meta::{annotations, finalizers, labels};
+use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
+use farshore_ramen_core::cluster::{self, Observed, ObservedMode, decide};
+use farshore_ramen_core::cluster_config::{Config, detected, offered};
+use farshore_ramen_core::fence::State;
+use farshore_ramen_core::{cidrs, kinds};
 use farshore_runtime::frame::{Frame, Own};
+use farshore_runtime::metrics::{self, Figures};
 use farshore_runtime::reconcile::Requeue;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::Context;
 use super::transport::{ClusterLink, RemoteObject, decoded};
+use super::{Context, fence};
 use crate::Result;
 
 /// Time between two looks: no watch tells of a store, or of a kubeconfig.
@@ -26,104 +32,183 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
     let link = cx.to(&name);
     let mut policies = frame.own::<DRPolicy>("").list("").await?;
     policies.retain(|policy| policy.spec.dr_clusters.contains(&name));
-    if object.metadata.deletion_timestamp.is_some() && policies.is_empty() {
-        remove(&link, &name).await?;
+    frame
+        .add_finalizer(&mut object, finalizers::CLUSTER)
+        .await?;
+    // First, because it must be heard while the cluster and its store are gone.
+    let (fence, mut failed) = Box::pin(fence::reconcile(cx, &mut object, &policies)).await?;
+    let unfences = object.spec.cluster_fence == Some(Fence::Unfenced)
+        && matches!(fence.state, State::Unfencing | State::Cleaning);
+    if object.metadata.deletion_timestamp.is_some() && policies.is_empty() && !unfences {
+        remove(cx, &object).await?;
         frame.disconnect(&name);
         return frame
             .remove_finalizer(&mut object, finalizers::CLUSTER)
             .await
             .map(|()| Requeue::Change);
     }
-    frame
-        .add_finalizer(&mut object, finalizers::CLUSTER)
-        .await?;
     keep_in_backup(frame, &mut object).await?;
-    let (leaving, required) = cluster::asked(
-        &name,
-        &policies,
-        &frame.own::<DRPlacementControl>("").list("").await?,
-    );
+    let drpcs = frame.own::<DRPlacementControl>("").list("").await?;
+    let (leaving, required) = cluster::asked(&name, &policies, &drpcs);
+    let keeps_modes = cluster::awaits_takeover(&name, &drpcs);
+    drop(drpcs);
     let mut modes = Vec::new();
-    for mode in required {
-        let seen = decoded(link.view(&RemoteObject::mode(&mode.target_id)).await.seen);
-        modes.push((mode, seen));
+    for required in required {
+        let mode = RemoteObject::mode(&required.target_id);
+        modes.push(ObservedMode {
+            seen: decoded(link.view(&mode).await.seen),
+            refusal: link.refusal(&mode).await,
+            required,
+        });
     }
-    let config = RemoteObject::config(&name);
-    let o = Observed {
-        identity: link.identity().await,
-        store: store(cx, &object.spec.s3_profile_name).await?,
-        config: decoded::<DRClusterConfig>(link.view(&config).await.seen),
+    let (identity, remote) = (link.identity().await, RemoteObject::config(&name));
+    let config = decoded::<Config>(link.view(&remote).await.seen);
+    if let (Some(config), Ok(id)) = (config.present(), &identity)
+        && config.status.is_some()
+        && cluster::is_same(&object, id).is_ok()
+    {
+        fence::annotate(
+            frame,
+            &mut object,
+            annotations::DETECTED_CIDRS,
+            &detected(config),
+        )
+        .await?;
+    }
+    let mut o = Observed {
+        store: match identity {
+            // The store may be lost with the cluster, and each timeout would delay the next step of the fence.
+            Ok(_) if fence.state == State::Fencing => cluster::last_store(&object),
+            Ok(_) => store(cx, &object.spec.s3_profile_name).await,
+            // The cluster's own fault is the one that is reported.
+            Err(_) => Ok(()),
+        },
+        refusal: link.refusal(&remote).await,
         cluster: object.clone(),
+        identity,
+        config,
+        fence,
         policies,
         leaving,
         modes,
     };
-    let decision = decide(&o, frame.now());
-    frame.write_status(&mut object, &decision.status).await?;
-    let Some(spec) = decision.config else {
-        return Ok(Requeue::After(EVERY));
-    };
-    link.send(&config, json!({"spec": spec})).await?;
-    let mut wanted = BTreeSet::new();
-    for (mode, _) in &o.modes {
-        let spec = MaintenanceModeSpec {
-            storage_provisioner: mode.storage_provisioner.clone(),
-            target_id: mode.target_id.clone(),
-            modes: vec![Mode::Failover],
-        };
-        let object = RemoteObject::mode(&mode.target_id);
-        link.send(&object, json!({"spec": spec})).await?;
-        wanted.insert(object.name);
+    let spec = decide(&o, frame.now()).config;
+    if let Some(spec) = &spec {
+        failed = Box::pin(send(&link, &mut o, spec)).await.or(failed);
     }
-    link.retain(kinds::MAINTENANCE_MODE, &wanted).await?;
-    for (kind, names) in o
-        .config
-        .present()
-        .and_then(|config| config.status.as_ref())
-        .into_iter()
-        .flat_map(cluster::offered)
-    {
-        link.retain(kind, &names.iter().cloned().collect()).await?;
+    frame
+        .write_status(&mut object, &decide(&o, frame.now()).status)
+        .await?;
+    if spec.is_some() {
+        if !keeps_modes {
+            let wanted = o
+                .modes
+                .iter()
+                .map(|mode| RemoteObject::mode(&mode.required.target_id).name);
+            link.retain(kinds::MAINTENANCE_MODE, &wanted.collect())
+                .await?;
+        }
+        if let Some(config) = o.config.present().filter(|config| config.status.is_some()) {
+            for (kind, names) in offered(Some(config)) {
+                link.retain(kind, &names.into_iter().collect()).await?;
+            }
+        }
     }
-    Ok(Requeue::After(EVERY))
+    failed.map_or(Ok(Requeue::After(EVERY)), |why| Err(why.into()))
 }
 
-/// Takes back what was sent to a cluster. One that is lost keeps it.
-async fn remove(link: &ClusterLink<'_>, name: &str) -> Result<()> {
-    let config = RemoteObject::config(name);
+/// Sends the DRClusterConfig and the MaintenanceModes, notes what is refused, and returns the last error.
+async fn send(
+    link: &ClusterLink<'_>,
+    o: &mut Observed,
+    spec: &DRClusterConfigSpec,
+) -> Option<Cause> {
+    let config = RemoteObject::config(meta::name(&o.cluster.metadata));
+    let modes = o.modes.iter_mut().map(|mode| {
+        let spec = MaintenanceModeSpec {
+            storage_provisioner: mode.required.storage_provisioner.clone(),
+            target_id: mode.required.target_id.clone(),
+            modes: vec![Mode::Failover],
+        };
+        (
+            RemoteObject::mode(&spec.target_id),
+            json!(spec),
+            &mut mode.refusal,
+        )
+    });
+    let all = Vec::from_iter(
+        [(config, json!(spec), &mut o.refusal)]
+            .into_iter()
+            .chain(modes),
+    );
+    let mut failed = None;
+    for (object, spec, refusal) in all {
+        if let Err(error) = link.send(&object, json!({"spec": spec})).await {
+            if matches!(error.0.kind, CauseKind::Forbidden | CauseKind::Other) {
+                *refusal = Some(error.0.clone());
+            }
+            failed = Some(error.0);
+        }
+    }
+    failed
+}
+
+/// Takes back what was sent to a cluster. One that is lost keeps it. A fence stays: the cluster may still run.
+async fn remove(cx: &Context, cluster: &DRCluster) -> Result<()> {
+    let (name, none) = (meta::name(&cluster.metadata), BTreeSet::new());
+    let (link, config) = (cx.to(name), RemoteObject::config(name));
     if let Err(error) = link
         .withdraw(&config)
         .await
-        .and(link.retain(kinds::MAINTENANCE_MODE, &BTreeSet::new()).await)
+        .and(link.retain(kinds::MAINTENANCE_MODE, &none).await)
     {
         tracing::warn!(cluster = name, %error, "could not delete the DRClusterConfig");
     }
-    for (kind, _) in cluster::offered(&Default::default()) {
-        link.retain(kind, &BTreeSet::new()).await?;
+    for (kind, _) in offered(None) {
+        link.retain(kind, &none).await?;
+    }
+    link.retain(kinds::NETWORK_FENCE, &none).await?;
+    let peer = annotation(&cluster.metadata, annotations::FENCED_FROM);
+    if !peer.is_empty() {
+        tracing::warn!(
+            cluster = name,
+            peer,
+            "the NetworkFences of the deleted DRCluster stay on its peer"
+        );
+        cx.to(peer).retain(kinds::NETWORK_FENCE, &none).await?;
     }
     link.forget(&config).await
 }
 
-async fn store(cx: &Context, profile: &str) -> Result<Result<(), (&'static str, String)>> {
-    if profile == NO_S3 {
-        return Ok(Ok(()));
+async fn store(cx: &Context, profile: &str) -> Result<(), (&'static str, String)> {
+    match cx.config().await {
+        Ok(config) => cx.store(&config).check(profile).await,
+        Err(error) => Err(("ConfigMapGetFailed", error.to_string())),
     }
-    let listed = match cx.store(&cx.config().await?).bucket(profile).await {
-        Ok(bucket) => bucket.exists().await.map_err(|why| ("s3ListFailed", why)),
-        Err(why) => Err(("s3ConnectionFailed", why)),
+}
+
+/// Adds the metrics of the DRClusters' CIDRs.
+pub(super) async fn measure(frame: &Frame, figures: &mut Figures) -> Result<()> {
+    let clusters = frame.own::<DRCluster>("").list("").await?;
+    let series = |is: fn(&str, &str) -> bool| {
+        clusters.iter().filter_map(move |cluster| {
+            let valid = get(&cluster.status.as_ref()?.conditions, CIDRS_VALIDATED)?;
+            let name = meta::name(&cluster.metadata);
+            let labels = metrics::labels([("obj_type", "DRCluster"), ("obj_name", name)]);
+            Some((labels, i64::from(is(&valid.status, &valid.reason))))
+        })
     };
-    let found = listed.and_then(|exists| {
-        exists.then_some(()).ok_or((
-            "s3BucketNotFound",
-            "its bucket does not exist. Create it.".into(),
-        ))
-    });
-    Ok(found.map_err(|(reason, why)| {
-        (
-            reason,
-            format!("S3 profile {profile} cannot be read: {why}"),
-        )
-    }))
+    figures.gauge(
+        "ramen_invalid_cidrs_detected",
+        "1 if a DRCluster's spec.cidrs are malformed, or lack a client that the storage has detected",
+        series(|status, _| status == "False"),
+    );
+    figures.gauge(
+        "ramen_undetected_cidrs_found",
+        "1 if the storage has detected no client in one of a DRCluster's spec.cidrs",
+        series(|_, reason| reason == cidrs::UNDETECTED),
+    );
+    Ok(())
 }
 
 /// Labels an object so that Open Cluster Management's backup of the hub takes it.

@@ -3,29 +3,29 @@
 use farshore_common::Seen;
 use farshore_common::meta::path;
 use farshore_ramen_api::meta::finalizers;
-use farshore_ramen_api::{DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy};
-use farshore_ramen_core::cluster;
-use farshore_ramen_core::peer_classes::Classes;
-use farshore_ramen_core::policy::{Observed, Side, decide};
+use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
+use farshore_ramen_core::kinds;
+use farshore_ramen_core::policy::{Observed, Side, decide, needs_users};
 use farshore_runtime::reconcile::Requeue;
-use kube::ResourceExt;
 
 use super::Context;
-use super::transport::{RemoteObject, decoded};
 use crate::Result;
 
 pub(super) async fn reconcile(cx: &Context, mut policy: DRPolicy) -> Result<Requeue> {
     let frame = &cx.frame;
     let mut users = Vec::new();
-    if policy.metadata.deletion_timestamp.is_some() {
-        let drpcs = frame.own::<DRPlacementControl>("").list("").await?;
+    if needs_users(&policy) {
+        let drpcs = frame
+            .own::<DRPlacementControl>("")
+            .wake_on(&["/spec/drPolicyRef"]);
+        let drpcs = drpcs.list("").await?;
         users.extend(
             drpcs
                 .iter()
                 .filter(|drpc| drpc.spec.dr_policy_ref.name == policy.metadata.name)
                 .map(|drpc| path(&drpc.metadata)),
         );
-        if users.is_empty() {
+        if users.is_empty() && policy.metadata.deletion_timestamp.is_some() {
             return frame
                 .remove_finalizer(&mut policy, finalizers::POLICY)
                 .await
@@ -39,7 +39,7 @@ pub(super) async fn reconcile(cx: &Context, mut policy: DRPolicy) -> Result<Requ
         let cluster = frame.own::<DRCluster>("").get(name).await?;
         let classes = match &cluster {
             Some(cluster) if cluster.metadata.deletion_timestamp.is_none() => {
-                classes(cx, &cluster.name_any()).await
+                cx.to(name).classes(|kind| kind != kinds::FENCE_CLASS).await
             }
             _ => Seen::Unknown("its DRCluster is missing or being deleted".into()),
         };
@@ -59,29 +59,4 @@ pub(super) async fn reconcile(cx: &Context, mut policy: DRPolicy) -> Result<Requ
         .write_status(&mut policy, &decide(&o, frame.now()))
         .await?;
     Ok(Requeue::Change)
-}
-
-/// All classes that a cluster names, or none: with some of them a peer class could seem gone.
-async fn classes(cx: &Context, name: &str) -> Seen<Classes> {
-    let link = cx.to(name);
-    let status = match decoded::<DRClusterConfig>(link.view(&RemoteObject::config(name)).await.seen)
-    {
-        Seen::Present(DRClusterConfig {
-            status: Some(status),
-            ..
-        }) => status,
-        Seen::Unknown(why) => return Seen::Unknown(why),
-        _ => return Seen::Absent,
-    };
-    let (mut classes, mut unknown) = (Classes::default(), None);
-    for (kind, names) in cluster::offered(&status) {
-        for class in names {
-            match link.view(&RemoteObject::class(kind, class)).await.seen {
-                Seen::Present(class) => classes.add(kind, class),
-                Seen::Absent => {}
-                Seen::Unknown(why) => unknown = Some(why),
-            }
-        }
-    }
-    unknown.map_or(Seen::Present(classes), Seen::Unknown)
 }
