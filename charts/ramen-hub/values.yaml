@@ -15,6 +15,8 @@ config:
   s3StoreProfiles: []
   # The only namespace whose DRPCs may protect other namespaces.
   ramenOpsNamespace: ramen-ops
+  # Whether a DRPC's field of this name may copy OpenShift's sa.scc annotations to the standby's namespaces.
+  retainNamespaceSCCAcrossPeers: false
 # Log filter, as in RUST_LOG.
 logLevel: info
 # Listen address for Prometheus metrics, over HTTP. The port must stay 9289. Empty disables metrics.

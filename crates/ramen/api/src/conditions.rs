@@ -4,6 +4,8 @@
 pub const VALIDATED: &str = "Validated";
 /// Any kind, present only while it is not True: the installed CRD has every field that the operator uses.
 pub const CRD_CURRENT: &str = "CRDCurrent";
+/// Reason of [`CRD_CURRENT`] while the object is not reconciled. With another reason it is.
+pub const CRD_MISMATCH: &str = "CRDMismatch";
 /// DRCluster: the cluster is cut off from the shared storage.
 pub const FENCED: &str = "Fenced";
 /// DRCluster: nothing of a fence is left.
@@ -27,6 +29,8 @@ pub const GLOBAL_ACTION: &str = "GlobalAction";
 pub const READY_TO_MOVE: &str = "ReadyToMove";
 /// DRPC: an action is past its deadline. It goes on.
 pub const STALLED: &str = "Stalled";
+/// DRPC: its relocation has failed, and the application returns to the source. Absent after an edit of the spec.
+pub const ROLLED_BACK: &str = "RolledBack";
 /// DRPC, VRG: fields are set that have no effect.
 pub const UNSUPPORTED: &str = "Unsupported";
 
@@ -38,13 +42,15 @@ pub const DATA_PROTECTED: &str = "DataProtected";
 pub const CLUSTER_DATA_READY: &str = "ClusterDataReady";
 /// VRG: PVs and PVCs are in every store.
 pub const CLUSTER_DATA_PROTECTED: &str = "ClusterDataProtected";
-/// VRG: other objects are restored. Always Unused.
+/// VRG: the resources of kubeObjectProtection are restored.
 pub const KUBE_OBJECTS_READY: &str = "KubeObjectsReady";
 /// VRG: no PVC is left on a secondary.
 pub const NO_CLUSTER_DATA_CONFLICT: &str = "NoClusterDataConflict";
 /// VRG: workloads are removed by Ramen. Always Unused.
 pub const AUTO_CLEANUP: &str = "AutoCleanup";
-/// VRG: a recipe's hooks have run. Always Unused.
+/// VRG: a field of its Recipe has no effect. Present only while False.
+pub const RECIPE_SUPPORTED: &str = "RecipeSupported";
+/// VRG: the hooks of the last workflow succeeded.
 pub const HOOKS_READY: &str = "HooksReady";
 /// VRG: all VRGs of the global group on this cluster want the same state.
 pub const GLOBAL_STATE: &str = "GlobalState";
@@ -62,3 +68,5 @@ pub const RECONCILED: &str = "Reconciled";
 pub const NOT_REPLICATED: &str = "NotReplicated";
 /// Secondary VRG: False while it can read none of its S3 stores, else absent.
 pub const STANDBY_READY: &str = "StandbyReady";
+/// VRG: as primary it has a recent capture of kubeObjectProtection; as secondary it could restore one.
+pub const KUBE_OBJECTS_PROTECTED: &str = "KubeObjectsProtected";

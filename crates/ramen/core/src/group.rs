@@ -17,10 +17,12 @@ const MAX_DETAILED: usize = 100;
 pub fn view(drpcs: &[DRPlacementControl]) -> DRGlobalGroupStatus {
     let mut members: Vec<GroupMember> = drpcs.iter().map(member).collect();
     members.sort_by_key(|member| member.waits_for.is_empty());
-    let waiting = members
-        .iter()
-        .filter(|member| !member.waits_for.is_empty())
-        .count();
+    // An application that runs does not wait, although its old cluster may still be lost.
+    let available = |drpc: &&DRPlacementControl| {
+        (drpc.status.as_ref())
+            .is_some_and(|status| conditions::is_true(&status.conditions, AVAILABLE))
+    };
+    let waiting = drpcs.len() - drpcs.iter().filter(available).count();
     members
         .iter_mut()
         .skip(MAX_DETAILED)

@@ -3,9 +3,10 @@
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::{Cause, Problem};
+use farshore_ramen_api::DRPolicy;
 use farshore_ramen_api::conditions::UNSUPPORTED;
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector};
 
 pub(super) struct Report {
     pub conditions: Vec<Condition>,
@@ -47,6 +48,13 @@ impl Report {
         }
     }
 
+    /// Dates a condition from now, although its status stays.
+    pub fn restart(&mut self, type_: &str) {
+        if let Some(found) = self.conditions.iter_mut().find(|it| it.type_ == type_) {
+            found.last_transition_time = farshore_common::meta::time(self.now);
+        }
+    }
+
     pub fn remove(&mut self, type_: &str) {
         conditions::remove(&mut self.conditions, type_);
     }
@@ -61,12 +69,36 @@ impl Report {
         if set.is_empty() {
             return self.remove(UNSUPPORTED);
         }
-        let message = format!(
-            "Ignored fields: {}. Storage replication protects only PVs and PVCs. Deploy everything else from Git.",
-            set.join(", ")
-        );
+        let message = format!("Ignored fields: {}.", set.join(", "));
         self.set(UNSUPPORTED, true, "FieldsIgnored", message);
     }
+}
+
+/// The fields of a DRPolicy that have no effect, for [`Report::unsupported`].
+pub(super) fn ignored_in(policy: &DRPolicy) -> [(&'static str, bool); 4] {
+    let spec = &policy.spec;
+    let has_expressions =
+        |selector: &LabelSelector| selector.match_expressions.iter().flatten().next().is_some();
+    let selects = |selector: &LabelSelector| {
+        selector.match_labels.iter().flatten().next().is_some() || has_expressions(selector)
+    };
+    let mapping = spec.network_mapping_ref.as_ref();
+    let groups = spec.volume_group_snapshot_class_selector.as_ref();
+    [
+        ("DRPolicy spec.networkMappingRef", mapping.is_some()),
+        (
+            "DRPolicy spec.volumeSnapshotClassSelector",
+            selects(&spec.volume_snapshot_class_selector),
+        ),
+        (
+            "DRPolicy spec.volumeGroupSnapshotClassSelector",
+            groups.is_some_and(selects),
+        ),
+        (
+            "DRPolicy spec.replicationClassSelector.matchExpressions",
+            has_expressions(&spec.replication_class_selector),
+        ),
+    ]
 }
 
 /// The message of a problem, with the error of the last attempt if there was one.

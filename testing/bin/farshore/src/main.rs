@@ -162,6 +162,10 @@ struct LabArgs {
     /// How Ramen's hub reaches east and west.
     #[arg(long, value_enum, default_value_t = ramen::Transport::Ocm)]
     transport: ramen::Transport,
+    /// Refresh every ManagedClusterView of a Ramen lab at this interval, in place of the one that it asks for. The real
+    /// agent's default is 30.
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=3600))]
+    view_interval: Option<u64>,
 }
 
 fn main() -> ExitCode {
@@ -361,9 +365,12 @@ async fn start_engine(
             let own = ramen::Options {
                 transport: args.transport,
                 operators: !bare,
+                velero: true,
                 ..Default::default()
             };
             let user = ramen::User::start(options, own, shutdown).await?;
+            let interval = args.view_interval.map(std::time::Duration::from_secs);
+            user.ramen.set(|knobs| knobs.view_interval = interval);
             (
                 user.lab.clone(),
                 async move { ramen::demo::run(&user, &dir, begun).await }.boxed(),

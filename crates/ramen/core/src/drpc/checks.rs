@@ -6,7 +6,10 @@ use farshore_common::object::{self, has_finalizer, is_deleted};
 use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use serde_json::{Value, json};
 
-use super::{Observed, Outcome, Pass, Placement, Site, Step, placement, refused, routine};
+use super::{
+    Observed, Outcome, Pass, Placement, Site, Step, is_namespace, namespaces, placement, refused,
+    routine,
+};
 use crate::{Write, write};
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
@@ -47,10 +50,12 @@ pub(super) fn other_owner<'a>(o: &Observed, site: &'a Site) -> Option<&'a str> {
     (!["", meta::namespace(&o.drpc.metadata)].contains(&of)).then_some(of)
 }
 
-fn fault(o: &Observed) -> Option<String> {
+/// Why no action can run.
+pub(super) fn fault(o: &Observed) -> Option<String> {
     let (spec, (namespace, name)) = (&o.drpc.spec, meta::namespace_and_name(&o.drpc.metadata));
     let (reference, ops) = (&spec.placement_ref, &o.config.ramen_ops_namespace);
     let placement_name = reference.name.as_deref().unwrap_or_default();
+    let asked = annotation(&o.drpc.metadata, annotations::APP_NAMESPACE);
     Some(if name.len() > 63 {
         "metadata.name exceeds the label limit of 63 characters".into()
     } else if reference
@@ -78,6 +83,24 @@ fn fault(o: &Observed) -> Option<String> {
         format!(
             "spec.protectedNamespaces must be set in the ops namespace {ops:?}, and nowhere else"
         )
+    } else if let Some(why) = namespaces::left_out(o).filter(|_| {
+        o.primary().is_none()
+            && !spec
+                .protected_namespaces
+                .iter()
+                .any(|name| is_namespace(name))
+    }) {
+        why
+    } else if o.namespace().is_none() && !asked.is_empty() {
+        format!(
+            "annotation {} is {asked:?}, which is not a valid namespace name",
+            annotations::APP_NAMESPACE
+        )
+    } else if let Some(site) = o.sites.iter().find(|site| uses_volsync(site)) {
+        format!(
+            "{} replicates with VolSync, which is not supported; keep this application on RamenDR",
+            site.object()
+        )
     } else if o.policy.is_none() {
         format!(
             "DRPolicy {:?} in spec.drPolicyRef does not exist",
@@ -94,6 +117,18 @@ fn fault(o: &Observed) -> Option<String> {
             site.name
         )
     })
+}
+
+/// Our spec in place of such a VRG's would end its replication.
+fn uses_volsync(site: &Site) -> bool {
+    let settings = site.vrg().and_then(|vrg| vrg.spec.vol_sync.as_ref());
+    let lists = ["rdSpec", "rsSpec"].map(|key| settings.and_then(|settings| settings.0.get(key)));
+    lists
+        .into_iter()
+        .flatten()
+        .flat_map(object::items)
+        .next()
+        .is_some()
 }
 
 fn mark(pass: &mut Pass) {
@@ -113,10 +148,7 @@ fn mark(pass: &mut Pass) {
             .push(Step::Write(Write::patch(kind, placement, patch)));
     }
     if annotation(meta, annotations::APP_NAMESPACE).is_empty() {
-        let by_argo = o
-            .placement
-            .object()
-            .and_then(|(_, placement)| placement::destination(placement, &o.application_sets));
+        let by_argo = placement::deployed_to(o);
         marks["annotations"][annotations::APP_NAMESPACE] =
             json!(o.namespace().or(by_argo).unwrap_or(namespace));
     }

@@ -10,7 +10,7 @@ use farshore_ramen_api::conditions::{GLOBAL_ACTION, READY_TO_MOVE};
 use farshore_ramen_api::drpc::{Phase, Progression, Stage};
 use farshore_ramen_api::{Action, DRPlacementControl};
 
-use super::{Blocked, Outcome, Pass, describe_action};
+use super::{Blocked, Observed, Outcome, Pass, describe_action, underway};
 use crate::report::{current, holds};
 
 /// What one DRPC of a group needs to know of another.
@@ -30,15 +30,20 @@ pub struct Peer {
     pub primary: Option<String>,
     /// Whether a relocation is taking it away from there.
     pub vacating: bool,
+    /// The cluster on which its application last ran.
+    pub placed: Option<String>,
 }
 
 impl From<&DRPlacementControl> for Peer {
     fn from(drpc: &DRPlacementControl) -> Self {
         let status = drpc.status.as_ref();
+        let returns_to = underway::returns_to(drpc);
+        let asked = drpc.spec.action.filter(|_| !drpc.spec.dry_run);
         Self {
             path: path(&drpc.metadata),
-            action: drpc.spec.action.filter(|_| !drpc.spec.dry_run),
-            target: drpc.spec.target().into(),
+            action: returns_to.map(|_| Action::Relocate).or(asked),
+            target: returns_to.unwrap_or(drpc.spec.target()).into(),
+            placed: underway::home(drpc).map(Into::into),
             deleted: drpc.metadata.deletion_timestamp.is_some(),
             ready: status.is_some_and(|status| {
                 holds(&status.conditions, READY_TO_MOVE, drpc.metadata.generation)
@@ -54,7 +59,9 @@ impl From<&DRPlacementControl> for Peer {
 /// What was said of another spec is no longer so, and must not keep an alert firing.
 pub(super) fn forget_old(pass: &mut Pass) {
     for type_ in [GLOBAL_ACTION, READY_TO_MOVE] {
-        if current(&pass.report.conditions, type_, pass.report.generation).is_none() {
+        if current(&pass.report.conditions, type_, pass.report.generation).is_none()
+            || pass.o.drpc.spec.action.is_none()
+        {
             pass.report.remove(type_);
         }
     }
@@ -72,19 +79,34 @@ pub(super) fn arrived(pass: &mut Pass) {
     }
 }
 
+/// The other members that have a vote. A relocation that is under way needs none from those that are on its target.
+fn voters(o: &Observed) -> impl Iterator<Item = &Peer> {
+    let (own, spec) = (path(&o.drpc.metadata), &o.drpc.spec);
+    let under_way = spec.action == Some(Action::Relocate) && underway::is_under_way(&o.drpc);
+    o.peers.iter().filter(move |peer| {
+        let is_there = !peer.vacating
+            && peer.primary.as_deref() == Some(spec.target())
+            && peer.placed == peer.primary;
+        peer.path != own && !peer.deleted && !(under_way && is_there)
+    })
+}
+
+fn dissenters(o: &Observed) -> impl Iterator<Item = &Peer> {
+    let spec = &o.drpc.spec;
+    voters(o).filter(move |peer| peer.action != spec.action || peer.target != spec.target())
+}
+
+/// Whether all members request the same.
+pub(super) fn is_reached(o: &Observed) -> bool {
+    o.group().is_none() || dissenters(o).next().is_none()
+}
+
 /// Lets an action through that `own`, this application's checks, allow.
 pub(super) fn check(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
     let o = pass.o;
     let Some(group) = o.group() else { return own };
-    let (me, target) = (path(&o.drpc.metadata), o.drpc.spec.target());
-    let others = || {
-        o.peers
-            .iter()
-            .filter(|peer| peer.path != me && !peer.deleted)
-    };
-    let pending: Vec<&Peer> = others()
-        .filter(|peer| peer.action != Some(action) || peer.target != target)
-        .collect();
+    let target = o.drpc.spec.target();
+    let pending: Vec<&Peer> = dissenters(o).collect();
     match list_by(&pending, |peer| peer.path.clone()) {
         _ if pending.is_empty() => pass.report.set(
             GLOBAL_ACTION,
@@ -151,7 +173,7 @@ pub(super) fn check(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
         );
     }
     own?;
-    let unready: Vec<&Peer> = others().filter(|peer| !peer.ready).collect();
+    let unready: Vec<&Peer> = voters(o).filter(|peer| !peer.ready).collect();
     // Once it is stopped, going on is the shorter way.
     if unready.is_empty() || (begun && action == Action::Relocate && pass.last_placed() != target) {
         return Ok(());

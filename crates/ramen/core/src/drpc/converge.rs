@@ -2,19 +2,25 @@
 //! application, then the other cluster's demotion, and last the application's removal from there.
 
 use farshore_common::Problem;
-use farshore_common::conditions::Truth;
+use farshore_common::conditions::{self, Truth};
 use farshore_common::meta::annotation;
 use farshore_common::words::list;
 use farshore_ramen_api::Action;
-use farshore_ramen_api::conditions::{AVAILABLE, CLUSTER_DATA_READY, DATA_PROTECTED, PEER_READY};
-use farshore_ramen_api::drpc::{Phase, PreferredDecision, Primary, Progression, Stage};
+use farshore_ramen_api::conditions::{
+    AVAILABLE, CLUSTER_DATA_READY, DATA_PROTECTED, KUBE_OBJECTS_READY, PEER_READY, ROLLED_BACK,
+};
+use farshore_ramen_api::drpc::{
+    DRPlacementControlStatus, Phase, PreferredDecision, Primary, Progression, Stage,
+};
 use farshore_ramen_api::meta::annotations;
 use farshore_ramen_api::vrg::{Role, State};
 use serde_json::json;
 
 use super::placement::Entry;
 use super::site::DesiredState;
-use super::{Observed, Outcome, Pass, Placement, Site, Step, at, desired_vrg, refused, routine};
+use super::{
+    Observed, Outcome, Pass, Placement, Site, Step, at, desired_vrg, namespaces, refused, routine,
+};
 use crate::report::holds;
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
@@ -31,6 +37,7 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
             Problem::new("The DRPC is paused", by).advise("Restore the clusters of the DRPolicy");
         return refused("Error", problem.run("kubectl get drpolicy -o yaml"));
     };
+    namespaces::ensure(pass, &primary);
     if primary.stage == Stage::Vacating {
         pass.report.set(
             PEER_READY,
@@ -79,8 +86,27 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
         let wait = at(phases(primary.action).0, Progression::UpdatingPlRule, wait);
         return routine(home.is_healthy(), wait);
     }
-    if !o.moves_from(&primary) {
-        report_running(pass, &primary, home, cleaned);
+    if o.moves_from(&primary) {
+        return Ok(());
+    }
+    let restores = o.protects_kube_objects() && primary.action.is_some();
+    if let Some(cause) = home.denies(KUBE_OBJECTS_READY).filter(|_| restores) {
+        let wait = Problem::new(format!("Restoring the resources on {}", home.name), cause);
+        let phase = phases(primary.action).0;
+        let wait = at(phase, Progression::WaitingForResourceRestore, wait);
+        return routine(home.is_healthy(), wait);
+    }
+    // It must not look relocated.
+    if let Some(said) = conditions::get(&pass.report.conditions, ROLLED_BACK)
+        && home.view.unknown().is_none()
+    {
+        let fact = format!("The application is back on {}", home.name);
+        return refused(ROLLED_BACK, Problem::new(fact, &*said.message));
+    }
+    report_running(pass, &primary, home, cleaned);
+    if cleaned {
+        let label = o.placement.exclude_from_backup();
+        pass.steps.extend(label.map(Step::WriteIfAllowed));
     }
     Ok(())
 }
@@ -128,10 +154,7 @@ fn loses_nothing(pass: &Pass, primary: &Primary, peer: &Site) -> Outcome {
 fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &DesiredState) -> Outcome {
     let (o, phase, name) = (pass.o, phases(primary.action).0, &home.name);
 
-    let Some(status) = home
-        .answer(want)
-        .filter(|status| status.state == Some(State::Primary))
-    else {
+    if (home.answer(want)).is_none_or(|status| status.state != Some(State::Primary)) {
         let progression = match (home.answer(want), primary.action) {
             (Some(_), _) if home.is_true(CLUSTER_DATA_READY) => Progression::WaitForReadiness,
             (_, None) => Progression::CreatingMw,
@@ -143,18 +166,11 @@ fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &DesiredStat
             wait = wait.advise("The application starts when they are primary");
         }
         return routine(home.is_healthy(), at(phase, progression, wait));
-    };
-    let known = pass
-        .status
-        .resource_conditions
-        .iter()
-        .flat_map(|vrg| &vrg.resource_meta.protectedpvcs);
-    let missing: Vec<&String> = known
-        .filter(|name| !status.protected_pvcs.iter().any(|pvc| pvc.name == **name))
-        .collect();
+    }
+    let missing = missing_pvcs(&pass.status, home);
     if !missing.is_empty() && primary.action.is_some() && !o.accepts_loss_on(name) {
         let by = format!(
-            "PVC {} was protected but is in no S3 store, so it would be recreated empty",
+            "PVC {} is in no S3 store (it was not replicated or not uploaded), so it would be recreated empty",
             list(&missing)
         );
         let problem = Problem::new(format!("The application cannot start on {name}"), by)
@@ -176,16 +192,38 @@ fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &DesiredStat
     Ok(())
 }
 
+/// The PVCs on record that a promoted cluster lacks. Two namespaces may each have one of the same name.
+pub(super) fn missing_pvcs(record: &DRPlacementControlStatus, home: &Site) -> Vec<String> {
+    let promoted = (home.status()).filter(|status| status.state == Some(State::Primary));
+    let (Some(status), Some(known)) = (promoted, &record.resource_conditions) else {
+        return Vec::new();
+    };
+    let mut missing = known.resource_meta.protectedpvcs.clone();
+    for pvc in &status.protected_pvcs {
+        if let Some(at) = missing.iter().position(|name| *name == pvc.name) {
+            missing.remove(at);
+        }
+    }
+    missing
+}
+
 /// What the other cluster is asked for. A primary there is a former one, and what it has written since is given up.
-fn secondary(primary: &Primary, peer: &Site) -> DesiredState {
-    let given_up = peer.role() == Some(Role::Primary)
-        || (primary.stage == Stage::Placed && primary.action == Some(Action::Failover));
+pub(super) fn secondary(primary: &Primary, peer: &Site) -> DesiredState {
+    // What a relocation has asked for to check the cluster stays for the rest of the epoch.
+    let check = (peer.vrg())
+        .map(|vrg| annotation(&vrg.metadata, annotations::RELOCATION_CHECK))
+        .filter(|check| check.starts_with(&format!("{}/", primary.epoch)));
+    let failed_over = primary.stage == Stage::Placed && primary.action == Some(Action::Failover);
+    let given_up = peer.role() == Some(Role::Primary) || (failed_over && check.is_none());
     let action = if given_up {
         Some(Action::Failover)
     } else {
         peer.vrg().and_then(|vrg| vrg.spec.action)
     };
-    DesiredState::new(primary, Role::Secondary, action)
+    DesiredState {
+        check: check.unwrap_or_default().into(),
+        ..DesiredState::new(primary, Role::Secondary, action)
+    }
 }
 
 /// Whether the other cluster has become the secondary of this primary, and is not in the middle of a resync.

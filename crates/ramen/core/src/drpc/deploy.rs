@@ -1,16 +1,16 @@
 //! The first deployment, and joining a global group.
 
-use farshore_common::meta::{self, annotation, label, path};
+use farshore_common::meta::{self, label, path};
 use farshore_common::{Cause, ObjectRef, Problem, conditions};
 
 use farshore_common::words::{list, list_by};
 use farshore_ramen_api::conditions::VALIDATED;
-use farshore_ramen_api::meta::{annotations, global_vgr, labels};
+use farshore_ramen_api::meta::{global_vgr, labels};
 use farshore_ramen_api::vrg::State;
 use farshore_ramen_api::{Action, DRPlacementControl};
 use serde_json::json;
 
-use super::{Observed, Outcome, Pass, Site, Step, delete, refused, routine};
+use super::{Observed, Outcome, Pass, Site, Step, delete, namespaces, refused, routine};
 
 /// The group that a VRG has found its PVCs to be in.
 fn reported(o: &Observed) -> Option<(&Site, &str)> {
@@ -190,12 +190,6 @@ fn obstacle(o: &Observed, target: &str) -> Option<Problem> {
 
 /// Whether another DRPC protects one of the same namespaces, and came first.
 fn competes(o: &Observed, other: &DRPlacementControl) -> bool {
-    fn protected(drpc: &DRPlacementControl) -> Vec<&str> {
-        match &drpc.spec.protected_namespaces[..] {
-            [] => vec![annotation(&drpc.metadata, annotations::APP_NAMESPACE)],
-            named => named.iter().map(String::as_str).collect(),
-        }
-    }
     let age = |drpc: &DRPlacementControl| {
         (
             drpc.metadata.creation_timestamp.clone(),
@@ -209,7 +203,7 @@ fn competes(o: &Observed, other: &DRPlacementControl) -> bool {
         || age(other) < age(&o.drpc);
     first
         && other.metadata.uid != o.drpc.metadata.uid
-        && protected(other)
+        && namespaces::of(other)
             .iter()
-            .any(|namespace| protected(&o.drpc).contains(namespace))
+            .any(|namespace| namespaces::of(&o.drpc).contains(namespace))
 }

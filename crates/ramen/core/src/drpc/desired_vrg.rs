@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::Seen;
 use farshore_common::meta::{self, annotation, label};
+use farshore_ramen_api::kube_objects::ENABLE;
 use farshore_ramen_api::meta::{annotations, labels};
 use farshore_ramen_api::policy::{DrType, PeerClass, PeerClasses};
 use farshore_ramen_api::vrg::{AsyncSpec, VolumeReplicationGroupSpec};
 use farshore_ramen_api::{Opaque, VolumeReplicationGroup};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::json;
 
 use super::site::DesiredState;
 use super::{Observed, Pass, Site, Step};
@@ -26,11 +28,11 @@ pub(super) fn send(pass: &mut Pass, site: &Site, want: &DesiredState) {
         Seen::Present(_) => {}
         Seen::Absent if site.view.unknown().is_some() => return,
         Seen::Absent => {
-            let make = |name: &str| Step::Namespace {
+            pass.steps.extend(o.namespace().map(|name| Step::Namespace {
                 cluster: site.name.clone(),
                 name: name.into(),
-            };
-            pass.steps.extend(o.namespaces().into_iter().map(make));
+                manifest: json!({}),
+            }));
         }
     }
     pass.steps
@@ -90,6 +92,7 @@ fn covers(sent: &VolumeReplicationGroup, wanted: &VolumeReplicationGroup) -> boo
 
 fn manifest(o: &Observed, site: &Site, want: &DesiredState) -> VolumeReplicationGroup {
     let (namespace, name) = meta::namespace_and_name(&o.drpc.metadata);
+    let (epoch, awaits) = (want.epoch.to_string(), want.awaits_application.to_string());
     let marks = [
         (annotations::DRPC_NAME, name),
         (annotations::DRPC_NAMESPACE, namespace),
@@ -98,13 +101,14 @@ fn manifest(o: &Observed, site: &Site, want: &DesiredState) -> VolumeReplication
             o.drpc.metadata.uid.as_deref().unwrap_or_default(),
         ),
         (annotations::DESTINATION, &site.name),
-        (annotations::EPOCH, &want.epoch.to_string()),
+        (annotations::EPOCH, &epoch),
         (annotations::PRIMARY_CLUSTER, &want.primary),
-        (
-            annotations::AWAITS_APPLICATION,
-            &want.awaits_application.to_string(),
-        ),
+        (annotations::AWAITS_APPLICATION, &awaits),
     ];
+    let captures = o.protects_kube_objects();
+    let marks = (marks.into_iter())
+        .chain(captures.then_some((ENABLE, "true")))
+        .chain((!want.check.is_empty()).then_some((annotations::RELOCATION_CHECK, &*want.check)));
     // The secondary has no PVC to learn its group from.
     let own = [(labels::CREATED_BY_RAMEN, "true")]
         .into_iter()
@@ -114,7 +118,7 @@ fn manifest(o: &Observed, site: &Site, want: &DesiredState) -> VolumeReplication
         name: Some(name.into()),
         namespace: o.namespace().map(Into::into),
         labels: Some(own.map(owned).collect::<BTreeMap<_, _>>()),
-        annotations: Some(marks.map(owned).into()),
+        annotations: Some(marks.map(owned).collect()),
         ..ObjectMeta::default()
     };
     let (sync, async_) = mode(o, &want.primary);
@@ -128,7 +132,8 @@ fn manifest(o: &Observed, site: &Site, want: &DesiredState) -> VolumeReplication
         prepare_for_final_sync: want.prepare_for_final_sync,
         run_final_sync: want.run_final_sync,
         action: want.action,
-        protected_namespaces: o.drpc.spec.protected_namespaces.clone(),
+        protected_namespaces: o.protected_namespaces(),
+        kube_object_protection: (o.drpc.spec.kube_object_protection.clone()).filter(|_| captures),
         sync,
         async_,
         ..VolumeReplicationGroupSpec::default()

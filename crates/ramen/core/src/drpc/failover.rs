@@ -8,6 +8,7 @@ use farshore_ramen_api::drpc::{Phase, Progression};
 use farshore_ramen_api::vrg::{Role, State};
 
 use super::{Observed, Outcome, Pass, Site, at, consensus, desired_vrg, refused};
+use crate::fence;
 
 /// The target of the action, and the other cluster.
 pub(super) fn sites<'a>(o: &'a Observed, field: &str) -> Outcome<(&'a Site, &'a Site)> {
@@ -30,9 +31,14 @@ pub(super) fn sites<'a>(o: &'a Observed, field: &str) -> Outcome<(&'a Site, &'a 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
     let sites = sites(o, "failoverCluster");
-    let own = sites.and_then(|(target, _)| has_replica(pass, target).and(is_valid(pass, target)));
+    let own = sites.and_then(|(target, _)| {
+        has_replica(pass, target)
+            .and(is_valid(pass, target))
+            .and(has_no_foreign_pvc(pass, target))
+    });
     consensus::check(pass, Action::Failover, own)?;
     let (target, source) = self::sites(o, "failoverCluster")?;
+    is_unfenced(o, target, "The failover cannot start")?;
     // Going back to where the application last ran takes nothing from anybody.
     if pass.last_placed() != target.name {
         if desired_vrg::is_metro(o) {
@@ -49,8 +55,8 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
 /// then remove the only copy.
 pub(super) fn has_replica(pass: &Pass, target: &Site) -> Outcome {
     let (o, name) = (pass.o, &target.name);
-    let known = pass.status.resource_conditions.as_ref();
-    if known.is_some_and(|vrg| !vrg.resource_meta.protectedpvcs.is_empty())
+    if pass.knows_pvcs()
+        || (o.protects_kube_objects() && o.added.last_kube_object_protection_time.is_some())
         || pass.last_placed() == name
         || o.accepts_loss_on(name)
     {
@@ -62,6 +68,16 @@ pub(super) fn has_replica(pass: &Pass, target: &Site) -> Outcome {
         .advise("If the application has no data to keep, accept the data loss")
         .run(o.accept_loss_on(name));
     refused("Waiting", problem)
+}
+
+/// The application would start beside, or on, a volume that is not its own.
+fn has_no_foreign_pvc(pass: &Pass, target: &Site) -> Outcome {
+    match target.foreign_pvcs() {
+        Some(cause) if pass.last_placed() != target.name => {
+            refused("Waiting", Problem::new("The failover cannot start", cause))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Whether the target has the application's data, as far as that was replicated.
@@ -100,24 +116,16 @@ fn is_valid(pass: &Pass, target: &Site) -> Outcome {
     refused("Waiting", problem)
 }
 
+/// The application could not use shared storage on a fenced target.
+pub(super) fn is_unfenced(o: &Observed, target: &Site, fact: &str) -> Outcome {
+    let shared = target.cluster.as_ref().filter(|_| desired_vrg::is_metro(o));
+    fence::target_is_unfenced(fact, shared).or_else(|problem| refused("Waiting", *problem))
+}
+
 /// Shared storage would be written from both sides.
 fn is_fenced(source: &Site) -> Outcome {
-    if source.is_fenced() {
-        return Ok(());
-    }
-    let name = &source.name;
-    let command = format!(
-        r#"kubectl patch drcluster {name} --type=merge -p '{{"spec":{{"clusterFence":"ManuallyFenced"}}}}'"#
-    );
-    let by = format!("current home cluster {name} is not fenced");
-    let problem = Problem::new("Cannot promote the target", by).advise(format!(
-        "First disconnect {name} from the storage, then mark it as fenced"
-    ));
-    at(
-        Phase::FailingOver,
-        Progression::WaitForFencing,
-        problem.run(command),
-    )
+    fence::source_is_fenced(&source.name, source.cluster.as_ref())
+        .or_else(|problem| at(Phase::FailingOver, Progression::WaitForFencing, *problem))
 }
 
 fn is_prepared(pass: &Pass, target: &Site) -> Outcome {
@@ -143,10 +151,18 @@ fn is_prepared(pass: &Pass, target: &Site) -> Outcome {
     if lacking.is_empty() {
         return Ok(());
     }
+    let reported = modes()
+        .filter(|mode| lacking.iter().any(|own| own.target_id == mode.target_id))
+        .find_map(|mode| conditions::get(&mode.conditions, FAILOVER_ACTIVATED))
+        .filter(|activated| !activated.message.is_empty());
     let by = format!(
-        "the storage on {} has not activated the MaintenanceMode for {}",
+        "the storage on {} has not activated the MaintenanceMode for {}{}",
         target.name,
-        list_by(&lacking, |mode| mode.target_id.clone())
+        list_by(&lacking, |mode| mode.target_id.clone()),
+        reported.map_or(String::new(), |activated| format!(
+            " ({})",
+            activated.message
+        ))
     );
     let fact = "Waiting for spec.failoverCluster to meet failover prerequisites";
     let command = format!("kubectl --context {} describe maintenancemode", target.name);

@@ -2,7 +2,8 @@
 //!
 //! One record decides everything else: `status.primary`, the cluster that was promoted last and how far it is. `converge` makes
 //! both VRGs and the placement follow it. `deploy`, `failover` and `relocate` only decide when it may change, the last two
-//! after the `consensus` of a global group; `recover` finds it again after the loss of the hub.
+//! after the `consensus` of a global group; `recover` finds it again after the loss of the hub, and `rollback`
+//! turns back a relocation that is withdrawn or has failed.
 //!
 //! ```text
 //!              ready: place it               relocate: stop it
@@ -20,13 +21,19 @@ mod delete;
 mod deploy;
 mod desired_vrg;
 mod failover;
+mod gaps;
+mod ignored;
+mod namespaces;
 mod placement;
 mod protected;
 mod recover;
 mod relocate;
+mod rollback;
 mod site;
 #[cfg(test)]
 mod tests;
+mod underway;
+mod vrg_namespace;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,21 +41,23 @@ use std::time::Duration;
 pub use consensus::Peer;
 use farshore_common::conditions::{self, Truth, whole_second};
 use farshore_common::meta::{self, annotation, label};
-use farshore_common::text::shell;
-use farshore_common::{Cause, Note, Problem, status_differs};
-use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY, PROTECTED, STALLED};
+use farshore_common::text::{is_name, shell};
+use farshore_common::{Cause, CauseKind, Note, Problem, status_differs};
+use farshore_ramen_api::added::DrpcAdded;
+use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY, PROTECTED, ROLLED_BACK, STALLED};
 use farshore_ramen_api::config::RamenConfig;
 use farshore_ramen_api::drpc::{DRPlacementControlStatus, Phase, Primary, Progression, Stage};
 use farshore_ramen_api::meta::{annotations, labels};
 use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy, VolumeReplicationGroup};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+pub use namespaces::lacks_permission_to_label;
 pub use placement::Placement;
 use serde_json::Value;
-pub use site::Site;
+pub use site::{Delivery, Namespace, Site};
 
 use super::Write;
-use super::report::{Report, with_last_error};
+use super::report::{Report, holds, with_last_error};
 use super::stored::Stores;
 
 /// After so long an action is called stalled. It continues: half an action is worse than a slow one.
@@ -65,15 +74,19 @@ const POLL: Duration = Duration::from_secs(30);
 pub struct Observed {
     /// The DRPC.
     pub drpc: DRPlacementControl,
+    /// The rest of its status.
+    pub added: DrpcAdded,
     /// The hub's settings.
     pub config: RamenConfig,
+    /// Whether they allow `spec.retainNamespaceSCCAcrossPeers`.
+    pub retains_scc: bool,
     /// Its DRPolicy.
     pub policy: Option<DRPolicy>,
     /// Its placement.
     pub placement: Placement,
-    /// Argo CD's ApplicationSets, until [`Self::namespace`] is known.
+    /// Argo CD's ApplicationSets, if [`Self::reads_application_sets`].
     pub application_sets: Vec<Value>,
-    /// Until it is deployed: the DRPCs that could protect the same namespace, each with the clusters of its policy.
+    /// If [`Self::reads_neighbours`]: the DRPCs that could protect the same namespace, each with the clusters of its policy.
     pub neighbours: Vec<(DRPlacementControl, Vec<String>)>,
     /// The policy's clusters, once [`Self::namespace`] is known.
     pub sites: Vec<Site>,
@@ -98,13 +111,19 @@ pub enum Step {
     Delete,
     /// Writes the placement.
     Write(Write),
-    /// Makes a namespace on a cluster. It is never deleted.
+    /// The same, and it is no error if the hub's role, which may be that of release 0.1.0, does not allow it.
+    WriteIfAllowed(Write),
+    /// Makes a namespace on a cluster, or adds to its labels and annotations. It is never deleted.
     Namespace {
         /// The cluster.
         cluster: String,
         /// The namespace.
         name: String,
+        /// Its labels and annotations.
+        manifest: Value,
     },
+    /// Removes what the hub kept for talking to a cluster about a namespace.
+    ForgetNamespace(String, String),
     /// Tells a cluster that its VRG shall be this.
     Send(String, Box<VolumeReplicationGroup>),
     /// Deletes a cluster's VRG.
@@ -118,6 +137,8 @@ pub enum Step {
 pub struct Decision {
     /// The status, to be written first.
     pub status: DRPlacementControlStatus,
+    /// The rest of it.
+    pub added: DrpcAdded,
     /// What to do then, in order.
     pub steps: Vec<Step>,
     /// Events.
@@ -137,29 +158,19 @@ impl Observed {
 
     /// The namespace of its VRGs, once that is settled.
     pub fn namespace(&self) -> Option<&str> {
-        let used = self
-            .status()
-            .and_then(|status| status.resource_conditions.as_ref())
-            .map(|vrg| vrg.resource_meta.namespace.as_str());
-        used.or(Some(annotation(
-            &self.drpc.metadata,
-            annotations::APP_NAMESPACE,
-        )))
-        .filter(|name| !name.is_empty())
+        namespace_of(&self.drpc)
     }
 
-    /// The namespaces of its PVCs and its VRGs.
-    pub fn namespaces(&self) -> Vec<&str> {
-        self.namespace()
-            .into_iter()
-            .chain(
-                self.drpc
-                    .spec
-                    .protected_namespaces
-                    .iter()
-                    .map(String::as_str),
-            )
-            .collect()
+    /// The error of the last steps, unless a site's view reports it or it concerns an optional feature.
+    fn failure(&self) -> Option<&Cause> {
+        self.last_error.as_ref().filter(|error| {
+            error.kind != CauseKind::Unreachable && !lacks_permission_to_label(error)
+        })
+    }
+
+    /// Whether its action is too young for the cause of a wait to be of interest.
+    pub fn is_recent(&self, now: Timestamp) -> bool {
+        self.status().is_some_and(|status| is_recent(status, now))
     }
 
     /// The global group that it is a member of.
@@ -172,6 +183,7 @@ impl Observed {
         match self.group() {
             None => deploy::expected_group(self),
             Some(group) => (recover::is_needed(self)
+                || underway::is_under_way(&self.drpc)
                 || self
                     .primary()
                     .is_some_and(|primary| self.moves_from(primary)))
@@ -243,6 +255,25 @@ impl Observed {
     fn invalid(&self, fact: &str, cause: impl Into<Cause>) -> Problem {
         Problem::new(fact, cause).run(self.kubectl("get", "-o yaml"))
     }
+}
+
+fn is_recent(status: &DRPlacementControlStatus, now: Timestamp) -> bool {
+    (status.action_start_time.as_ref()).is_some_and(|start| now < start.0 + SLOW)
+}
+
+/// Whether a namespace can have this name.
+pub fn is_namespace(name: &str) -> bool {
+    is_name(name) && name.len() <= 63 && !name.contains('.')
+}
+
+/// Where a DRPC's VRGs are, or are about to be.
+fn namespace_of(drpc: &DRPlacementControl) -> Option<&str> {
+    let status = drpc.status.as_ref();
+    let used = status.and_then(|status| status.resource_conditions.as_ref());
+    let used = used.map(|vrg| vrg.resource_meta.namespace.as_str());
+    used.filter(|name| !name.is_empty())
+        .or(Some(annotation(&drpc.metadata, annotations::APP_NAMESPACE)))
+        .filter(|name| is_namespace(name))
 }
 
 /// `Failover to west`, or `no action`.
@@ -330,8 +361,7 @@ impl Pass<'_> {
 
     /// Whether the action started less than [`SLOW`] ago.
     fn is_recent(&self) -> bool {
-        let start = self.status.action_start_time.as_ref();
-        start.is_some_and(|start| self.report.now < start.0 + SLOW)
+        is_recent(&self.status, self.report.now)
     }
 
     /// The message of a wait: one short line for routine progress, else the whole problem.
@@ -340,6 +370,12 @@ impl Pass<'_> {
             None if routine && self.is_recent() => format!("{}.", problem.fact),
             error => with_last_error(problem, error),
         }
+    }
+
+    /// Whether a PVC of the application is known to be protected.
+    fn knows_pvcs(&self) -> bool {
+        let known = self.status.resource_conditions.as_ref();
+        known.is_some_and(|vrg| !vrg.resource_meta.protectedpvcs.is_empty())
     }
 
     /// The cluster that has the application's newest data.
@@ -353,14 +389,17 @@ impl Pass<'_> {
 
 /// Decides.
 pub fn decide(o: &Observed, now: Timestamp) -> Decision {
-    let (spec, old) = (&o.drpc.spec, o.drpc.status.clone().unwrap_or_default());
-    let report = Report::new(&old.conditions, o.drpc.metadata.generation, now);
+    let old = o.drpc.status.clone().unwrap_or_default();
+    let mut report = Report::new(&old.conditions, o.drpc.metadata.generation, now);
+    let mut notes = Vec::new();
+    let effective = rollback::decide(o, &mut report, &mut notes);
+    let o = &*effective;
     let mut pass = Pass {
         o,
         status: old.clone(),
         report,
         steps: Vec::new(),
-        notes: Vec::new(),
+        notes,
     };
     for type_ in [AVAILABLE, PEER_READY, PROTECTED] {
         pass.report.init(
@@ -374,17 +413,6 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
             "Initialization",
         );
     }
-    pass.report.unsupported(&[
-        (
-            "spec.kubeObjectProtection",
-            spec.kube_object_protection.is_some(),
-        ),
-        ("spec.volSyncSpec", spec.vol_sync_spec.is_some()),
-        (
-            "spec.retainNamespaceSCCAcrossPeers",
-            spec.retain_namespace_scc_across_peers,
-        ),
-    ]);
     start_clock(&mut pass);
     consensus::forget_old(&mut pass);
     let outcome = if o.drpc.metadata.deletion_timestamp.is_some() {
@@ -398,8 +426,11 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         pass.report.set(AVAILABLE, false, blocked.reason, message);
     }
     protected::report(&mut pass);
+    let ignores_app_namespace = vrg_namespace::is_ignored(&pass);
+    ignored::report(&mut pass, ignores_app_namespace);
+    let added = protected::added(&pass);
     let requeue = match watch_clock(&mut pass) {
-        true => IDLE_INTERVAL,
+        true => idle_interval(&pass),
         false if pass.is_recent() => SLOW,
         false => POLL,
     };
@@ -427,15 +458,56 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     }
     Decision {
         status,
+        added,
         steps,
         notes,
         requeue,
     }
 }
 
+/// The status of a DRPC for which nothing can be decided, because something on the hub cannot be read.
+pub fn unobserved(
+    drpc: &DRPlacementControl,
+    error: &Cause,
+    now: Timestamp,
+) -> DRPlacementControlStatus {
+    let mut status = drpc.status.clone().unwrap_or_default();
+    let mut report = Report::new(&status.conditions, drpc.metadata.generation, now);
+    let problem = Problem::new("The hub cannot act on this DRPC", error);
+    let available = conditions::get(&status.conditions, AVAILABLE);
+    // An application that runs as requested stays available, and a pause must outlast the error.
+    let stays = holds(&status.conditions, AVAILABLE, drpc.metadata.generation)
+        || available.is_some_and(|said| said.reason == "Paused");
+    if !stays {
+        report.set(AVAILABLE, false, "Error", problem.clone());
+    }
+    report.init(PEER_READY, Truth::False, "Initiating", "Initialization");
+    report.set(PROTECTED, false, "Error", problem);
+    status.conditions = report.conditions;
+    status
+}
+
+/// Time until the next look at a DRPC without an action: some changes have no watch.
+fn idle_interval(pass: &Pass) -> Duration {
+    let (o, now) = (pass.o, pass.report.now);
+    let start = pass.status.action_start_time.as_ref();
+    let protected = conditions::get(&pass.report.conditions, PROTECTED);
+    if protected.is_some_and(|said| said.reason == vrg_namespace::NO_PVCS)
+        && start.is_some_and(|start| now < start.0 + DEADLINE)
+    {
+        return SLOW;
+    }
+    let home = o.site(pass.last_placed());
+    let late = home.and_then(gaps::late_from).filter(|from| *from > now);
+    let late = late.map(|from| from.duration_since(now).unsigned_abs());
+    let namespaces = (!o.drpc.spec.protected_namespaces.is_empty()).then_some(POLL);
+    (late.into_iter().chain(namespaces)).fold(IDLE_INTERVAL, Duration::min)
+}
+
 fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
     checks::run(pass)?;
+    vrg_namespace::run(pass)?;
     recover::run(pass)?;
     deploy::join(pass)?;
     let moved = match (pass.status.primary.clone(), o.drpc.spec.action) {
@@ -444,7 +516,7 @@ fn run(pass: &mut Pass) -> Outcome {
             consensus::arrived(pass);
             Ok(())
         }
-        (Some(primary), None) => relocate::interrupted(pass, &primary),
+        (Some(_), None) => relocate::withdrawn(),
         (Some(_), Some(Action::Failover)) => failover::run(pass),
         (Some(primary), Some(Action::Relocate)) => relocate::run(pass, &primary),
     };
@@ -475,7 +547,9 @@ fn watch_clock(pass: &mut Pass) -> bool {
         .action_start_time
         .as_ref()
         .map_or(SignedDuration::ZERO, |start| now.duration_since(start.0));
-    let completed = pass.status.progression == Some(Progression::Completed);
+    let available = conditions::get(&pass.report.conditions, AVAILABLE);
+    let completed = pass.status.progression == Some(Progression::Completed)
+        || available.is_some_and(|said| said.reason == ROLLED_BACK);
     if completed && pass.status.action_duration.is_empty() {
         pass.status.action_duration = format!("{took:#}").replace(' ', "");
     }

@@ -1,15 +1,18 @@
 //! Where GitOps is told to deploy the application.
 
-use farshore_common::object::{annotation, items, name, namespace, text};
+use farshore_common::object::{annotation, items, label, name, namespace, text};
 use farshore_ramen_api::meta::{annotations, labels};
 use serde_json::{Value, json};
 
+use super::{Observed, is_namespace};
 use crate::Write;
 use crate::kinds::{Kind, PLACEMENT, PLACEMENT_DECISION, PLACEMENT_RULE};
 
 /// Reason of a decision that keeps the application on a cluster that was failed over from. Were it removed before that
 /// cluster's VRG is secondary, its PVCs would be deleted from under a primary.
 const RETAINED: &str = "RetainedForFailover";
+
+const NO_BACKUP: &str = "velero.io/exclude-from-backup";
 
 /// What `spec.placementRef` names.
 #[derive(Clone, Debug)]
@@ -90,6 +93,17 @@ impl Placement {
         }
     }
 
+    /// Keeps a decision that the scheduler made out of the hub's backup. It would be restored without its status, and GitOps
+    /// would remove the application.
+    pub(super) fn exclude_from_backup(&self) -> Option<Write> {
+        let Self::Decided(_, decisions) = self else {
+            return None;
+        };
+        let decision = (decisions.first()).filter(|it| label(it, NO_BACKUP).is_empty())?;
+        let patch = json!({"metadata": {"labels": {NO_BACKUP: "true"}}});
+        Some(Write::patch(PLACEMENT_DECISION, decision, patch))
+    }
+
     /// The next write towards these entries; None when it has them.
     pub(super) fn towards(&self, wanted: &[Entry]) -> Option<Write> {
         match self {
@@ -126,23 +140,32 @@ fn decision_of(placement: &Value) -> Value {
     json!({"metadata": {
         "namespace": namespace(placement),
         "name": format!("{}-decision-1", name(placement)),
-        "labels": {labels::PLACEMENT: name(placement), labels::CREATED_BY_RAMEN: "true", "velero.io/exclude-from-backup": "true"},
+        "labels": {labels::PLACEMENT: name(placement), labels::CREATED_BY_RAMEN: "true", NO_BACKUP: "true"},
         "ownerReferences": [owner(PLACEMENT, placement)],
     }})
 }
 
 fn owner(kind: Kind, object: &Value) -> Value {
-    json!({"apiVersion": kind.api_version, "kind": kind.kind, "name": name(object), "uid": object["metadata"]["uid"]})
+    json!({"apiVersion": kind.api_version, "kind": kind.kind, "name": name(object), "uid": object["metadata"]["uid"], "controller": true})
 }
 
-/// The namespace that an ApplicationSet deploys to by this Placement.
-pub(super) fn destination<'a>(placement: &Value, application_sets: &'a [Value]) -> Option<&'a str> {
-    let names_it = |generator: &Value| {
-        generator["clusterDecisionResource"]["labelSelector"]["matchLabels"][labels::PLACEMENT]
-            == name(placement)
-    };
-    let set = application_sets.iter().find(|set| {
-        namespace(set) == namespace(placement) && items(&set["spec"]["generators"]).any(names_it)
+/// The namespace that an ApplicationSet deploys the application to.
+pub(super) fn deployed_to(o: &Observed) -> Option<&str> {
+    let (_, placement) = o.placement.object()?;
+    let set = o.application_sets.iter().find(|set| {
+        namespace(set) == namespace(placement) && follows(&set["spec"], name(placement))
     })?;
-    set["spec"]["template"]["spec"]["destination"]["namespace"].as_str()
+    let destination = &set["spec"]["template"]["spec"]["destination"];
+    // A template cannot be resolved here.
+    (destination["namespace"].as_str()).filter(|name| is_namespace(name))
+}
+
+/// Whether one of these generators, or one that they combine, reads the decisions of a Placement.
+fn follows(holder: &Value, placement: &str) -> bool {
+    items(&holder["generators"]).any(|generator| {
+        let selector = &generator["clusterDecisionResource"]["labelSelector"];
+        selector["matchLabels"][labels::PLACEMENT] == placement
+            || follows(&generator["matrix"], placement)
+            || follows(&generator["merge"], placement)
+    })
 }

@@ -6,16 +6,20 @@ use farshore_common::Problem;
 use farshore_common::conditions::Truth;
 use farshore_common::meta::{self, path};
 use farshore_ramen_api::VolumeReplicationGroup;
+use farshore_ramen_api::added::DrpcAdded;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
-    NO_CLUSTER_DATA_CONFLICT, PROTECTED,
+    DESTINATION_INFO_AVAILABLE, HOOKS_READY, KUBE_OBJECTS_PROTECTED, NO_CLUSTER_DATA_CONFLICT,
+    PROTECTED,
 };
 use farshore_ramen_api::drpc::{Phase, Primary, RequiredMode, ResourceConditions, Stage};
 use farshore_ramen_api::meta::UNSCHEDULED;
+use farshore_ramen_api::meta::annotations::APP_NAMESPACE;
 use farshore_ramen_api::vrg::{Role, State};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{Pass, Site, converge};
+use super::vrg_namespace::NO_PVCS;
+use super::{Observed, Pass, Site, checks, converge, gaps, ignored};
 use crate::report::current;
 
 /// The conditions of a primary that must hold, and what each is about.
@@ -25,6 +29,13 @@ const NEEDED: [(&str, &str); 5] = [
     (DATA_PROTECTED, "protecting workload data"),
     (NO_CLUSTER_DATA_CONFLICT, "checking for conflicts"),
     (CLUSTER_DATA_PROTECTED, "protecting workload resources"),
+];
+
+/// Those that count only if they are False. They come first, because the others repeat them.
+const OPTIONAL: [(&str, &str); 3] = [
+    (HOOKS_READY, "running hooks"),
+    (KUBE_OBJECTS_PROTECTED, "capturing workload resources"),
+    (DESTINATION_INFO_AVAILABLE, "waiting for destination info"),
 ];
 
 pub(super) fn report(pass: &mut Pass) {
@@ -70,15 +81,39 @@ pub(super) fn report(pass: &mut Pass) {
     {
         remember(pass, vrg);
     }
-    let (truth, reason, message) = match verdict(&primary, home, peer) {
-        (Truth::True, ..) if primary.stage != Stage::Placed => (
-            Truth::False,
-            "Progressing",
-            "The application is being placed; see the condition Available".into(),
-        ),
-        verdict => verdict,
-    };
+    let broken = fault(o, home, peer).map(|problem| (Truth::False, "Error", problem.into()));
+    let (truth, reason, message) =
+        match broken.unwrap_or_else(|| verdict(pass, &primary, home, peer)) {
+            (Truth::True, ..) if primary.stage != Stage::Placed => (
+                Truth::False,
+                "Progressing",
+                "The application is being placed; see the condition Available".into(),
+            ),
+            verdict => verdict,
+        };
     pass.report.set(PROTECTED, truth, reason, message);
+}
+
+/// The added fields of the status. While the application is on its way, the last known capture counts.
+pub(super) fn added(pass: &Pass) -> DrpcAdded {
+    let (o, mut added) = (pass.o, pass.o.added.clone());
+    let placed = (pass.status.primary.as_ref()).filter(|it| it.stage != Stage::Promoting);
+    let captured = placed.and_then(|primary| o.site(&primary.cluster)?.captured.clone());
+    let time = &mut added.last_kube_object_protection_time;
+    *time = captured
+        .or(time.take())
+        .filter(|_| o.protects_kube_objects());
+    added
+}
+
+/// Why the hub could not carry out a failover, whatever the VRGs report.
+fn fault(o: &Observed, home: &Site, peer: &Site) -> Option<Problem> {
+    let fact = "The application is not protected";
+    if let Some(why) = checks::fault(o) {
+        return Some(o.invalid(fact, why));
+    }
+    let cause = (home.fault().or_else(|| peer.fault())).or_else(|| o.failure().cloned());
+    (cause.map(|cause| Problem::new(fact, cause))).or_else(|| ignored::inactive(o))
 }
 
 /// Keeps what a failover needs to know of a running primary, which may be gone by then.
@@ -124,7 +159,7 @@ pub(super) fn remember(pass: &mut Pass, vrg: &VolumeReplicationGroup) {
 
 type Verdict = (Truth, &'static str, String);
 
-fn verdict(primary: &Primary, home: &Site, peer: &Site) -> Verdict {
+fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict {
     let (Some(vrg), Some(status)) = (home.view.present(), home.status()) else {
         return (
             Truth::Unknown,
@@ -147,6 +182,11 @@ fn verdict(primary: &Primary, home: &Site, peer: &Site) -> Verdict {
         )
     };
     let own = subject(home);
+    for (type_, about) in OPTIONAL {
+        if let Some(said) = home.condition(type_).filter(|said| said.status == "False") {
+            return unmet(&own, home, said, about);
+        }
+    }
     for (type_, about) in NEEDED {
         match current(&status.conditions, type_, status.observed_generation) {
             Some(said)
@@ -167,14 +207,18 @@ fn verdict(primary: &Primary, home: &Site, peer: &Site) -> Verdict {
     if vrg.spec.role() != Some(Role::Primary) || status.state != Some(State::Primary) {
         return (Truth::False, "Progressing", format!("{own} is not primary"));
     }
-    if status.protected_pvcs.is_empty() {
-        return (
-            Truth::False,
-            "NoPVCs",
-            format!(
-                "{own} protects nothing: no PVC matches spec.pvcSelector. If the selector is wrong, recreate the DRPC"
+    let has_pvcs = !status.protected_pvcs.is_empty();
+    if !has_pvcs && !pass.o.protects_kube_objects() {
+        let elsewhere = match vrg.spec.protected_namespaces[..] {
+            [] => format!(
+                " If the application is in another namespace, create its ApplicationSet, or set the annotation {APP_NAMESPACE}."
             ),
+            _ => String::new(),
+        };
+        let message = format!(
+            "{own} protects nothing: no PVC matches spec.pvcSelector.{elsewhere} If the selector is wrong, recreate the DRPC"
         );
+        return (Truth::False, NO_PVCS, message);
     }
     // Storage that keeps its own time tells none.
     let scheduled = vrg
@@ -182,7 +226,7 @@ fn verdict(primary: &Primary, home: &Site, peer: &Site) -> Verdict {
         .async_
         .as_ref()
         .is_some_and(|spec| spec.scheduling_interval != UNSCHEDULED);
-    if scheduled && status.last_group_sync_time.is_none() {
+    if scheduled && has_pvcs && status.last_group_sync_time.is_none() {
         return (
             Truth::False,
             "Progressing",
@@ -190,6 +234,10 @@ fn verdict(primary: &Primary, home: &Site, peer: &Site) -> Verdict {
                 "{own} is not reporting any lastGroupSyncTime as primary, retrying till status is met"
             ),
         );
+    }
+    if let Some(gap) = gaps::first(pass.o, home, peer, pass.report.now) {
+        let reason = if gap.passing { "Progressing" } else { "Error" };
+        return (Truth::False, reason, gap.problem.into());
     }
     let conflict = peer.status().and_then(|status| {
         current(

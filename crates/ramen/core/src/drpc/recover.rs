@@ -147,6 +147,15 @@ fn find(o: &Observed) -> Finding {
             "Failover is allowed - Primary is assumed to be on the failed cluster {name}"
         )),
         Some(vrg) if name == spec.target() && vrg.spec.action == spec.action => Finding::Agreed,
+        // RamenDR leaves a VRG's action as it is when the DRPC's is removed. To stay where the placement is moves nothing.
+        Some(_)
+            if latest_epoch(o) == 0
+                && unreadable.is_empty()
+                && o.placement.active() == [name.clone()]
+                && (spec.action.is_none() || name == spec.target()) =>
+        {
+            Finding::Agreed
+        }
         Some(vrg) if name == spec.target() && !unreadable.is_empty() => Finding::Stop(format!(
             "the spec has {wanted}, but the VRG on {name} has {}",
             describe_action(vrg.spec.action, name)

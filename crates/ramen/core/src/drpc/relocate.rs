@@ -2,19 +2,26 @@
 //! promoted.
 
 use farshore_common::Problem;
-use farshore_ramen_api::Action;
-use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_READY};
+use farshore_ramen_api::conditions::{
+    CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, KUBE_OBJECTS_PROTECTED,
+    NO_CLUSTER_DATA_CONFLICT, PEER_READY,
+};
 use farshore_ramen_api::drpc::{Phase, Primary, Progression, Stage};
 use farshore_ramen_api::vrg::{Role, State};
+use farshore_ramen_api::{Action, VolumeReplicationGroup};
 
 use super::site::DesiredState;
 use super::{
-    Outcome, Pass, Site, Step, at, consensus, converge, desired_vrg, failover, refused, routine,
+    Delivery, Outcome, Pass, Site, Step, at, consensus, converge, desired_vrg, failover, gaps,
+    refused, routine,
 };
+use crate::epoch;
 
-const CANCEL: &str = "To cancel, set spec.preferredCluster back";
+const CANCEL: &str = "To cancel, remove spec.action";
 const BY_GITOPS: &str = "The application and its PVCs must be gone from the source, and the storage must send the last writes. Delete any PVC that GitOps leaves behind";
 const BY_HAND: &str = "Remove the application and its PVCs from the source cluster";
+/// What the source reports of the stores.
+const STORED: [&str; 2] = [KUBE_OBJECTS_PROTECTED, CLUSTER_DATA_PROTECTED];
 const NOT_STARTED: &str = "The relocation cannot start";
 
 pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
@@ -23,19 +30,30 @@ pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
         .and_then(|(target, other)| may_begin(pass, primary, target, other));
     consensus::check(pass, Action::Relocate, own)?;
     let (target, source) = failover::sites(o, "preferredCluster")?;
+    let secondary = |action| DesiredState::new(primary, Role::Secondary, Some(action));
     // Else it was called off before any other cluster was promoted.
     if target.name != primary.cluster {
+        if primary.stage == Stage::Placed {
+            // A rollback counts from here, and the check of the target has left the condition False.
+            pass.report.restart(PEER_READY);
+        }
         pass.status.primary = Some(Primary {
             stage: Stage::Vacating,
             ..primary.clone()
         });
         if pass.last_placed() == source.name {
-            stop(pass, primary, source)?;
-            let demoted = demote(pass, primary, source, Action::Relocate);
-            demoted.and(demote(pass, primary, target, Action::Relocate))?;
+            stop(pass, primary, source, target)?;
+            let demoted = demote(pass, source, &secondary(Action::Relocate));
+            let checked = Some(converge::secondary(primary, target));
+            let checked = checked.filter(|asked| !asked.check.is_empty());
+            let want = checked.unwrap_or_else(|| secondary(Action::Relocate));
+            demoted.and(demote(pass, target, &want))?;
         } else {
             // The application has never run there. Nobody will delete its PVCs, and nothing on them is worth keeping.
-            demote(pass, primary, source, Action::Failover)?;
+            let demoted = demote(pass, source, &secondary(Action::Failover));
+            if !has_refused_promotion(pass, primary, source) {
+                demoted?;
+            }
         }
     }
     pass.promote(&target.name, Some(Action::Relocate));
@@ -43,7 +61,7 @@ pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
 }
 
 /// Nothing is stopped unless it can be started on the target.
-fn may_begin(pass: &Pass, primary: &Primary, target: &Site, source: &Site) -> Outcome {
+fn may_begin(pass: &mut Pass, primary: &Primary, target: &Site, source: &Site) -> Outcome {
     let not_yet = |what: &str, cause| {
         let advice = "The application is unchanged until the relocation starts";
         refused("Waiting", Problem::new(what, cause).advise(advice))
@@ -59,17 +77,16 @@ fn may_begin(pass: &Pass, primary: &Primary, target: &Site, source: &Site) -> Ou
         let problem = Problem::new(NOT_STARTED, unreadable.unready());
         return refused("Waiting", problem.advise(advice));
     }
-    if desired_vrg::is_metro(pass.o) && target.is_fenced() {
-        let name = &target.name;
-        let command = format!(
-            r#"kubectl patch drcluster {name} --type=merge -p '{{"spec":{{"clusterFence":"ManuallyUnfenced"}}}}'"#
-        );
-        let problem = Problem::new(NOT_STARTED, format!("cluster {name} is fenced"))
-            .advise("First reconnect it to the storage, then mark it as unfenced");
-        return refused("Waiting", problem.run(command));
-    }
+    failover::is_unfenced(pass.o, target, NOT_STARTED)?;
     if primary.stage == Stage::Promoting && pass.last_placed() == target.name {
         return Ok(());
+    }
+    if let Some(fault) = source.fault().or_else(|| target.fault()) {
+        return not_yet(NOT_STARTED, fault);
+    }
+    let asked = converge::secondary(primary, target);
+    if asked.check == check_of(pass, primary) && target.answer(&asked).is_none() {
+        return checking(target);
     }
     let protects = [CLUSTER_DATA_READY, DATA_READY, CLUSTER_DATA_PROTECTED];
     let running = source.answer(&DesiredState::new(primary, Role::Primary, primary.action));
@@ -91,12 +108,58 @@ fn may_begin(pass: &Pass, primary: &Primary, target: &Site, source: &Site) -> Ou
             target.unready(),
         );
     }
-    failover::has_replica(pass, target)
+    failover::has_replica(pass, target)?;
+    let unreplicated = source.condition(DATA_PROTECTED);
+    let unreplicated =
+        unreplicated.filter(|said| said.status != "True" && said.reason != "Replicating");
+    let cause = unreplicated.map(|said| source.quote(said));
+    if let Some(cause) = cause.or_else(|| source.denies(NO_CLUSTER_DATA_CONFLICT)) {
+        return not_yet(NOT_STARTED, cause);
+    }
+    if let Some(gap) = gaps::first(pass.o, source, target, pass.report.now) {
+        let problem = Problem {
+            fact: format!("{NOT_STARTED}. {}", gap.problem.fact),
+            ..gap.problem
+        };
+        return refused("Waiting", problem);
+    }
+    check(pass, primary, target, asked)
+}
+
+fn check_of(pass: &Pass, primary: &Primary) -> String {
+    let generation = pass.report.generation.unwrap_or_default();
+    format!("{}/{generation}", primary.epoch)
+}
+
+/// Shows that the target takes orders now: its agent, its admission and its operator. A status tells nothing of that until the
+/// spec changes, so the hub changes `action`, which has no effect on a secondary without PVCs.
+fn check(pass: &mut Pass, primary: &Primary, target: &Site, asked: DesiredState) -> Outcome {
+    let check = check_of(pass, primary);
+    let is_idle = (target.status()).is_some_and(|status| status.protected_pvcs.is_empty());
+    // Without a consensus nothing begins, and a check made now could be hours old by then.
+    if asked.check == check || !is_idle || !consensus::is_reached(pass.o) {
+        return Ok(());
+    }
+    let action = (asked.action != Some(Action::Relocate)).then_some(Action::Relocate);
+    let want = DesiredState {
+        action,
+        check,
+        ..asked
+    };
+    desired_vrg::send(pass, target, &want);
+    checking(target)
+}
+
+fn checking(target: &Site) -> Outcome {
+    let fact = format!("Checking that {} can take the application", target.name);
+    let wait = Problem::new(fact, target.unmet(&[]))
+        .advise("The application is unchanged until the relocation starts");
+    routine(target.is_healthy(), refused("Waiting", wait))
 }
 
 /// Has GitOps remove the application, between two words to its VRG: that the deletion of its PVCs will be no loss, and that
 /// the stores must be up to date.
-fn stop(pass: &mut Pass, primary: &Primary, source: &Site) -> Outcome {
+fn stop(pass: &mut Pass, primary: &Primary, source: &Site, target: &Site) -> Outcome {
     if source.role() == Some(Role::Secondary) {
         return Ok(());
     }
@@ -117,7 +180,16 @@ fn stop(pass: &mut Pass, primary: &Primary, source: &Site) -> Outcome {
     };
     desired_vrg::send(pass, source, &want);
     match (clearing, source.answer(&want)) {
-        (Some(write), Some(status)) if status.prepare_for_final_sync_complete => {
+        (Some(write), Some(status))
+            if status.prepare_for_final_sync_complete && source.is_true(CLUSTER_DATA_PROTECTED) =>
+        {
+            // The preparation may have taken long.
+            let gap = gaps::first(pass.o, source, target, pass.report.now);
+            let gap = gap.filter(|gap| !gap.passing).map(|gap| gap.problem.cause);
+            if let Some(cause) = (target.failure().or_else(|| source.failure())).or(gap) {
+                let wait = Problem::new("The application is not stopped", cause).advise(CANCEL);
+                return at(Phase::Relocating, Progression::PreparingFinalSync, wait);
+            }
             pass.steps.push(Step::Write(write));
             step(
                 Progression::ClearingPlacement,
@@ -128,7 +200,7 @@ fn stop(pass: &mut Pass, primary: &Primary, source: &Site) -> Outcome {
         (Some(_), _) => step(
             Progression::PreparingFinalSync,
             "Preparing to stop the application",
-            source.unmet(&[]),
+            source.unmet(&STORED),
         ),
         (None, Some(status))
             if status.final_sync_complete && source.is_true(CLUSTER_DATA_PROTECTED) =>
@@ -138,17 +210,29 @@ fn stop(pass: &mut Pass, primary: &Primary, source: &Site) -> Outcome {
         (None, _) => step(
             Progression::RunningFinalSync,
             "Stopping the application and running the final sync",
-            source.unmet(&[CLUSTER_DATA_PROTECTED]),
+            source.unmet(&STORED),
         ),
     }
 }
 
-fn demote(pass: &mut Pass, primary: &Primary, site: &Site, action: Action) -> Outcome {
-    let want = DesiredState::new(primary, Role::Secondary, Some(action));
-    desired_vrg::send(pass, site, &want);
+/// Whether a cluster refuses every spec, and so is still the secondary that it was. It could never confirm a demotion.
+fn has_refused_promotion(pass: &Pass, primary: &Primary, site: &Site) -> bool {
+    let is_old = |vrg: &VolumeReplicationGroup| epoch(&vrg.metadata) < primary.epoch;
+    let refuses = match site.delivery {
+        Delivery::Refused(_) => true,
+        _ => pass.o.failure().is_some() && site.sent.present().is_some_and(is_old),
+    };
+    refuses
+        && site.role() == Some(Role::Secondary)
+        && site.view.present().is_some_and(is_old)
+        && (site.status()).is_some_and(|status| status.state == Some(State::Secondary))
+}
+
+fn demote(pass: &mut Pass, site: &Site, want: &DesiredState) -> Outcome {
+    desired_vrg::send(pass, site, want);
     // After Relocate a VRG is Secondary only once the other side has all its data.
     if site
-        .answer(&want)
+        .answer(want)
         .is_some_and(|status| status.state == Some(State::Secondary))
     {
         return Ok(());
@@ -163,14 +247,8 @@ fn demote(pass: &mut Pass, primary: &Primary, site: &Site, action: Action) -> Ou
     at(Phase::Relocating, progression, wait.advise(CANCEL))
 }
 
-/// The action was removed half way. Either cluster could be meant, and the rest of its group may be on the way to one.
-pub(super) fn interrupted(pass: &Pass, primary: &Primary) -> Outcome {
-    let cause = "spec.action was removed during a relocation";
-    let problem = Problem::new("The application is stopped or stopping", cause)
-        .advise(format!(
-            "It stays down until you set an action. The following command returns it to {}",
-            primary.cluster
-        ))
-        .run(pass.o.set_action(Action::Relocate, &primary.cluster));
-    at(Phase::Relocating, Progression::Paused, problem)
+/// The record was just recovered, and has no action. The next decision brings the application back.
+pub(super) fn withdrawn() -> Outcome {
+    let wait = Problem::new("Cancelling the relocation", "spec.action was removed");
+    routine(true, refused("Initiating", wait))
 }

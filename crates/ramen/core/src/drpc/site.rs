@@ -1,14 +1,19 @@
 //! The hub's view of one cluster and of the application's VRG there, independent of the transport.
 
+use std::collections::BTreeMap;
+
 use farshore_common::meta::{self, annotation};
 use farshore_common::{Cause, ObjectRef, Seen, conditions, words};
 use farshore_ramen_api::conditions::{
-    CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, FENCED, VALIDATED,
+    CLUSTER_DATA_READY, CRD_CURRENT, CRD_MISMATCH, DATA_PROTECTED, DATA_READY, FOREIGN_PVCS,
+    RECONCILED, VALIDATED,
 };
 use farshore_ramen_api::drpc::{Primary, Stage};
 use farshore_ramen_api::meta::annotations::DESTINATION;
 use farshore_ramen_api::vrg::{Role, VolumeReplicationGroupStatus};
 use farshore_ramen_api::{Action, DRCluster, VolumeReplicationGroup};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use serde_json::Value;
 
 use crate::cluster::ID_CHANGED;
 use crate::epoch;
@@ -25,6 +30,8 @@ pub(super) struct DesiredState {
     pub epoch: i64,
     /// The cluster that was promoted in that epoch.
     pub primary: String,
+    /// The annotation `relocation-check`, or empty.
+    pub check: String,
 }
 
 impl DesiredState {
@@ -39,6 +46,7 @@ impl DesiredState {
                 && action.is_some(),
             epoch: primary.epoch,
             primary: primary.cluster.clone(),
+            check: String::new(),
         }
     }
 
@@ -58,6 +66,29 @@ impl DesiredState {
     }
 }
 
+/// A protected namespace on one cluster.
+#[derive(Clone, Debug)]
+pub struct Namespace {
+    /// As the cluster shows it.
+    pub shown: Seen<Value>,
+    /// As the cluster's agent keeps applying it. Absent if there is no agent.
+    pub sent: Seen<Value>,
+    /// Why the agent cannot.
+    pub refusal: Option<Cause>,
+}
+
+/// How far the cluster's agent is with the VRG that was sent.
+#[derive(Clone, Debug, Default)]
+pub enum Delivery {
+    /// Nothing is known to be outstanding.
+    #[default]
+    Done,
+    /// The agent has not responded.
+    Pending(Cause),
+    /// The agent reports this error.
+    Refused(Cause),
+}
+
 /// A cluster and the application's VRG there.
 #[derive(Clone, Debug)]
 pub struct Site {
@@ -71,6 +102,12 @@ pub struct Site {
     pub view: Seen<VolumeReplicationGroup>,
     /// Whether the view is unknown only because it has just been asked for.
     pub pending: bool,
+    /// What has become of [`Self::sent`].
+    pub delivery: Delivery,
+    /// When the capture ended that the view's status names.
+    pub captured: Option<Time>,
+    /// The protected namespaces, if the cluster is reachable.
+    pub namespaces: BTreeMap<String, Namespace>,
 }
 
 impl Site {
@@ -110,14 +147,6 @@ impl Site {
             .is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_some())
     }
 
-    pub(super) fn is_fenced(&self) -> bool {
-        self.cluster.as_ref().is_some_and(|cluster| {
-            cluster.status.as_ref().is_some_and(|status| {
-                holds(&status.conditions, FENCED, cluster.metadata.generation)
-            })
-        })
-    }
-
     /// The status of the view, if it answers the view's spec.
     pub(super) fn status(&self) -> Option<&VolumeReplicationGroupStatus> {
         let vrg = self
@@ -145,6 +174,57 @@ impl Site {
             .is_some_and(|status| holds(&status.conditions, type_, status.observed_generation))
     }
 
+    /// A condition of the view, if it was evaluated for its spec.
+    pub(super) fn condition(&self, type_: &str) -> Option<&Condition> {
+        let status = self.status()?;
+        current(&status.conditions, type_, status.observed_generation)
+    }
+
+    /// A condition of the view, whichever spec it is for.
+    pub(super) fn last_condition(&self, type_: &str) -> Option<&Condition> {
+        conditions::get(&self.view.present()?.status.as_ref()?.conditions, type_)
+    }
+
+    /// What its VRG reports in this condition.
+    pub(super) fn quote(&self, said: &Condition) -> Cause {
+        let message = said.message.trim_end_matches('.');
+        Cause::of(self.object(), format!("reports \"{message}\""))
+    }
+
+    /// The same, if the condition was last False.
+    pub(super) fn denies(&self, type_: &str) -> Option<Cause> {
+        let said = self.last_condition(type_)?;
+        (said.status == "False").then(|| self.quote(said))
+    }
+
+    /// The PVCs of others that a promotion here would meet.
+    pub(super) fn foreign_pvcs(&self) -> Option<Cause> {
+        let said = self.last_condition(FOREIGN_PVCS)?;
+        (said.status == "True").then(|| self.quote(said))
+    }
+
+    /// Why its VRG cannot follow the hub, although the cluster is reachable.
+    pub(super) fn fault(&self) -> Option<Cause> {
+        match &self.delivery {
+            _ if self.view.unknown().is_some() && !self.pending => None,
+            Delivery::Refused(why) => Some(why.clone()),
+            _ => match self.last_condition(CRD_CURRENT) {
+                Some(said) if said.reason == CRD_MISMATCH => Some(self.quote(said)),
+                _ => self.denies(RECONCILED),
+            },
+        }
+    }
+
+    /// Why the cluster is unreachable, or the error that it reports.
+    pub(super) fn failure(&self) -> Option<Cause> {
+        if self.view.unknown().is_some() && !self.pending {
+            return Some(self.unready());
+        }
+        let mut conditions = self.status().into_iter().flat_map(|it| &it.conditions);
+        let error = conditions.find(|said| ["Error", "UploadError"].contains(&&*said.reason));
+        self.fault().or_else(|| error.map(|said| self.quote(said)))
+    }
+
     /// What its DRCluster reports, if a certificate error keeps the hub from reading it.
     pub(super) fn certificate_fault(&self) -> Option<&str> {
         Some(&crate::cluster::certificate_fault(self.cluster.as_ref()?)?.message)
@@ -152,7 +232,17 @@ impl Site {
 
     /// Why the view does not show these conditions, as its VRG reports it.
     pub(super) fn unmet(&self, types: &[&str]) -> Cause {
+        if let Some(fault) = self.fault() {
+            return fault;
+        }
         let name = &self.name;
+        let is_deleted = |vrg: &VolumeReplicationGroup| vrg.metadata.deletion_timestamp.is_some();
+        if let Delivery::Pending(why) = &self.delivery
+            && self.view.unknown().is_none()
+            && !self.view.present().is_some_and(is_deleted)
+        {
+            return why.clone();
+        }
         let why = match (&self.view, self.certificate_fault()) {
             (Seen::Present(_), _) => return self.reported(types),
             (Seen::Unknown(_), Some(fault)) => fault.into(),
@@ -166,16 +256,9 @@ impl Site {
     }
 
     fn reported(&self, types: &[&str]) -> Cause {
-        let unmet = self.status().and_then(|status| {
-            let generation = status.observed_generation;
-            let mut all = types
-                .iter()
-                .filter_map(|type_| current(&status.conditions, type_, generation));
-            all.find(|condition| condition.status != "True")
-        });
-        let message = unmet.map(|condition| condition.message.trim_end_matches('.'));
-        match message {
-            Some(message) => Cause::of(self.object(), format!("reports \"{message}\"")),
+        let mut all = types.iter().filter_map(|type_| self.condition(type_));
+        match all.find(|said| said.status != "True") {
+            Some(said) => self.quote(said),
             None => Cause::of(self.object(), "has not confirmed its spec yet"),
         }
     }
@@ -194,9 +277,7 @@ impl Site {
             .status()
             .into_iter()
             .flat_map(|status| &status.conditions);
-        let faults = ["Error", "UploadError", "ConsensusNotReached"];
-        (self.pending || self.view.unknown().is_none())
-            && !conditions.any(|c| faults.contains(&&*c.reason))
+        self.failure().is_none() && !conditions.any(|c| c.reason == "ConsensusNotReached")
     }
 
     /// The object that shows the details: its VRG, or its DRCluster if there is no view.

@@ -1,7 +1,10 @@
 use farshore_common::Seen;
 use farshore_ramen_api::conditions::{GLOBAL_ACTION, READY_TO_MOVE};
-use farshore_ramen_api::vrg::Role;
+use farshore_ramen_api::vrg::{Role, VolumeReplicationGroupStatus};
 use serde_json::json;
+
+mod protection;
+mod relocation;
 
 use super::*;
 use crate::kinds;
@@ -45,6 +48,9 @@ impl DrpcEnv {
             sent: Seen::Absent,
             view: Seen::Absent,
             pending: false,
+            delivery: Delivery::Done,
+            captured: None,
+            namespaces: Default::default(),
         };
         let placement = json!({"metadata": {"name": "p", "namespace": "ns", "uid": "p", "annotations": {annotations::SCHEDULING_DISABLED: "true"}}});
         let o = Observed {
@@ -52,7 +58,9 @@ impl DrpcEnv {
                 "metadata": {"name": "app", "namespace": "ns", "uid": "u", "generation": 1, "annotations": {annotations::APP_NAMESPACE: "ns"}},
                 "spec": {"placementRef": {"name": "p"}, "drPolicyRef": {"name": "policy"}, "pvcSelector": {}, "preferredCluster": "east"},
             })),
+            added: DrpcAdded::default(),
             config: RamenConfig::default(),
+            retains_scc: false,
             policy: Some(of(json!({
                 "metadata": {"name": "policy"}, "spec": {"schedulingInterval": "0m", "drClusters": ["east", "west"]},
                 "status": {"drType": "Regional", "async": {"peerClasses": [class]}, "conditions": [condition("Validated", 1)]},
@@ -107,6 +115,31 @@ impl DrpcEnv {
             .insert(key.into(), value.into());
     }
 
+    /// Makes a cluster's VRG report this condition, and nothing new from now on.
+    fn reports(&mut self, name: &'static str, [type_, status, reason, message]: [&str; 4]) {
+        let mut said = condition(type_, 1);
+        (said["status"], said["reason"]) = (json!(status), json!(reason));
+        said["message"] = json!(message);
+        let conditions = &mut self.shown(name).conditions;
+        conditions.retain(|old| old.type_ != type_);
+        conditions.push(of(said));
+    }
+
+    /// The status of a cluster's VRG, which no longer changes by itself.
+    fn shown(&mut self, name: &'static str) -> &mut VolumeReplicationGroupStatus {
+        self.deaf.push(name);
+        let Seen::Present(vrg) = &mut self.site(name).view else {
+            unreachable!()
+        };
+        vrg.status.as_mut().unwrap()
+    }
+
+    #[track_caller]
+    fn assert_says(&self, type_: &str, start: &str, part: &str) {
+        let said = self.says(type_);
+        assert!(said.starts_with(start) && said.contains(part), "{said}");
+    }
+
     fn answer(&mut self) {
         for site in self
             .o
@@ -119,7 +152,8 @@ impl DrpcEnv {
             };
             let (spec, primary) = (&vrg.spec, vrg.spec.role() == Some(Role::Primary));
             let claims = self.claims.iter().filter(|_| primary);
-            let claims = Vec::from_iter(claims.map(|name| json!({"name": name})));
+            let claims =
+                Vec::from_iter(claims.map(|name| json!({"name": name, "storageClassName": "sc"})));
             let all = [
                 "DataReady",
                 "DataProtected",
@@ -141,8 +175,22 @@ impl DrpcEnv {
         self.now += SignedDuration::from_secs(1);
         let decision = decide(&self.o, self.now);
         self.o.drpc.status = Some(decision.status);
+        self.o.added = decision.added;
         for step in decision.steps {
             match step {
+                Step::PatchMetadata(marks) => {
+                    let all = self.o.drpc.metadata.annotations.get_or_insert_default();
+                    for (key, value) in marks["annotations"].as_object().into_iter().flatten() {
+                        match value.as_str() {
+                            Some(value) => all.insert(key.clone(), value.into()),
+                            None => all.remove(key),
+                        };
+                    }
+                }
+                Step::Withdraw(cluster) => {
+                    let site = self.site(&cluster);
+                    (site.sent, site.view) = (Seen::Absent, Seen::Absent);
+                }
                 Step::Send(cluster, vrg) => {
                     let site = self.site(&cluster);
                     let turned = site
@@ -208,6 +256,7 @@ impl DrpcEnv {
             deleted: false,
             ready: true,
             vacating: false,
+            placed: Some("east".into()),
             primary: Some("east".into()),
         };
         change(&mut peer);
@@ -247,7 +296,7 @@ fn a_relocation_never_has_two_primaries() {
 
 #[test]
 fn a_relocation_that_is_called_off_at_any_moment_ends_where_it_began() {
-    for moment in 0..9 {
+    for moment in 0..10 {
         let mut env = DrpcEnv::deployed();
         env.ask(RELOCATE, "west");
         for _ in 0..moment {
@@ -331,10 +380,7 @@ fn an_application_is_not_started_without_a_pvc_that_it_had() {
         .push("logs".into());
     env.ask(FAILOVER, "west");
     assert_eq!(env.run(), ["west primary", "place (east)"]);
-    assert!(
-        env.says(AVAILABLE)
-            .contains("PVC logs was protected but is in no S3 store")
-    );
+    assert!(env.says(AVAILABLE).contains("PVC logs is in no S3 store"));
 }
 
 #[test]
@@ -534,7 +580,7 @@ fn a_selector_that_matches_no_pvc_protects_nothing() {
 
 #[test]
 fn a_hub_from_just_before_a_relocation_places_nothing_on_volumes_that_are_not_primary() {
-    for moment in 1..7 {
+    for moment in 2..8 {
         let mut env = DrpcEnv::deployed();
         let backup = env.o.drpc.clone();
         env.ask(RELOCATE, "west");

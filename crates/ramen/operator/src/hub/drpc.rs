@@ -3,22 +3,30 @@
 use std::time::Duration;
 
 use farshore_common::meta::{self, path};
+use farshore_common::{CauseKind, Note};
 use farshore_ramen_api::DRPlacementControl;
+use farshore_ramen_api::added::DrpcAdded;
 use farshore_ramen_api::meta::finalizers;
-use farshore_ramen_core::drpc::{Observed, Step, decide};
+use farshore_ramen_core::drpc::{
+    Observed, Step, decide, is_namespace, lacks_permission_to_label, unobserved,
+};
 use farshore_runtime::reconcile::Requeue;
 use serde_json::json;
 
 use super::transport::RemoteObject;
 use super::{Context, observe};
-use crate::{Result, shared};
+use crate::{Result, crds, shared};
 
 /// Pause after a step failed. It does not grow: somebody is waiting for this application.
 const RETRY: Duration = Duration::from_secs(3);
 
-pub(super) async fn reconcile(cx: &Context, drpc: DRPlacementControl) -> Result<Requeue> {
+pub(super) async fn reconcile(
+    cx: &Context,
+    drpc: DRPlacementControl,
+    added: DrpcAdded,
+) -> Result<Requeue> {
     let own = path(&drpc.metadata);
-    let done = Box::pin(once(cx, drpc)).await;
+    let done = Box::pin(once(cx, drpc, added)).await;
     match done {
         Ok(requeue) => Ok(Requeue::After(requeue)),
         Err(error) if error.is_conflict() => Ok(Requeue::After(RETRY / 15)),
@@ -29,28 +37,61 @@ pub(super) async fn reconcile(cx: &Context, drpc: DRPlacementControl) -> Result<
     }
 }
 
-async fn once(cx: &Context, drpc: DRPlacementControl) -> Result<Duration> {
-    let mut o = Box::pin(observe::drpc(cx, drpc)).await?;
-    let decision = decide(&o, cx.frame.now());
-    cx.frame.write_status(&mut o.drpc, &decision.status).await?;
-    cx.frame.publish(&o.drpc, &decision.notes).await;
+async fn once(cx: &Context, mut drpc: DRPlacementControl, added: DrpcAdded) -> Result<Duration> {
+    let frame = &cx.frame;
+    let mut o = match Box::pin(observe::drpc(cx, drpc.clone(), added.clone())).await {
+        Ok(o) => o,
+        Err(error) if error.is_conflict() || error.0.kind == CauseKind::Unreachable => {
+            return Err(error);
+        }
+        Err(error) => {
+            let status = unobserved(&drpc, &error.0, frame.now());
+            crds::write_status(frame, &mut drpc, &status, &added, &added).await?;
+            return Err(error);
+        }
+    };
+    let decision = decide(&o, frame.now());
+    let written = crds::write_status(
+        frame,
+        &mut o.drpc,
+        &decision.status,
+        &added,
+        &decision.added,
+    )
+    .await;
+    if let Err(error) = &written {
+        // No condition can carry this one.
+        let is_new = o.last_error.as_ref() != Some(&error.0);
+        if is_new && !error.is_conflict() && error.0.kind != CauseKind::Unreachable {
+            let note = Note::warning("StatusNotWritten", error.to_string());
+            frame.publish(&o.drpc, &[note]).await;
+            frame.record_steps(&written);
+        }
+    }
+    written?;
+    frame.publish(&o.drpc, &decision.notes).await;
     let done = Box::pin(act(cx, &mut o, &decision.steps)).await;
-    cx.frame.record_steps(&done);
-    done.map(|()| decision.requeue)
+    frame.record_steps(&done);
+    match done {
+        Err(error)
+            if o.last_error.as_ref() == Some(&error.0) && lacks_permission_to_label(&error.0) =>
+        {
+            Ok(decision.requeue)
+        }
+        // The status still shows the error.
+        Ok(()) if o.last_error.is_some() => Ok(RETRY / 15),
+        done => done.map(|()| decision.requeue),
+    }
 }
 
 async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
     let (frame, meta) = (&cx.frame, o.drpc.metadata.clone());
     let (namespace, name) = meta::namespace_and_name(&meta);
     let vrg = RemoteObject::vrg(&meta, o.namespace().unwrap_or_default());
-    let namespaces: Vec<RemoteObject> = o
-        .namespaces()
-        .into_iter()
-        .map(|name| RemoteObject::namespace(&meta, name))
-        .collect();
+    let namespace_of = |name: &str| RemoteObject::namespace(&meta, name);
     // What one cluster refuses must not keep the other from being told, nor the placement from being written: each step is
     // justified by what was observed, not by the step before.
-    let mut result = Ok(());
+    let (mut result, mut labelled) = (Ok(()), Ok(()));
     for step in steps {
         match step {
             Step::AddFinalizer => frame.add_finalizer(&mut o.drpc, finalizers::DRPC).await?,
@@ -73,23 +114,40 @@ async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
                     .await?
             }
             Step::Write(write) => shared::write(frame, write).await?,
-            Step::Namespace { cluster, name } => {
-                result = result.and(
-                    cx.to(cluster)
-                        .send(&RemoteObject::namespace(&meta, name), json!({}))
-                        .await,
-                )
+            Step::WriteIfAllowed(write) => match shared::write(frame, write).await {
+                Err(error) if error.0.kind == CauseKind::Forbidden => {}
+                written => written?,
+            },
+            Step::Namespace {
+                cluster,
+                name,
+                manifest,
+            } => match cx
+                .to(cluster)
+                .send(&namespace_of(name), manifest.clone())
+                .await
+            {
+                Err(error) if lacks_permission_to_label(&error.0) => labelled = Err(error),
+                sent => result = result.and(sent),
+            },
+            Step::ForgetNamespace(cluster, name) => {
+                result = result.and(cx.to(cluster).forget(&namespace_of(name)).await)
             }
             Step::Send(cluster, wish) => {
                 result = result.and(cx.to(cluster).send(&vrg, json!(wish)).await)
             }
             Step::Withdraw(cluster) => result = result.and(cx.to(cluster).withdraw(&vrg).await),
             Step::CleanUp(cluster) => {
-                for object in namespaces.iter().chain([&vrg]) {
-                    cx.to(cluster).forget(object).await?;
+                let (link, named) = (cx.to(cluster), &o.drpc.spec.protected_namespaces);
+                for name in named.iter().map(String::as_str).chain(o.namespace()) {
+                    if is_namespace(name) {
+                        link.forget(&namespace_of(name)).await?;
+                    }
                 }
+                link.forget(&vrg).await?;
+                link.release(&vrg).await?;
             }
         }
     }
-    result
+    result.and(labelled)
 }

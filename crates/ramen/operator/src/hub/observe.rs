@@ -2,23 +2,40 @@
 
 use std::sync::Arc;
 
-use farshore_common::meta::{self};
+use farshore_common::object::has_finalizer;
+use farshore_common::{Seen, meta};
+use farshore_ramen_api::added::{DrpcAdded, VrgAdded, With};
+use farshore_ramen_api::config::HUB;
 use farshore_ramen_api::meta::{finalizers, labels};
-use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
-use farshore_ramen_core::drpc::{Observed, Placement, Site};
+use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy, VolumeReplicationGroup};
+use farshore_ramen_core::drpc::{Delivery, Namespace, Observed, Placement, Site};
 use farshore_ramen_core::kinds;
 use farshore_ramen_core::vrg::Reading;
 use kube::ResourceExt;
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::Context;
 use super::transport::{RemoteObject, Transport, decoded};
-use crate::Result;
+use crate::{Result, shared};
 
-pub(super) async fn drpc(cx: &Context, drpc: DRPlacementControl) -> Result<Observed> {
+/// What the DRPC needs of the hub's settings, beside `RamenConfig`.
+#[derive(Deserialize)]
+struct Settings {
+    #[serde(rename = "retainNamespaceSCCAcrossPeers", default)]
+    retains_scc: bool,
+}
+
+pub(super) async fn drpc(
+    cx: &Context,
+    drpc: DRPlacementControl,
+    added: DrpcAdded,
+) -> Result<Observed> {
     let frame = &cx.frame;
     let mut o = Observed {
         config: cx.config().await?,
+        retains_scc: drpc.spec.retain_namespace_scc_across_peers
+            && shared::config::<Settings>(frame, HUB).await?.retains_scc,
         policy: policy(cx, &drpc).await?,
         placement: placement(cx, &drpc).await?,
         last_error: cx.frame.failed_steps(),
@@ -28,6 +45,7 @@ pub(super) async fn drpc(cx: &Context, drpc: DRPlacementControl) -> Result<Obser
         stores: Vec::new(),
         peers: Arc::default(),
         drpc,
+        added,
     };
     let (namespace, name) = meta::namespace_and_name(&o.drpc.metadata);
     // Without the finalizer nothing would remove the views that reading makes.
@@ -36,27 +54,19 @@ pub(super) async fn drpc(cx: &Context, drpc: DRPlacementControl) -> Result<Obser
         .finalizers()
         .iter()
         .any(|finalizer| finalizer == finalizers::DRPC);
-    let Some(vrg_namespace) = o.namespace().filter(|_| held).map(str::to_owned) else {
+    if o.reads_application_sets() {
         o.application_sets = frame
             .unwatched()
             .local(kinds::APPLICATION_SET, namespace)
             .list_if_served("")
             .await?;
+    }
+    let Some(vrg_namespace) = o.namespace().filter(|_| held).map(str::to_owned) else {
         return Ok(o);
     };
-    let object = RemoteObject::vrg(&o.drpc.metadata, &vrg_namespace);
     for cluster in o.policy.iter().flat_map(|policy| &policy.spec.dr_clusters) {
-        let link = cx.to(cluster);
-        let shown = link.view(&object).await;
-        let wish = link.sent(&object, &shown).await;
-        let site = Site {
-            name: cluster.clone(),
-            cluster: frame.own::<DRCluster>("").get(cluster).await?,
-            sent: decoded(wish),
-            view: decoded(shown.seen),
-            pending: shown.pending,
-        };
-        o.sites.push(site.confirmed());
+        let site = Box::pin(site(cx, &o, cluster, &vrg_namespace)).await?;
+        o.sites.push(site);
     }
     if o.reads_stores() {
         o.stores = cx
@@ -68,12 +78,11 @@ pub(super) async fn drpc(cx: &Context, drpc: DRPlacementControl) -> Result<Obser
             )
             .await;
     }
-    if o.drpc
-        .status
-        .as_ref()
-        .is_none_or(|status| status.primary.is_none())
-    {
+    if o.reads_neighbours() {
         o.neighbours = neighbours(cx, namespace, &o.config.ramen_ops_namespace).await?;
+    }
+    if o.drpc.metadata.deletion_timestamp.is_none() {
+        Box::pin(namespaces(cx, &mut o)).await;
     }
     if let Some(group) = o.group() {
         cx.state.peers.follow(group);
@@ -84,6 +93,57 @@ pub(super) async fn drpc(cx: &Context, drpc: DRPlacementControl) -> Result<Obser
     Ok(o)
 }
 
+async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Result<Site> {
+    let (link, drpc) = (cx.to(cluster), &o.drpc.metadata);
+    let object = RemoteObject::vrg(drpc, namespace);
+    let shown = link.view(&object).await;
+    let sent = decoded(link.sent(&object, &shown).await);
+    let mut delivery = link.delivery(&object).await;
+    // The VRG's own error would only say that its namespace is missing.
+    if shown.seen.is_absent()
+        && let Some(why) = link
+            .refusal(&RemoteObject::namespace(drpc, namespace))
+            .await
+    {
+        delivery = Delivery::Refused(why);
+    }
+    let view = decoded::<With<VolumeReplicationGroup, VrgAdded>>(shown.seen);
+    let captures = (view.present()).and_then(|vrg| vrg.added.kube_object_protection.as_ref());
+    let capture = captures.and_then(|status| status.capture_to_recover_from.as_ref());
+    let site = Site {
+        name: cluster.into(),
+        cluster: cx.frame.own::<DRCluster>("").get(cluster).await?,
+        sent,
+        captured: capture.and_then(|capture| capture.end_time.clone()),
+        view: view.map_into(|vrg| vrg.object),
+        pending: shown.pending,
+        delivery: match delivery {
+            // Each healthy step passes through this state, which is not worth a status write.
+            Delivery::Pending(_) if o.is_recent(cx.frame.now()) => Delivery::Done,
+            delivery => delivery,
+        },
+        namespaces: Default::default(),
+    };
+    Ok(site.confirmed())
+}
+
+async fn namespaces(cx: &Context, o: &mut Observed) {
+    let names = o.protected_namespaces();
+    // Each read of a lost cluster would take its whole timeout.
+    for site in (o.sites.iter_mut()).filter(|site| !matches!(site.view, Seen::Unknown(_))) {
+        let link = cx.to(&site.name);
+        for name in &names {
+            let object = RemoteObject::namespace(&o.drpc.metadata, name);
+            let namespace = Namespace {
+                shown: link.view(&object).await.seen,
+                sent: link.enforced(&object).await,
+                refusal: link.refusal(&object).await,
+            };
+            site.namespaces.insert(name.clone(), namespace);
+        }
+    }
+}
+
 async fn policy(cx: &Context, drpc: &DRPlacementControl) -> Result<Option<DRPolicy>> {
     match drpc.spec.dr_policy_ref.name.as_deref() {
         None | Some("") => Ok(None),
@@ -91,28 +151,37 @@ async fn policy(cx: &Context, drpc: &DRPlacementControl) -> Result<Option<DRPoli
     }
 }
 
+/// As with RamenDR, the name alone is enough.
 async fn placement(cx: &Context, drpc: &DRPlacementControl) -> Result<Placement> {
     let (reference, namespace) = (&drpc.spec.placement_ref, meta::namespace(&drpc.metadata));
     let objects = |kind| cx.frame.local::<Value>(kind, namespace);
     let [kind, name] =
         [&reference.kind, &reference.name].map(|part| part.as_deref().unwrap_or_default());
-    Ok(match kind {
-        "" if cx.transport == Transport::Direct => Placement::Manual,
-        _ if name.is_empty() => Placement::Missing,
-        "" | "Placement" => match objects(kinds::PLACEMENT).get(name).await? {
-            Some(placement) => Placement::Decided(
-                placement,
-                objects(kinds::PLACEMENT_DECISION)
-                    .list(&format!("{}={name}", labels::PLACEMENT))
-                    .await?,
-            ),
-            None => Placement::Missing,
-        },
-        "PlacementRule" => objects(kinds::PLACEMENT_RULE)
-            .get(name)
-            .await?
-            .map_or(Placement::Missing, Placement::Rule),
-        _ => Placement::Missing,
+    let mut order = [kinds::PLACEMENT, kinds::PLACEMENT_RULE];
+    order.sort_by_key(|one| one.kind != kind);
+    let mut found = None;
+    for kind in order.into_iter().filter(|_| !name.is_empty()) {
+        match objects(kind).get_if_served(name).await? {
+            // The one that was taken stays, if another of its name appears.
+            Some(held) if has_finalizer(&held, finalizers::DRPC) => {
+                found = Some((kind, held));
+                break;
+            }
+            other => found = found.or(other.map(|other| (kind, other))),
+        }
+    }
+    // Release 0.1.0 deployed a DRPC without a kind even if its name led nowhere.
+    let deployed = (drpc.status.as_ref()).is_some_and(|status| status.primary.is_some());
+    let by_hand = cx.transport == Transport::Direct && kind.is_empty();
+    Ok(match found {
+        Some((kinds::PLACEMENT, placement)) => {
+            let selector = format!("{}={name}", labels::PLACEMENT);
+            let decisions = objects(kinds::PLACEMENT_DECISION).list(&selector).await?;
+            Placement::Decided(placement, decisions)
+        }
+        Some((_, rule)) => Placement::Rule(rule),
+        None if by_hand && (name.is_empty() || deployed) => Placement::Manual,
+        None => Placement::Missing,
     })
 }
 

@@ -1,5 +1,7 @@
 //! Open Cluster Management's view agent: it copies objects of its cluster into the hub's ManagedClusterViews. While its
 //! site is lost they stay as they were, and nothing in them says so.
+//!
+//! The real agent polls. To save requests this one watches, and reports a change when the next poll would have.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,6 +9,7 @@ use std::time::Duration;
 use farshore_lab::objects::{Objects, text};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::{Again, Change, Key, Queue, Seen, Simulator, Site, key, report};
 use crate::VRG;
@@ -21,13 +24,14 @@ const WATCHED: [&str; 7] = [
     "VolumeReplicationClass",
     "VolumeGroupReplicationClass",
 ];
-/// Between two looks at an object of another kind.
-const REFRESH: Duration = Duration::from_secs(30);
+/// The real agent's interval for a view without `updateIntervalSeconds`.
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(super) fn start(site: &Site) {
     let agent = Agent {
         site: site.clone(),
         views: BTreeMap::new(),
+        first_reads: BTreeMap::new(),
     };
     let mut watched = Vec::from(WATCHED.map(|kind| site.objects(kind, "")));
     watched.push(site.on_hub(VIEW, site.name));
@@ -38,14 +42,30 @@ struct Agent {
     site: Site,
     /// The views that have named each object.
     views: BTreeMap<Key, BTreeSet<Key>>,
+    /// When the polls of each view began.
+    first_reads: BTreeMap<Key, Instant>,
+}
+
+impl Agent {
+    fn until_poll(&self, key: &Key, view: &Value) -> Duration {
+        let asked = view["spec"]["scope"]["updateIntervalSeconds"].as_u64();
+        let asked = asked
+            .filter(|seconds| *seconds > 0)
+            .map(Duration::from_secs);
+        let (forced, delay) = self.site.setting.knob(|k| (k.view_interval, k.view_delay));
+        let interval = forced.or(asked).unwrap_or(DEFAULT_INTERVAL);
+        let age = self.first_reads.get(key).map(Instant::elapsed);
+        let passed = age.unwrap_or_default().as_millis() % interval.as_millis().max(1);
+        delay.max(interval - Duration::from_millis(passed as u64))
+    }
 }
 
 impl Simulator for Agent {
     fn changed(&mut self, change: &Change<'_>, queue: &mut Queue) {
         if change.key.0 != VIEW {
-            let delay = self.site.setting.knob(|k| k.view_delay);
             for view in self.views.get(change.key).into_iter().flatten() {
-                queue.after(delay, view.clone());
+                let object = change.seen.get(VIEW, &view.1, &view.2);
+                queue.after(self.until_poll(view, object), view.clone());
             }
         } else if change.object["spec"] != change.before["spec"] {
             if let Some(target) = target(change.object) {
@@ -54,7 +74,13 @@ impl Simulator for Agent {
                     .or_default()
                     .insert(change.key.clone());
             }
-            queue.now(change.key.clone());
+            if change.object["status"].is_null() || !self.first_reads.contains_key(change.key) {
+                self.first_reads.insert(change.key.clone(), Instant::now());
+                queue.now(change.key.clone());
+            } else {
+                let delay = self.until_poll(change.key, change.object);
+                queue.after(delay, change.key.clone());
+            }
         }
     }
 
@@ -66,19 +92,24 @@ impl Simulator for Agent {
                 return Ok(None);
             }
             let target = target(&view);
-            let (mut found, mut why) = (
-                Value::Null,
-                "the server could not find the requested resource".to_owned(),
+            let scope = &view["spec"]["scope"];
+            let (mut found, mut reason) = (Value::Null, "ResourceGVKInvalid");
+            let mut why = format!(
+                "no matches for kind {} in version \"{}/{}\"",
+                scope["kind"],
+                text(&scope["apiGroup"]),
+                text(&scope["version"])
             );
             if let Some((kind, namespace, name)) = &target {
                 let objects = self.site.objects(kind, namespace);
                 found = objects.get(name).await?;
+                reason = "GetResourceFailed";
                 why = format!("{} {name:?} not found", objects.resource().plural);
             }
             // As with the real agent, the last result stays when its object has gone.
             let mut status = view["status"].clone();
             let why = format!("failed to get resource with err: {why}");
-            let mut words = ["Processing", "False", "GetResourceFailed", why.as_str()];
+            let mut words = ["Processing", "False", reason, why.as_str()];
             if let Some(metadata) = found.get_mut("metadata").and_then(Value::as_object_mut) {
                 metadata.remove("managedFields");
                 status["result"] = found;
@@ -90,10 +121,11 @@ impl Simulator for Agent {
                 ];
             }
             status["conditions"] = json!([self.site.condition(&view, words)]);
+            let again = self.until_poll(key, &view);
             report(&views, &view, status).await?;
             Ok(target
                 .filter(|target| !WATCHED.contains(&target.0))
-                .map(|_| REFRESH))
+                .map(|_| again))
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Open Cluster Management's work agent: it keeps the manifests of its cluster's ManifestWorks applied.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use farshore_lab::objects::{Objects, is_deleting, items, name_of, namespace_of, text};
@@ -13,7 +14,9 @@ use crate::VRG;
 
 const WORK: &str = "ManifestWork";
 const FINALIZER: &str = "cluster.open-cluster-management.io/manifest-work-cleanup";
-/// What is applied again at once when somebody changes or deletes it.
+/// The real agent does not watch what it has applied. It applies each work again after at least this time.
+const RESYNC: Duration = Duration::from_mins(4);
+/// The kinds for which a resync is simulated.
 const GUARDED: [&str; 4] = [VRG, "DRClusterConfig", "MaintenanceMode", "Namespace"];
 
 pub(super) fn start(site: &Site, worker: Client) {
@@ -49,13 +52,18 @@ impl Simulator for Agent {
                     .or_default()
                     .insert(change.key.clone());
             }
-            queue.after(delay, change.key.clone());
+            if ["generation", "labels", "finalizers", "deletionTimestamp"]
+                .into_iter()
+                .any(differs)
+            {
+                queue.after(delay, change.key.clone());
+            }
         } else if ["generation", "labels", "annotations", "uid"]
             .into_iter()
             .any(differs)
         {
             for work in self.works.get(change.key).into_iter().flatten() {
-                queue.after(delay, work.clone());
+                queue.after(RESYNC, work.clone());
             }
         }
     }
@@ -78,7 +86,7 @@ impl Simulator for Agent {
             if set_finalizer(&works, &work, FINALIZER, true).await? {
                 work = works.get(&key.2).await?;
             }
-            let (mut refusal, mut available) = (None, true);
+            let (mut refused, mut available, mut each) = (false, true, Vec::new());
             for manifest in manifests(&work).filter(|_| !is_deleting(&work)) {
                 let target =
                     target(manifest).context("the lab does not know the kind of a manifest")?;
@@ -88,27 +96,42 @@ impl Simulator for Agent {
                     .get(&target.2)
                     .await?;
                 let existed = !live.is_null();
-                match self.apply(target, manifest, live).await {
-                    Ok(()) => {}
+                let ordinal = each.len();
+                let about = json!({ "ordinal": ordinal, "kind": target.0, "namespace": target.1, "name": target.2 });
+                let refusal = match self.apply(target, manifest, live).await {
+                    Ok(()) => None,
                     Err(kube::Error::Api(status)) if status.code != 409 => {
-                        refusal = Some(status.message);
-                        available &= existed;
+                        Some(format!("Failed to apply manifest: {}", status.message))
                     }
                     Err(error) => return Err(error.into()),
-                }
+                };
+                refused |= refusal.is_some();
+                available &= existed || refusal.is_none();
+                let words = match &refusal {
+                    None => [
+                        "Applied",
+                        "True",
+                        "AppliedManifestComplete",
+                        "Apply manifest complete",
+                    ],
+                    Some(why) => ["Applied", "False", "AppliedManifestFailed", why.as_str()],
+                };
+                let before = json!({ "metadata": work["metadata"], "status": work["status"]["resourceStatus"]["manifests"][ordinal] });
+                each.push(json!({ "resourceMeta": about, "conditions": [self.site.condition(&before, words)] }));
             }
-            let applied = match &refusal {
-                None => [
+            // The API server's words are only in the status of the manifest.
+            let applied = match refused {
+                false => [
                     "Applied",
                     "True",
                     "AppliedManifestWorkComplete",
                     "Apply manifest work complete",
                 ],
-                Some(why) => [
+                true => [
                     "Applied",
                     "False",
                     "AppliedManifestWorkFailed",
-                    why.as_str(),
+                    "Failed to apply manifest work",
                 ],
             };
             let available = match available {
@@ -126,8 +149,10 @@ impl Simulator for Agent {
                 ],
             };
             let conditions = [applied, available].map(|words| self.site.condition(&work, words));
-            report(&works, &work, json!({ "conditions": conditions })).await?;
-            Ok(refusal.map(|_| RETRY))
+            let status =
+                json!({ "conditions": conditions, "resourceStatus": { "manifests": each } });
+            report(&works, &work, status).await?;
+            Ok(refused.then_some(RETRY))
         })
     }
 }

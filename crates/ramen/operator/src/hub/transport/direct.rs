@@ -58,8 +58,17 @@ pub(super) async fn send(
 ) -> Result<()> {
     let objects = objects(link, object).await;
     if object.kind == kinds::NAMESPACE {
+        let metadata = &manifest["metadata"];
+        let is_bare = metadata["labels"].is_null() && metadata["annotations"].is_null();
         return match objects.get(&object.name).await? {
-            Some(_) => Ok(()),
+            Some(_) if is_bare => Ok(()),
+            Some(_) => objects
+                .merge(&object.name, &manifest)
+                .await
+                .map_err(|error| {
+                    let namespace = ObjectRef::new("Namespace", "", &object.name);
+                    error.0.about(namespace.on(link.cluster)).into()
+                }),
             None => objects.create(&manifest).await.map(drop),
         };
     }

@@ -1,7 +1,9 @@
 //! How the hub reaches a workload cluster: through Open Cluster Management's agents, or by a kubeconfig. Nothing outside
 //! this folder can tell which.
 
+mod classes;
 mod direct;
+mod fence;
 mod ocm;
 
 use std::collections::BTreeSet;
@@ -11,6 +13,7 @@ use farshore_common::meta;
 use farshore_common::{Cause, Seen};
 use farshore_ramen_api::meta::{annotations, labels};
 
+use farshore_ramen_core::drpc::Delivery;
 use farshore_ramen_core::kinds::{self, Kind};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::{Process, ProcessError};
@@ -160,6 +163,30 @@ impl ClusterLink<'_> {
         }
     }
 
+    /// What an agent keeps applying. With direct access there is none.
+    pub async fn enforced(&self, object: &RemoteObject) -> Seen<Value> {
+        match self.transport {
+            Transport::Ocm => ocm::sent(self, object).await,
+            Transport::Direct => Seen::Absent,
+        }
+    }
+
+    /// What has become of the last [`Self::send`]. With direct access that fails by itself.
+    pub async fn delivery(&self, object: &RemoteObject) -> Delivery {
+        match self.transport {
+            Transport::Ocm => ocm::delivery(self, object).await,
+            Transport::Direct => Delivery::Done,
+        }
+    }
+
+    /// Why the cluster's agent cannot apply what was sent.
+    pub async fn refusal(&self, object: &RemoteObject) -> Option<Cause> {
+        match self.delivery(object).await {
+            Delivery::Refused(why) => Some(why),
+            Delivery::Done | Delivery::Pending(_) => None,
+        }
+    }
+
     /// Has the object made or changed. Labels and annotations of others stay.
     pub async fn send(&self, object: &RemoteObject, manifest: Value) -> Result<()> {
         match self.transport {
@@ -186,7 +213,15 @@ impl ClusterLink<'_> {
     /// Removes what the hub keeps for an object that is gone, or is a namespace and stays.
     pub async fn forget(&self, object: &RemoteObject) -> Result<()> {
         match self.transport {
-            Transport::Ocm => ocm::forget(self, object).await,
+            Transport::Ocm => Box::pin(ocm::forget(self, object)).await,
+            Transport::Direct => Ok(()),
+        }
+    }
+
+    /// Removes what else the hub keeps for the DRPC of this VRG, whatever its spec says now. The VRG must be gone.
+    pub async fn release(&self, vrg: &RemoteObject) -> Result<()> {
+        match self.transport {
+            Transport::Ocm => Box::pin(ocm::release(self, vrg)).await,
             Transport::Direct => Ok(()),
         }
     }

@@ -3,9 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::object::{is_deleted, items, name, text};
-use farshore_common::{Cause, CauseKind, Seen};
+use farshore_common::object::{annotation, is_deleted, items, name, text};
+use farshore_common::{Cause, CauseKind, ObjectRef, Seen};
+use farshore_ramen_api::meta::annotations::{DRPC_NAME, DRPC_NAMESPACE};
 use farshore_ramen_api::meta::labels::{CREATED_BY_RAMEN, MAINTENANCE_MODES};
+use farshore_ramen_core::drpc::Delivery;
 use farshore_ramen_core::kinds::{self, Kind};
 use farshore_runtime::frame::Objects;
 use serde_json::{Value, json};
@@ -34,10 +36,46 @@ fn work_name(object: &RemoteObject) -> String {
     }
 }
 
-fn view_name(object: &RemoteObject) -> String {
-    match object.kind {
-        kinds::VRG => format!("{}-{}-vrg-mcv", object.name, object.namespace),
-        kind => format!("{}-{}-mcv", object.name, kind.kind.to_lowercase()),
+/// RamenDR's name for a view, and that of release 0.1.0. Whichever exists is used.
+fn view_names(kind: Kind, namespace: &str, name: &str) -> [String; 2] {
+    let long = kind.kind.to_lowercase();
+    let short = match kind.kind {
+        "VolumeReplicationGroup" => "vrg",
+        "Namespace" => "ns",
+        "DRClusterConfig" => "drcconfig",
+        "MaintenanceMode" => "mmode",
+        "NetworkFence" => "nf",
+        "NetworkFenceClass" => "nfc",
+        "StorageClass" => "sc",
+        "VolumeReplicationClass" => "vrc",
+        "VolumeGroupReplicationClass" => "vgrc",
+        "VolumeSnapshotClass" => "vsc",
+        "VolumeGroupSnapshotClass" => "vgsc",
+        _ => &long,
+    };
+    [short, &long].map(|type_| match namespace {
+        "" => format!("{name}-{type_}-mcv"),
+        _ => format!("{name}-{namespace}-{type_}-mcv"),
+    })
+}
+
+async fn find_view(link: &ClusterLink<'_>, object: &RemoteObject) -> Result<Option<Value>> {
+    let [own, released] = view_names(object.kind, &object.namespace, &object.name);
+    match views(link).get(&own).await? {
+        // Only these have one name in all releases.
+        None if ![kinds::VRG, kinds::NAMESPACE].contains(&object.kind) => {
+            views(link).get(&released).await
+        }
+        found => Ok(found),
+    }
+}
+
+/// Seconds between two reads by the view agent, whose default is 30. It sends at most 50 requests a second, so only what
+/// an action waits for is read often.
+pub(super) fn interval(kind: Kind) -> u32 {
+    match kind.kind {
+        "VolumeReplicationGroup" | "DRClusterConfig" | "MaintenanceMode" | "NetworkFence" => 2,
+        _ => 10,
     }
 }
 
@@ -88,13 +126,15 @@ pub(super) async fn identity(link: &ClusterLink<'_>) -> Result<String, Cause> {
 
 pub(super) async fn view(link: &ClusterLink<'_>, object: &RemoteObject) -> Result<View, Cause> {
     available(link).await?;
-    let (views, own) = (views(link), view_name(object));
+    let (views, found) = (views(link), find_view(link, object).await?);
+    let [own, _] = view_names(object.kind, &object.namespace, &object.name);
+    let own = found.as_ref().map_or(own, |view| name(view).into());
     let (group, version) = object
         .kind
         .api_version
         .split_once('/')
         .unwrap_or(("", object.kind.api_version));
-    let scope = json!({"apiGroup": group, "version": version, "kind": object.kind.kind, "namespace": object.namespace, "name": object.name});
+    let scope = json!({"apiGroup": group, "version": version, "kind": object.kind.kind, "namespace": object.namespace, "name": object.name, "updateIntervalSeconds": interval(object.kind)});
     let pending = || View {
         seen: Seen::Unknown(
             format!(
@@ -105,7 +145,7 @@ pub(super) async fn view(link: &ClusterLink<'_>, object: &RemoteObject) -> Resul
         ),
         pending: true,
     };
-    let Some(mut view) = views.get(&own).await? else {
+    let Some(mut view) = found else {
         views
             .create(&carrier(
                 kinds::VIEW,
@@ -118,6 +158,13 @@ pub(super) async fn view(link: &ClusterLink<'_>, object: &RemoteObject) -> Resul
     };
     if !is_for(object, &view["spec"]["scope"]) {
         return Err(taken("ManagedClusterView", &own));
+    }
+    // RamenDR and release 0.1.0 set no interval. If the hub's role is as old, the view stays slow.
+    if view["spec"]["scope"]["updateIntervalSeconds"].is_null() {
+        let patch = json!({"spec": {"scope": {"updateIntervalSeconds": interval(object.kind)}}});
+        if let Err(error) = views.merge(&own, &patch).await {
+            tracing::debug!(view = own, %error, "cannot shorten the interval");
+        }
     }
     let conditions: Vec<Value> = items(&view["status"]["conditions"]).cloned().collect();
     let seen = match &conditions[..] {
@@ -166,8 +213,10 @@ fn taken(kind: &str, name: &str) -> Cause {
 pub(super) async fn sent(link: &ClusterLink<'_>, object: &RemoteObject) -> Seen<Value> {
     let own = work_name(object);
     match works(link).look(&own).await {
-        Seen::Present(work) => match work["spec"]["workload"]["manifests"][0].clone() {
+        Seen::Present(work) => match carried(&work).clone() {
             mut manifest if is_for(object, &manifest["metadata"]) => {
+                // RamenDR sends an empty one.
+                manifest["status"] = Value::Null;
                 manifest["metadata"]["deletionTimestamp"] =
                     work["metadata"]["deletionTimestamp"].clone();
                 Seen::Present(manifest)
@@ -175,6 +224,55 @@ pub(super) async fn sent(link: &ClusterLink<'_>, object: &RemoteObject) -> Seen<
             _ => Seen::Unknown(taken("ManifestWork", &own)),
         },
         other => other,
+    }
+}
+
+fn carried(work: &Value) -> &Value {
+    &work["spec"]["workload"]["manifests"][0]
+}
+
+/// The condition Applied, unless it is for an earlier spec. Old agents name no generation.
+fn applied<'a>(work: &Value, holder: &'a Value) -> Option<&'a Value> {
+    items(&holder["conditions"]).find(|condition| {
+        let generation = &condition["observedGeneration"];
+        condition["type"] == "Applied"
+            && (generation.is_null() || *generation == work["metadata"]["generation"])
+    })
+}
+
+fn reference(work: &Value) -> ObjectRef {
+    ObjectRef::new(
+        "ManifestWork",
+        text(&work["metadata"]["namespace"]),
+        name(work),
+    )
+}
+
+/// Why the work agent cannot apply a work. It puts the API server's words into the status of the manifest.
+pub(super) fn refusal(work: &Value) -> Option<Cause> {
+    let is_false = |condition: &&Value| condition["status"] == "False";
+    let summary = applied(work, &work["status"]).filter(is_false)?;
+    let detail = items(&work["status"]["resourceStatus"]["manifests"])
+        .find_map(|manifest| applied(work, manifest).filter(is_false));
+    let why = text(&detail.unwrap_or(summary)["message"]);
+    Some(Cause::of(reference(work), format!("is not applied: {why}")))
+}
+
+pub(super) async fn delivery(link: &ClusterLink<'_>, object: &RemoteObject) -> Delivery {
+    let work = works(link).look(&work_name(object)).await;
+    let Some(work) = work.present() else {
+        return Delivery::Done;
+    };
+    let pending = |state| Delivery::Pending(Cause::of(reference(work), state));
+    match refusal(work) {
+        _ if is_deleted(work) => {
+            pending("is being deleted, but the work agent has not deleted its object")
+        }
+        Some(why) => Delivery::Refused(why),
+        None if applied(work, &work["status"]).is_none() => {
+            pending("has not been processed by the work agent")
+        }
+        None => Delivery::Done,
     }
 }
 
@@ -190,6 +288,7 @@ pub(super) async fn send(
     }
     match works.get(&own).await? {
         None => works.create(&carrier(kinds::MANIFEST_WORK, own, object, &spec)).await.map(drop),
+        Some(work) if object.drpc.is_some() && !is_for(object, &carried(&work)["metadata"]) => Err(taken("ManifestWork", &own).into()),
         Some(work) if is_deleted(&work) => Err(ReconcileError::new(format!("ManifestWork {}/{own} is still being deleted", link.cluster))),
         Some(work) if work["spec"]["workload"] == spec["workload"] => Ok(()),
         Some(work) => works.merge(&own, &json!({"metadata": {"resourceVersion": work["metadata"]["resourceVersion"]}, "spec": spec})).await,
@@ -200,11 +299,79 @@ pub(super) async fn withdraw(link: &ClusterLink<'_>, object: &RemoteObject) -> R
     works(link).delete(&work_name(object)).await
 }
 
-pub(super) async fn forget(link: &ClusterLink<'_>, object: &RemoteObject) -> Result<()> {
-    match object.kind {
-        kinds::NAMESPACE => withdraw(link, object).await,
-        _ => views(link).delete(&view_name(object)).await,
+/// Whether a work or a view was made for another DRPC. RamenDR names none on those of namespaces.
+fn is_of_another(carrier: &Value, object: &RemoteObject) -> bool {
+    let owner = [DRPC_NAMESPACE, DRPC_NAME].map(|key| annotation(carrier, key));
+    let is_own =
+        |(namespace, name): &(String, String)| owner == [namespace.as_str(), name.as_str()];
+    owner != ["", ""] && object.drpc.as_ref().is_some_and(|drpc| !is_own(drpc))
+}
+
+/// Deletes a work, and keeps its object. Older releases of RamenDR did not ask for that in advance.
+async fn orphan(link: &ClusterLink<'_>, work: &Value) -> Result<()> {
+    if is_deleted(work) {
+        return Ok(());
     }
+    let orphan = json!({"propagationPolicy": "Orphan"});
+    if work["spec"]["deleteOption"] != orphan {
+        let patch = json!({"spec": {"deleteOption": orphan}});
+        works(link).merge(name(work), &patch).await?;
+    }
+    works(link).delete(name(work)).await
+}
+
+pub(super) async fn forget(link: &ClusterLink<'_>, object: &RemoteObject) -> Result<()> {
+    if object.kind == kinds::NAMESPACE
+        && let Some(work) = works(link).get(&work_name(object)).await?
+        && is_for(object, &carried(&work)["metadata"])
+        && !is_of_another(&work, object)
+    {
+        orphan(link, &work).await?;
+    }
+    for own in BTreeSet::from(view_names(object.kind, &object.namespace, &object.name)) {
+        if let Some(view) = views(link).get(&own).await?
+            && is_for(object, &view["spec"]["scope"])
+            && !is_of_another(&view, object)
+        {
+            views(link).delete(&own).await?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) async fn release(link: &ClusterLink<'_>, vrg: &RemoteObject) -> Result<()> {
+    // RamenDR's copy of a Recipe.
+    let recipe = format!("{}-{}-recipe-mw", vrg.name, vrg.namespace);
+    if let Some(work) = works(link).get(&recipe).await? {
+        let of = &carried(&work)["metadata"];
+        let view = format!(
+            "{}-{}-recipe-mcv",
+            text(&of["name"]),
+            text(&of["namespace"])
+        );
+        views(link).delete(&view).await?;
+        orphan(link, &work).await?;
+    }
+    // These are of earlier specs, so the cache has them.
+    let all = |kind| {
+        link.frame
+            .unwatched()
+            .cached()
+            .local::<Value>(kind, link.cluster)
+    };
+    let own = |carrier: Value| {
+        let is_own = !annotation(&carrier, DRPC_NAME).is_empty() && !is_of_another(&carrier, vrg);
+        is_own.then_some(carrier)
+    };
+    for work in all(kinds::MANIFEST_WORK).filter_map("", own).await? {
+        if carried(&work)["kind"] == kinds::NAMESPACE.kind {
+            orphan(link, &work).await?;
+        }
+    }
+    for view in all(kinds::VIEW).filter_map("", own).await? {
+        views(link).delete(name(&view)).await?;
+    }
+    Ok(())
 }
 
 pub(super) async fn retain(
@@ -225,14 +392,36 @@ pub(super) async fn retain(
         }
         let objects = link.frame.unwatched().local::<Value>(carrier, link.cluster);
         for old in objects.list(&label_of(kind)).await? {
-            if !is_deleted(&old)
-                && old
-                    .pointer(pointer)
-                    .is_some_and(|carried| !names.contains(text(carried)))
-            {
+            let object = RemoteObject::class(kind, old.pointer(pointer).map_or("", text));
+            let is_ours = match carrier {
+                kinds::VIEW => view_names(kind, "", &object.name).contains(&name(&old).into()),
+                _ => work_name(&object) == name(&old),
+            };
+            if is_ours && !is_deleted(&old) && !names.contains(&object.name) {
                 objects.delete(name(&old)).await?;
             }
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_has_the_words_of_the_manifest_and_only_for_the_present_spec() {
+        let failed = |message| json!([{"type": "Applied", "status": "False", "observedGeneration": 2, "message": message}]);
+        let mut work = json!({
+            "metadata": {"namespace": "west", "name": "w", "generation": 2},
+            "status": {"conditions": failed("Failed"), "resourceStatus": {"manifests": [{"conditions": failed("it is forbidden")}]}},
+        });
+        let said = refusal(&work).map(String::from);
+        assert_eq!(
+            said.as_deref(),
+            Some("ManifestWork west/w is not applied: it is forbidden")
+        );
+        work["metadata"]["generation"] = json!(3);
+        assert_eq!(refusal(&work), None);
+    }
 }

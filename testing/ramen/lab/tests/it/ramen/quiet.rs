@@ -20,10 +20,11 @@ async fn a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served(
     transport: Transport,
 ) -> Result<()> {
     let user = registered(transport).await?;
-    // Each sync is news.
+    // Each sync is news, so there is only one. It is dated ahead, or it would turn late.
     for site in SITES {
         user.ramen.set_vendor(site, |vendor| {
-            vendor.sync_every = Some(Duration::from_secs(86_400))
+            vendor.sync_every = Some(Duration::from_secs(86_400));
+            vendor.clock_offset = jiff::SignedDuration::from_hours(2);
         });
     }
     let apps = [

@@ -32,8 +32,7 @@ enum Stage {
 impl Stage {
     fn progression(self) -> &'static str {
         match self {
-            Self::Preparing => "PreparingFinalSync",
-            Self::Storing => "RunningFinalSync",
+            Self::Preparing | Self::Storing => "PreparingFinalSync",
             Self::Stopping | Self::Demoting => "EnsuringVolumesAreSecondary",
             Self::Promoting => "WaitForReadiness",
         }
@@ -96,20 +95,25 @@ async fn a_relocation_can_be_called_off_at_each_stage_and_loses_nothing(
             )
             .await?;
         }
-        if stage == Stage::Stopping {
-            user.change(&apps[2], json!({ "action": null })).await?;
-            user.hears(
-                &apps[2],
-                "Available",
-                "False",
-                &["removed during a relocation", "returns it to east"],
-            )
-            .await?;
+        if stage == Stage::Storing {
+            user.hears(&apps[2], "Available", "False", &["s3-west"])
+                .await?;
+            assert_eq!(apps.each_ref().map(|app| user.places(app)), [["east"]; 3]);
         }
 
-        user.ask_all(&apps, "Relocate", "east").await?;
+        if [Stage::Stopping, Stage::Promoting].contains(&stage) {
+            // One member's word is enough for its group.
+            for app in &apps[1..] {
+                user.change(app, json!({ "action": null })).await?;
+            }
+        } else {
+            user.ask_all(&apps, "Relocate", "east").await?;
+        }
         pass(5).await;
         stage.hold(&user, &apps, false).await?;
+        for app in &apps {
+            user.runs(app, "east").await?;
+        }
         for app in apps.iter().filter(|_| stage == Stage::Promoting) {
             // They were restored there, and no GitOps knows of them.
             user.delete_leftover(app, "west").await?;

@@ -1,0 +1,95 @@
+//! A relocation that is withdrawn, or has failed, brings the application back. Both are decided as a relocation to the
+//! cluster where it last ran, whatever the spec says.
+
+use std::borrow::Cow;
+
+use farshore_common::meta::path;
+use farshore_common::words::list;
+use farshore_common::{Cause, Note, Problem, conditions};
+use farshore_ramen_api::Action;
+use farshore_ramen_api::conditions::{PEER_READY, ROLLED_BACK};
+use jiff::SignedDuration;
+
+use super::underway::{home, is_rolled_back, is_under_way};
+use super::{Observed, Peer, converge, gaps, recover};
+use crate::report::Report;
+
+/// How long a relocation is under way before an error ends it. Most errors pass sooner.
+const GRACE: SignedDuration = SignedDuration::from_mins(5);
+
+fn others(o: &Observed) -> impl Iterator<Item = &Peer> {
+    let own = path(&o.drpc.metadata);
+    (o.peers.iter()).filter(move |peer| o.group().is_some() && peer.path != own && !peer.deleted)
+}
+
+/// Sets the condition RolledBack, and returns what is observed with the action that is in effect.
+pub(super) fn decide<'a>(
+    o: &'a Observed,
+    report: &mut Report,
+    notes: &mut Vec<Note>,
+) -> Cow<'a, Observed> {
+    let (spec, deleted) = (&o.drpc.spec, o.drpc.metadata.deletion_timestamp.is_some());
+    if !is_rolled_back(&o.drpc) {
+        report.remove(ROLLED_BACK);
+    }
+    let Some(home) = home(&o.drpc).filter(|_| !deleted && !recover::is_needed(o)) else {
+        return Cow::Borrowed(o);
+    };
+    // Once a member of the group runs on the target, the shared volumes stay there.
+    let arrived = others(o)
+        .filter(|peer| !peer.vacating && peer.placed == peer.primary)
+        .find_map(|peer| peer.placed.as_deref().filter(|placed| *placed != home));
+    let leaves = spec.action == Some(Action::Relocate) && spec.target() != home;
+    let target = if spec.action.is_none() && is_under_way(&o.drpc) {
+        arrived.unwrap_or(home)
+    } else if !leaves || arrived.is_some() {
+        report.remove(ROLLED_BACK);
+        return Cow::Borrowed(o);
+    } else if is_rolled_back(&o.drpc) {
+        home
+    } else if let Some(cause) = reason_to_return(o, home, report) {
+        let fact = format!("The relocation to {} was rolled back", spec.target());
+        let message = Problem::new(fact, cause)
+            .advise("To try again, fix the cause, remove spec.action, and set it again")
+            .run("")
+            .to_string();
+        notes.push(Note::warning(ROLLED_BACK, &message));
+        report.set(ROLLED_BACK, true, "RelocationFailed", message);
+        home
+    } else {
+        return Cow::Borrowed(o);
+    };
+    let mut effective = o.clone();
+    let spec = &mut effective.drpc.spec;
+    (spec.action, spec.dry_run) = (Some(Action::Relocate), false);
+    spec.preferred_cluster = target.into();
+    Cow::Owned(effective)
+}
+
+fn reason_to_return(o: &Observed, home: &str, report: &Report) -> Option<Cause> {
+    let primary = o.primary().filter(|_| is_under_way(&o.drpc))?;
+    let stays = |peer: &&Peer| match peer.action {
+        None => true,
+        Some(action) => action == Action::Relocate && peer.target == home,
+    };
+    if let Some(peer) = others(o).find(stays) {
+        return Some(format!("DRPC {} of its group stays on {home}", peer.path).into());
+    }
+    let began = conditions::get(&report.conditions, PEER_READY)?;
+    let (source, target) = o.pair(home)?;
+    // A target that was told to promote must be demoted first.
+    let unreachable = source.view.unknown().is_some()
+        || (primary.cluster == target.name && target.view.unknown().is_some());
+    if unreachable || report.now < began.last_transition_time.0 + GRACE {
+        return None;
+    }
+    let missing = converge::missing_pvcs(o.status()?, target);
+    let lacks = (!missing.is_empty() && !o.accepts_loss_on(&target.name))
+        .then(|| format!("PVC {} is in no S3 store", list(&missing)).into());
+    let gap = gaps::first(o, source, target, report.now);
+    let gap = gap.filter(|gap| !gap.passing && primary.cluster == home);
+    (target.failure().or_else(|| source.failure()))
+        .or_else(|| o.failure().cloned())
+        .or(lacks)
+        .or(gap.map(|gap| gap.problem.cause))
+}

@@ -1,0 +1,304 @@
+//! What makes Protected False, what is named as ignored, and the application's namespaces.
+
+use farshore_ramen_api::conditions::{FOREIGN_PVCS, UNSUPPORTED};
+use farshore_ramen_api::kube_objects::ENABLE;
+
+use super::*;
+
+impl DrpcEnv {
+    /// An application without GitOps in the namespace shop, deployed on east.
+    fn discovered() -> Self {
+        let mut env = Self::declared();
+        env.o.config.ramen_ops_namespace = "ns".into();
+        env.o.drpc.spec.protected_namespaces = vec!["shop".into()];
+        env.run();
+        env
+    }
+
+    fn has_namespace(&mut self, site: &str, shown: Seen<Value>, sent: Seen<Value>) {
+        let namespace = Namespace {
+            shown,
+            sent,
+            refusal: None,
+        };
+        self.site(site).namespaces.insert("shop".into(), namespace);
+    }
+
+    fn namespaces_sent(&self) -> Vec<(String, Value)> {
+        let steps = decide(&self.o, self.now).steps.into_iter();
+        let sent = steps.filter_map(|step| match step {
+            Step::Namespace {
+                cluster, manifest, ..
+            } => Some((cluster, manifest["metadata"].clone())),
+            _ => None,
+        });
+        sent.collect()
+    }
+
+    fn spec_on(&mut self, site: &str) -> Value {
+        json!(self.site(site).vrg().unwrap().spec)
+    }
+}
+
+#[test]
+fn each_gap_makes_protected_false_and_holds_a_relocation() {
+    type Fault = fn(&mut DrpcEnv);
+    let faults: [(Fault, &str); 9] = [
+        (
+            |env| env.site("west").delivery = Delivery::Refused("it is forbidden".into()),
+            "it is forbidden",
+        ),
+        (
+            |env| env.reports("west", ["CRDCurrent", "False", "Error", "apply the CRD"]),
+            "apply the CRD",
+        ),
+        (
+            |env| env.reports("east", ["Reconciled", "False", "Error", "no ConfigMap"]),
+            "no ConfigMap",
+        ),
+        (
+            |env| env.reports("east", ["DataProtected", "False", "Error", "link down"]),
+            "link down",
+        ),
+        (
+            |env| env.reports("west", ["StandbyReady", "False", "Error", "no Secret"]),
+            "no Secret",
+        ),
+        (
+            |env| env.reports("west", [FOREIGN_PVCS, "True", "Found", "PVC stranger"]),
+            "PVC stranger",
+        ),
+        (
+            |env| {
+                env.o
+                    .policy
+                    .as_mut()
+                    .unwrap()
+                    .status
+                    .as_mut()
+                    .unwrap()
+                    .async_ = None
+            },
+            "no longer finds StorageClass sc",
+        ),
+        (
+            |env| env.has_namespace("west", Seen::Absent, Seen::Absent),
+            "Namespace shop (cluster west) does not exist",
+        ),
+        (
+            |env| env.o.drpc.spec.kube_object_protection = Some(Default::default()),
+            "reports nothing about spec.kubeObjectProtection",
+        ),
+    ];
+    for (fault, cause) in faults {
+        let mut env = DrpcEnv::deployed();
+        fault(&mut env);
+        env.ask(RELOCATE, "west");
+        assert_eq!(env.run(), NOTHING, "{cause}");
+        env.assert_says(PROTECTED, "False", cause);
+        env.assert_says(AVAILABLE, "False Waiting", cause);
+    }
+}
+
+#[test]
+fn a_foreign_pvc_holds_a_failover_and_a_leftover_does_not() {
+    let mut env = DrpcEnv::deployed();
+    env.reports("west", [FOREIGN_PVCS, "True", "Found", "PVC stranger"]);
+    env.ask(FAILOVER, "west");
+    assert_eq!(env.run(), NOTHING);
+    env.assert_says(AVAILABLE, "False Waiting", "PVC stranger");
+
+    env.shown("west").conditions.pop();
+    let reason = "ClusterDataConflictSecondary";
+    env.reports("west", ["NoClusterDataConflict", "False", reason, ""]);
+    assert_eq!(env.run()[0], "west primary");
+}
+
+#[test]
+fn the_hub_wakes_when_a_sync_turns_late_but_not_at_0m() {
+    for (interval, verdict, wait) in [("1m", "False Error", 240), ("0m", "True", 600)] {
+        let mut env = DrpcEnv::declared();
+        env.o.policy.as_mut().unwrap().spec.scheduling_interval = interval.into();
+        env.run();
+        env.shown("east").last_group_sync_time = Some(Time(env.now));
+        assert_eq!(decide(&env.o, env.now).requeue.as_secs(), wait);
+        env.run();
+        env.assert_says(PROTECTED, "True", "");
+        env.now += SignedDuration::from_hours(6);
+        env.run();
+        env.assert_says(PROTECTED, verdict, "");
+        assert_eq!(env.says(PROTECTED).contains("out of date"), wait < 600);
+    }
+}
+
+#[test]
+fn errors_of_the_hub_are_shown_without_an_action() {
+    let mut env = DrpcEnv::deployed();
+    env.o.last_error = Some("the webhook denied it".into());
+    env.run();
+    env.assert_says(PROTECTED, "False Error", "the webhook denied it");
+
+    let error = Cause::from("placements is forbidden");
+    env.o.drpc.status = Some(unobserved(&env.o.drpc, &error, env.now));
+    env.assert_says(PROTECTED, "False Error", "placements is forbidden");
+    env.assert_says(AVAILABLE, "True", "");
+    env.ask(FAILOVER, "west");
+    env.o.drpc.status = Some(unobserved(&env.o.drpc, &error, env.now));
+    env.assert_says(AVAILABLE, "False Error", "placements is forbidden");
+}
+
+#[test]
+fn everything_without_effect_is_named() {
+    let mut env = DrpcEnv::deployed();
+    assert_eq!(env.says(UNSUPPORTED), "");
+    let volsync = "drplacementcontrol.ramendr.openshift.io/use-volsync-for-pvc-protection";
+    env.annotate(volsync, "true");
+    env.annotate(annotations::APP_NAMESPACE, "other");
+    env.o.drpc.spec.dry_run = true;
+    env.o.drpc.spec.retain_namespace_scc_across_peers = true;
+    env.o.policy.as_mut().unwrap().spec.network_mapping_ref = Some(of(json!({"name": "map"})));
+    assert_eq!(env.run(), NOTHING);
+    for field in [volsync, "app-namespace", "dryRun", "SCC", "networkMapping"] {
+        env.assert_says(UNSUPPORTED, "True", field);
+    }
+}
+
+#[test]
+fn kube_object_protection_of_the_last_release_waits_for_an_edit_or_the_annotation() {
+    type Activate = fn(&mut DrpcEnv);
+    let ways: [Activate; 2] = [
+        |env| env.annotate(ENABLE, "true"),
+        |env| env.o.drpc.spec.kube_object_protection = Some(of(json!({"captureInterval": "1m"}))),
+    ];
+    for activate in ways {
+        let mut env = DrpcEnv::discovered();
+        env.o.drpc.spec.kube_object_protection = Some(Default::default());
+        let mut said = condition(UNSUPPORTED, 1);
+        said["message"] = json!("Ignored fields: spec.kubeObjectProtection. Storage …");
+        let status = env.o.drpc.status.as_mut().unwrap();
+        status.conditions.push(of(said));
+        env.run();
+        env.ask(FAILOVER, "west");
+        env.run();
+        assert!(env.spec_on("west")["kubeObjectProtection"].is_null());
+        env.assert_says(PROTECTED, "False", ENABLE);
+
+        activate(&mut env);
+        env.run();
+        for site in ["east", "west"] {
+            assert!(env.spec_on(site)["kubeObjectProtection"].is_object());
+        }
+        assert_eq!(env.says(UNSUPPORTED), "");
+    }
+}
+
+#[test]
+fn the_standby_gets_the_marks_of_a_namespace_and_keeps_its_own() {
+    let source = json!({"metadata": {
+        "labels": {"team": "a", "level": "privileged"},
+        "annotations": {"note": "x", "openshift.io/sa.scc.uid-range": "1000/10"},
+    }});
+    let mut env = DrpcEnv::discovered();
+    env.has_namespace("east", Seen::Present(source.clone()), Seen::Absent);
+    env.has_namespace("west", Seen::Absent, Seen::Absent);
+    let mut copy = json!({
+        "labels": {labels::CREATED_BY_RAMEN: "true", "team": "a", "level": "privileged"},
+        "annotations": {"note": "x"},
+    });
+    assert_eq!(env.namespaces_sent(), [("west".into(), copy.clone())]);
+
+    let applied = Seen::Present(json!({"metadata": copy}));
+    env.has_namespace("west", applied.clone(), applied);
+    assert_eq!(env.namespaces_sent(), []);
+    env.o.drpc.spec.retain_namespace_scc_across_peers = true;
+    assert_eq!(env.namespaces_sent(), []);
+    env.o.retains_scc = true;
+    copy["annotations"] = source["metadata"]["annotations"].clone();
+    assert_eq!(env.namespaces_sent(), [("west".into(), copy)]);
+
+    let theirs = json!({"metadata": {"labels": {"level": "restricted"}}});
+    env.has_namespace("west", Seen::Present(theirs), Seen::Absent);
+    assert_eq!(env.namespaces_sent()[0].1["labels"], json!({"team": "a"}));
+}
+
+#[test]
+fn a_namespace_that_cannot_be_protected_is_named_and_blocks_no_failover() {
+    let mut env = DrpcEnv::discovered();
+    let mut other = env.o.drpc.clone();
+    other.metadata.uid = Some("other".into());
+    other.spec.protected_namespaces = vec!["taken".into()];
+    env.o.neighbours = vec![(other, vec!["east".into()])];
+    for (name, cause) in [("taken", "protects it"), ("Typo", "not a valid")] {
+        env.o.drpc.spec.protected_namespaces = vec!["shop".into(), name.into()];
+        env.run();
+        assert_eq!(env.spec_on("east")["protectedNamespaces"], json!(["shop"]));
+        env.assert_says(PROTECTED, "False Error", cause);
+    }
+    env.ask(FAILOVER, "west");
+    env.run();
+    assert_eq!(env.status().phase, Some(Phase::FailedOver));
+}
+
+#[test]
+fn vrgs_that_protect_nothing_follow_a_late_application_set() {
+    let mut env = DrpcEnv::declared();
+    env.claims = &[];
+    env.run();
+    assert!(env.o.reads_application_sets());
+    env.assert_says(PROTECTED, "False NoPVCs", "ApplicationSet");
+    let selector = json!({"labelSelector": {"matchLabels": {labels::PLACEMENT: "p"}}});
+    env.o.application_sets = vec![json!({"metadata": {"namespace": "ns"}, "spec": {
+        "generators": [{"matrix": {"generators": [{"clusterDecisionResource": selector}]}}],
+        "template": {"spec": {"destination": {"namespace": "shop"}}},
+    }})];
+    assert_eq!(env.run(), ["east primary", "west secondary"]);
+    let vrg = env.site("east").vrg().unwrap();
+    assert_eq!(meta::namespace(&vrg.metadata), "shop");
+}
+
+/// The application as RamenDR leaves it after a failover to west whose action was removed.
+fn of_the_original() -> DrpcEnv {
+    let mut env = DrpcEnv::deployed();
+    env.ask(FAILOVER, "west");
+    env.run();
+    env.ask(None, "east");
+    env.o.drpc.status = Some(of(json!({"phase": "FailedOver"})));
+    for site in &mut env.o.sites {
+        let mut vrg = site.vrg().unwrap().clone();
+        vrg.metadata.annotations = None;
+        site.sent = Seen::Present(vrg);
+    }
+    env
+}
+
+#[test]
+fn an_application_of_the_original_is_adopted_where_it_runs() {
+    let mut env = of_the_original();
+    assert_eq!(env.run(), NOTHING);
+    env.assert_says(AVAILABLE, "True FailedOver", "");
+    env.assert_says(PROTECTED, "True", "west");
+}
+
+#[test]
+fn a_vrg_that_replicates_with_volsync_is_left_alone() {
+    let mut env = of_the_original();
+    let mut vrg = env.site("east").vrg().unwrap().clone();
+    vrg.spec.vol_sync = Some(of(json!({"rdSpec": [{}]})));
+    env.site("east").sent = Seen::Present(vrg.clone());
+    env.run();
+    env.assert_says(AVAILABLE, "False Error", "VolSync");
+    assert_eq!(env.site("east").vrg(), Some(&vrg));
+}
+
+#[test]
+fn a_member_that_runs_after_a_failover_is_not_counted_as_waiting() {
+    let mut env = DrpcEnv::deployed();
+    env.lose("east");
+    let waiting = |env: &mut DrpcEnv| {
+        env.run();
+        crate::group::view(std::slice::from_ref(&env.o.drpc)).waiting
+    };
+    assert_eq!(waiting(&mut env), 1);
+    env.ask(FAILOVER, "west");
+    assert_eq!(waiting(&mut env), 0);
+}

@@ -1,0 +1,146 @@
+//! A relocation checks first, and does not leave the application stopped.
+
+use super::*;
+
+impl DrpcEnv {
+    /// Goes on until the record has this cluster and stage.
+    fn run_to(&mut self, cluster: &str, stage: Stage) {
+        for _ in 0..12 {
+            self.answer();
+            self.step();
+            let primary = self.o.primary().unwrap();
+            if (&*primary.cluster, primary.stage) == (cluster, stage) {
+                return;
+            }
+        }
+        panic!("{:?}", self.status());
+    }
+}
+
+#[test]
+fn nothing_stops_until_the_target_has_answered_a_new_spec() {
+    let mut env = DrpcEnv::deployed();
+    // The standby's VRG has no action, then Relocate, then Failover.
+    for (action, target) in [(RELOCATE, "west"), (FAILOVER, "east"), (RELOCATE, "west")] {
+        env.deaf.push(target);
+        env.ask(RELOCATE, target);
+        assert_eq!(env.run(), NOTHING);
+        env.assert_says(AVAILABLE, "False Waiting", "Checking that");
+        env.deaf.clear();
+        env.ask(action, target);
+        env.run();
+        assert_eq!(env.o.placement.active(), [target]);
+    }
+}
+
+#[test]
+fn removing_the_action_at_any_moment_leaves_the_application_running() {
+    for moment in 0..10 {
+        let mut env = DrpcEnv::deployed();
+        env.ask(RELOCATE, "west");
+        for _ in 0..moment {
+            env.answer();
+            env.step();
+        }
+        let last = underway::home(&env.o.drpc).unwrap().to_owned();
+        env.ask(None, "west");
+        env.run();
+        assert_eq!(env.o.placement.active(), [last], "{moment}");
+        env.assert_says(AVAILABLE, "True", "");
+        env.assert_says(PROTECTED, "True", "");
+    }
+}
+
+#[test]
+fn a_relocation_that_keeps_failing_is_rolled_back_until_the_spec_changes() {
+    let mut env = DrpcEnv::deployed();
+    env.ask(RELOCATE, "west");
+    env.run_to("west", Stage::Promoting);
+    env.reports("west", ["DataReady", "False", "Error", "no licence"]);
+    env.run();
+    assert_eq!(env.says(ROLLED_BACK), "");
+
+    env.now += SignedDuration::from_mins(5);
+    env.step();
+    env.deaf.clear();
+    assert_eq!(env.run(), ["west secondary", "east primary", "place east"]);
+    env.now += DEADLINE;
+    assert_eq!(env.run(), NOTHING);
+    env.assert_says(AVAILABLE, "False RolledBack", "no licence");
+    env.assert_says(PROTECTED, "True", "");
+    assert_eq!(env.says(STALLED), "");
+
+    env.ask(RELOCATE, "west");
+    env.run();
+    assert_eq!(env.o.placement.active(), ["west"]);
+    assert_eq!(env.says(ROLLED_BACK), "");
+}
+
+#[test]
+fn a_relocation_that_is_only_slow_or_may_have_promoted_a_lost_target_goes_on() {
+    for lost in [false, true] {
+        let mut env = DrpcEnv::deployed();
+        env.ask(RELOCATE, "west");
+        env.run_to("west", Stage::Promoting);
+        env.deaf.push("west");
+        if lost {
+            env.lose("west");
+        }
+        env.now += DEADLINE;
+        env.run();
+        assert_eq!(env.says(ROLLED_BACK), "");
+    }
+}
+
+#[test]
+fn a_member_returns_with_its_group_unless_another_runs_on_the_target() {
+    let stopped = || {
+        let mut env = DrpcEnv::deployed();
+        env.with_peer(|_| {});
+        env.ask(RELOCATE, "west");
+        env.run_to("east", Stage::Vacating);
+        env
+    };
+    let mut env = stopped();
+    env.with_peer(|peer| peer.action = None);
+    env.run();
+    env.assert_says(AVAILABLE, "False RolledBack", "ns/other of its group stays");
+    assert_eq!(env.o.placement.active(), ["east"]);
+    assert_eq!(Peer::from(&env.o.drpc).target, "east");
+
+    let mut env = stopped();
+    env.with_peer(|peer| (peer.primary, peer.placed) = (Some("west".into()), Some("west".into())));
+    env.ask(None, "west");
+    env.run();
+    assert_eq!(env.o.placement.active(), ["west"]);
+}
+
+#[test]
+fn a_fault_that_appears_during_the_preparation_stops_nothing() {
+    let mut env = DrpcEnv::deployed();
+    env.deaf.push("west");
+    env.ask(RELOCATE, "west");
+    env.run();
+    env.now += DEADLINE;
+    env.deaf.clear();
+    env.run_to("east", Stage::Vacating);
+    env.reports("west", ["ForeignPVCs", "True", "Found", "PVC stranger"]);
+    assert_eq!(env.run(), NOTHING);
+    env.assert_says(AVAILABLE, "False Relocating", "PVC stranger");
+    env.now += DEADLINE;
+    assert_eq!(env.run(), NOTHING);
+    env.assert_says(AVAILABLE, "False RolledBack", "PVC stranger");
+}
+
+#[test]
+fn a_target_that_refuses_its_promotion_does_not_hold_up_the_return() {
+    let mut env = DrpcEnv::deployed();
+    env.ask(RELOCATE, "west");
+    env.run_to("west", Stage::Promoting);
+    env.deaf.push("west");
+    env.site("west").delivery = Delivery::Refused("denied".into());
+    env.run();
+    env.now += DEADLINE;
+    assert_eq!(env.run(), ["west secondary", "east primary", "place east"]);
+    env.assert_says(AVAILABLE, "False RolledBack", "denied");
+}

@@ -1,0 +1,74 @@
+//! The namespace of a DRPC's VRGs. An ApplicationSet or an annotation may name it late; the VRGs follow for as long as they
+//! have protected nothing.
+
+use farshore_common::meta::{self, annotation};
+use farshore_common::{Problem, conditions};
+use farshore_ramen_api::conditions::PROTECTED;
+use farshore_ramen_api::meta::annotations::APP_NAMESPACE;
+use serde_json::json;
+
+use super::{Observed, Outcome, Pass, Step, delete, is_namespace, placement, refused, routine};
+
+/// Reason of `Protected` while no PVC matches.
+pub(super) const NO_PVCS: &str = "NoPVCs";
+
+impl Observed {
+    /// Whether [`Self::application_sets`] must be read.
+    pub fn reads_application_sets(&self) -> bool {
+        let protected = self
+            .status()
+            .and_then(|status| conditions::get(&status.conditions, PROTECTED));
+        let is_default = self.namespace() == Some(meta::namespace(&self.drpc.metadata));
+        self.drpc.spec.protected_namespaces.is_empty()
+            && (self.namespace().is_none()
+                || (is_default && protected.is_some_and(|said| said.reason == NO_PVCS)))
+    }
+}
+
+/// The annotation, if it names another namespace than that of the VRGs.
+fn asked(o: &Observed) -> Option<&str> {
+    let asked = annotation(&o.drpc.metadata, APP_NAMESPACE);
+    (!asked.is_empty() && o.namespace().is_some_and(|used| used != asked)).then_some(asked)
+}
+
+fn may_change(pass: &Pass) -> bool {
+    let spec = &pass.o.drpc.spec;
+    spec.action.is_none()
+        && spec.protected_namespaces.is_empty()
+        && (pass.o.primary()).is_some_and(|primary| primary.action.is_none())
+        && !pass.knows_pvcs()
+        && pass.o.added.last_kube_object_protection_time.is_none()
+}
+
+/// Whether the annotation has no effect.
+pub(super) fn is_ignored(pass: &Pass) -> bool {
+    asked(pass.o).is_some_and(|name| !may_change(pass) || !is_namespace(name))
+}
+
+pub(super) fn run(pass: &mut Pass) -> Outcome {
+    let o = pass.o;
+    if !may_change(pass) || is_ignored(pass) {
+        return Ok(());
+    }
+    let Some(asked) = asked(o) else {
+        let late = placement::deployed_to(o).filter(|name| o.namespace() != Some(name));
+        let patch = |name| Step::PatchMetadata(json!({"annotations": {APP_NAMESPACE: name}}));
+        pass.steps.extend(late.map(patch));
+        return Ok(());
+    };
+    let fact = format!("Recreating the VRGs in namespace {asked}");
+    if let Err(blocked) = delete::withdraw(pass) {
+        let wait = Problem {
+            fact,
+            ..blocked.problem
+        };
+        return routine(blocked.routine, refused("Initiating", wait));
+    }
+    let clean_up = o.sites.iter().map(|site| Step::CleanUp(site.name.clone()));
+    pass.steps.extend(clean_up);
+    let status = &mut pass.status;
+    (status.primary, status.preferred_decision) = (None, None);
+    status.resource_conditions = None;
+    let wait = Problem::new(fact, "the old ones are deleted");
+    routine(true, refused("Initiating", wait))
+}
