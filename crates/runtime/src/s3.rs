@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use farshore_common::text::line;
 use futures::future::BoxFuture;
 use http::{HeaderMap, StatusCode};
 use http_body_util::{BodyExt, Limited};
@@ -15,7 +16,7 @@ use serde_json::json;
 
 use crate::Clock;
 use crate::connection::Connection;
-use crate::failure::cause;
+use crate::failure::{cause, is_certificate};
 use crate::frame::{Frame, kubeconfig};
 
 /// Timeout of one request.
@@ -26,6 +27,16 @@ const SIGNED_FOR: Duration = Duration::from_mins(15);
 const BODY_LIMIT: Duration = Duration::from_secs(30);
 /// Largest object that is read, in bytes.
 const LARGEST: usize = 128 << 20;
+/// Longest message of a store that is quoted, in bytes.
+const LONGEST_MESSAGE: usize = 300;
+/// The codes of refusals that a wrong region causes.
+const ABOUT_REGION: [&str; 5] = [
+    "AuthorizationHeaderMalformed",
+    "AuthorizationQueryParametersError",
+    "InvalidRegion",
+    "IllegalLocationConstraintException",
+    "PermanentRedirect",
+];
 
 /// Where a bucket is, and its secrets.
 #[derive(Clone, PartialEq)]
@@ -44,12 +55,27 @@ pub struct Location {
     pub authority: Option<String>,
 }
 
+/// What a user calls the parts of a [`Location`], so that an error can name the one to check.
+pub struct Settings {
+    /// The endpoint's field.
+    pub endpoint: &'static str,
+    /// The region's field.
+    pub region: &'static str,
+    /// The bucket's field.
+    pub bucket: &'static str,
+    /// The certificate authority's field.
+    pub authority: &'static str,
+    /// Where the keys are.
+    pub keys: String,
+}
+
 /// One bucket. Errors are clauses for a person. While the store is silent, one request at a time waits for it.
 pub struct Bucket {
     bucket: rusty_s3::Bucket,
     credentials: Credentials,
     connection: Arc<Connection>,
     clock: Clock,
+    settings: Option<Settings>,
 }
 
 impl Bucket {
@@ -73,6 +99,98 @@ impl Bucket {
             credentials: Credentials::new(at.keys[0].trim(), at.keys[1].trim()),
             clock: frame.process().clock.clone(),
             bucket,
+            settings: None,
+        })
+    }
+
+    /// As [`Self::open`]. Its errors also name the endpoint, quote the store's message, and name the setting to check.
+    pub async fn open_with(
+        frame: &Frame,
+        at: &Location,
+        settings: Settings,
+    ) -> Result<Self, String> {
+        let Settings {
+            endpoint,
+            bucket,
+            authority,
+            ..
+        } = settings;
+        if at.bucket.is_empty() {
+            return Err(format!("{bucket} is not set"));
+        }
+        if let Ok(opened) = Self::open(frame, at, endpoint).await {
+            return Ok(Self {
+                settings: Some(settings),
+                ..opened
+            });
+        }
+        let without = Location {
+            authority: None,
+            ..at.clone()
+        };
+        // The endpoint may hold a password, so it is not quoted.
+        Err(match Self::open(frame, &without, "the store").await {
+            Ok(opened) => format!(
+                "{authority} for {} holds no certificate; set it to the CA's PEM file in base64",
+                opened.origin()
+            ),
+            Err(why) => format!("{why}; check {endpoint} and {bucket}"),
+        })
+    }
+
+    fn origin(&self) -> String {
+        self.bucket.base_url().origin().ascii_serialization()
+    }
+
+    /// An error with its place, and with what to do about it.
+    fn explained(
+        &self,
+        why: impl Into<String>,
+        advice: impl FnOnce(&Settings) -> String,
+    ) -> String {
+        let why = why.into();
+        match &self.settings {
+            Some(settings) => format!(
+                "bucket {} at {}: {why}; {}",
+                self.bucket.name(),
+                self.origin(),
+                advice(settings)
+            ),
+            None => why,
+        }
+    }
+
+    /// The error for a bucket that [`Self::exists`] has not found.
+    pub fn missing(&self) -> String {
+        self.explained("the bucket does not exist", |settings| {
+            advice("NoSuchBucket", settings)
+        })
+    }
+
+    fn listed(&self, page: &[u8]) -> Result<ListObjectsV2Response, String> {
+        ListObjectsV2::parse_response(&String::from_utf8_lossy(page)).map_err(|_| {
+            let why = "the answer is not one of S3; the endpoint may be that of a web console";
+            self.explained(why, check_endpoint)
+        })
+    }
+
+    /// The store's own message, unless it quotes the request or a key.
+    fn message<'a>(&self, body: &'a str, query: &str) -> Option<&'a str> {
+        let signature = query
+            .split('&')
+            .find_map(|pair| pair.strip_prefix("X-Amz-Signature="));
+        let secrets = [
+            signature,
+            Some(self.credentials.key()),
+            Some(self.credentials.secret()),
+        ];
+        element(body, "Message").filter(|message| {
+            self.settings.is_some()
+                && (1..=LONGEST_MESSAGE).contains(&message.len())
+                && !secrets
+                    .iter()
+                    .flatten()
+                    .any(|secret| !secret.is_empty() && message.contains(secret))
         })
     }
 
@@ -83,7 +201,11 @@ impl Bucket {
         let page = self
             .send(self.sign(&list, Vec::new())?, Some("NoSuchBucket"))
             .await?;
-        Ok(page.as_deref().map(listed).transpose()?.is_some())
+        Ok(page
+            .as_deref()
+            .map(|page| self.listed(page))
+            .transpose()?
+            .is_some())
     }
 
     /// Creates the bucket.
@@ -131,7 +253,7 @@ impl Bucket {
         if let Some(token) = token {
             list.with_continuation_token(token);
         }
-        listed(
+        self.listed(
             &self
                 .send(self.sign(&list, Vec::new())?, None)
                 .await?
@@ -187,15 +309,24 @@ impl Bucket {
                 .connection
                 .send(TIMEOUT, Box::pin(self.connection.client.send(request)))
                 .await;
-            let answer = answer.map_err(|why| cause(&why).replace(&query, ""))?;
+            let answer = answer.map_err(|why| {
+                self.explained(cause(&why).replace(&query, ""), |settings| match is_certificate(&why) {
+                    true => format!(
+                        "the store's certificate must be valid for this host, and from a public CA or from one in {}",
+                        settings.authority
+                    ),
+                    false => format!("check the store and {}", settings.endpoint),
+                })
+            })?;
             let (status, headers) = (answer.status(), answer.headers().clone());
             let body = tokio::time::timeout(
                 BODY_LIMIT,
                 Limited::new(answer.into_body(), LARGEST).collect(),
             )
             .await
-            .map_err(|_| format!("the answer did not end within {} s", BODY_LIMIT.as_secs()))?
-            .map_err(|why| why.to_string())?
+            .map_err(|_| format!("the answer did not end within {} s", BODY_LIMIT.as_secs()))
+            .and_then(|body| body.map_err(|why| why.to_string()))
+            .map_err(|why| self.explained(why, check_endpoint))?
             .to_bytes();
             if [StatusCode::OK, StatusCode::NO_CONTENT].contains(&status) {
                 return Ok(Some(body));
@@ -204,7 +335,12 @@ impl Bucket {
             if expected.is_some() && element(&text, "Code") == expected {
                 return Ok(None);
             }
-            Err(refusal(status, &headers, &text, self.bucket.region()))
+            let mut why = refusal(status, &headers, &text, self.bucket.region());
+            if let Some(message) = self.message(&text, &query) {
+                why = format!("{why}: {}", line(message.trim_end_matches('.')));
+            }
+            let code = element(&text, "Code").unwrap_or_default();
+            Err(self.explained(why, |settings| advice(code, settings)))
         })
     }
 }
@@ -229,16 +365,7 @@ fn refusal(status: StatusCode, headers: &HeaderMap, body: &str, region: &str) ->
                 .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
     };
     // Stores also name their region in refusals that have another cause.
-    let about_region = matches!(
-        code,
-        Some(
-            "AuthorizationHeaderMalformed"
-                | "AuthorizationQueryParametersError"
-                | "InvalidRegion"
-                | "IllegalLocationConstraintException"
-                | "PermanentRedirect"
-        )
-    );
+    let about_region = code.is_some_and(|code| ABOUT_REGION.contains(&code));
     match named.filter(is_name) {
         Some(right) if about_region && right != region => {
             format!("region {region} is wrong, and the store expects {right}: {answer}")
@@ -248,10 +375,27 @@ fn refusal(status: StatusCode, headers: &HeaderMap, body: &str, region: &str) ->
     }
 }
 
-fn listed(page: &[u8]) -> Result<ListObjectsV2Response, String> {
-    ListObjectsV2::parse_response(&String::from_utf8_lossy(page)).map_err(|_| {
-        "the answer is not one of S3; the endpoint may be that of a web console".into()
-    })
+fn check_endpoint(settings: &Settings) -> String {
+    format!("check {}", settings.endpoint)
+}
+
+/// What to do about a refusal with this code.
+fn advice(code: &str, settings: &Settings) -> String {
+    let Settings {
+        region,
+        bucket,
+        keys,
+        ..
+    } = settings;
+    match code {
+        "NoSuchBucket" | "InvalidBucketName" => format!("create the bucket, or correct {bucket}"),
+        "InvalidAccessKeyId" | "SignatureDoesNotMatch" => format!("check the keys in {keys}"),
+        "AccessDenied" => format!("check the keys in {keys} and their permissions"),
+        "RequestTimeTooSkewed" => "check the clocks of the store and of this cluster".into(),
+        code if ABOUT_REGION.contains(&code) => format!("check {region}"),
+        "" => check_endpoint(settings),
+        _ => "check the store".into(),
+    }
 }
 
 #[cfg(test)]

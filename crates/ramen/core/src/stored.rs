@@ -1,24 +1,32 @@
-//! What an object store holds of a VRG, under `<namespace>/<name>/`.
+//! What an object store holds of a VRG, under `<namespace>/<name>/`. The keys and the encoding are RamenDR's, so that
+//! either operator restores what the other has uploaded.
 
 use farshore_common::Seen;
 use farshore_common::meta::annotation;
-use farshore_common::object::{name, namespace, text};
+use farshore_common::object::{items, name, namespace, text};
 use farshore_ramen_api::VolumeReplicationGroup;
+use farshore_ramen_api::added::VrgAdded;
 use farshore_ramen_api::meta::annotations;
 use serde_json::{Map, Value, json};
 
 use super::epoch;
-use super::kinds::Kind;
+use super::kinds::{Kind, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT};
 
 /// Key of the VRG itself. It is written last and deleted last, so it vouches for the others.
 pub const VRG_KEY: &str = "v1alpha1.VolumeReplicationGroup/a";
 
+/// The kinds that are stored with a VRG. Every other key under its prefix belongs to somebody else.
+const KINDS: [Kind; 4] = [PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT];
+
 /// Annotations that tell of one cluster's dealings with an object.
-const LOCAL: [&str; 4] = [
+const LOCAL: [&str; 6] = [
     "pv.kubernetes.io/bind-completed",
     "pv.kubernetes.io/bound-by-controller",
     "volume.kubernetes.io/selected-node",
     annotations::RESTORED,
+    annotations::DESTINATION_GROUP_HANDLE,
+    // RamenDR's operator does not upload an object that has it.
+    "volumereplicationgroups.ramendr.openshift.io/vr-archived",
 ];
 
 /// The contents of one prefix.
@@ -26,6 +34,8 @@ const LOCAL: [&str; 4] = [
 pub struct Stored {
     /// The VRG; absent if an upload was cut short.
     pub vrg: Option<VolumeReplicationGroup>,
+    /// The added fields of its status.
+    pub added: VrgAdded,
     /// PVs, PVCs and group replications.
     pub objects: Vec<Value>,
     /// Whether these were read.
@@ -45,6 +55,39 @@ impl Stored {
         self.vrg
             .as_ref()
             .map_or("", |vrg| annotation(&vrg.metadata, annotations::DIGEST))
+    }
+
+    /// One of its objects as it is written. RamenDR's operator crashes on a content that does not name its group.
+    pub fn encoded(&self, object: &Value) -> Value {
+        let mut object = object.clone();
+        let group = self.of(VGR).find(|vgr| {
+            object["kind"] == VGR_CONTENT.kind
+                && vgr["spec"]["volumeGroupReplicationContentName"] == name(&object)
+        });
+        if let Some(vgr) = group {
+            object["spec"]["volumeGroupReplicationRef"] =
+                json!({"namespace": namespace(vgr), "name": name(vgr)});
+        }
+        object
+    }
+
+    /// Adds an object that was read from this key below the prefix.
+    pub fn add(&mut self, at: &str, kind: Kind, found: &Value) {
+        let mut object = portable(kind, found);
+        if kind == VGR_CONTENT {
+            object = unbound(object);
+            to_destination(found, &mut object);
+        }
+        // RamenDR's early releases stored a PVC without its namespace in the key, and never update that copy.
+        match self
+            .objects
+            .iter_mut()
+            .find(|other| key(other) == key(&object))
+        {
+            Some(other) if at == key(&object) => *other = object,
+            Some(_) => {}
+            None => self.objects.push(object),
+        }
     }
 
     /// Its objects of one kind.
@@ -81,16 +124,48 @@ pub(super) fn unreadable(stores: &Stores) -> Vec<String> {
     stores.iter().filter_map(why).collect()
 }
 
+fn folder(api_version: &str, kind: &str) -> String {
+    let version = api_version.rsplit('/').next().unwrap_or_default();
+    format!("{version}.{kind}/")
+}
+
 /// An object's key below the prefix, such as `v1.PersistentVolumeClaim/shop/data`.
 pub fn key(object: &Value) -> String {
-    let version = text(&object["apiVersion"])
-        .rsplit('/')
-        .next()
-        .unwrap_or_default();
-    let kind = text(&object["kind"]);
+    let folder = folder(text(&object["apiVersion"]), text(&object["kind"]));
     match namespace(object) {
-        "" => format!("{version}.{kind}/{}", name(object)),
-        within => format!("{version}.{kind}/{within}/{}", name(object)),
+        "" => format!("{folder}{}", name(object)),
+        within => format!("{folder}{within}/{}", name(object)),
+    }
+}
+
+/// The kind of the object at a key below the prefix; RamenDR's objects do not always have one. None for a key that
+/// is not ours to read or delete, and for the VRG's.
+pub fn kind_at(key: &str) -> Option<Kind> {
+    KINDS
+        .into_iter()
+        .find(|kind| key.starts_with(&folder(kind.api_version, kind.kind)))
+}
+
+/// RamenDR stores a content with the source's handles, and those of the other cluster beside them.
+fn to_destination(found: &Value, content: &mut Value) {
+    let group = text(&found["metadata"]["annotations"][annotations::DESTINATION_GROUP_HANDLE]);
+    if !group.is_empty() && content["spec"].is_object() {
+        let source = std::mem::replace(
+            &mut content["spec"]["volumeGroupReplicationHandle"],
+            json!(group),
+        );
+        content["metadata"]["annotations"][annotations::SOURCE_GROUP_HANDLE] = source;
+    }
+    let Some(Value::Array(handles)) = content.pointer_mut("/spec/source/volumeHandles") else {
+        return;
+    };
+    for handle in handles {
+        let mapping = items(&found["status"]["persistentVolumeMappingList"])
+            .find(|mapping| mapping["volumeHandle"] == *handle);
+        let there = mapping.map_or("", |mapping| text(&mapping["destinationVolumeHandle"]));
+        if !there.is_empty() {
+            *handle = json!(there);
+        }
     }
 }
 
@@ -117,4 +192,88 @@ pub(super) fn unbound(mut content: Value) -> Value {
         spec.remove("volumeGroupReplicationRef");
     }
     content
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_folders_of_our_kinds_are_ours() {
+        assert_eq!(kind_at("v1.PersistentVolume/pv"), Some(PERSISTENT_VOLUME));
+        assert_eq!(
+            kind_at("v1.PersistentVolumeClaim/shop/data"),
+            Some(PERSISTENT_VOLUME_CLAIM)
+        );
+        assert_eq!(
+            kind_at("v1alpha1.VolumeGroupReplication/shop/vgr"),
+            Some(VGR)
+        );
+        assert_eq!(
+            kind_at("v1alpha1.VolumeGroupReplicationContent/c"),
+            Some(VGR_CONTENT)
+        );
+        for key in [
+            "kube-objects/0/v1.PersistentVolume/pv",
+            "notes.txt",
+            "old.PersistentVolume/pv",
+            "v1.PersistentVolume.bak/pv",
+            VRG_KEY,
+        ] {
+            assert_eq!(kind_at(key), None, "{key}");
+        }
+    }
+
+    #[test]
+    fn a_content_is_read_and_written_as_ramendr_does() {
+        let reference = json!({"namespace": "shop", "name": "vgr"});
+        let theirs = json!({
+            "metadata": {"name": "c", "uid": "1", "annotations": {annotations::DESTINATION_GROUP_HANDLE: "west-g"}},
+            "spec": {"volumeGroupReplicationRef": reference, "volumeGroupReplicationHandle": "east-g", "source": {"volumeHandles": ["east-1", "same"]}},
+            "status": {"persistentVolumeMappingList": [{"volumeHandle": "east-1", "destinationVolumeHandle": "west-1"}]},
+        });
+        let mut stored = Stored::default();
+        stored.add("", VGR_CONTENT, &theirs);
+        stored.add(
+            "",
+            VGR,
+            &json!({"metadata": reference, "spec": {"volumeGroupReplicationContentName": "c"}}),
+        );
+        let content = stored.objects[0].clone();
+        assert_eq!(
+            content["spec"],
+            json!({"volumeGroupReplicationHandle": "west-g", "source": {"volumeHandles": ["west-1", "same"]}})
+        );
+        assert_eq!(
+            content["metadata"],
+            json!({"name": "c", "annotations": {annotations::SOURCE_GROUP_HANDLE: "east-g"}})
+        );
+
+        let written = stored.encoded(&content);
+        assert_eq!(written["spec"]["volumeGroupReplicationRef"], reference);
+        let mut again = Stored::default();
+        again.add(&key(&content), VGR_CONTENT, &written);
+        assert_eq!(again.objects, [content]);
+    }
+
+    #[test]
+    fn a_pvc_under_an_old_key_yields_to_the_current_one() {
+        let copies = [
+            ("v1.PersistentVolumeClaim/data", "old"),
+            ("v1.PersistentVolumeClaim/shop/data", "new"),
+        ];
+        for order in [[0, 1], [1, 0]] {
+            let mut stored = Stored::default();
+            for (at, volume) in order.map(|i| copies[i]) {
+                let claim = json!({"metadata": {"namespace": "shop", "name": "data"}, "spec": {"volumeName": volume}});
+                stored.add(at, PERSISTENT_VOLUME_CLAIM, &claim);
+            }
+            let volumes: Vec<&Value> = stored
+                .objects
+                .iter()
+                .map(|claim| &claim["spec"]["volumeName"])
+                .collect();
+            assert_eq!(volumes, ["new"]);
+        }
+    }
 }

@@ -3,6 +3,7 @@
 //! They observe and act; what they decide is in `farshore_ramen_core`.
 
 mod cluster;
+mod crds;
 mod hub;
 mod members;
 mod shared;

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use farshore_common::object::{name, namespace, text};
 use farshore_ramen_api::GROUP;
-use farshore_ramen_api::config::{self, RamenConfig};
+use farshore_ramen_api::config;
 use farshore_ramen_core::{Write, kinds};
 use farshore_runtime::Process;
 use farshore_runtime::frame::{Collection, Engine, FindKubeconfig, Frame, Watch};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::{ReconcileError, Result};
@@ -37,12 +38,14 @@ fn watch(read: &Collection) -> Option<Watch> {
         "ConfigMap" => Some(Watch::cache(read.clone())),
         // Most of these belong to no protected application.
         "Pod" | "PersistentVolume" | "VolumeAttachment" => Some(Watch::metadata(read.everywhere())),
+        // Those of other products are many, and large.
+        "CustomResourceDefinition" => Some(Watch::metadata(read.clone())),
         _ => Some(Watch::cache(read.everywhere())),
     }
 }
 
 /// The settings in this ConfigMap of the operator's namespace.
-pub(crate) async fn config(frame: &Frame, name: &str) -> Result<RamenConfig> {
+pub(crate) async fn config<T: DeserializeOwned>(frame: &Frame, name: &str) -> Result<T> {
     let namespace = &frame.process().namespace;
     let map = frame
         .local::<Value>(kinds::CONFIG_MAP, namespace)

@@ -6,20 +6,22 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use farshore_common::Seen;
-use farshore_ramen_api::config::RamenConfig;
+use farshore_common::kind::Kind;
+use farshore_ramen_api::VolumeReplicationGroup;
+use farshore_ramen_api::added::{VrgAdded, With};
+use farshore_ramen_api::config::{RamenConfig, S3Profile};
 use farshore_ramen_api::meta::NO_S3;
-use farshore_ramen_core::kinds;
 use farshore_ramen_core::stored::{self, Stored, Stores, VRG_KEY};
 use farshore_ramen_core::vrg::Reading;
 use farshore_runtime::frame::{Frame, lock};
-use farshore_runtime::s3::{Bucket, Location};
+use farshore_runtime::s3::{Bucket, Location, Settings};
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use tokio::time::{Instant, timeout_at};
 
 /// How long the other stores are waited for once one has answered with what is sought. The store of a lost site would
@@ -45,22 +47,56 @@ pub(crate) struct Store<'a> {
 }
 
 impl Store<'_> {
+    pub fn profile(&self, name: &str) -> Result<&S3Profile, String> {
+        let mut all = self.config.s3_store_profiles.iter();
+        all.find(|profile| profile.s3_profile_name == name).ok_or_else(|| {
+            let namespace = &self.frame.process().namespace;
+            format!("it is not in s3StoreProfiles of the operator's ConfigMap in namespace {namespace}; add it to config.s3StoreProfiles of the Helm release")
+        })
+    }
+
+    /// Whether a profile can be used; otherwise a condition's reason and message.
+    pub async fn check(&self, profile: &str) -> Result<(), (&'static str, String)> {
+        let failed = |reason, why| {
+            (
+                reason,
+                format!("S3 profile {profile} cannot be read: {why}"),
+            )
+        };
+        if profile == NO_S3 {
+            return Ok(());
+        }
+        let bucket = self
+            .bucket(profile)
+            .await
+            .map_err(|why| failed("s3ConnectionFailed", why))?;
+        match bucket.exists().await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(failed("s3BucketNotFound", bucket.missing())),
+            Err(why) => Err(failed("s3ListFailed", why)),
+        }
+    }
+
     pub async fn bucket(&self, name: &str) -> Result<Arc<Bucket>, String> {
-        let profile = self
-            .config
-            .s3_store_profiles
-            .iter()
-            .find(|profile| profile.s3_profile_name == name);
-        let profile = profile.ok_or("it is not in s3StoreProfiles of the operator's ConfigMap")?;
+        let profile = self.profile(name)?;
+        let (namespace, secret) = (&self.frame.process().namespace, &profile.s3_secret_ref.name);
+        if secret.is_empty() {
+            return Err("s3SecretRef.name is not set".into());
+        }
         let keys = self
             .frame
-            .secret(
-                &profile.s3_secret_ref.name,
-                ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
-            )
-            .await?;
+            .secret(secret, ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"])
+            .await;
+        let keys = keys.map_err(|why| {
+            format!("{why} (s3SecretRef names a Secret in the operator's namespace)")
+        })?;
+        let endpoint = match profile.s3_compatible_endpoint.trim() {
+            "" => return Err("s3CompatibleEndpoint is not set".into()),
+            url if url.contains("://") => url.into(),
+            host => format!("https://{host}"),
+        };
         let location = Location {
-            endpoint: profile.s3_compatible_endpoint.clone(),
+            endpoint,
             region: profile.s3_region.clone(),
             bucket: profile.s3_bucket.clone(),
             virtual_host: false,
@@ -73,7 +109,14 @@ impl Store<'_> {
         {
             return Ok(bucket.clone());
         }
-        let bucket = Arc::new(Bucket::open(self.frame, &location, "the S3 profile").await?);
+        let settings = Settings {
+            endpoint: "s3CompatibleEndpoint",
+            region: "s3Region",
+            bucket: "s3Bucket",
+            authority: "caCertificates",
+            keys: format!("Secret {namespace}/{secret}"),
+        };
+        let bucket = Arc::new(Bucket::open_with(self.frame, &location, settings).await?);
         lock(&self.buckets.open).insert(name.into(), (location, bucket.clone()));
         Ok(bucket)
     }
@@ -136,31 +179,21 @@ impl Store<'_> {
         reading: Reading,
     ) -> Result<Seen<Stored>, String> {
         let bucket = self.bucket(profile).await?;
-        let head = format!("{vrg}/{VRG_KEY}");
+        let head: Option<With<VolumeReplicationGroup, VrgAdded>> =
+            object(&bucket, &format!("{vrg}/{VRG_KEY}")).await?;
+        let (head, added) = head.map(|head| (head.object, head.added)).unzip();
         let mut stored = Stored {
-            vrg: object(&bucket, &head).await?,
+            vrg: head,
+            added: added.unwrap_or_default(),
             objects: Vec::new(),
             whole: reading != Reading::Heads,
         };
         if stored.whole {
-            for key in bucket.keys(&format!("{vrg}/")).await? {
-                // Ramen's own objects do not say what they are; their keys do.
-                let of = [
-                    kinds::PERSISTENT_VOLUME,
-                    kinds::PERSISTENT_VOLUME_CLAIM,
-                    kinds::VGR,
-                    kinds::VGR_CONTENT,
-                ];
-                let Some(kind) = of.iter().find(|kind| {
-                    key.split('/')
-                        .nth(2)
-                        .is_some_and(|part| part.ends_with(&format!(".{}", kind.kind)))
-                }) else {
-                    continue;
-                };
-                if let Some(found) = object::<serde_json::Map<String, Value>>(&bucket, &key).await?
-                {
-                    stored.objects.push(stored::portable(*kind, &found.into()));
+            for (key, kind) in own_keys(&bucket, vrg).await? {
+                let found: Option<Map<String, Value>> =
+                    object(&bucket, &format!("{vrg}/{key}")).await?;
+                if let Some(found) = found {
+                    stored.add(&key, kind, &found.into());
                 }
             }
         }
@@ -171,23 +204,28 @@ impl Store<'_> {
         })
     }
 
-    /// Makes a store hold this of a VRG, and nothing else.
+    /// Makes a store hold these objects of a VRG, and no others of their kinds. All other keys stay.
     pub async fn replace(&self, profile: &str, vrg: &str, stored: &Stored) -> Result<(), String> {
         let bucket = self.bucket(profile).await?;
-        let head = format!("{vrg}/{VRG_KEY}");
-        let mut stale = bucket.keys(&format!("{vrg}/")).await?;
-        stale.retain(|key| *key != head);
+        let mut stale = own_keys(&bucket, vrg).await?;
         for object in &stored.objects {
-            let key = format!("{vrg}/{}", stored::key(object));
-            bucket.put(&key, packed(object)?).await?;
-            stale.retain(|old| *old != key);
+            let key = stored::key(object);
+            bucket
+                .put(&format!("{vrg}/{key}"), packed(&stored.encoded(object))?)
+                .await?;
+            stale.retain(|(old, _)| *old != key);
         }
         // PVCs before their PVs: a PVC without one could not be restored.
-        for key in stale.iter().rev() {
-            bucket.delete(key).await?;
+        for (key, _) in stale.iter().rev() {
+            bucket.delete(&format!("{vrg}/{key}")).await?;
         }
+        let (head, added) = (format!("{vrg}/{VRG_KEY}"), &stored.added);
         match &stored.vrg {
-            Some(vrg) => bucket.put(&head, packed(&json!(vrg))?).await,
+            Some(object) => {
+                bucket
+                    .put(&head, packed(&json!(With { object, added }))?)
+                    .await
+            }
             None => bucket.delete(&head).await,
         }
     }
@@ -205,6 +243,16 @@ impl Store<'_> {
         }
         Ok(all)
     }
+}
+
+/// The keys of a VRG's stored objects, below its prefix.
+async fn own_keys(bucket: &Bucket, vrg: &str) -> Result<Vec<(String, Kind)>, String> {
+    let prefix = format!("{vrg}/");
+    let own = |key: &String| {
+        let key = key.strip_prefix(&prefix)?;
+        Some((key.to_owned(), stored::kind_at(key)?))
+    };
+    Ok(bucket.keys(&prefix).await?.iter().filter_map(own).collect())
 }
 
 /// One that is damaged counts as missing: the primary uploads it again, and a failover misses its PVC.

@@ -9,6 +9,7 @@ use farshore_common::kind::{Kind, SECRET};
 use farshore_common::{Cause, Note, ObjectRef, status_differs};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::ObjectReference;
 use kube::core::object::HasStatus;
 use kube::{Resource, ResourceExt};
 use serde::Serialize;
@@ -352,11 +353,15 @@ impl Frame {
     /// Publishes notes as events.
     pub async fn publish<K: Resource<DynamicType = ()>>(&self, about: &K, notes: &[Note]) {
         for note in notes {
-            self.confirm().await;
-            self.shared
-                .recorder
-                .publish(self.scope.manager, about.object_ref(&()), note)
-                .await;
+            self.publish_about(about.object_ref(&()), note).await;
         }
+    }
+
+    pub(super) async fn publish_about(&self, about: ObjectReference, note: &Note) {
+        self.confirm().await;
+        self.shared
+            .recorder
+            .publish(self.scope.manager, about, note)
+            .await;
     }
 }

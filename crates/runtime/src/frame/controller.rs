@@ -5,9 +5,12 @@ use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use farshore_common::Note;
+use farshore_common::object::text;
 use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use k8s_openapi::api::core::v1::ObjectReference;
 use serde_json::Value;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -204,7 +207,25 @@ impl Controller {
             lock(&self.failures).remove(reader);
             return Ok(Requeue::Change);
         };
-        let (pace, reconcile) = (self.prepare)(frame, object)?;
+        let uid = text(&object["metadata"]["uid"]).to_owned();
+        let (pace, reconcile) = match (self.prepare)(frame.clone(), object) {
+            Ok(prepared) => prepared,
+            // Only a change of the object can help.
+            Err(error) => {
+                let note = Note::warning("Unreadable", format!("Not reconciled: {error}."));
+                let collection = (self.collection)("");
+                let about = ObjectReference {
+                    api_version: Some(collection.api_version.into()),
+                    kind: Some(collection.kind.into()),
+                    namespace: Some(reader.namespace.clone()).filter(|name| !name.is_empty()),
+                    name: Some(reader.name.clone()),
+                    uid: Some(uid),
+                    ..ObjectReference::default()
+                };
+                frame.publish_about(about, &note).await;
+                return Ok(Requeue::Change);
+            }
+        };
         let (interval, began) = (
             pace.interval.max(self.interval).max(pace.per_members()),
             Instant::now(),

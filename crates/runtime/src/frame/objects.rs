@@ -6,6 +6,7 @@ use std::ops::Deref;
 use farshore_common::{Cause, CauseKind, Seen};
 use kube::api::ObjectMeta;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use super::Result;
 use super::requests::{Requests, UNSERVED, decode};
@@ -76,8 +77,14 @@ impl<T: DeserializeOwned + Send> Objects<T> {
         mut keep: impl FnMut(T) -> Option<U> + Send,
     ) -> Result<Option<Vec<U>>, Cause> {
         let mut all = Vec::new();
-        let mut visit = |object| {
-            all.extend(keep(decode(object)?));
+        let mut visit = |object: Value| {
+            // One without a spec asks for nothing, and its own reconcile reports it. Any other may matter to the reader.
+            let has_spec = object.get("spec").is_some();
+            match decode(object) {
+                Ok(object) => all.extend(keep(object)),
+                Err(cause) if has_spec => return Err(cause.into()),
+                Err(_) => {}
+            }
             Ok(())
         };
         let served = self.0.visit(selector, expected, &mut visit).await?;

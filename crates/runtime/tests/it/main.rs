@@ -9,6 +9,7 @@ mod controller;
 mod events;
 mod leader;
 mod listening;
+mod s3;
 mod support;
 mod webhook;
 mod writes;

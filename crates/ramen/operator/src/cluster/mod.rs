@@ -1,6 +1,7 @@
 //! Process `ramen-dr-cluster`, on each workload cluster. It calls its own API server and the object stores, never the hub.
 
 mod config;
+mod kube_objects;
 mod listing;
 mod observe;
 mod vrg;
@@ -8,13 +9,16 @@ mod vrg;
 use std::sync::Arc;
 
 use farshore_ramen_api::VolumeReplicationGroup;
+use farshore_ramen_api::added::With;
 use farshore_ramen_api::config::{CLUSTER, RamenConfig};
 use farshore_ramen_core::vrg::Sibling;
-use farshore_runtime::frame::{self, Controller, Frame};
+use farshore_runtime::frame::{self, Controller, Frame, Own};
+use farshore_runtime::reconcile::Requeue;
 use farshore_runtime::{Process, ProcessError, leader};
 use futures::future::BoxFuture;
 
 use crate::Result;
+use crate::crds::{self, Crds};
 use crate::members::GroupMembers;
 use crate::shared;
 use crate::store::{Buckets, Store};
@@ -35,6 +39,8 @@ struct SharedState {
     /// Held from the last look at a group until its shared VGR is written.
     vgr_lock: tokio::sync::Mutex<()>,
     buckets: Buckets,
+    tasks: kube_objects::Tasks,
+    crds: Crds,
 }
 
 impl AsMut<Frame> for Context {
@@ -46,6 +52,15 @@ impl AsMut<Frame> for Context {
 impl Context {
     async fn config(&self) -> Result<RamenConfig> {
         shared::config(&self.frame, CLUSTER).await
+    }
+
+    /// Reconciles an object, if the installed CRDs allow it.
+    fn guarded<'a, K: Own>(
+        &'a self,
+        object: K,
+        reconcile: crds::Reconcile<'a, Self, K>,
+    ) -> BoxFuture<'a, Result<Requeue>> {
+        self.state.crds.guard(&self.frame, self, object, reconcile)
     }
 
     fn store<'a>(&'a self, config: &'a RamenConfig) -> Store<'a> {
@@ -67,18 +82,28 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             siblings,
             vgr_lock: ().into(),
             buckets: Buckets::default(),
+            tasks: kube_objects::Tasks::new(&frame),
+            crds: Crds::default(),
         });
         let cx = Context { frame, state };
         let controllers = vec![
-            Controller::new(&cx, |cx, object| Box::pin(config::reconcile(cx, object))),
+            Controller::new(&cx, |cx, object| {
+                cx.guarded(object, |cx, With { object, added }| {
+                    Box::pin(config::reconcile(cx, object, added))
+                })
+            }),
             Controller::new(&cx, |cx, object| Box::pin(listing::reconcile(cx, object))),
-            Controller::new(&cx, |cx, object| Box::pin(vrg::reconcile(cx, object))),
+            Controller::new(&cx, |cx, object| {
+                cx.guarded(object, |cx, With { object, added }| {
+                    Box::pin(vrg::reconcile(cx, object, added))
+                })
+            }),
         ];
         let led = Box::pin(leader::lead(&process, NAME, async {
             tokio::select! {
                 biased;
                 () = cx.state.siblings.run(&cx.frame, new_groups, |_, _, _| Box::pin(async { Ok(()) })) => {}
-                () = frame::run(&cx.frame, controllers) => {}
+                () = cx.state.crds.run(&cx.frame, &crds::CLUSTER, controllers) => {}
             }
             Ok(())
         }));

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod drpc;
+mod fence;
 mod group;
 mod metrics;
 mod observe;
@@ -12,15 +13,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_ramen_api::DRPlacementControl;
+use farshore_ramen_api::added::With;
 use farshore_ramen_api::config::{HUB, RamenConfig};
 use farshore_ramen_core::drpc::Peer;
-use farshore_runtime::frame::{self, Controller, Frame};
+use farshore_runtime::frame::{self, Controller, Frame, Own};
 use farshore_runtime::metrics::Metrics;
+use farshore_runtime::reconcile::Requeue;
 use farshore_runtime::{Process, ProcessError, beside, leader};
 use futures::future::BoxFuture;
 use transport::Transport;
 
 use crate::Result;
+use crate::crds::{self, Crds};
 use crate::members::GroupMembers;
 use crate::shared;
 use crate::store::{Buckets, Store};
@@ -42,6 +46,7 @@ struct Context {
 struct SharedState {
     peers: GroupMembers<DRPlacementControl, Peer>,
     buckets: Buckets,
+    crds: Crds,
 }
 
 impl AsMut<Frame> for Context {
@@ -53,6 +58,15 @@ impl AsMut<Frame> for Context {
 impl Context {
     async fn config(&self) -> Result<RamenConfig> {
         shared::config(&self.frame, HUB).await
+    }
+
+    /// Reconciles an object, if the installed CRDs allow it.
+    fn guarded<'a, K: Own>(
+        &'a self,
+        object: K,
+        reconcile: crds::Reconcile<'a, Self, K>,
+    ) -> BoxFuture<'a, Result<Requeue>> {
+        self.state.crds.guard(&self.frame, self, object, reconcile)
     }
 
     fn store<'a>(&'a self, config: &'a RamenConfig) -> Store<'a> {
@@ -85,13 +99,24 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             state: Arc::new(SharedState {
                 peers,
                 buckets: Buckets::default(),
+                crds: Crds::default(),
             }),
         };
         let controllers = vec![
-            Controller::new(&cx, |cx, object| Box::pin(cluster::reconcile(cx, object)))
-                .paced(CLUSTER_PACE),
-            Controller::new(&cx, |cx, object| Box::pin(policy::reconcile(cx, object))),
-            Controller::new(&cx, |cx, object| Box::pin(drpc::reconcile(cx, object))),
+            Controller::new(&cx, |cx, object| {
+                cx.guarded(object, |cx, object| {
+                    Box::pin(cluster::reconcile(cx, object))
+                })
+            })
+            .paced(CLUSTER_PACE),
+            Controller::new(&cx, |cx, object| {
+                cx.guarded(object, |cx, object| Box::pin(policy::reconcile(cx, object)))
+            }),
+            Controller::new(&cx, |cx, object| {
+                cx.guarded(object, |cx, With { object, added }| {
+                    Box::pin(drpc::reconcile(cx, object, added))
+                })
+            }),
             Controller::new(&cx, |cx, object| Box::pin(group::reconcile(cx, object)))
                 .paced(CLUSTER_PACE),
         ];
@@ -104,7 +129,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             tokio::select! {
                 biased;
                 () = cx.state.peers.run(&cx.frame, new_groups, |frame, name, drpcs| Box::pin(group::show(frame, name, drpcs))) => {}
-                () = frame::run(&cx.frame, controllers) => {}
+                () = cx.state.crds.run(&cx.frame, &crds::HUB, controllers) => {}
             }
             Ok(())
         }));
