@@ -38,7 +38,7 @@ const HUB_KINDS: [crds::Kinds; 6] = [
     ("argoproj.io", "v1alpha1", "ApplicationSet"),
     ("operators.coreos.com", "v1alpha1", "Subscription"),
 ];
-const SITE_KINDS: [crds::Kinds; 5] = [
+const SITE_KINDS: [crds::Kinds; 6] = [
     (
         "work.open-cluster-management.io",
         "v1",
@@ -54,7 +54,8 @@ const SITE_KINDS: [crds::Kinds; 5] = [
         "v1alpha1",
         "CSIAddonsNode+ *NetworkFence+ *NetworkFenceClass ReclaimSpaceJob ReclaimSpaceCronJob EncryptionKeyRotationJob EncryptionKeyRotationCronJob",
     ),
-    // The original reads these two.
+    // The original reads these three.
+    ("groupsnapshot.storage.openshift.io", "v1beta1", "*VolumeGroupSnapshotClass"),
     ("k8s.cni.cncf.io", "v1", "NetworkAttachmentDefinition"),
     (
         "volsync.backube",

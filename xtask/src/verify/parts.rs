@@ -122,6 +122,13 @@ pub(super) const PARTS: &[Part] = &[
         peer: Some(VELERO),
         run: |shell| run(&mut shell.cargo("run --quiet -p farshore-bed -- test testudo")),
     },
+    Part {
+        name: "bed-ramen",
+        about: "Ramen's story on the test bed, with real OCM, csi-addons and Velero, and the original, from FARSHORE_PEERS",
+        tools: &["curl"],
+        peer: Some("FARSHORE_PEERS/ramen"),
+        run: |shell| run(&mut shell.cargo("run --quiet -p farshore-bed -- test ramen")),
+    },
 ];
 
 /// The lab's scenarios of Site Recovery, Testudo and Ramen.

@@ -14,6 +14,8 @@ items:
     data:
       ramen_manager_config.yaml: |
         metrics: {bindAddress: "0"}
+        # It would end whenever the machine is busy for ten seconds.
+        leaderElection: {leaderElect: false}
         drClusterOperator: {deploymentAutomationEnabled: false, s3SecretDistributionEnabled: false}
         volSync: {disabled: true}
         s3StoreProfiles:
