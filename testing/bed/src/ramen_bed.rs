@@ -55,7 +55,11 @@ const SITE_KINDS: [crds::Kinds; 6] = [
         "CSIAddonsNode+ *NetworkFence+ *NetworkFenceClass ReclaimSpaceJob ReclaimSpaceCronJob EncryptionKeyRotationJob EncryptionKeyRotationCronJob",
     ),
     // The original reads these three.
-    ("groupsnapshot.storage.openshift.io", "v1beta1", "*VolumeGroupSnapshotClass"),
+    (
+        "groupsnapshot.storage.openshift.io",
+        "v1beta1",
+        "*VolumeGroupSnapshotClass",
+    ),
     ("k8s.cni.cncf.io", "v1", "NetworkAttachmentDefinition"),
     (
         "volsync.backube",

@@ -66,6 +66,10 @@ impl Changes {
 }
 
 impl Watch {
+    pub fn get(&self, key: &str) -> Option<Arc<Value>> {
+        self.objects.borrow().as_ref()?.get(key).cloned()
+    }
+
     pub fn all(&self) -> anyhow::Result<Objects> {
         let objects = self.objects.borrow().clone();
         objects.with_context(|| format!("{} cannot be listed", self.path))

@@ -107,7 +107,7 @@ items:
         ramendr.openshift.io/replicationid: "group"
         ramendr.openshift.io/groupreplicationid: "group"
     provisioner: array.bed.example
-    parameters: {kind: mirrored, handles: per-site}
+    parameters: {kind: mirrored}
   - apiVersion: replication.storage.openshift.io/v1alpha1
     kind: VolumeReplicationClass
     metadata:
@@ -123,6 +123,33 @@ items:
       labels:
         ramendr.openshift.io/storageid: "@SITE-group"
         ramendr.openshift.io/groupreplicationid: "group"
+    spec: {provisioner: array.bed.example, parameters: {schedulingInterval: 1m}}
+  # The same, with other handles on each site.
+  - apiVersion: storage.k8s.io/v1
+    kind: StorageClass
+    metadata:
+      name: handles
+      labels:
+        ramendr.openshift.io/storageid: "@SITE-handles"
+        ramendr.openshift.io/replicationid: "handles"
+        ramendr.openshift.io/groupreplicationid: "handles"
+    provisioner: array.bed.example
+    parameters: {kind: mirrored, handles: per-site}
+  - apiVersion: replication.storage.openshift.io/v1alpha1
+    kind: VolumeReplicationClass
+    metadata:
+      name: handles
+      labels:
+        ramendr.openshift.io/storageid: "@SITE-handles"
+        ramendr.openshift.io/replicationid: "handles"
+    spec: {provisioner: array.bed.example, parameters: {schedulingInterval: 1m}}
+  - apiVersion: replication.storage.openshift.io/v1alpha1
+    kind: VolumeGroupReplicationClass
+    metadata:
+      name: handles
+      labels:
+        ramendr.openshift.io/storageid: "@SITE-handles"
+        ramendr.openshift.io/groupreplicationid: "handles"
     spec: {provisioner: array.bed.example, parameters: {schedulingInterval: 1m}}
   # One group of the vendor's for all applications.
   - apiVersion: storage.k8s.io/v1

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::api::{APPS, Api, CORE, OCM, items, name, namespace};
+use crate::api::{APPS, Api, CORE, OCM, RAMEN, items, name, namespace};
 use crate::layout::Cluster;
 use crate::watch::Changes;
 
@@ -22,6 +22,7 @@ async fn follow(hub: &Api, site: Cluster) -> anyhow::Result<()> {
     let placements = changes.watch(hub, format!("{OCM}/placements"));
     let decisions = changes.watch(hub, format!("{OCM}/placementdecisions"));
     let deployments = changes.watch(&api, format!("{APPS}/deployments"));
+    let vrgs = changes.watch(&api, format!("{RAMEN}/volumereplicationgroups"));
     changes
         .repeat("gitops", async || {
             let (decisions, deployments) = (decisions.all()?, deployments.all()?);
@@ -35,15 +36,40 @@ async fn follow(hub: &Api, site: Cluster) -> anyhow::Result<()> {
                     continue;
                 };
                 let app = name(&placement);
-                match (here.contains(app), deployments.contains_key(&key)) {
-                    (true, false) => deploy(&api, app, classes).await?,
-                    (false, true) => undeploy(&api, app).await?,
+                let replicas = deployments
+                    .get(&key)
+                    .map(|found| &found["spec"]["replicas"]);
+                let wanted = u8::from(here.contains(app));
+                match replicas {
+                    None if wanted == 1 => deploy(&api, app, classes).await?,
+                    Some(replicas) if *replicas != wanted => {
+                        let scaled = json!({"spec": {"replicas": wanted}});
+                        api.patch(
+                            &format!("{APPS}/namespaces/{app}/deployments/{app}"),
+                            scaled,
+                        )
+                        .await?;
+                    }
+                    Some(_)
+                        if wanted == 0
+                            && vrgs.get(&key).is_none_or(|vrg| expects_deletion(&vrg)) =>
+                    {
+                        undeploy(&api, app).await?
+                    }
                     _ => {}
                 }
             }
             Ok(())
         })
         .await
+}
+
+/// The original's relocation never ends if a claim is deleted before its VRG has begun the final sync. Real tools and users
+/// are usually slow enough.
+pub fn expects_deletion(vrg: &Value) -> bool {
+    let is_seen = vrg["status"]["observedGeneration"] == vrg["metadata"]["generation"];
+    vrg["spec"]["replicationState"] == "secondary"
+        || (vrg["spec"]["runFinalSync"] == true && is_seen)
 }
 
 /// Creates what is missing of an application, in the namespace of its name.

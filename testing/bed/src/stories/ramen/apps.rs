@@ -12,6 +12,8 @@ use crate::stand_ins::gitops;
 
 /// What the ConfigMap of a discovered application says at first.
 pub const FIRST_NOTE: &str = "as deployed";
+/// The interval of captures. None runs beside a step, unless the step asks for one.
+pub const SELDOM: &str = "2h";
 const SCHEDULING_DISABLED: &str =
     "cluster.open-cluster-management.io/experimental-scheduling-disable";
 
@@ -111,7 +113,7 @@ impl App {
         });
         if self.is_discovered() {
             spec["protectedNamespaces"] = json!([self.name]);
-            spec["kubeObjectProtection"] = json!({"captureInterval": "2m"});
+            spec["kubeObjectProtection"] = json!({"captureInterval": SELDOM});
         }
         match self.source {
             Source::Git => {}
@@ -269,6 +271,17 @@ pub async fn remove(world: &World, apps: &[App]) -> anyhow::Result<()> {
             Ok(())
         })
         .await?;
+    }
+    Ok(())
+}
+
+pub async fn capture_every(world: &World, apps: &[App], interval: &str) -> anyhow::Result<()> {
+    for app in apps.iter().filter(|app| app.is_discovered()) {
+        let patch = json!({"spec": {"kubeObjectProtection": {"captureInterval": interval}}});
+        world
+            .api(Hub)
+            .patch(&app.path(RAMEN, "drplacementcontrols"), patch)
+            .await?;
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ mod world;
 use anyhow::ensure;
 use clap::ValueEnum;
 
-use self::apps::{Action, App};
+use self::apps::{Action, App, Source};
 use self::products::Product::{self, Farshore, Original};
 use self::world::World;
 use crate::layout::Cluster::{East, West};
@@ -42,6 +42,7 @@ pub enum Step {
     Failback,
     Unprotect,
     Compare,
+    GroupHandles,
     Fence,
     ExecHook,
     Uninstall,
@@ -86,6 +87,7 @@ pub(super) async fn take(step: Step) -> anyhow::Result<()> {
             apps::remove(world, apps).await
         }
         Step::Compare => comparison::compare(),
+        Step::GroupHandles => group_handles(world).await,
         Step::Fence => fence::fence_and_unfence(world).await,
         Step::ExecHook => exec_hook::run(world).await,
         Step::Uninstall => {
@@ -146,4 +148,23 @@ async fn failback(world: &World, product: Product, apps: &[App]) -> anyhow::Resu
     world::volumes_have_had(apps, 1)?;
     apps::have_note(world, apps, West, apps::FIRST_NOTE).await?;
     comparison::record(product, "failed-back", apps).await
+}
+
+/// A group with other handles on each site. The original cannot move it: it uses them only if the group has a condition
+/// that csi-addons overwrites.
+async fn group_handles(world: &World) -> anyhow::Result<()> {
+    let apps = &[App::new("handles", "handles handles", Source::Git)];
+    apps::deploy(world, apps).await?;
+    apps::protect(world, apps).await?;
+    world.settled(apps, East, "Deployed").await?;
+    for (action, to, phase) in [
+        (Action::Failover, West, "FailedOver"),
+        (Action::Relocate, East, "Relocated"),
+    ] {
+        apps::request(world, apps, action, to).await?;
+        world.settled(apps, to, phase).await?;
+    }
+    world::volumes_have_had(apps, 1)?;
+    apps::unprotect(world, apps).await?;
+    apps::remove(world, apps).await
 }

@@ -29,9 +29,14 @@ pub async fn switch(world: &World, to: Product, apps: &[App], home: Cluster) -> 
         Product::Farshore
     };
     apps::write_note(world, apps, home, &note(from)).await?;
-    captured_after(world, apps, home, now()).await?;
+    let written = now();
+    let phase = text(&*world.drpc(&apps[0])?, "/status/phase").to_owned();
+    apps::capture_every(world, apps, "3m").await?;
+    captured_after(world, apps, home, written).await?;
+    apps::capture_every(world, apps, apps::SELDOM).await?;
+    world.settled(apps, home, &phase).await?;
     user(&format!(
-        "kubectl --context {} delete pod velero --namespace peers",
+        "kubectl --context {} delete deployment velero --namespace velero --cascade=foreground",
         home.name()
     ))
     .await?;
@@ -63,9 +68,8 @@ pub async fn switch(world: &World, to: Product, apps: &[App], home: Cluster) -> 
         products::follow_the_manual(GO_BACK, 1..).await?;
     }
     tokio::time::sleep(QUIET).await;
-    // Without Velero, the others' captures grow old.
+    // The others are not Protected without Velero.
     let in_git = &apps[..apps.partition_point(|app| !app.is_discovered())];
-    let phase = text(&*world.drpc(&apps[0])?, "/status/phase").to_owned();
     world.settled(in_git, home, &phase).await?;
     let after = running_parts(world, home).await?;
     let changed: Vec<_> = before.symmetric_difference(&after).collect();
@@ -172,7 +176,7 @@ async fn captured_after(
 /// The pods, and the replications with the state that is asked of them.
 async fn running_parts(world: &World, site: Cluster) -> anyhow::Result<BTreeSet<String>> {
     let mut pods = world.pods(site)?;
-    pods.retain(|namespace, _| !matches!(namespace.as_str(), "peers" | "ramen-system"));
+    pods.retain(|namespace, _| !matches!(namespace.as_str(), "peers" | "ramen-system" | "velero"));
     let mut parts: BTreeSet<_> = pods
         .iter()
         .map(|(app, uid)| format!("pod of {app} {uid}"))

@@ -199,7 +199,13 @@ impl World {
                     .pods(old)
                     .is_ok_and(|pods| pods.contains_key(&app.name))
             {
-                gitops::undeploy(self.api(old), &app.name).await?;
+                let vrg = self
+                    .api(old)
+                    .get(&app.path(RAMEN, "volumereplicationgroups"))
+                    .await?;
+                if gitops::expects_deletion(&vrg) {
+                    gitops::undeploy(self.api(old), &app.name).await?;
+                }
             }
             let mut all = self.progressions.borrow_mut();
             let seen = all.entry(app.name.clone()).or_default();
