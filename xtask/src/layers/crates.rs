@@ -47,7 +47,8 @@ fn ships(folder: &str) -> bool {
 
 /// Types and decisions.
 pub fn is_pure(folder: &str) -> bool {
-    matches!(folder.rsplit('/').next(), Some("api" | "core" | "common"))
+    folder == "crates/velero"
+        || matches!(folder.rsplit('/').next(), Some("api" | "core" | "common"))
 }
 
 /// `testing/detshim`, and the crates that may link it.

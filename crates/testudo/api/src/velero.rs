@@ -3,15 +3,12 @@
 
 use std::collections::BTreeMap;
 
+pub use farshore_velero::{API_VERSION, COMPLETED, NAMESPACE, has_ended};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// `apiVersion` of Velero's kinds.
-pub const API_VERSION: &str = "velero.io/v1";
-/// Where Velero and its objects are, unless a Cluster has `spec.veleroNamespace`.
-pub const NAMESPACE: &str = "velero";
 /// Label on PodVolumeBackups and on restored objects.
 pub const BACKUP_NAME: &str = "velero.io/backup-name";
 /// Label on PodVolumeRestores and on restored objects.
@@ -20,16 +17,6 @@ pub const RESTORE_NAME: &str = "velero.io/restore-name";
 pub const RESTORE_UID: &str = "velero.io/restore-uid";
 /// Annotation of a Backup or Restore: how long Velero waits for all its volumes.
 pub const POD_VOLUME_TIMEOUT: &str = "velero.io/pod-volume-timeout";
-/// The phase of a Backup, a Restore or one of their volumes that ended well.
-pub const COMPLETED: &str = "Completed";
-
-/// Whether a Backup, a Restore or one of their volumes stays in this phase.
-pub fn has_ended(phase: &str) -> bool {
-    matches!(
-        phase,
-        COMPLETED | "PartiallyFailed" | "Failed" | "FailedValidation" | "Canceled"
-    )
-}
 
 /// Schema of an object that is passed on to Velero, which validates it.
 pub fn opaque(_: &mut SchemaGenerator) -> Schema {

@@ -4,6 +4,7 @@ use farshore_common::meta;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::storage::AddressingStyle;
 use farshore_testudo_api::{Cluster, StorageRepository, names, velero};
+use farshore_velero::location::Location;
 use serde_json::{Value, json};
 
 /// The first Velero that restores files through a read-only location on a cluster that has never seen the repository.
@@ -63,6 +64,22 @@ pub fn manifest(
     let read_only =
         on.metadata.name.as_deref() != Some(source) && installed >= Some(READ_ONLY_SINCE);
     let path_style = spec.addressing_style != Some(AddressingStyle::VirtualHostedStyle);
+    let location = Location {
+        endpoint: own_endpoint(on).unwrap_or(&spec.endpoint),
+        region: &spec.region,
+        bucket: &spec.bucket,
+        prefix: source,
+        path_style,
+        checksum_algorithm: spec.checksum_algorithm.as_deref(),
+        ca,
+        credential: [names::CREDENTIALS_SECRET, name],
+    };
+    let mut spec = location.spec();
+    spec["accessMode"] = json!(if read_only { "ReadOnly" } else { "ReadWrite" });
+    // Velero reads the bucket once a minute at most, whatever this is. Its default of a minute can skip every second
+    // pass; anything shorter skips none. No restore waits for a pass.
+    spec["backupSyncPeriod"] = json!("15s");
+    spec["validationFrequency"] = json!("15s");
     json!({
         "apiVersion": velero::API_VERSION,
         "kind": "BackupStorageLocation",
@@ -70,25 +87,7 @@ pub fn manifest(
             "name": names::location(name, source),
             "labels": {labels::STORAGE_REPOSITORY: names::label(name)},
         },
-        "spec": {
-            "provider": "aws",
-            "config": {
-                "region": spec.region,
-                // Without the key the plugin sends CRC32; an empty value sends none. It knows the names in capitals only.
-                "checksumAlgorithm": spec.checksum_algorithm.as_deref().map(str::to_uppercase),
-                "s3Url": own_endpoint(on).unwrap_or(&spec.endpoint),
-                "s3ForcePathStyle": path_style.to_string(),
-            },
-            // Velero 1.18 deprecates caCert for caCertRef, but still reads it. Older CRDs lack caCertRef, and only a
-            // changed caCert makes Velero reconnect its repositories.
-            "objectStorage": {"bucket": spec.bucket, "prefix": source, "caCert": ca},
-            "credential": {"name": names::CREDENTIALS_SECRET, "key": name},
-            "accessMode": if read_only { "ReadOnly" } else { "ReadWrite" },
-            // Velero reads the bucket once a minute at most, whatever this is. Its default of a minute can skip every second
-            // pass; anything shorter skips none. No restore waits for a pass.
-            "backupSyncPeriod": "15s",
-            "validationFrequency": "15s",
-        },
+        "spec": spec,
     })
 }
 
@@ -99,16 +98,6 @@ pub fn taken(live: &Value, wanted: &Value) -> Option<String> {
     (repository(live) != repository(wanted)).then(|| {
         "it belongs to another StorageRepository or tool. Rename this StorageRepository".into()
     })
-}
-
-/// Why Velero does not use a location, if it does not.
-pub fn unavailable(live: &Value) -> Option<String> {
-    match live["status"]["phase"].as_str().unwrap_or_default() {
-        "Available" => None,
-        "" => Some("Velero has not validated it yet".into()),
-        // Velero's message holds a request ID that is new each time; quoting it would rewrite every status as often.
-        phase => Some(format!("Velero reports it {phase}")),
-    }
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_common::{Cause, ObjectRef};
 use farshore_testudo_api::{Cluster, StorageRepository, names};
 use farshore_testudo_core::{kinds, location, storage};
+use farshore_velero::location::unavailable;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
@@ -64,11 +65,11 @@ async fn ensure(
     }
     credential(on, name, &access).await?;
     locations.ensure(&wanted).await?;
-    if location::unavailable(&live.unwrap_or_default()).is_none() {
+    if unavailable(&live.unwrap_or_default()).is_none() {
         return Ok(None);
     }
     let watched = on.velero(kinds::BACKUP_STORAGE_LOCATION);
-    Ok(location::unavailable(
+    Ok(unavailable(
         &watched.require(&names::location(name, source)).await?,
     ))
 }

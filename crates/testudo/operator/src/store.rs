@@ -11,6 +11,7 @@ use farshore_runtime::s3::{Bucket, Location};
 use farshore_testudo_api::StorageRepository;
 use farshore_testudo_api::storage::{AddressingStyle, StorageRepositorySpec};
 use farshore_testudo_core::storage::Usage;
+use farshore_velero::location::{credentials_file, is_valid_key};
 
 use kube::ResourceExt;
 use tokio::time::Instant;
@@ -43,11 +44,7 @@ impl Access {
                 .map(|key| key.clone().unwrap_or_default().into()),
         };
         let keys = keys.map(|key| String::from_utf8_lossy(&key).trim().to_owned());
-        // A further line in Velero's credentials file could name a program to run.
-        if keys
-            .iter()
-            .any(|key| key.is_empty() || key.contains(char::is_control))
-        {
+        if !keys.iter().all(|key| is_valid_key(key)) {
             return Err(format!(
                 "a key of StorageRepository {} is empty or contains a line break",
                 repository.name_any()
@@ -65,8 +62,7 @@ impl Access {
 
     /// The keys as Velero's plugin reads them.
     pub fn credentials_file(&self) -> String {
-        let [access, secret] = &self.keys;
-        format!("[default]\naws_access_key_id = {access}\naws_secret_access_key = {secret}\n")
+        credentials_file(&self.keys)
     }
 }
 

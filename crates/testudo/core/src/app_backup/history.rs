@@ -6,10 +6,11 @@ use std::time::Duration;
 use farshore_common::{Cause, Note, Problem, Seen, words};
 use farshore_testudo_api::app_backup::{AppBackup, AppBackupStatus, BackupRecord, BackupState};
 use farshore_testudo_api::velero;
+use farshore_velero::errors;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{Observed, errors, volumes};
+use super::{Observed, volumes};
 use crate::schedule;
 
 /// Phases of our own, beside Velero's.

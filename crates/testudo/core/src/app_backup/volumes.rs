@@ -5,10 +5,9 @@ use std::time::Duration;
 use farshore_common::object::{label, phase, text};
 use farshore_common::words;
 use farshore_testudo_api::{names, velero};
+use farshore_velero::errors::quote;
 use jiff::Timestamp;
 use serde_json::{Value, json};
-
-use super::errors::quote;
 
 /// How long no node agent may work for a Backup while other applications wait.
 pub(super) const IDLE_LIMIT: Duration = Duration::from_mins(3);

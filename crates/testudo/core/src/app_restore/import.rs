@@ -1,8 +1,7 @@
-//! The import of a stored backup on the target, which Velero's own sync would do up to a minute later.
+//! The import of a stored backup on the target: see [`farshore_velero::stored`].
 //!
-//! Velero never runs an object that is created with a final phase. It leaves a Backup that exists alone, so whoever creates
-//! one must see to its PodVolumeBackups. And it deletes a Backup with the label of a location if its listing of the bucket
-//! lacks it, although that listing may be older than the Backup. So the label is set only when the restore has ended.
+//! Velero leaves a Backup that exists alone, so whoever creates one must see to its PodVolumeBackups. The label of its
+//! location is set only when the restore has ended.
 
 use std::time::Duration;
 
@@ -10,15 +9,15 @@ use farshore_common::object::{annotation, is_deleted, items, label, name, phase,
 use farshore_common::words;
 use farshore_testudo_api::app_restore::{BACKUP_IMPORT_FORBIDDEN, IMPORTED_VOLUMES, reason};
 use farshore_testudo_api::{names, velero};
+use farshore_velero::stored::{STORAGE_LOCATION, import, portable};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
 use super::{Pass, Step, Target};
-use crate::kinds::{self, Kind};
+use crate::kinds;
 use crate::readiness::Fault;
 use crate::velero_install::grant;
 
-const STORAGE_LOCATION: &str = "velero.io/storage-location";
 const BACKUP_UID: &str = "velero.io/backup-uid";
 /// After this time PodVolumeBackups are not late but lost.
 const RESYNC_AFTER: Duration = Duration::from_secs(90);
@@ -37,11 +36,7 @@ pub struct Import {
 impl Import {
     /// The Backup for the target.
     pub fn backup(&self) -> Value {
-        let mut backup = portable(&self.backup, kinds::BACKUP);
-        backup["spec"]["storageLocation"] = json!(self.location);
-        if let Some(labels) = backup["metadata"]["labels"].as_object_mut() {
-            labels.remove(STORAGE_LOCATION);
-        }
+        let mut backup = import(&self.backup, &self.location);
         backup["metadata"]["annotations"][IMPORTED_VOLUMES] =
             json!(self.volume_backups.len().to_string());
         backup
@@ -65,25 +60,6 @@ impl Import {
         };
         self.volume_backups.iter().map(for_target).collect()
     }
-}
-
-/// An object without the metadata that belongs to its cluster. Velero stores some objects without their kind.
-fn portable(stored: &Value, kind: Kind) -> Value {
-    let kept = |field: &str| {
-        json!(
-            stored["metadata"][field]
-                .as_object()
-                .cloned()
-                .unwrap_or_default()
-        )
-    };
-    json!({
-        "apiVersion": kind.api_version,
-        "kind": kind.kind,
-        "metadata": {"name": name(stored), "labels": kept("labels"), "annotations": kept("annotations")},
-        "spec": stored["spec"],
-        "status": stored["status"],
-    })
 }
 
 /// Whether this Backup was imported and is not yet left to Velero.

@@ -27,6 +27,7 @@ use std::time::Duration;
 
 use farshore_common::meta;
 use farshore_common::text::shell;
+use farshore_velero::errors;
 
 pub use differences::is_restored_by;
 use farshore_common::{Cause, Note, Problem, Seen, object};
@@ -38,7 +39,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub use plan::{Contents, DATA, Plan, ROUTES, digest, takes, takes_namespace, takes_resource};
 use serde_json::Value;
 
-use super::app_backup::errors;
 use super::kinds::Kind;
 use super::readiness::{Fault, unavailable};
 use super::schedule;

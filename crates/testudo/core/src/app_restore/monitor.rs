@@ -6,12 +6,12 @@ use farshore_testudo_api::app_restore::{
     RESTORE_WARNINGS, RestorePhase, Volume, VolumeState, reason,
 };
 use farshore_testudo_api::velero;
+use farshore_velero::errors;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Pass, Target, is_overdue, is_queued, prune, skeleton, verify};
-use crate::app_backup::errors;
 use crate::readiness::Fault;
 
 impl Pass<'_> {

@@ -8,13 +8,13 @@ use farshore_testudo_api::meta::{MANAGER, labels};
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use farshore_testudo_api::sync::condition;
 use farshore_testudo_api::{names, velero};
+use farshore_velero::errors;
 use serde_json::{Value, json};
 
 use super::held::Held;
 use super::placement::{self, Placements};
 use super::plan::{is_about, mapped, only_for, takes};
 use super::{Pass, Plan, Step, Target, drill_copy, endpoints, prune, skeleton};
-use crate::app_backup::errors;
 use crate::kinds;
 use crate::modifiers::system::{patch, rule};
 use crate::modifiers::{BackedUpPod, Refusal, for_velero, images};

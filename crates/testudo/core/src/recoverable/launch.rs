@@ -7,11 +7,11 @@ use farshore_common::kind::Kind;
 use farshore_common::object::{items, name, namespace};
 use farshore_common::text::shell;
 use farshore_common::{Cause, ObjectRef, Problem};
+use farshore_velero::errors::quote;
 use serde_json::{Value, json};
 
 use super::reference::{self, kinds};
 use super::{Observed, Report, Severity, Standby};
-use crate::app_backup::errors::quote;
 use crate::application::{Application, Workload, WorkloadKind};
 
 /// A workload as it would run.

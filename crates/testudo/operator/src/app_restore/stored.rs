@@ -10,6 +10,7 @@ use farshore_testudo_api::velero::COMPLETED;
 use farshore_testudo_core::app_restore::Contents;
 use farshore_testudo_core::app_restore::import::Import;
 use farshore_testudo_core::readiness::Fault;
+use farshore_velero::stored::{BACKUP_OBJECT, backup_file, restore_file, unzip};
 use flate2::read::GzDecoder;
 use serde_json::Value;
 
@@ -26,7 +27,7 @@ pub(crate) struct Stored<'a> {
 impl Stored<'_> {
     /// Velero's objects of the backup. Refuses one that is missing or has failed: Velero would restore what there is of it.
     pub async fn import(&self) -> Result<Import, Fault> {
-        let backup: Value = serde_json::from_slice(&self.file("velero-backup.json").await?)
+        let backup: Value = serde_json::from_slice(&self.file(BACKUP_OBJECT).await?)
             .map_err(|why| self.damaged(why.into()))?;
         match backup["status"]["phase"].as_str().unwrap_or_default() {
             COMPLETED | "PartiallyFailed" => Ok(Import {
@@ -64,7 +65,7 @@ impl Stored<'_> {
             source,
             backup,
         } = self;
-        let key = format!("{source}/backups/{backup}/{name}");
+        let key = backup_file(source, backup, name);
         match cx.stored(repository, &key).await {
             Seen::Present(bytes) => Ok(bytes),
             Seen::Absent => Err(Fault::new(
@@ -93,7 +94,7 @@ pub(crate) async fn results(
     source: &str,
     restore: &str,
 ) -> Seen<Value> {
-    let key = format!("{source}/restores/{restore}/restore-{restore}-resource-list.json.gz");
+    let key = restore_file(source, restore, "resource-list.json.gz");
     json(cx, repository, &key).await
 }
 
@@ -107,12 +108,6 @@ pub(crate) async fn json(cx: &Context, repository: &str, key: &str) -> Seen<Valu
         Seen::Absent => Seen::Absent,
         Seen::Unknown(why) => Seen::Unknown(why),
     }
-}
-
-fn unzip(json: &[u8]) -> io::Result<Value> {
-    Ok(serde_json::from_str(&io::read_to_string(GzDecoder::new(
-        json,
-    ))?)?)
 }
 
 fn unpack(archive: &[u8], volume_backups: Vec<Value>) -> io::Result<Contents> {

@@ -35,6 +35,7 @@ fn folder_of(name: &syn::Ident) -> Option<&'static str> {
         "farshore_ramen_api" => "crates/ramen/api",
         "farshore_site_recovery_api" => "crates/site-recovery/api",
         "farshore_testudo_api" => "crates/testudo/api",
+        "farshore_velero" => "crates/velero",
         _ => return None,
     })
 }

@@ -2,7 +2,6 @@
 
 use farshore_common::object::{items, text};
 use farshore_common::text::{line, shell};
-use farshore_testudo_api::velero;
 use serde_json::Value;
 
 /// Messages that are quoted. The others are counted.
@@ -123,7 +122,7 @@ fn without_secret(message: String) -> String {
 /// The command that shows all that Velero reports about a `backup` or a `restore`.
 pub fn describe_command(cluster: &str, namespace: &str, kind: &str, name: &str) -> String {
     let place = match namespace {
-        velero::NAMESPACE => String::new(),
+        crate::NAMESPACE => String::new(),
         other => format!(" -n {}", shell(other)),
     };
     format!(

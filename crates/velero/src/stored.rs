@@ -1,0 +1,64 @@
+//! Velero's files in a bucket, and the import of a stored backup, which Velero's own sync would do up to a minute later.
+//!
+//! Velero never runs an object that is created with a final phase. It deletes a Backup with the label of a location if its
+//! listing of the bucket lacks it, although that listing may be older than the Backup. So an import has no such label.
+
+use std::io;
+
+use farshore_common::kind::Kind;
+use farshore_common::object::name;
+use flate2::read::GzDecoder;
+use serde_json::{Value, json};
+
+use crate::kinds;
+
+/// Label of a Backup: its BackupStorageLocation.
+pub const STORAGE_LOCATION: &str = "velero.io/storage-location";
+/// The file of a backup that holds its Backup object.
+pub const BACKUP_OBJECT: &str = "velero-backup.json";
+
+/// Key of one file of a backup, below the prefix of its location.
+pub fn backup_file(prefix: &str, backup: &str, file: &str) -> String {
+    format!("{prefix}/backups/{backup}/{file}")
+}
+
+/// Key of the file `results` or `resource-list` of a restore.
+pub fn restore_file(prefix: &str, restore: &str, file: &str) -> String {
+    format!("{prefix}/restores/{restore}/restore-{restore}-{file}")
+}
+
+/// Decodes one of Velero's compressed JSON files.
+pub fn unzip(json: &[u8]) -> io::Result<Value> {
+    Ok(serde_json::from_str(&io::read_to_string(GzDecoder::new(
+        json,
+    ))?)?)
+}
+
+/// The Backup to create from a stored one, on a cluster that sees the bucket through `location`.
+pub fn import(stored: &Value, location: &str) -> Value {
+    let mut backup = portable(stored, kinds::BACKUP);
+    backup["spec"]["storageLocation"] = json!(location);
+    if let Some(labels) = backup["metadata"]["labels"].as_object_mut() {
+        labels.remove(STORAGE_LOCATION);
+    }
+    backup
+}
+
+/// An object without the metadata that belongs to its cluster. Velero stores some objects without their kind.
+pub fn portable(stored: &Value, kind: Kind) -> Value {
+    let kept = |field: &str| {
+        json!(
+            stored["metadata"][field]
+                .as_object()
+                .cloned()
+                .unwrap_or_default()
+        )
+    };
+    json!({
+        "apiVersion": kind.api_version,
+        "kind": kind.kind,
+        "metadata": {"name": name(stored), "labels": kept("labels"), "annotations": kept("annotations")},
+        "spec": stored["spec"],
+        "status": stored["status"],
+    })
+}
