@@ -17,6 +17,11 @@ config:
   ramenOpsNamespace: ramen-ops
   # Whether a PVC that is deleted or no longer selected leaves protection. When off, a GitOps mistake cannot delete a volume.
   volumeUnprotectionEnabled: false
+  kubeObjectProtection:
+    # Whether no resources are captured or restored. The operator then gets no permissions for Velero or for hooks.
+    disabled: false
+    # Velero's namespace. To give Velero a Secret of your own there, set veleroNamespaceSecretKeyRef in a profile.
+    veleroNamespaceName: velero
 # Log filter, as in RUST_LOG.
 logLevel: info
 resources:

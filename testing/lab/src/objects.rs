@@ -44,7 +44,7 @@ const KINDS: [(&str, &str, bool, &str); 40] = [
     ("testudo.softcdata.com", "v1", true, "StorageRepository DisasterPolicy DisasterInstance DataSync ResourceSync \
         AppBackup AppRestore DisasterOperation DisasterDrill DisasterGroup BackupRestoreStatistics \
         OperatorRuntimeConfig BackupPolicy DisasterBackup DisasterJob"),
-    ("ramendr.openshift.io", "v1alpha1", true, "DRPlacementControl VolumeReplicationGroup"),
+    ("ramendr.openshift.io", "v1alpha1", true, "DRPlacementControl VolumeReplicationGroup Recipe"),
     ("ramendr.openshift.io", "v1alpha1", false, "DRPolicy DRCluster DRClusterConfig DRGlobalGroup MaintenanceMode \
         ProtectedVolumeReplicationGroupList"),
     ("replication.storage.openshift.io", "v1alpha1", true, "VolumeReplication VolumeGroupReplication"),

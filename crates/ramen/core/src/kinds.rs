@@ -6,6 +6,8 @@ use farshore_common::kinds;
 kinds! {
     VRG = "ramendr.openshift.io/v1alpha1" "VolumeReplicationGroup" "volumereplicationgroups";
     DR_CLUSTER_CONFIG = "ramendr.openshift.io/v1alpha1" "DRClusterConfig" "drclusterconfigs";
+    RECIPE = "ramendr.openshift.io/v1alpha1" "Recipe" "recipes";
+    REPLICA_SET = "apps/v1" "ReplicaSet" "replicasets";
     MAINTENANCE_MODE = "ramendr.openshift.io/v1alpha1" "MaintenanceMode" "maintenancemodes";
     VR = "replication.storage.openshift.io/v1alpha1" "VolumeReplication" "volumereplications";
     VR_CLASS = "replication.storage.openshift.io/v1alpha1" "VolumeReplicationClass" "volumereplicationclasses";

@@ -6,13 +6,18 @@
 //! Applications of one global group agree three times: their DRPCs on the action (`drpc::consensus`), their VRGs on the state, and
 //! then that no PVC is in use (both in `vrg::global`).
 
+pub mod cidrs;
 pub mod cluster;
+pub mod cluster_config;
+pub mod crds;
 pub mod drpc;
+pub mod fence;
 pub mod group;
 pub mod kinds;
 pub mod lateness;
 pub mod peer_classes;
 pub mod policy;
+pub mod recipe;
 mod report;
 pub mod stored;
 pub mod vrg;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use farshore_lab::lab::{Lab, LabOptions, STORE_ACCESS_KEY, apply, namespace, secret};
-use farshore_lab::objects::{Objects, items};
+use farshore_lab::objects::{Objects, items, text};
 use farshore_lab::processes::account_token;
 use farshore_lab::simulators::apps::Apps;
 use farshore_lab::topology::CLUSTERS;
@@ -14,7 +14,7 @@ use farshore_velero_sim::S3;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::{Options, Ramen, programs};
+use super::{Kubelets, Options, Ramen, programs_with};
 use crate::knobs::Setting;
 use crate::simulators::Site;
 use crate::{Array, BUCKET, NAMESPACE, Oracle, SITES, Transport, classes, crds};
@@ -36,7 +36,8 @@ impl Ramen {
         };
         let apps = |site| Some(Apps::with(array.driver(site)));
         let mut lab = Lab::start(lab, &apps, shutdown.clone()).await?;
-        lab.processes.add(programs());
+        let kubelets = Kubelets::default();
+        lab.processes.add(programs_with(kubelets.clone()));
         tokio::spawn(shutdown.run_until_cancelled_owned(array.clone().run()));
         kinds(&lab, &options).await?;
         let setting = Arc::<Setting>::default();
@@ -50,6 +51,7 @@ impl Ramen {
             shutdown: lab.shutdown.clone(),
         };
         let (mut stores, mut profiles) = (BTreeMap::new(), Vec::new());
+        let mut endpoints = BTreeMap::new();
         for name in SITES {
             let names = if options.metro {
                 &[classes::METRO][..]
@@ -64,6 +66,7 @@ impl Ramen {
             lab.apply_each(name, &manifests).await?;
             site(&lab, name).start_storage_and_gitops();
             let (store, profile) = store(&mut lab, name).await?;
+            endpoints.insert(text(&profile["s3CompatibleEndpoint"]).into(), store.clone());
             stores.insert(name, store);
             profiles.push(profile);
         }
@@ -75,7 +78,7 @@ impl Ramen {
             lab.until_all("hub", "ManagedCluster", "ManagedClusterJoined")
                 .await?;
         }
-        let oracle = Oracle::start(&lab, array.clone());
+        let oracle = Oracle::start(&lab, array.clone(), stores.clone());
         if options.operators {
             operators(&lab, &options, profiles).await?;
         }
@@ -86,7 +89,13 @@ impl Ramen {
             oracle,
             stores,
             setting,
+            endpoints,
+            veleros: Default::default(),
+            kubelets,
         });
+        for site in SITES.iter().filter(|_| ramen.options.velero) {
+            ramen.install_velero(&lab, site).await?;
+        }
         Ok((lab.with_plugin(ramen.clone()), ramen))
     }
 }

@@ -1,24 +1,32 @@
 //! Ramen's part of a running lab.
 
 mod install;
+mod kubelet;
+mod velero;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use farshore_lab::lab::Plugin;
 use farshore_lab::processes::Program;
 use farshore_lab::recording::Recording;
 use farshore_ramen_api::meta::{CLUSTER_IMAGE, HUB_IMAGE};
-use farshore_velero_sim::S3;
+use farshore_velero_sim::{S3, Velero};
+use kubelet::Kubelets;
 
 use crate::knobs::Setting;
 use crate::{Array, Knobs, Oracle, SITES, Transport, Vendor};
 
 /// Ramen's programs.
 pub fn programs() -> [Program; 2] {
+    programs_with(Kubelets::default())
+}
+
+fn programs_with(kubelets: Kubelets) -> [Program; 2] {
     [
         Program::new(HUB_IMAGE, |process, _| farshore_ramen::hub(process)),
-        Program::new(CLUSTER_IMAGE, |process, _| {
+        Program::new(CLUSTER_IMAGE, move |mut process, cluster| {
+            process.client = kubelets.behind(process.client, cluster);
             farshore_ramen::dr_cluster(process)
         }),
     ]
@@ -31,10 +39,12 @@ pub struct Options {
     pub transport: Transport,
     /// Whether the charts are installed. Ramen's kinds are served either way.
     pub operators: bool,
-    /// Whether the sites have the metro class in place of the regional ones: a DRPolicy cannot have peers of both sorts.
+    /// Whether the sites have the metro class in place of the regional ones.
     pub metro: bool,
     /// `volumeUnprotectionEnabled` of the operators' configuration.
     pub volume_unprotection: bool,
+    /// Whether both sites have Velero from the start.
+    pub velero: bool,
 }
 
 impl Default for Options {
@@ -44,6 +54,7 @@ impl Default for Options {
             operators: true,
             metro: false,
             volume_unprotection: true,
+            velero: false,
         }
     }
 }
@@ -58,12 +69,21 @@ pub struct Ramen {
     pub oracle: Arc<Oracle>,
     stores: BTreeMap<&'static str, S3>,
     setting: Arc<Setting>,
+    /// The URL of each store.
+    endpoints: BTreeMap<String, S3>,
+    veleros: Mutex<BTreeMap<String, Velero>>,
+    kubelets: Kubelets,
 }
 
 impl Ramen {
     /// The object store on a site, which is the profile `s3-<site>`.
     pub fn store(&self, site: &str) -> &S3 {
         &self.stores[site]
+    }
+
+    /// The commands that hooks have run on a site, in order.
+    pub fn commands(&self, site: &str) -> Vec<String> {
+        self.kubelets.commands(site)
     }
 
     /// Turns knobs of the simulators, which look at everything again.
@@ -102,6 +122,11 @@ impl Plugin for Ramen {
 
     fn set_site(&self, cluster: &str, up: bool) {
         self.array.set_site(cluster, up);
+        match self.velero(cluster) {
+            Some(velero) if up => velero.start(),
+            Some(velero) => velero.stop(),
+            None => {}
+        }
         let failed = self.setting.change(|state| {
             state.set_power(cluster, up);
             state.store_failed.get(cluster) == Some(&true)

@@ -1,0 +1,176 @@
+//! kubeObjectProtection: the resources of an application that is not deployed from Git.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Annotation of a DRPC or VRG: "true" turns on a `kubeObjectProtection` that release 0.1.0 has ignored.
+pub const ENABLE: &str = "ramendr.openshift.io/enable-kube-object-protection";
+
+/// Captures the resources of an application with Velero, and restores them after a failover or relocation.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct KubeObjectProtection {
+    /// Time between two captures, such as `10m`. 5 minutes by default.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub capture_interval: String,
+    /// A Recipe on the primary cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recipe_ref: Option<RecipeRef>,
+    /// Values for `$NAME` and `${NAME}` in the Recipe.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub recipe_parameters: BTreeMap<String, Vec<String>>,
+    /// Selects the resources, unless a Recipe has groups for them. All by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kube_object_selector: Option<LabelSelector>,
+}
+
+/// Names a Recipe.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RecipeRef {
+    /// Its namespace. By default, that of the VRG.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub namespace: String,
+    /// Its name.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub name: String,
+}
+
+/// What the operator must remember of captures and restores.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Progress {
+    /// Whether anything has been created for kubeObjectProtection.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub started: bool,
+    /// Checksum of the kubeObjectProtection that release 0.1.0 has ignored.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub ignored_spec: String,
+    /// Checksum of the workflows with which this cluster made the last capture.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub captured_plan: String,
+    /// Errors that the last complete workflow tolerated.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// Hooks that may have left pods quiesced.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_reverted: Vec<String>,
+    /// The workflow that is running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<Run>,
+    /// The last workflow, if it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Failure>,
+}
+
+/// One run of a workflow. A step is recorded before it starts, so that no command runs twice.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Run {
+    /// Whether it is a restore, not a capture.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restores: bool,
+    /// Number of the capture.
+    #[serde(default)]
+    pub number: i64,
+    /// When it started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_time: Option<Time>,
+    /// The VRG's generation at that time.
+    #[serde(default)]
+    pub start_generation: i64,
+    /// spec.kubeObjectProtection at that time.
+    #[serde(default)]
+    pub spec: KubeObjectProtection,
+    /// Checksum of the workflows at that time.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub plan: String,
+    /// Position in the workflow, from 1. At 0, what earlier runs have left is deleted.
+    #[serde(default)]
+    pub step: i64,
+    /// When the current step or inverse operation started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step_start_time: Option<Time>,
+    /// Positions of the steps whose failure was tolerated.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_steps: Vec<i64>,
+    /// The inverse operations to run if the workflow fails.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inverse_ops: Vec<String>,
+    /// The inverse operations to run now.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reverting: Vec<String>,
+    /// Hooks that may have left pods quiesced.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_reverted: Vec<String>,
+    /// Errors that were tolerated.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// The last error of a hook.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub hook_error: String,
+    /// Why the workflow fails.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub error: String,
+}
+
+/// A workflow that failed.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Failure {
+    /// Why it failed.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub message: String,
+    /// When it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: Option<Time>,
+    /// Number of consecutive failures.
+    #[serde(default)]
+    pub count: i64,
+    /// Checksum of the workflows. Changed ones are tried at once.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub plan: String,
+}
+
+/// The keys of RamenConfig that concern kubeObjectProtection.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Config {
+    /// The operator's settings.
+    pub kube_object_protection: Settings,
+    /// The object stores.
+    pub s3_store_profiles: Vec<Profile>,
+}
+
+/// `kubeObjectProtection` of RamenConfig.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Settings {
+    /// Whether nothing is captured or restored on this cluster.
+    pub disabled: bool,
+    /// Velero's namespace; `velero` when empty.
+    pub velero_namespace_name: String,
+}
+
+/// How Velero reaches one bucket.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Profile {
+    /// Name of the S3 profile.
+    pub s3_profile_name: String,
+    /// An AWS credentials file in Velero's namespace. Without it, the operator writes one.
+    pub velero_namespace_secret_key_ref: Option<SecretKey>,
+}
+
+/// One key of a Secret.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default)]
+pub struct SecretKey {
+    /// Name of the Secret.
+    pub name: String,
+    /// The key.
+    pub key: String,
+}

@@ -1,0 +1,378 @@
+//! An application without PVCs, with stores and a Velero that do at once what they are asked.
+
+use farshore_common::Seen;
+use farshore_common::object::name;
+use farshore_ramen_api::VolumeReplicationGroup;
+use farshore_ramen_api::conditions::UNSUPPORTED;
+use farshore_ramen_api::config::{RamenConfig, S3Profile};
+
+use super::super::{Observed, decide};
+use super::*;
+use crate::vrg;
+
+struct World {
+    o: Observed,
+    now: Timestamp,
+    /// Hooks that were started, and folders that were emptied.
+    log: Vec<String>,
+    /// Hooks and Backups with one of these in their name fail.
+    failing: Vec<&'static str>,
+    /// Whether a write of the VRG to the store is lost.
+    store_lags: bool,
+}
+
+fn recipe(fail_on: &str) -> Value {
+    let ops = json!([{"name": "lock", "command": "a", "inverseOp": "unlock"}, {"name": "unlock", "command": "b", "inverseOp": "lock"}]);
+    json!({"spec": {
+        "groups": [{"name": "main", "type": "resource"}, {"name": "extra", "type": "resource", "essential": false}],
+        "hooks": [{"name": "db", "namespace": "shop", "type": "exec", "nameSelector": "db", "ops": ops}],
+        "workflows": [{"name": "backup", "failOn": fail_on, "sequence": [{"hook": "db/lock"}, {"group": "main"}, {"group": "extra"}, {"hook": "db/unlock"}]}],
+    }})
+}
+
+impl World {
+    fn new(recipe: Value) -> Self {
+        let vrg: VolumeReplicationGroup = serde_json::from_value(json!({
+            "metadata": {"namespace": "shop", "name": "app", "generation": 1},
+            "spec": {"pvcSelector": {}, "replicationState": "primary", "s3Profiles": ["s3"], "sync": {}, "kubeObjectProtection": {"recipeRef": {"name": "r"}}},
+        }))
+        .unwrap();
+        let config = RamenConfig {
+            s3_store_profiles: vec![S3Profile {
+                s3_profile_name: "s3".into(),
+                ..S3Profile::default()
+            }],
+            ..RamenConfig::default()
+        };
+        let mut o = Observed::new(vrg, "ramen-system", config);
+        o.stores = vec![("s3".into(), Seen::Absent)];
+        o.kube_objects.recipe = Seen::Present(recipe);
+        o.kube_objects.locations = Seen::Present(Vec::new());
+        Self {
+            o,
+            now: "2026-01-01T00:00:00Z".parse().unwrap(),
+            log: Vec::new(),
+            failing: Vec::new(),
+            store_lags: false,
+        }
+    }
+
+    fn reconcile(&mut self) {
+        self.o.plan_kube_objects();
+        let decision = decide(&self.o, self.now);
+        (self.o.vrg.status, self.o.added) = (Some(decision.status), decision.added);
+        for step in decision.steps {
+            match step {
+                vrg::Step::Store(_, stored) if !self.store_lags => {
+                    self.o.stores[0].1 = Seen::Present(*stored)
+                }
+                vrg::Step::KubeObjects(step) => self.act(step),
+                _ => {}
+            }
+        }
+    }
+
+    fn act(&mut self, step: Step) {
+        let k = &mut self.o.kube_objects;
+        let fails = |name: &str| self.failing.iter().any(|part| name.contains(part));
+        match (step, &mut k.locations) {
+            (Step::Write(Write::Create(_, mut location)), Seen::Present(all)) => {
+                location["status"] = json!({"phase": "Available"});
+                all.push(location);
+            }
+            (Step::Write(Write::Delete(_, gone)), _) => {
+                k.backups.retain(|backup| name(backup) != name(&gone))
+            }
+            (Step::Start(key, task), _) => {
+                let mut result = Ok(None);
+                match task {
+                    Task::Clear { prefix, .. } => {
+                        self.log.push(prefix.replace("shop/app/kube-objects/", ""))
+                    }
+                    Task::Hook(name, _) => {
+                        result = if fails(&name) {
+                            Err("exit 1".into())
+                        } else {
+                            result
+                        };
+                        self.log.push(name);
+                    }
+                    Task::Create(_, all) => k.backups.extend(all.into_iter().map(|mut backup| {
+                        let failed = json!({"phase": "Failed", "failureReason": "disk full"});
+                        backup["status"] = if fails(name(&backup)) {
+                            failed
+                        } else {
+                            json!({"phase": "Completed"})
+                        };
+                        backup
+                    })),
+                    _ => {}
+                }
+                k.attempt = Some((key, Attempt::Done(result)));
+            }
+            _ => {}
+        }
+    }
+
+    /// Lets time pass, and returns what is done then.
+    fn after(&mut self, seconds: i64) -> String {
+        self.now += SignedDuration::from_secs(seconds);
+        (0..20).for_each(|_| self.reconcile());
+        std::mem::take(&mut self.log).join(" ")
+    }
+
+    fn until_locked(&mut self) {
+        (0..20).for_each(|_| {
+            if !self.log.contains(&"db/lock".into()) {
+                self.reconcile()
+            }
+        });
+        self.log.clear();
+    }
+
+    fn number(&self) -> Option<i64> {
+        last_capture(&self.o.added).map(|capture| capture.number)
+    }
+
+    #[track_caller]
+    fn reports(&self, type_: &str, start: &str, part: &str) {
+        let found =
+            conditions::get(&self.o.vrg.status.as_ref().unwrap().conditions, type_).unwrap();
+        let said = format!("{}/{} {}", found.status, found.reason, found.message);
+        assert!(said.starts_with(start) && said.contains(part), "{said}");
+    }
+}
+
+#[test]
+fn captures_alternate_and_a_failure_never_touches_the_last_one() {
+    let mut world = World::new(recipe("any-error"));
+    assert_eq!(world.after(0), "1/ db/lock db/unlock");
+    world.reports(KUBE_OBJECTS_PROTECTED, "True", "");
+    world.reports(HOOKS_READY, "True/HookExecuted", "");
+    assert_eq!(world.after(299), "");
+    world.failing = vec!["main"];
+    assert_eq!(world.after(1), "0/ db/lock db/unlock");
+    world.reports(
+        KUBE_OBJECTS_PROTECTED,
+        "False/KubeObjectsCaptureError",
+        "shop--app--0--main--s3 is Failed: disk full",
+    );
+    assert_eq!((world.after(9), world.number()), (String::new(), Some(1)));
+    world.failing.clear();
+    assert_eq!(
+        (world.after(1), world.number()),
+        ("0/ db/lock db/unlock".into(), Some(0))
+    );
+}
+
+#[test]
+fn a_routine_capture_leaves_every_condition_true() {
+    let mut world = World::new(recipe("any-error"));
+    world.after(0);
+    world.now += SignedDuration::from_mins(5);
+    for _ in 0..20 {
+        world.reconcile();
+        world.reports(KUBE_OBJECTS_PROTECTED, "True", "");
+        world.reports(CLUSTER_DATA_PROTECTED, "True", "");
+    }
+    assert_eq!(world.number(), Some(0));
+}
+
+#[test]
+fn a_folder_is_not_emptied_while_a_store_still_names_it() {
+    let mut world = World::new(recipe("any-error"));
+    world.after(0);
+    world.store_lags = true;
+    assert_eq!(world.after(300), "0/ db/lock db/unlock");
+    assert_eq!(world.after(1000), "");
+    world.reports(KUBE_OBJECTS_PROTECTED, "False/Stale", "S3 profile s3");
+}
+
+#[test]
+fn a_restart_repeats_no_command_and_runs_the_inverse() {
+    let mut world = World::new(recipe("any-error"));
+    world.until_locked();
+    world.o.kube_objects.attempt = None;
+    assert_eq!(world.after(0), "db/unlock");
+    world.reports(HOOKS_READY, "False/HookFailed", "the operator restarted");
+}
+
+#[test]
+fn the_inverse_runs_when_the_field_is_removed_or_the_vrg_is_demoted() {
+    let changes: [fn(&mut VolumeReplicationGroup); 3] = [
+        |vrg| vrg.spec.kube_object_protection = None,
+        |vrg| vrg.spec.replication_state = "secondary".into(),
+        |vrg| vrg.metadata.deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH)),
+    ];
+    for change in changes {
+        let mut world = World::new(recipe("any-error"));
+        world.until_locked();
+        change(&mut world.o.vrg);
+        assert_eq!((world.after(0), world.number()), ("db/unlock".into(), None));
+    }
+}
+
+#[test]
+fn pods_that_may_be_left_quiesced_are_reported() {
+    let mut world = World::new(recipe("any-error"));
+    world.failing = vec!["unlock"];
+    assert_eq!(world.after(0), "1/ db/lock db/unlock db/unlock");
+    world.reports(
+        HOOKS_READY,
+        "False/HookNotReverted",
+        "db/unlock failed: exit 1",
+    );
+    world.reports(KUBE_OBJECTS_PROTECTED, "False", "may be left quiesced");
+    world.failing.clear();
+    world.after(10);
+    world.reports(HOOKS_READY, "True", "");
+
+    let mut without = recipe("any-error");
+    without["spec"]["hooks"][0]["ops"][0]["inverseOp"] = json!("");
+    let mut world = World::new(without);
+    world.failing = vec!["main"];
+    assert_eq!(world.after(0), "1/ db/lock");
+    world.reports(
+        HOOKS_READY,
+        "False/HookNotReverted",
+        "db/unlock was skipped",
+    );
+}
+
+#[test]
+fn fail_on_decides_which_failures_count() {
+    for (fail_on, failing, captured) in [
+        ("any-error", &["extra"][..], false),
+        ("essential-error", &["extra"], true),
+        ("essential-error", &["main"], false),
+        ("full-error", &["main"], true),
+        ("full-error", &["main", "extra"], false),
+    ] {
+        let mut world = World::new(recipe(fail_on));
+        world.failing = failing.into();
+        assert_eq!(world.after(0), "1/ db/lock db/unlock");
+        assert_eq!(world.number().is_some(), captured, "{fail_on} {failing:?}");
+        world.reports(
+            KUBE_OBJECTS_PROTECTED,
+            if captured { "True" } else { "False" },
+            "disk full",
+        );
+    }
+}
+
+#[test]
+fn a_relocation_waits_for_a_last_capture() {
+    let mut world = World::new(recipe("any-error"));
+    world.after(0);
+    (
+        world.o.vrg.spec.prepare_for_final_sync,
+        world.o.vrg.metadata.generation,
+    ) = (true, Some(2));
+    world.failing = vec!["main"];
+    let prepared = |world: &World| {
+        world
+            .o
+            .vrg
+            .status
+            .as_ref()
+            .unwrap()
+            .prepare_for_final_sync_complete
+    };
+    world.after(1);
+    assert!(!prepared(&world));
+    world.failing.clear();
+    world.after(10);
+    assert!(prepared(&world) && world.number() == Some(0));
+    assert_eq!(world.after(1000), "");
+}
+
+#[test]
+fn an_upgrade_turns_nothing_on_but_an_edit_or_the_annotation_does() {
+    let changes: [fn(&mut VolumeReplicationGroup); 2] = [
+        |vrg| vrg.metadata.annotations = Some([(ENABLE.into(), "true".into())].into()),
+        |vrg| {
+            drop(
+                vrg.spec
+                    .kube_object_protection
+                    .as_mut()
+                    .unwrap()
+                    .0
+                    .insert("captureInterval".into(), json!("1h")),
+            )
+        },
+    ];
+    for change in changes {
+        let mut world = World::new(recipe("any-error"));
+        let old = &mut world.o.vrg.status.get_or_insert_default().conditions;
+        conditions::set(
+            old,
+            UNSUPPORTED,
+            true.into(),
+            "FieldsIgnored",
+            "",
+            Some(1),
+            world.now,
+        );
+        assert_eq!(world.after(0), "");
+        world.o.vrg.metadata.generation = Some(2);
+        assert_eq!(world.after(600), "");
+        world.reports(KUBE_OBJECTS_PROTECTED, "False/NotEnabled", ENABLE);
+        change(&mut world.o.vrg);
+        assert_eq!(world.after(0), "1/ db/lock db/unlock");
+    }
+}
+
+#[test]
+fn nothing_runs_while_the_crd_drops_the_record() {
+    let mut world = World::new(recipe("any-error"));
+    for _ in 0..20 {
+        world.reconcile();
+        world.o.added = Default::default();
+    }
+    assert!(world.log.is_empty());
+    world.reports(
+        KUBE_OBJECTS_PROTECTED,
+        "False",
+        "charts/ramen-dr-cluster/crds",
+    );
+}
+
+#[test]
+fn a_new_primary_captures_nothing_before_it_has_restored() {
+    let mut world = World::new(recipe("any-error"));
+    world.o.vrg.spec.action = Some(farshore_ramen_api::Action::Failover);
+    assert_eq!(world.after(0), "");
+    world.reports(KUBE_OBJECTS_READY, "False/Error", "has a capture");
+}
+
+#[test]
+fn the_settings_choose_the_namespace_the_credential_and_the_ca() {
+    let mut world = World::new(recipe("any-error"));
+    world.o.config.s3_store_profiles[0].ca_certificates = Some("Q0E=".into());
+    world.o.kube_objects.config = serde_json::from_value(json!({
+        "kubeObjectProtection": {"veleroNamespaceName": "oadp"},
+        "s3StoreProfiles": [{"s3ProfileName": "s3", "veleroNamespaceSecretKeyRef": {"name": "own", "key": "cloud"}}],
+    }))
+    .unwrap();
+    world.after(0);
+    let location = &world.o.kube_objects.locations.present().unwrap()[0];
+    assert_eq!(
+        farshore_common::object::path(location),
+        "oadp/shop--app--0----s3"
+    );
+    assert_eq!(
+        location["spec"]["credential"],
+        json!({"name": "own", "key": "cloud"})
+    );
+    assert_eq!(
+        location["spec"]["objectStorage"],
+        json!({"bucket": "", "prefix": "shop/app/kube-objects/0/velero/", "caCert": "Q0E="})
+    );
+    world.o.kube_objects.config.kube_object_protection.disabled = true;
+    assert_eq!(world.after(600), "");
+    world.reports(
+        KUBE_OBJECTS_PROTECTED,
+        "False/Disabled",
+        "kubeObjectProtection.disabled",
+    );
+}

@@ -1,0 +1,446 @@
+//! Reads and writes for `kubeObjectProtection`. A failure here is reported by the next decision, and fails no reconcile.
+
+mod exec;
+mod hook;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_common::object::{label, name, namespace, phase, text};
+use farshore_common::{Seen, meta};
+use farshore_ramen_api::config::CLUSTER;
+use farshore_ramen_api::meta::labels::CREATED_BY_RAMEN;
+use farshore_ramen_core::Write;
+use farshore_ramen_core::kinds::{CONFIG_MAP, JOB, RECIPE, SECRET, VRG};
+use farshore_ramen_core::recipe::hook::HOOK_NAME;
+use farshore_ramen_core::vrg::kube_objects::{
+    Attempt, CREDENTIAL_KEY, Source, Step, Task, credential_secret,
+};
+use farshore_ramen_core::vrg::{self, Observed};
+use farshore_runtime::frame::{Frame, lock};
+use farshore_velero::kinds::{BACKUP, BACKUP_STORAGE_LOCATION, RESTORE};
+use farshore_velero::location::{credentials_file, is_valid_key};
+use farshore_velero::{COMPLETED, stored};
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+
+use super::{Context, NAME};
+use crate::shared;
+
+/// Label of the Secrets that this operator has written. Others of the same name are left alone.
+const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
+
+/// What is remembered between two reconciles of each VRG. The decision copes with its loss.
+pub(super) struct Tasks {
+    /// Belongs to no reconcile, so its reads are live.
+    frame: Frame,
+    by_uid: Mutex<BTreeMap<String, Memory>>,
+}
+
+#[derive(Default)]
+struct Memory {
+    attempt: Arc<Mutex<Option<(String, Attempt)>>>,
+    error: Option<String>,
+    /// Dropping it stops the hook, so none outlives the process's Lease.
+    hook: JoinSet<()>,
+}
+
+impl Tasks {
+    pub fn new(frame: &Frame) -> Self {
+        Self {
+            frame: frame.clone(),
+            by_uid: Mutex::default(),
+        }
+    }
+
+    fn of<T>(&self, o: &Observed, access: impl FnOnce(&mut Memory) -> T) -> T {
+        access(
+            lock(&self.by_uid)
+                .entry(o.vrg.metadata.uid.clone().unwrap_or_default())
+                .or_default(),
+        )
+    }
+
+    /// For a VRG that is gone.
+    fn forget(&self, o: &Observed) {
+        lock(&self.by_uid).remove(o.vrg.metadata.uid.as_deref().unwrap_or_default());
+    }
+}
+
+/// Fills in [`Observed::kube_objects`].
+pub(super) async fn observe(cx: &Context, o: &mut Observed) -> crate::Result<()> {
+    if !o.uses_kube_objects() {
+        return Ok(());
+    }
+    let frame = &cx.frame;
+    // Before Velero's objects, which must not be older than the task that made them.
+    let remembered = cx.state.tasks.of(o, |memory| {
+        (lock(&memory.attempt).clone(), memory.error.clone())
+    });
+    (o.kube_objects.attempt, o.kube_objects.error) = remembered;
+    o.kube_objects.config = shared::config(frame, CLUSTER).await?;
+    let exclusions = frame
+        .local::<Value>(CONFIG_MAP, &o.operator_namespace)
+        .get("default-excluded-resources")
+        .await?;
+    o.kube_objects.excluded =
+        exclusions.and_then(|map| map["data"]["resources"].as_str().map(Into::into));
+    if let Some((namespace, named)) = o.recipe_ref() {
+        o.kube_objects.recipe = match frame
+            .local::<Value>(RECIPE, &namespace)
+            .look_if_served("")
+            .await
+        {
+            Seen::Present(all) => all
+                .into_iter()
+                .find(|recipe| name(recipe) == named)
+                .map_or(Seen::Absent, Seen::Present),
+            Seen::Absent => Seen::Unknown(
+                "the CRD of Recipe is not installed; apply charts/ramen-dr-cluster/crds".into(),
+            ),
+            Seen::Unknown(cause) => Seen::Unknown(cause),
+        };
+    }
+    o.plan_kube_objects();
+    let Some(owned) = o.owned() else {
+        return Ok(());
+    };
+    // Velero writes to a location every minute, and to a request for each few objects.
+    let velero = |kind| {
+        frame
+            .local::<Value>(kind, "")
+            .wake_on(&["/spec", "/status/phase"])
+    };
+    let k = &mut o.kube_objects;
+    k.locations = velero(BACKUP_STORAGE_LOCATION).look_if_served(&owned).await;
+    if k.locations.present().is_some() {
+        match (
+            velero(BACKUP).list(&owned).await,
+            velero(RESTORE).list(&owned).await,
+        ) {
+            (Ok(backups), Ok(restores)) => (k.backups, k.restores) = (backups, restores),
+            (Err(error), _) | (_, Err(error)) => k.locations = Seen::Unknown(error.into()),
+        }
+    }
+    for (request, profile, key) in o.result_files() {
+        if let Ok(Ok(results)) = file(cx, o, &profile, &key)
+            .await
+            .map(|file| stored::unzip(&file))
+        {
+            o.kube_objects.results.insert(request, results);
+        }
+    }
+    Ok(())
+}
+
+/// Carries out the steps. One that fails does not keep the others from being tried.
+pub(super) async fn act(cx: &Context, o: &Observed, steps: &[vrg::Step]) {
+    if !o.uses_kube_objects() {
+        return;
+    }
+    let mut error = None;
+    for step in steps {
+        let vrg::Step::KubeObjects(step) = step else {
+            continue;
+        };
+        cx.frame.confirm().await;
+        let done = match step {
+            // It was just found missing, so one that exists is somebody else's.
+            Step::Write(Write::Create(kind, object)) => {
+                let created = cx
+                    .frame
+                    .local::<Value>(*kind, namespace(object))
+                    .create_new(object)
+                    .await;
+                created.map(drop).map_err(|error| error.to_string())
+            }
+            // Velero writes to its objects all the time, and the next decision sees that.
+            Step::Write(write) => shared::write(&cx.frame, write).await.or_else(|error| {
+                if error.is_conflict() {
+                    Ok(())
+                } else {
+                    Err(error.to_string())
+                }
+            }),
+            Step::Credential(profile) => credential(cx, o, profile).await,
+            Step::CopyRecipe {
+                profiles,
+                key,
+                metadata,
+            } => copy_recipe(cx, o, profiles, key, metadata).await,
+            Step::Start(key, task) => {
+                start(cx, o, key, task).await;
+                Ok(())
+            }
+        };
+        error = error.or(done.err());
+    }
+    if steps.contains(&vrg::Step::RemoveFinalizer) {
+        cx.state.tasks.forget(o);
+    } else if cx.state.tasks.of(o, |memory| {
+        std::mem::replace(&mut memory.error, error.clone())
+    }) != error
+    {
+        let (namespace, name) = meta::namespace_and_name(&o.vrg.metadata);
+        cx.frame.wake(VRG.kind, namespace, name);
+    }
+}
+
+async fn start(cx: &Context, o: &Observed, key: &str, task: &Task) {
+    let tasks = &cx.state.tasks;
+    let (frame, slot) = (
+        tasks.frame.clone(),
+        tasks.of(o, |memory| memory.attempt.clone()),
+    );
+    let (vrg, own_key) = (o.vrg.metadata.clone(), key.to_owned());
+    let finish = move |result| {
+        let done = Some((own_key, Attempt::Done(result)));
+        // The same failure again waits for the next poll.
+        if std::mem::replace(&mut *lock(&slot), done.clone()) != done {
+            frame.wake(VRG.kind, meta::namespace(&vrg), meta::name(&vrg));
+        }
+    };
+    let done = match task {
+        Task::Hook(name, operation) => {
+            tracing::info!(
+                vrg = meta::path(&o.vrg.metadata),
+                hook = name,
+                "running a hook"
+            );
+            let running = hook::run(
+                tasks.frame.clone(),
+                o.vrg.metadata.clone(),
+                key.into(),
+                (**operation).clone(),
+            );
+            return tasks.of(o, |memory| {
+                *lock(&memory.attempt) = Some((key.into(), Attempt::Running));
+                memory.hook = JoinSet::new();
+                memory
+                    .hook
+                    .spawn(async move { finish(Box::pin(running).await) });
+            });
+        }
+        Task::Clear {
+            profiles,
+            prefix,
+            recipe,
+        } => clear(cx, o, profiles, prefix, recipe.as_ref()).await,
+        Task::Create(kind, manifests) => {
+            let (objects, mut done) = (
+                cx.frame.local::<Value>(*kind, o.kube_objects.namespace()),
+                Ok(()),
+            );
+            for manifest in manifests {
+                done = done.and(objects.create_new(manifest).await.map(drop));
+            }
+            done.map_err(|error| error.to_string())
+        }
+        Task::Import(sources) => import(cx, o, sources).await,
+        Task::Release { profiles, prefix } => {
+            let released = release(&cx.frame.unwatched(), o)
+                .await
+                .map_err(|error| error.to_string());
+            clear(cx, o, profiles, prefix, None).await.and(released)
+        }
+    };
+    finish(done.map(|()| None));
+}
+
+async fn file(cx: &Context, o: &Observed, profile: &str, key: &str) -> Result<Vec<u8>, String> {
+    let read = async { cx.store(&o.config).bucket(profile).await?.get(key).await };
+    match read.await {
+        Ok(Some(bytes)) => Ok(bytes.into()),
+        Ok(None) => Err(format!("S3 profile {profile} has no {key}")),
+        Err(why) => Err(format!("S3 profile {profile} cannot be read: {why}")),
+    }
+}
+
+async fn json_file(cx: &Context, o: &Observed, profile: &str, key: &str) -> Result<Value, String> {
+    let object = serde_json::from_slice::<serde_json::Map<_, _>>(&file(cx, o, profile, key).await?);
+    object
+        .map(Into::into)
+        .map_err(|_| format!("{key} in S3 profile {profile} is corrupt"))
+}
+
+async fn clear(
+    cx: &Context,
+    o: &Observed,
+    profiles: &[String],
+    prefix: &str,
+    recipe: Option<&(String, Value)>,
+) -> Result<(), String> {
+    for profile in profiles {
+        let cleared = async {
+            let bucket = cx.store(&o.config).bucket(profile).await?;
+            for key in bucket.keys(prefix).await? {
+                bucket.delete(&key).await?;
+            }
+            match recipe {
+                Some((key, spec)) => {
+                    bucket
+                        .put(key, json!({"spec": spec}).to_string().into_bytes())
+                        .await
+                }
+                None => Ok(()),
+            }
+        };
+        cleared
+            .await
+            .map_err(|why| format!("emptying {prefix} in S3 profile {profile}: {why}"))?;
+    }
+    Ok(())
+}
+
+async fn import(cx: &Context, o: &Observed, sources: &[Source]) -> Result<(), String> {
+    let mut errors = Vec::new();
+    for Source {
+        profile,
+        key,
+        metadata,
+        location,
+    } in sources
+    {
+        match json_file(cx, o, profile, key).await {
+            Ok(found) if phase(&found) == COMPLETED && found["spec"].is_object() => {
+                let mut backup = stored::import(&found, location);
+                backup["metadata"] = metadata.clone();
+                // Velero would delete an expired one, with its files.
+                backup["status"]["expiration"] = Value::Null;
+                let backups = cx.frame.local::<Value>(BACKUP, namespace(&backup));
+                // The other cluster's Velero may be newer, with fields that this one lacks.
+                return match backups
+                    .create_pruned(&backup)
+                    .await
+                    .map_err(|error| error.to_string())?
+                {
+                    Some(_) => Ok(()),
+                    None => Err(format!(
+                        "Backup {}/{} exists, but does not belong to this VRG",
+                        namespace(&backup),
+                        name(&backup)
+                    )),
+                };
+            }
+            Ok(_) => errors.push(format!(
+                "{key} in S3 profile {profile} is not of a complete backup"
+            )),
+            Err(why) => errors.push(why),
+        }
+    }
+    Err(errors.join("; "))
+}
+
+async fn copy_recipe(
+    cx: &Context,
+    o: &Observed,
+    profiles: &[String],
+    key: &str,
+    metadata: &Value,
+) -> Result<(), String> {
+    let mut errors = Vec::new();
+    for profile in profiles {
+        match json_file(cx, o, profile, key).await {
+            Ok(found) => {
+                let recipe = json!({"apiVersion": RECIPE.api_version, "kind": RECIPE.kind, "metadata": metadata, "spec": found["spec"]});
+                let created = cx
+                    .frame
+                    .local::<Value>(RECIPE, namespace(&recipe))
+                    .create_pruned(&recipe)
+                    .await;
+                return created.map(drop).map_err(|error| error.to_string());
+            }
+            Err(why) => errors.push(why),
+        }
+    }
+    Err(errors.join("; "))
+}
+
+async fn credential(cx: &Context, o: &Observed, profile: &str) -> Result<(), String> {
+    let Some(profile) = o
+        .config
+        .s3_store_profiles
+        .iter()
+        .find(|known| known.s3_profile_name == profile)
+    else {
+        return Ok(());
+    };
+    let (secrets, name) = (
+        cx.frame.local::<Value>(SECRET, o.kube_objects.namespace()),
+        credential_secret(profile),
+    );
+    let live = secrets
+        .get(&name)
+        .await
+        .map_err(|error| error.to_string())?;
+    if live
+        .as_ref()
+        .is_some_and(|live| label(live, MANAGED_BY) != NAME)
+    {
+        return Ok(());
+    }
+    let source = &profile.s3_secret_ref.name;
+    let keys = cx
+        .frame
+        .secret(source, ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"])
+        .await
+        .map_err(|cause| cause.to_string())?;
+    let keys = keys.map(|key| String::from_utf8_lossy(&key).trim().to_owned());
+    if !keys.iter().all(|key| is_valid_key(key)) {
+        return Err(format!(
+            "a key in Secret {}/{source} is empty or contains a line break",
+            o.operator_namespace
+        ));
+    }
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "labels": {MANAGED_BY: NAME, CREATED_BY_RAMEN: "true"}},
+        "data": {CREDENTIAL_KEY: BASE64_STANDARD.encode(credentials_file(&keys))},
+    });
+    let written = match live {
+        None => secrets.create(&secret).await.map(drop),
+        Some(live) if live["data"] != secret["data"] => secrets.merge(&name, &secret).await,
+        Some(_) => Ok(()),
+    };
+    written.map_err(|error| error.to_string())
+}
+
+/// Deletes the VRG's Jobs and copies of Recipes, and the credentials that no location uses any more.
+async fn release(frame: &Frame, o: &Observed) -> crate::Result<()> {
+    let Some(owned) = o.owned() else {
+        return Ok(());
+    };
+    for (kind, selector) in [(JOB, format!("{owned},{HOOK_NAME}")), (RECIPE, owned)] {
+        for object in frame
+            .local::<Value>(kind, "")
+            .list_if_served(&selector)
+            .await?
+        {
+            frame
+                .local::<Value>(kind, namespace(&object))
+                .delete_uid(name(&object), text(&object["metadata"]["uid"]))
+                .await?;
+        }
+    }
+    let velero = o.kube_objects.namespace();
+    let locations = frame
+        .local::<Value>(BACKUP_STORAGE_LOCATION, velero)
+        .list_if_served("")
+        .await?;
+    let secrets = frame.local::<Value>(SECRET, velero);
+    for unused in o.config.s3_store_profiles.iter().map(credential_secret) {
+        if locations
+            .iter()
+            .all(|location| location["spec"]["credential"]["name"] != unused)
+            && let Some(secret) = secrets
+                .get(&unused)
+                .await?
+                .filter(|secret| label(secret, MANAGED_BY) == NAME)
+        {
+            secrets
+                .delete_uid(&unused, text(&secret["metadata"]["uid"]))
+                .await?;
+        }
+    }
+    Ok(())
+}
