@@ -110,7 +110,8 @@ pub(super) fn site() -> Vec<Value> {
             PROVISIONER,
         ),
     ];
-    kinds.into_iter().map(definition).collect()
+    let own = kinds.into_iter().map(definition);
+    own.chain(crate::fence_crds::all()).collect()
 }
 
 /// Those by which applications are placed, and those of the transport.

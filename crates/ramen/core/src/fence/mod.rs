@@ -225,12 +225,12 @@ impl<'a> Pass<'a> {
         match worst(o, answers) {
             Answer::Done => (State::Fenced, FENCED.into()),
             Answer::Unknown(_) if stands => (State::Fenced, FENCED.into()),
-            Answer::Unknown(why) if self.peer().is_err() => fence_error(name, why),
+            Answer::Unknown(why) if self.peer().is_err() => fence_error(o, why),
             Answer::Unknown(why) | Answer::Waiting(why) => (
                 State::Fencing,
                 Problem::new(format!("Fencing {name}"), why).into(),
             ),
-            Answer::Failed(why) => fence_error(name, why),
+            Answer::Failed(why) => fence_error(o, why),
         }
     }
 
@@ -424,10 +424,19 @@ fn unreported(peer: &Peer) -> Answer {
     Answer::Unknown(format!("its peer {peer} has not reported its classes yet").into())
 }
 
-fn fence_error(name: &str, why: Cause) -> Outcome {
-    let problem = Problem::new(format!("Cluster {name} cannot be fenced"), why).advise(
-        "If you cannot fix that, disconnect it at the storage and set spec.clusterFence to ManuallyFenced",
-    );
+fn fence_error(o: &Observed, why: Cause) -> Outcome {
+    let name = meta::name(&o.cluster.metadata);
+    let mut problem = Problem::new(format!("Cluster {name} cannot be fenced"), why);
+    // A fence by hand would cut off the last cluster just the same.
+    if !o
+        .peer
+        .iter()
+        .any(|peer| state::may_be_fenced(&peer.cluster))
+    {
+        problem = problem.advise(
+            "If you cannot fix that, disconnect it at the storage and set spec.clusterFence to ManuallyFenced",
+        );
+    }
     (State::FenceError, problem.into())
 }
 

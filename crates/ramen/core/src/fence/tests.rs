@@ -259,6 +259,8 @@ fn what_cannot_be_fenced_is_refused_with_its_cause_and_leaves_nothing() {
         hub.set(Some(Fence::Fenced));
         assert!(decide(&hub.0).steps.is_empty(), "{words}");
         hub.reports(State::FenceError, words);
+        let advised = decide(&hub.0).verdict.message.contains("ManuallyFenced");
+        assert_eq!(advised, !words.contains("west is fenced"), "{words}");
         hub.set(Some(Fence::Unfenced));
         hub.reports(State::Unfenced, "");
     }

@@ -69,6 +69,7 @@ pub(super) async fn read(frame: Frame) -> Result<Figures> {
         .collect();
     let mut figures = Figures::default();
     of_applications(&apps, &mut figures);
+    super::cluster::measure(&frame, &mut figures).await?;
 
     let regional = policies
         .iter()

@@ -2,6 +2,7 @@
 
 mod attacher;
 mod binder;
+mod fence;
 pub(super) mod gitops;
 mod registration;
 mod vendor;
@@ -57,6 +58,7 @@ impl Site {
         binder::start(self);
         attacher::start(self);
         vendor::start(self);
+        fence::start(self);
         gitops::start(self);
     }
 

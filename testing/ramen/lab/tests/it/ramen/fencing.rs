@@ -195,6 +195,12 @@ async fn a_cluster_is_fenced_and_unfenced_beside_replicated_storage(
     assert_eq!(user.fence_objects().await?, [""; 0]);
     user.relocate(shared, "east").await?;
     user.lost_nothing(app, "east");
+
+    let mixed = App::of("mixed", METRO).and_claim(VOLUME);
+    user.deploy(&mixed).await?;
+    user.apply("hub", &mixed.drpc()).await?;
+    let named = ["mixed-1", VOLUME, "do not share it"];
+    user.hears(&mixed, "Protected", "False", &named).await?;
     Ok(())
 }
 

@@ -297,7 +297,7 @@ async fn shared_storage_fails_over_only_after_a_fence(transport: Transport) -> R
 
     user.fault("east down").await?;
     user.ask(app, "Failover", "west").await?;
-    // Nothing carries out this one, so it must not count.
+    // Without spec.cidrs nothing carries out this one, so it must not count.
     fence("Fenced").await?;
     user.until(clusters.clone(), "east", |cluster| {
         said(cluster, "Fenced")[1] == "FenceError"
@@ -318,7 +318,9 @@ async fn shared_storage_fails_over_only_after_a_fence(transport: Transport) -> R
     user.lost_nothing(app, "west");
 
     user.fault("east up").await?;
-    user.settled(&apps, "FailedOver").await?;
+    user.progressed(app, "Completed").await?;
+    user.hears(app, "Protected", "False", &["east is fenced"])
+        .await?;
     user.ask(app, "Relocate", "east").await?;
     user.hears(
         app,
