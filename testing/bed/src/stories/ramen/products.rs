@@ -104,7 +104,7 @@ async fn start_the_original() -> anyhow::Result<()> {
     Ok(())
 }
 
-pub async fn install_charts() -> anyhow::Result<()> {
+async fn install_charts() -> anyhow::Result<()> {
     // The first block builds the images, which the bed does not need.
     follow_the_manual(INSTALL, 1..).await?;
     for cluster in Cluster::ALL {

@@ -113,10 +113,18 @@ pub async fn fail_over(
     )
 }
 
-/// Helm keeps the CRDs that it finds. Farshore must say at once what to apply, and work after that.
+/// Helm 3 keeps the CRDs that it finds, as `--skip-crds` does. Farshore must say at once what to apply, and work after that.
 pub async fn install_on_the_originals_crds() -> anyhow::Result<()> {
     products::apply_the_originals_crds().await?;
-    products::install_charts().await?;
+    for cluster in Cluster::ALL {
+        let (context, chart) = (cluster.name(), chart(cluster));
+        user(&format!(
+            "helm --kube-context {context} install ramen {chart} --skip-crds --namespace ramen-system --create-namespace \
+                --values testing/bed/files/ramen/values.yaml"
+        ))
+        .await?;
+        ramen_bed::apply(cluster, "secret.yaml").await?;
+    }
     ramen_bed::apply(Hub, "policies.yaml").await?;
     let hub = Api::new(Hub, "admin").await?;
     let message = until("a DRCluster to name the CRDs", async || {
@@ -132,15 +140,21 @@ pub async fn install_on_the_originals_crds() -> anyhow::Result<()> {
     .await?;
     progress(&format!("  {message}"));
     for cluster in Cluster::ALL {
-        let chart = if cluster == Hub {
-            "ramen-hub"
-        } else {
-            "ramen-dr-cluster"
-        };
-        let context = cluster.name();
-        user(&format!("kubectl --context {context} apply --server-side --force-conflicts -f charts/{chart}/crds")).await?;
+        let (context, chart) = (cluster.name(), chart(cluster));
+        user(&format!(
+            "kubectl --context {context} apply --server-side --force-conflicts -f {chart}/crds"
+        ))
+        .await?;
     }
     products::create_policies().await
+}
+
+fn chart(cluster: Cluster) -> &'static str {
+    if cluster == Hub {
+        "charts/ramen-hub"
+    } else {
+        "charts/ramen-dr-cluster"
+    }
 }
 
 fn note(product: Product) -> String {
