@@ -155,7 +155,8 @@ impl Pass<'_> {
     fn keep(&mut self, type_: &str, unused: &str) {
         match conditions::get(&self.report.conditions, type_)
             .cloned()
-            .filter(|old| old.reason != "Unused")
+            // RamenDR leaves "Initializing" on a VRG that has never run a hook.
+            .filter(|old| !matches!(old.reason.as_str(), "Unused" | "Initializing"))
         {
             Some(old) => self
                 .report

@@ -309,3 +309,17 @@ fn a_deletion_empties_removed_stores_and_waits_for_none_of_them() {
     assert_eq!(decision.steps, [Step::RemoveFinalizer]);
     assert_says(&decision, RECONCILED, "False Error", &["forbidden"]);
 }
+
+#[test]
+fn the_hooks_that_the_original_never_ran_are_not_taken_for_failed() {
+    let mut o = member(Role::Primary, None);
+    let left = json!({"conditions": [{
+        "type": "HooksReady", "status": "Unknown", "reason": "Initializing", "observedGeneration": 1,
+        "message": "Initializing VolumeReplicationGroup", "lastTransitionTime": "2026-01-01T00:00:00Z",
+    }]});
+    o.vrg.status = Some(serde_json::from_value(left).unwrap());
+    assert_eq!(
+        says(&decide(&o, now()), "HooksReady"),
+        "True Unused: No hook has run"
+    );
+}
