@@ -109,9 +109,13 @@ pub(super) fn proceed(
             "HookExecuted",
             format!("{workflow} hooks executed successfully"),
         ),
-        None if succeeded && !conditions::is_true(&pass.report.conditions, HOOKS_READY) => pass
-            .report
-            .set(HOOKS_READY, true, "Unused", "No hook has run"),
+        // An earlier failure of a hook must not hide the cause of this one.
+        None if !conditions::is_true(&pass.report.conditions, HOOKS_READY) => pass.report.set(
+            HOOKS_READY,
+            true,
+            "Unused",
+            "No hook of the last workflow has failed",
+        ),
         None => {}
     }
     if succeeded && run.restores {

@@ -261,6 +261,28 @@ fn fail_on_decides_which_failures_count() {
 }
 
 #[test]
+fn a_hook_that_may_fail_is_only_a_warning() {
+    let mut tolerant = recipe("any-error");
+    tolerant["spec"]["hooks"][0]["ops"][0]["onError"] = json!("continue");
+    let mut world = World::new(tolerant);
+    world.failing = vec!["db/lock"];
+    assert_eq!(world.after(0), "1/ db/lock db/unlock");
+    world.reports(HOOKS_READY, "True", "");
+    world.reports(KUBE_OBJECTS_PROTECTED, "True", "hook db/lock failed");
+}
+
+#[test]
+fn a_selector_that_misses_every_pvc_is_reported() {
+    let mut missing = recipe("any-error");
+    missing["spec"]["volumes"] =
+        json!({"name": "v", "type": "volume", "labelSelector": {"matchLabels": {"app": "typo"}}});
+    let mut world = World::new(missing);
+    world.o.claims = vec![json!({"metadata": {"namespace": "shop", "name": "data"}})];
+    world.after(0);
+    world.reports(KUBE_OBJECTS_PROTECTED, "False", "PVC shop/data");
+}
+
+#[test]
 fn a_relocation_waits_for_a_last_capture() {
     let mut world = World::new(recipe("any-error"));
     world.after(0);

@@ -228,11 +228,11 @@ fn hook_step(
         }
         Err(why) => format!("hook {name} failed: {why}"),
     };
-    run.hook_error.clone_from(&why);
     if operation.continues {
         run.warnings.push(why);
         next(run);
     } else {
+        run.hook_error.clone_from(&why);
         step_failed(run, plan, step, why);
     }
     // The workflow goes on, so only this operation is reverted. One that reverts another gets a second try.

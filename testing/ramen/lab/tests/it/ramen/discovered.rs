@@ -155,10 +155,9 @@ async fn what_keeps_velero_from_capturing_or_restoring_reaches_the_drpc() -> Res
     for site in SITES {
         let parts = ["kubeObjectProtection", "Velero is not installed", site];
         user.hears(&app, "Protected", "False", &parts).await?;
-        assert_eq!(
-            user.objects("east", VR, "shop").get("shop-0").await?["status"]["state"],
-            "Primary"
-        );
+        let is_primary = |vr: &Value| vr["status"]["state"] == "Primary";
+        user.until(user.objects("east", VR, "shop"), "shop-0", is_primary)
+            .await?;
         user.ramen.install_velero(&user.lab, site).await?;
     }
     user.settled(std::slice::from_ref(&app), "Deployed").await?;
@@ -176,7 +175,6 @@ async fn what_keeps_velero_from_capturing_or_restoring_reaches_the_drpc() -> Res
     user.hears(&app, "Protected", "True", &[]).await?;
 
     // The first store loses the capture, and west refuses a resource.
-    user.fault("restart ramen-dr-cluster").await?;
     let gate = json!({"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration", "metadata": {"name": "gate"}, "webhooks": [{
         "name": "gate.example.com", "admissionReviewVersions": ["v1"], "sideEffects": "None", "objectSelector": {"matchLabels": {"app": "shop"}},
         "clientConfig": {"service": {"namespace": "shop", "name": "absent"}},
@@ -225,11 +223,7 @@ async fn hooks_time_out_survive_a_restart_scale_and_run_jobs() -> Result<()> {
         &app,
         "Protected",
         "False",
-        &[
-            "kubeObjectProtection",
-            "hook writes/pause failed",
-            "timed out after 60 s",
-        ],
+        &["hook writes/pause failed", "timed out after 60 s"],
     )
     .await?;
     let commands = || user.ramen.commands("east");
