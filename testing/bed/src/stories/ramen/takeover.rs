@@ -30,11 +30,15 @@ pub async fn switch(world: &World, to: Product, apps: &[App], home: Cluster) -> 
     };
     apps::write_note(world, apps, home, &note(from)).await?;
     let written = now();
-    let phase = text(&*world.drpc(&apps[0])?, "/status/phase").to_owned();
+    let drpc = world
+        .api(Hub)
+        .get(&apps[0].path(RAMEN, "drplacementcontrols"))
+        .await?;
+    let phase = text(&drpc, "/status/phase");
     apps::capture_every(world, apps, "3m").await?;
     captured_after(world, apps, home, written).await?;
     apps::capture_every(world, apps, apps::SELDOM).await?;
-    world.settled(apps, home, &phase).await?;
+    world.settled(apps, home, phase).await?;
     user(&format!(
         "kubectl --context {} delete deployment velero --namespace velero --cascade=foreground",
         home.name()
@@ -70,7 +74,7 @@ pub async fn switch(world: &World, to: Product, apps: &[App], home: Cluster) -> 
     tokio::time::sleep(QUIET).await;
     // The others are not Protected without Velero.
     let in_git = &apps[..apps.partition_point(|app| !app.is_discovered())];
-    world.settled(in_git, home, &phase).await?;
+    world.settled(in_git, home, phase).await?;
     let after = running_parts(world, home).await?;
     let changed: Vec<_> = before.symmetric_difference(&after).collect();
     ensure!(
