@@ -57,10 +57,11 @@ pub(super) fn handle<'a>(o: &'a Observed, claim: &Value) -> Result<Option<&'a st
 }
 
 /// Sets DestinationInfoAvailable. Returns a clause for each PVC whose handle is not known.
-pub(super) fn report(pass: &mut Pass) -> Vec<String> {
+/// Until the upload is `due` the condition is absent: it would hide why a volume is not primary.
+pub(super) fn report(pass: &mut Pass, due: bool) -> Vec<String> {
     let o = pass.o;
     let (mut unknown, mut differs) = (Vec::new(), false);
-    for claim in o.held().filter(|claim| o.selects(claim)) {
+    for claim in o.held().filter(|claim| due && o.selects(claim)) {
         match handle(o, claim) {
             Ok(there) => differs |= there.is_some(),
             Err(why) => unknown.push(format!("PVC {}: {why}", path(claim))),

@@ -47,7 +47,7 @@ pub(super) fn run(pass: &mut Pass) {
     }
     // A relocation waits for the stores while its siblings are secondary already, and so keep this one from being ready.
     let archives = ready || (restored && o.is_vacated());
-    let unknown = destination::report(pass);
+    let unknown = destination::report(pass, archives);
     if !archives || !upload::run(pass, unknown) {
         pass.report.set(
             CLUSTER_DATA_PROTECTED,

@@ -47,7 +47,7 @@ fn member(role: Role, action: Option<Action>) -> Observed {
     })];
     o.replications = vec![json!({
         "kind": kinds::VGR.kind, "metadata": {"name": GROUP, "namespace": "ramen-system", "generation": 3},
-        "spec": {"replicationState": "primary"}, "status": {"state": "Primary"},
+        "spec": {"replicationState": "primary", "external": true}, "status": {"state": "Primary"},
     })];
     o
 }

@@ -13,7 +13,7 @@ const CONTENT: &str = "VolumeGroupReplicationContent";
 const REFERENCE: &str = "volumeGroupReplicationRef";
 
 #[tokio::test(start_paused = true)]
-async fn no_reference_is_stored_and_one_that_the_first_release_stored_is_dropped() -> Result<()> {
+async fn a_stored_reference_is_dropped() -> Result<()> {
     let user = registered(Transport::Ocm).await?;
     let apps = [App::of("shop", GROUP)];
     user.protect(&apps).await?;
@@ -25,7 +25,11 @@ async fn no_reference_is_stored_and_one_that_the_first_release_stored_is_dropped
     let store = user.ramen.store("west");
     let mut content: Value =
         serde_json::from_reader(GzDecoder::new(&*store.object(BUCKET, key).unwrap()))?;
-    assert_eq!(content["spec"].get(REFERENCE), None, "{content}");
+    // RamenDR's operator needs it.
+    assert_eq!(
+        content["spec"][REFERENCE]["namespace"], "shop-ns",
+        "{content}"
+    );
     content["spec"][REFERENCE] =
         json!({ "kind": VGR, "namespace": "shop-ns", "name": "vgr-shop-group-shop" });
     let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
@@ -54,7 +58,7 @@ async fn the_api_error_for_a_refused_content_is_shown_on_the_hub() -> Result<()>
 
     user.ask(&apps[0], "Failover", "west").await?;
     let why = [
-        "Restoring VolumeGroupReplications",
+        "VolumeGroupReplicationContent vgrcontent-",
         "the driver is not allowed here",
     ];
     user.hears(&apps[0], "Available", "False", &why).await?;
