@@ -1,6 +1,6 @@
 //! What makes Protected False, what is named as ignored, and the application's namespaces.
 
-use farshore_ramen_api::conditions::{FOREIGN_PVCS, UNSUPPORTED};
+use farshore_ramen_api::conditions::{CRD_MISMATCH, FOREIGN_PVCS, UNSUPPORTED};
 use farshore_ramen_api::kube_objects::ENABLE;
 
 use super::*;
@@ -49,7 +49,12 @@ fn each_gap_makes_protected_false_and_holds_a_relocation() {
             "it is forbidden",
         ),
         (
-            |env| env.reports("west", ["CRDCurrent", "False", "Error", "apply the CRD"]),
+            |env| {
+                env.reports(
+                    "west",
+                    ["CRDCurrent", "False", CRD_MISMATCH, "apply the CRD"],
+                )
+            },
             "apply the CRD",
         ),
         (
