@@ -135,13 +135,15 @@ impl RamenRun {
             |key: &str, value: &str| json!({"metadata": {"annotations": {key: value}}});
         let no_action = json!({"spec": {"action": null}});
         let wanted = self.state().requested;
+        // Every relocation says how to cancel it, which is no advice to do so.
+        let advice = said.replace("To cancel, remove spec.action", "");
         if said.contains(LEAVE) {
             patch(annotation(LEAVE, "true")).await
         } else if !self.protected().contains(&n) {
             Ok(())
         } else if reason == "WrongCluster" {
             self.disable(n).await
-        } else if said.contains("remove spec.action") {
+        } else if advice.contains("remove spec.action") && reason != "RolledBack" {
             patch(no_action).await
         } else if said.contains("Set the action to Failover again") {
             self.ask_all(DrAction::Failover, home, 0).await
