@@ -2,32 +2,39 @@
 
 use std::path::Path;
 
+use farshore_ramen_sim::Ramen;
+use farshore_simulation::simulation::Simulation;
 use farshore_site_recovery_sim::SiteRecovery;
-use farshore_site_recovery_sim::schedule::Schedule;
 
 #[test]
 fn what_was_fixed_stays_fixed() {
-    replay("site-recovery/sim/schedules");
+    replay::<SiteRecovery>("site-recovery/sim/schedules", |_| true);
 }
 
 #[test]
 fn the_schedule_of_a_mutation_passes_without_it() {
-    replay("mutations");
+    replay::<SiteRecovery>("mutations", |name| !name.starts_with("ramen-"));
 }
 
-fn replay(folder: &str) {
+#[test]
+fn the_schedule_of_a_mutation_of_ramen_passes_without_it() {
+    replay::<Ramen>("mutations", |name| name.starts_with("ramen-"));
+}
+
+fn replay<E: Simulation>(folder: &str, wanted: fn(&str) -> bool) {
     let testing = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut files: Vec<_> = std::fs::read_dir(testing.join(folder))
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .filter(|path| path.extension().is_some_and(|e| e == "json"))
+        .filter(|path| wanted(&path.file_name().unwrap().to_string_lossy()))
         .collect();
     files.sort();
     assert!(!files.is_empty());
     for file in files {
         let text = std::fs::read_to_string(&file).unwrap();
-        let schedule: Schedule = serde_json::from_str(&text).unwrap();
-        let mut worker = super::worker::<SiteRecovery>(&schedule);
+        let schedule: E::Schedule = serde_json::from_str(&text).unwrap();
+        let mut worker = super::worker::<E>(&schedule);
         let outcome = worker.run(&schedule);
         assert_eq!(outcome.violations, [], "{}", file.display());
     }
