@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::apps::{self, Action, App, Source};
 use super::world::World;
-use crate::api::{RAMEN, condition, holds, text};
+use crate::api::{CORE, RAMEN, condition, holds, name, text};
 use crate::layout::Cluster::{self, East, Hub, West};
 use crate::ramen_bed;
 use crate::shell::{progress, until};
@@ -59,6 +59,22 @@ pub async fn fence_and_unfence(world: &World) -> anyhow::Result<()> {
     progress("  East is unfenced");
     world.settled(apps, West, "FailedOver").await?;
     apps::unprotect(world, apps).await?;
+    // Reclaiming the old site's PersistentVolume would destroy the volume that both sites share.
+    for volume in world
+        .api(East)
+        .list(&format!("{CORE}/persistentvolumes"))
+        .await?
+    {
+        let policy = text(&volume, "/spec/persistentVolumeReclaimPolicy");
+        ensure!(
+            policy == "Retain",
+            "east's PersistentVolume has the policy {policy}"
+        );
+        world
+            .api(East)
+            .delete(&format!("{CORE}/persistentvolumes/{}", name(&volume)))
+            .await?;
+    }
     apps::remove(world, apps).await
 }
 
