@@ -100,6 +100,36 @@ spec:
                   - type
                   type: object
                 type: array
+              networkAttachments:
+                description: Written only by RamenDR's operator.
+                items:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                type: array
+              networkFenceClasses:
+                description: The NetworkFenceClasses for disaster recovery, by name.
+                items:
+                  type: string
+                type: array
+              storageAccessDetails:
+                description: The addresses from which the cluster's nodes reach each storage system.
+                items:
+                  description: The clients of one CSI driver.
+                  properties:
+                    cidrs:
+                      description: The clients' networks.
+                      items:
+                        type: string
+                      type: array
+                    storageProvisioner:
+                      description: The CSI driver.
+                      type: string
+                  required:
+                  - cidrs
+                  - storageProvisioner
+                  type: object
+                type: array
               storageClasses:
                 description: StorageClasses with the label `storageid`.
                 items:
@@ -126,8 +156,6 @@ spec:
                   type: string
                 type: array
             type: object
-        required:
-        - spec
         title: DRClusterConfig
         type: object
     served: true

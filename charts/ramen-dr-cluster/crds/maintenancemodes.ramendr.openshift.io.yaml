@@ -104,8 +104,6 @@ spec:
                 description: Unknown, Error, Progressing or Completed.
                 type: string
             type: object
-        required:
-        - spec
         title: MaintenanceMode
         type: object
     served: true

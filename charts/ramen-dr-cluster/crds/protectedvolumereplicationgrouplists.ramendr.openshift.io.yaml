@@ -48,8 +48,6 @@ spec:
                 nullable: true
                 type: string
             type: object
-        required:
-        - spec
         title: ProtectedVolumeReplicationGroupList
         type: object
     served: true

@@ -28,8 +28,6 @@ spec:
             nullable: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
-        required:
-        - spec
         title: ReplicationGroupSource
         type: object
     served: true

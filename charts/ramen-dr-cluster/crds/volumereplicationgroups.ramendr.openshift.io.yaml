@@ -227,8 +227,75 @@ spec:
                 description: "Not supported: the VRG does nothing while it is set."
                 type: boolean
               kubeObjectProtection:
-                description: "Has no effect: only PVs and PVCs are protected."
+                description: >-
+                  Also captures the application's other resources with Velero, and restores them
+                  on the other cluster.
                 nullable: true
+                properties:
+                  captureInterval:
+                    description: Time between two captures, such as 5m.
+                    format: duration
+                    type: string
+                  kubeObjectSelector:
+                    description: Captures only the resources with these labels.
+                    properties:
+                      matchExpressions:
+                        description: >-
+                          matchExpressions is a list of label selector requirements. The requirements are
+                          ANDed.
+                        items:
+                          description: >-
+                            A label selector requirement is a selector that contains values, a key, and an
+                            operator that relates the key and values.
+                          properties:
+                            key:
+                              description: key is the label key that the selector applies to.
+                              type: string
+                            operator:
+                              description: >-
+                                operator represents a key's relationship to a set of values. Valid operators
+                                are In, NotIn, Exists and DoesNotExist.
+                              type: string
+                            values:
+                              description: >-
+                                values is an array of string values. If the operator is In or NotIn, the values
+                                array must be non-empty. If the operator is Exists or DoesNotExist, the values
+                                array must be empty. This array is replaced during a strategic merge patch.
+                              items:
+                                type: string
+                              type: array
+                          required:
+                          - key
+                          - operator
+                          type: object
+                        type: array
+                      matchLabels:
+                        additionalProperties:
+                          type: string
+                        description: >-
+                          matchLabels is a map of {key,value} pairs. A single {key,value} in the
+                          matchLabels map is equivalent to an element of matchExpressions, whose key field is
+                          "key", the operator is "In", and the values array contains only "value". The
+                          requirements are ANDed.
+                        type: object
+                    type: object
+                  recipeParameters:
+                    additionalProperties:
+                      items:
+                        type: string
+                      type: array
+                    description: Values for the Recipe's parameters.
+                    type: object
+                  recipeRef:
+                    description: The Recipe, on the workload clusters.
+                    properties:
+                      name:
+                        description: Name of the Recipe.
+                        type: string
+                      namespace:
+                        description: Namespace of the Recipe.
+                        type: string
+                    type: object
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               prepareForFinalSync:
@@ -296,6 +363,13 @@ spec:
               staticIPTranslationSpec:
                 description: "Has no effect: addresses are not translated."
                 nullable: true
+                properties:
+                  ipTranslations:
+                    description: Has no effect.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               sync:
@@ -341,6 +415,28 @@ spec:
               volSync:
                 description: "Has no effect: VolSync is not supported."
                 nullable: true
+                properties:
+                  disabled:
+                    description: Has no effect.
+                    type: boolean
+                  moverConfig:
+                    description: Has no effect.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  rdSpec:
+                    description: Has no effect.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  rsSpec:
+                    description: Has no effect.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             required:
@@ -405,6 +501,220 @@ spec:
                   runFinalSync has been processed. The last data is replicated when the volumes
                   are demoted.
                 type: boolean
+              kubeObjectProtection:
+                description: The captures of the application's resources.
+                nullable: true
+                properties:
+                  captureToRecoverFrom:
+                    description: The last complete capture.
+                    nullable: true
+                    properties:
+                      endTime:
+                        description: When it ended.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      number:
+                        description: Its folder in the bucket, below `kube-objects/`.
+                        format: int64
+                        type: integer
+                      startGeneration:
+                        description: The VRG's generation when it began.
+                        format: int64
+                        nullable: true
+                        type: integer
+                      startTime:
+                        description: When it began.
+                        format: date-time
+                        nullable: true
+                        type: string
+                    required:
+                    - number
+                    type: object
+                  progress:
+                    default: {}
+                    description: What the operator must remember of captures and restores.
+                    properties:
+                      capturedPlan:
+                        description: Checksum of the workflows with which this cluster made the last capture.
+                        type: string
+                      failure:
+                        description: The last workflow, if it failed.
+                        nullable: true
+                        properties:
+                          count:
+                            default: 0
+                            description: Number of consecutive failures.
+                            format: int64
+                            type: integer
+                          message:
+                            description: Why it failed.
+                            type: string
+                          plan:
+                            description: Checksum of the workflows. Changed ones are tried at once.
+                            type: string
+                          time:
+                            description: When it failed.
+                            format: date-time
+                            nullable: true
+                            type: string
+                        type: object
+                      ignoredSpec:
+                        description: Checksum of the kubeObjectProtection that release 0.1.0 has ignored.
+                        type: string
+                      notReverted:
+                        description: Hooks that may have left pods quiesced.
+                        items:
+                          type: string
+                        type: array
+                      run:
+                        description: The workflow that is running.
+                        nullable: true
+                        properties:
+                          error:
+                            description: Why the workflow fails.
+                            type: string
+                          failedSteps:
+                            description: Positions of the steps whose failure was tolerated.
+                            items:
+                              format: int64
+                              type: integer
+                            type: array
+                          hookError:
+                            description: The last error of a hook.
+                            type: string
+                          inverseOps:
+                            description: The inverse operations to run if the workflow fails.
+                            items:
+                              type: string
+                            type: array
+                          notReverted:
+                            description: Hooks that may have left pods quiesced.
+                            items:
+                              type: string
+                            type: array
+                          number:
+                            default: 0
+                            description: Number of the capture.
+                            format: int64
+                            type: integer
+                          plan:
+                            description: Checksum of the workflows at that time.
+                            type: string
+                          restores:
+                            description: Whether it is a restore, not a capture.
+                            type: boolean
+                          reverting:
+                            description: The inverse operations to run now.
+                            items:
+                              type: string
+                            type: array
+                          spec:
+                            default: {}
+                            description: spec.kubeObjectProtection at that time.
+                            properties:
+                              captureInterval:
+                                description: Time between two captures, such as `10m`. 5 minutes by default.
+                                type: string
+                              kubeObjectSelector:
+                                description: Selects the resources, unless a Recipe has groups for them. All by default.
+                                nullable: true
+                                properties:
+                                  matchExpressions:
+                                    description: >-
+                                      matchExpressions is a list of label selector requirements. The requirements are
+                                      ANDed.
+                                    items:
+                                      description: >-
+                                        A label selector requirement is a selector that contains values, a key, and an
+                                        operator that relates the key and values.
+                                      properties:
+                                        key:
+                                          description: key is the label key that the selector applies to.
+                                          type: string
+                                        operator:
+                                          description: >-
+                                            operator represents a key's relationship to a set of values. Valid operators
+                                            are In, NotIn, Exists and DoesNotExist.
+                                          type: string
+                                        values:
+                                          description: >-
+                                            values is an array of string values. If the operator is In or NotIn, the values
+                                            array must be non-empty. If the operator is Exists or DoesNotExist, the values
+                                            array must be empty. This array is replaced during a strategic merge patch.
+                                          items:
+                                            type: string
+                                          type: array
+                                      required:
+                                      - key
+                                      - operator
+                                      type: object
+                                    type: array
+                                  matchLabels:
+                                    additionalProperties:
+                                      type: string
+                                    description: >-
+                                      matchLabels is a map of {key,value} pairs. A single {key,value} in the
+                                      matchLabels map is equivalent to an element of matchExpressions, whose key field is
+                                      "key", the operator is "In", and the values array contains only "value". The
+                                      requirements are ANDed.
+                                    type: object
+                                type: object
+                              recipeParameters:
+                                additionalProperties:
+                                  items:
+                                    type: string
+                                  type: array
+                                description: Values for `$NAME` and `${NAME}` in the Recipe.
+                                type: object
+                              recipeRef:
+                                description: A Recipe on the primary cluster.
+                                nullable: true
+                                properties:
+                                  name:
+                                    description: Its name.
+                                    type: string
+                                  namespace:
+                                    description: Its namespace. By default, that of the VRG.
+                                    type: string
+                                type: object
+                            type: object
+                          startGeneration:
+                            default: 0
+                            description: The VRG's generation at that time.
+                            format: int64
+                            type: integer
+                          startTime:
+                            description: When it started.
+                            format: date-time
+                            nullable: true
+                            type: string
+                          step:
+                            default: 0
+                            description: Position in the workflow, from 1. At 0, what earlier runs have left is deleted.
+                            format: int64
+                            type: integer
+                          stepStartTime:
+                            description: When the current step or inverse operation started.
+                            format: date-time
+                            nullable: true
+                            type: string
+                          warnings:
+                            description: Errors that were tolerated.
+                            items:
+                              type: string
+                            type: array
+                        type: object
+                      started:
+                        description: Whether anything has been created for kubeObjectProtection.
+                        type: boolean
+                      warnings:
+                        description: Errors that the last complete workflow tolerated.
+                        items:
+                          type: string
+                        type: array
+                    type: object
+                type: object
               lastGroupSyncBytes:
                 description: Bytes transferred by the last syncs.
                 format: int64
@@ -447,6 +757,12 @@ spec:
                       items:
                         type: string
                       type: array
+                    annotations:
+                      additionalProperties:
+                        type: string
+                      description: Written only by RamenDR's operator.
+                      nullable: true
+                      type: object
                     conditions:
                       description: "`DataReady` and `DataProtected`."
                       items:
@@ -498,6 +814,12 @@ spec:
                     csiProvisioner:
                       description: CSI driver of the StorageClass.
                       type: string
+                    labels:
+                      additionalProperties:
+                        type: string
+                      description: Written only by RamenDR's operator.
+                      nullable: true
+                      type: object
                     lastSyncBytes:
                       description: Bytes transferred by the last sync. For a group, the total of all its PVCs.
                       format: int64
@@ -517,6 +839,10 @@ spec:
                     namespace:
                       description: Namespace of the PVC.
                       type: string
+                    protectedByVolSync:
+                      description: Written only by RamenDR's operator.
+                      nullable: true
+                      type: boolean
                     replicationID:
                       description: The replication class's ID.
                       nullable: true
@@ -568,18 +894,30 @@ spec:
                       type: array
                   type: object
                 type: array
+              rdInfo:
+                description: Written only by RamenDR's operator.
+                items:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                type: array
+              s3Profiles:
+                description: >-
+                  Every S3 profile that the VRG has named, so that its deletion also empties
+                  those that were removed.
+                items:
+                  type: string
+                type: array
               state:
-                description: Unknown until DataReady is true.
-                enum:
-                - Primary
-                - Secondary
-                - Unknown
-                - null
+                description: Primary or Secondary. Unknown until DataReady is true.
                 nullable: true
                 type: string
+              staticIPDiscovery:
+                description: Written only by RamenDR's operator.
+                nullable: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
             type: object
-        required:
-        - spec
         title: VolumeReplicationGroup
         type: object
     served: true

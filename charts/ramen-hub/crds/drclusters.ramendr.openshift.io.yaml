@@ -34,15 +34,15 @@ spec:
               the Secret with its kubeconfig.
             properties:
               cidrs:
-                description: The networks of the cluster's nodes. Only their syntax is checked.
+                description: The networks of the cluster's nodes. Fencing blocks them.
                 items:
                   type: string
                 type: array
               clusterFence:
                 description: >-
-                  Set ManuallyFenced after you have disconnected the cluster from the shared
-                  storage, and ManuallyUnfenced after you have reconnected it. Fenced and Unfenced are
-                  not supported.
+                  Fenced disconnects the cluster from the shared storage with a NetworkFence, and
+                  Unfenced reconnects it. Set ManuallyFenced or ManuallyUnfenced after you have
+                  done so yourself.
                 enum:
                 - Unfenced
                 - Fenced
@@ -188,11 +188,9 @@ spec:
                   type: object
                 type: array
               phase:
-                description: Starting, Available, Fenced or Unfenced.
+                description: Starting, Available, Fencing, Fenced, Unfencing or Unfenced.
                 type: string
             type: object
-        required:
-        - spec
         title: DRCluster
         type: object
     served: true

@@ -130,8 +130,6 @@ spec:
                 format: int64
                 type: integer
             type: object
-        required:
-        - spec
         title: DRGlobalGroup
         type: object
     served: true

@@ -29,6 +29,9 @@ spec:
     - jsonPath: .status.phase
       name: currentState
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Protected")].status
+      name: Protected
+      type: string
     - jsonPath: .status.progression
       name: progression
       priority: 2
@@ -107,15 +110,82 @@ spec:
                 description: The target of Failover.
                 type: string
               kubeObjectProtection:
-                description: "Has no effect: only PVs and PVCs are protected."
+                description: >-
+                  Also captures the application's other resources with Velero, and restores them
+                  on the other cluster.
                 nullable: true
+                properties:
+                  captureInterval:
+                    description: Time between two captures, such as 5m.
+                    format: duration
+                    type: string
+                  kubeObjectSelector:
+                    description: Captures only the resources with these labels.
+                    properties:
+                      matchExpressions:
+                        description: >-
+                          matchExpressions is a list of label selector requirements. The requirements are
+                          ANDed.
+                        items:
+                          description: >-
+                            A label selector requirement is a selector that contains values, a key, and an
+                            operator that relates the key and values.
+                          properties:
+                            key:
+                              description: key is the label key that the selector applies to.
+                              type: string
+                            operator:
+                              description: >-
+                                operator represents a key's relationship to a set of values. Valid operators
+                                are In, NotIn, Exists and DoesNotExist.
+                              type: string
+                            values:
+                              description: >-
+                                values is an array of string values. If the operator is In or NotIn, the values
+                                array must be non-empty. If the operator is Exists or DoesNotExist, the values
+                                array must be empty. This array is replaced during a strategic merge patch.
+                              items:
+                                type: string
+                              type: array
+                          required:
+                          - key
+                          - operator
+                          type: object
+                        type: array
+                      matchLabels:
+                        additionalProperties:
+                          type: string
+                        description: >-
+                          matchLabels is a map of {key,value} pairs. A single {key,value} in the
+                          matchLabels map is equivalent to an element of matchExpressions, whose key field is
+                          "key", the operator is "In", and the values array contains only "value". The
+                          requirements are ANDed.
+                        type: object
+                    type: object
+                  recipeParameters:
+                    additionalProperties:
+                      items:
+                        type: string
+                      type: array
+                    description: Values for the Recipe's parameters.
+                    type: object
+                  recipeRef:
+                    description: The Recipe, on the workload clusters.
+                    properties:
+                      name:
+                        description: Name of the Recipe.
+                        type: string
+                      namespace:
+                        description: Namespace of the Recipe.
+                        type: string
+                    type: object
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               placementRef:
                 description: >-
-                  The application's Placement or PlacementRule, in this namespace. With the
-                  direct transport the kind may be empty; you then deploy the application yourself on
-                  the cluster in status.preferredDecision.
+                  The application's Placement or PlacementRule, in this namespace. The kind is
+                  optional. With the direct transport the whole reference may be empty; you then
+                  deploy the application yourself on the cluster in status.preferredDecision.
                 properties:
                   apiVersion:
                     description: API version of the referent.
@@ -147,8 +217,8 @@ spec:
                 type: string
               protectedNamespaces:
                 description: >-
-                  The application's namespaces, for a DRPC in the ops namespace. Only their PVCs
-                  are protected.
+                  The application's namespaces, for a DRPC in the ops namespace. Without
+                  kubeObjectProtection only their PVCs are protected.
                 items:
                   type: string
                 type: array
@@ -201,11 +271,35 @@ spec:
                 - message: pvcSelector is immutable
                   rule: self == oldSelf
               retainNamespaceSCCAcrossPeers:
-                description: Has no effect.
+                description: >-
+                  Copies the sa.scc annotations of the protected namespaces to the standby, if
+                  the hub's configuration has the same key.
                 type: boolean
               volSyncSpec:
                 description: "Has no effect: VolSync is not supported."
                 nullable: true
+                properties:
+                  disabled:
+                    description: Has no effect.
+                    type: boolean
+                  moverConfig:
+                    description: Has no effect.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  rdSpec:
+                    description: Has no effect.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  rsSpec:
+                    description: Has no effect.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             required:
@@ -291,6 +385,13 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              lastKubeObjectProtectionTime:
+                description: >-
+                  When the capture ended from which a failover would restore the application's
+                  resources.
+                format: date-time
+                nullable: true
+                type: string
               lastUpdateTime:
                 description: When this status last changed.
                 format: date-time
@@ -305,18 +406,9 @@ spec:
                 nullable: true
                 type: integer
               phase:
-                description: Phase of the application.
-                enum:
-                - WaitForUser
-                - Initiating
-                - Deploying
-                - Deployed
-                - FailingOver
-                - FailedOver
-                - Relocating
-                - Relocated
-                - Deleting
-                - null
+                description: >-
+                  WaitForUser, Initiating, Deploying, Deployed, FailingOver, FailedOver,
+                  Relocating, Relocated or Deleting.
                 nullable: true
                 type: string
               preferredDecision:
@@ -367,26 +459,6 @@ spec:
                 description: >-
                   The current step of the action. Completed once the other cluster is a secondary
                   again.
-                enum:
-                - Completed
-                - CreatingMW
-                - UpdatingPlRule
-                - WaitForReadiness
-                - Cleaning Up
-                - WaitOnUserToCleanUp
-                - CheckingFailoverPrerequisites
-                - FailingOverToCluster
-                - WaitForFencing
-                - WaitForStorageMaintenanceActivation
-                - PreparingFinalSync
-                - ClearingPlacement
-                - RunningFinalSync
-                - EnsuringVolumesAreSecondary
-                - WaitOnGlobalAction
-                - WaitingForResourceRestore
-                - Deleting
-                - Paused
-                - null
                 nullable: true
                 type: string
               refusedByGroup:
@@ -485,6 +557,13 @@ spec:
                       namespace:
                         description: Namespace of the VRG.
                         type: string
+                      protectedStaticIPVMs:
+                        description: Written only by RamenDR's operator.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
                       protectedpvcs:
                         description: >-
                           Names of the protected PVCs. The application is not started on a cluster where
@@ -504,11 +583,13 @@ spec:
                               type: array
                           type: object
                         type: array
+                      resourceVersion:
+                        description: Written only by RamenDR's operator.
+                        nullable: true
+                        type: string
                     type: object
                 type: object
             type: object
-        required:
-        - spec
         title: DRPlacementControl
         type: object
     served: true

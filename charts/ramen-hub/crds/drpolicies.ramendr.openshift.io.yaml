@@ -48,10 +48,8 @@ spec:
                 properties:
                   name:
                     description: Name of the object.
-                    minLength: 1
+                    nullable: true
                     type: string
-                required:
-                - name
                 type: object
               replicationClassSelector:
                 default: {}
@@ -205,6 +203,13 @@ spec:
             - drClusters
             - schedulingInterval
             type: object
+            x-kubernetes-validations:
+            - message: replicationClassSelector is immutable
+              rule: has(oldSelf.replicationClassSelector) == has(self.replicationClassSelector)
+            - message: volumeSnapshotClassSelector is immutable
+              rule: >-
+                has(oldSelf.volumeSnapshotClassSelector) ==
+                has(self.volumeSnapshotClassSelector)
           status:
             description: The storage classes that both clusters have.
             nullable: true
@@ -305,6 +310,13 @@ spec:
                 - null
                 nullable: true
                 type: string
+              networkPeers:
+                description: Written only by RamenDR's operator.
+                items:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                type: array
               peerClasses:
                 description: The same as async.peerClasses.
                 items:
@@ -381,8 +393,6 @@ spec:
                     type: array
                 type: object
             type: object
-        required:
-        - spec
         title: DRPolicy
         type: object
     served: true
