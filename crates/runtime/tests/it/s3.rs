@@ -1,12 +1,37 @@
-//! A store with a private CA, on loopback.
+//! What is said of a store that does not work. All are on loopback.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_apiserver::Tls;
 use farshore_runtime::s3::{Bucket, Location, Settings};
 use farshore_runtime::{CancellationToken, Connector};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use crate::support;
+
+async fn error(endpoint: &str, authority: Option<String>) -> String {
+    let mut process = support::process(&support::server(), "a");
+    process.connector = Connector::network();
+    let at = Location {
+        endpoint: endpoint.into(),
+        region: "r".into(),
+        bucket: "b".into(),
+        virtual_host: false,
+        keys: ["AKIA1".into(), "hunter2".into()],
+        authority,
+    };
+    let settings = Settings {
+        endpoint: "url",
+        region: "region",
+        bucket: "name",
+        authority: "caField",
+        keys: "Secret s".into(),
+    };
+    match Bucket::open_with(&support::frame(&process), &at, settings).await {
+        Ok(bucket) => bucket.exists().await.unwrap_err(),
+        Err(why) => why,
+    }
+}
 
 #[tokio::test]
 async fn only_a_missing_or_wrong_ca_is_blamed_on_its_field() {
@@ -18,42 +43,16 @@ async fn only_a_missing_or_wrong_ca_is_blamed_on_its_field() {
     let endpoint = format!("https://{}", listener.local_addr().unwrap());
     let [(tls, own), (_, other)] = [(); 2].map(|()| Tls::self_signed(&["127.0.0.1"]).unwrap());
     tokio::spawn(server.serve_tls(listener, tls, CancellationToken::new()));
-    let mut process = support::process(&server, "a");
-    process.connector = Connector::network();
-    let frame = support::frame(&process);
-    let error = async |authority: String| {
-        let at = Location {
-            endpoint: endpoint.clone(),
-            region: "r".into(),
-            bucket: "b".into(),
-            virtual_host: false,
-            keys: ["id".into(), "secret".into()],
-            authority: Some(authority),
-        };
-        let settings = Settings {
-            endpoint: "url",
-            region: "region",
-            bucket: "name",
-            authority: "caField",
-            keys: "keys".into(),
-        };
-        let listed = async {
-            Bucket::open_with(&frame, &at, settings)
-                .await?
-                .exists()
-                .await
-        };
-        listed.await.unwrap_err()
-    };
-    let encoded = |pem: &str| BASE64_STANDARD.encode(pem);
+    let encoded = |pem: &str| Some(BASE64_STANDARD.encode(pem));
     let broken = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
     for (authority, told) in [
+        (None, "invalid peer certificate"),
         (encoded(&other), "invalid peer certificate"),
         (encoded("rubbish"), "holds no certificate"),
         (encoded(broken), "holds no certificate"),
-        (own.clone(), "in base64"),
+        (Some(own.clone()), "in base64"),
     ] {
-        let said = error(authority).await;
+        let said = error(&endpoint, authority).await;
         assert!(
             [told, "caField", &endpoint]
                 .iter()
@@ -61,9 +60,37 @@ async fn only_a_missing_or_wrong_ca_is_blamed_on_its_field() {
             "{said}"
         );
     }
-    let said = error(encoded(&format!("{other}{own}"))).await;
+    let said = error(&endpoint, encoded(&format!("{other}{own}"))).await;
     assert!(
         said.contains("the store answers 40") && !said.contains("caField"),
         "{said}"
     );
+}
+
+#[tokio::test]
+async fn a_stores_message_is_quoted_unless_it_has_a_key() {
+    for (message, quoted) in [
+        ("The disk is full.", ": The disk is full"),
+        ("Not for AKIA1.", ""),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            let (mut stream, mut head) = (listener.accept().await.unwrap().0, Vec::new());
+            while !head.ends_with(b"\r\n\r\n") {
+                head.push(stream.read_u8().await.unwrap());
+            }
+            let body =
+                format!("<Error><Code>AccessDenied</Code><Message>{message}</Message></Error>");
+            let answer = format!(
+                "HTTP/1.1 403 Forbidden\r\ncontent-length: {}\r\n\r\n{body}",
+                body.len()
+            );
+            stream.write_all(answer.as_bytes()).await.unwrap();
+        });
+        let expected = format!(
+            "bucket b at {endpoint}: the store answers 403 Forbidden (AccessDenied){quoted}; check the keys in Secret s and their permissions"
+        );
+        assert_eq!(error(&endpoint, None).await, expected);
+    }
 }

@@ -188,3 +188,48 @@ fn roles_allow_what_the_page_says(terminal: &Terminal) {
     }
     terminal.does("kubectl -n dr-metro delete protectiongroup shop");
 }
+
+/// RamenDR's operators are played by Deployments that do nothing.
+#[needs(kubectl, helm)]
+#[test]
+fn ramen_is_taken_over_and_handed_back_as_documented() {
+    let terminal = Terminal::open_with(&["--ramen", "--bare"]);
+    let sections = ["Take over from RamenDR", "Go back to RamenDR"]
+        .map(|heading| format!("docs/install/ramen.md#{heading}"));
+    let mut pages = Reader::of(&terminal, &[&sections[0], &sections[1]]);
+    terminal.does(
+        r#"
+printf 'kind: RamenConfig\nhealth:\n  healthProbeBindAddress: :8081\nramenOpsNamespace: theirs\n' > theirs.yaml
+for pair in hub:hub east:dr-cluster west:dr-cluster; do
+  k="kubectl --context ${pair%:*} -n ramen-system" operator=ramen-${pair#*:}-operator
+  $k create deployment $operator --image=ramendr
+  $k create configmap $operator-config --from-file=ramen_manager_config.yaml=theirs.yaml
+done
+kubectl -n ramen-system create service clusterip ramen-hub-operator-metrics-service --tcp=8443
+for cluster in east west; do
+  echo '{"apiVersion": "work.open-cluster-management.io/v1", "kind": "ManifestWork", "metadata": {"name": "ramen-dr-cluster"},
+    "spec": {"workload": {"manifests": [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "ramen-system"}}]}}}' |
+    kubectl -n $cluster create -f -
+done"#,
+    );
+    for words in [
+        "get drpc",
+        "Orphan",
+        "jsonpath",
+        "--server-side",
+        " install ramen",
+    ] {
+        terminal.does(&format!("REGISTRY=farshore\n{}", pages.take(words)));
+    }
+    let config =
+        "kubectl -n ramen-system get configmap ramen-hub-operator-config -o jsonpath='{.data.*}'";
+    assert!(terminal.does(config).contains("ramenOpsNamespace: theirs"));
+    terminal.does("kubectl apply -f examples/ramen/1-policy.yaml && kubectl wait drcluster east --for=condition=Validated=False");
+
+    for words in ["uninstall", "annotate"] {
+        pages.follow(words, &[]);
+    }
+    assert_eq!(terminal.does(config), terminal.does("cat theirs.yaml"));
+    pages.finish();
+    assert!(terminal.close());
+}
