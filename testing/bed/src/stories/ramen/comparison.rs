@@ -89,14 +89,15 @@ pub async fn nothing_is_left(apps: &[App]) -> anyhow::Result<()> {
                 .iter()
                 .any(|app| words[2].contains(&format!("{}-", app.name)));
             match words[1] {
-                "drclusters" | "drpolicies" | "drclusterconfigs" | "namespaces" => false,
+                // A PlacementDecision belongs to its Placement, and keeps the application where it is.
+                "drclusters" | "drpolicies" | "drclusterconfigs" | "namespaces"
+                | "placementdecisions" => false,
                 "manifestworks" | "managedclusterviews" => is_of_app && words[2].contains("-vrg-"),
-                "persistentvolumeclaims"
-                | "persistentvolumes"
-                | "placements"
-                | "placementdecisions" => ["ramendr", "replication.storage", "Retain"]
-                    .iter()
-                    .any(|word| fact.contains(word)),
+                "persistentvolumeclaims" | "persistentvolumes" | "placements" => {
+                    ["ramendr", "replication.storage", "Retain"]
+                        .iter()
+                        .any(|word| fact.contains(word))
+                }
                 _ => true,
             }
         };

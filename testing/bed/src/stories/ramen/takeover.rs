@@ -193,8 +193,7 @@ async fn captured_after(
 
 /// The pods, and the replications with the state that is asked of them.
 async fn running_parts(world: &World, site: Cluster) -> anyhow::Result<BTreeSet<String>> {
-    let mut pods = world.pods(site)?;
-    pods.retain(|namespace, _| !matches!(namespace.as_str(), "peers" | "ramen-system" | "velero"));
+    let pods = world.pods(site)?;
     let mut parts: BTreeSet<_> = pods
         .iter()
         .map(|(app, uid)| format!("pod of {app} {uid}"))

@@ -55,12 +55,13 @@ impl World {
         drpc.with_context(|| format!("{} has no DRPC", app.name))
     }
 
-    /// The UID of the running pod in each namespace.
+    /// The UID of each application's running pod.
     pub fn pods(&self, site: Cluster) -> anyhow::Result<BTreeMap<String, String>> {
         let pods = self.pods[site as usize - 1].all()?;
         let running = pods
             .values()
-            .filter(|pod| pod["status"]["phase"] == "Running" && !is_deleted(pod));
+            .filter(|pod| pod["status"]["phase"] == "Running" && !is_deleted(pod))
+            .filter(|pod| pod["metadata"]["labels"]["app"] == namespace(pod));
         Ok(running
             .map(|pod| (namespace(pod).into(), uid(pod).into()))
             .collect())
