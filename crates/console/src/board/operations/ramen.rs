@@ -1,6 +1,6 @@
 //! The last action of a DRPlacementControl: it keeps no record of earlier ones.
 
-use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY};
+use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, ROLLED_BACK};
 use farshore_api::ramen::drpc::{Phase, Progression, Stage};
 use farshore_api::ramen::{Action, DRPlacementControl};
 use farshore_common::conditions;
@@ -49,6 +49,7 @@ impl OperationRecord for DRPlacementControl {
             status.phase.unwrap_or(Phase::Initiating),
         );
         let ended = status.progression == Some(Progression::Completed);
+        let back = conditions::get(all, AVAILABLE).filter(|said| said.reason == ROLLED_BACK);
         let names = if action == Action::Failover {
             &FAILOVER[..]
         } else {
@@ -56,6 +57,7 @@ impl OperationRecord for DRPlacementControl {
         };
         let at = match &status.primary {
             _ if ended => names.len(),
+            _ if back.is_some() => 1,
             Some(primary) if primary.stage == Stage::Vacating => 1,
             Some(primary) if primary.cluster == target && primary.stage == Stage::Placed => {
                 names.len() - 1
@@ -64,6 +66,7 @@ impl OperationRecord for DRPlacementControl {
             _ => 0,
         };
         let verdict = match unmet(all, &[AVAILABLE, PEER_READY]) {
+            Some(said) if back.is_some() => Health::Warning.is(ROLLED_BACK).by(said),
             _ if ended => Health::Ok.is(phase),
             Some(waits) => Health::Busy
                 .is(status
@@ -116,8 +119,10 @@ impl OperationRecord for DRPlacementControl {
             "Relocation"
         };
         let operation = Operation::of(self, Engine::Ramen, Sort::Failover, title, id_of(self));
+        let (ended, state) =
+            back.map_or((ended, StepState::Running), |_| (true, StepState::Failed));
         Some(Details {
-            steps: untimed(names, at, StepState::Running),
+            steps: untimed(names, at, state),
             workloads: vec![Workload {
                 name: path(&self.metadata),
                 verdict: verdict.clone(),
@@ -138,5 +143,25 @@ impl OperationRecord for DRPlacementControl {
             },
             checks: status.conditions,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_relocation_that_was_rolled_back_has_ended_with_a_warning() {
+        let available = json!({"type": AVAILABLE, "status": "False", "reason": ROLLED_BACK, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let drpc: DRPlacementControl = serde_json::from_value(json!({
+            "metadata": {"name": "app", "namespace": "ns", "generation": 2},
+            "spec": {"placementRef": {}, "drPolicyRef": {}, "pvcSelector": {}, "action": "Relocate", "preferredCluster": "west"},
+            "status": {"observedGeneration": 2, "phase": "Initiating", "conditions": [available]},
+        }))
+        .unwrap();
+        let operation = drpc.details().unwrap().operation;
+        assert!(operation.ended && operation.verdict.health == Health::Warning);
     }
 }

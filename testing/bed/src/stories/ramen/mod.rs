@@ -1,6 +1,7 @@
 //! Ramen's story. The original operator relocates, fails over and fails back applications of each kind. Farshore takes
 //! them over and hands them back. Then Farshore does what the original did, and the two are compared.
 
+mod app;
 mod apps;
 mod benchmark;
 mod comparison;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use serde_json::Value;
 
-use super::apps::App;
+use super::app::App;
 use crate::api::{Api, CORE, RAMEN, condition, is_deleted, namespace, text, uid};
 use crate::layout::Cluster;
 use crate::shell::{progress, until_every};
