@@ -9,7 +9,7 @@ use crate::stand_ins::gitops;
 pub const FIRST_NOTE: &str = "as deployed";
 /// The interval of captures. None runs beside a step, unless the step asks for one.
 pub const SELDOM: &str = "2h";
-const SCHEDULING_DISABLED: &str =
+pub const SCHEDULING_DISABLED: &str =
     "cluster.open-cluster-management.io/experimental-scheduling-disable";
 
 /// A Deployment with claims, in the namespace of its name.

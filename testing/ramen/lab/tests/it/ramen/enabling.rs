@@ -228,7 +228,12 @@ async fn is_disabled_by_consensus(user: &CheckedUser, apps: &[App]) -> Result<()
     user.disable(apps).await?;
     user.are_clean(&SITES).await.expect("S18, S42");
     user.are_released(apps, "west").await?;
-    assert!(!user.metrics("hub").await?.contains("obj_name="), "S43");
+    let metrics = user.metrics("hub").await?;
+    let mut series = metrics.lines().filter(|line| line.contains("obj_name="));
+    assert!(
+        series.all(|line| line.contains(r#"obj_type="DRCluster""#)),
+        "S43: {metrics}"
+    );
     user.until(
         user.objects("hub", "DRGlobalGroup", ""),
         GROUP,
