@@ -66,7 +66,7 @@ pub enum Step {
         /// Its metadata.
         metadata: Value,
     },
-    /// Starts a task under a key. Its result is [`KubeObjects::attempt`] of later decisions.
+    /// Starts a task under a key. Its result is `KubeObjects::attempt` of later decisions.
     Start(String, Task),
 }
 

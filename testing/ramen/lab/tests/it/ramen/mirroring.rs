@@ -89,6 +89,9 @@ async fn each_fault_of_the_storage_ends_the_protection_until_it_is_over() -> Res
     });
     user.fault("east down").await?;
     user.fail_over(&apps, "west").await?;
+    // Protected names one cause at a time, and the destination comes first.
+    user.ramen
+        .set_vendor("west", |vendor| vendor.destination = Destination::Known);
     all_hear(&user, &apps, &["the mirror daemon is down"]).await
 }
 

@@ -241,8 +241,9 @@ async fn protection_ends_with_a_dead_cluster_once_that_is_given_up(
     user.protect(&apps).await?;
     user.fault("east down").await?;
     user.fail_over(&apps, "west").await?;
-    for app in &apps {
-        user.hears(app, "Protected", "False", &["s3-east"]).await?;
+    // At 0m the storage does not report its link, so the lost store is the first cause.
+    for (app, cause) in apps.iter().zip(["s3-east", "is not replicating"]) {
+        user.hears(app, "Protected", "False", &[cause]).await?;
         user.begin_disable(app, false).await?;
         user.hears(
             app,

@@ -199,7 +199,9 @@ async fn a_group_whose_target_cannot_be_promoted_returns_by_itself() -> Result<(
     let interval = engine().is_virtual().then_some(Duration::from_secs(30));
     user.ramen.set(|knobs| knobs.view_interval = interval);
     user.ramen.set_vendor("west", |vendor| {
-        vendor.fail_promote = Some("no licence".into())
+        // Without conditions, a failure cannot be told from a slow promotion.
+        vendor.conditions = Some(true);
+        vendor.fail_promote = Some("no licence".into());
     });
     user.ask_all(&apps, "Relocate", "west").await?;
     user.progressed(&apps[0], "WaitForReadiness").await?;
