@@ -14,7 +14,7 @@ mount --make-rshared /
 mkdir -p /run/lock /var/lib/cni
 # A power cut can leave empty files in this cache, and containerd then never removes their pods.
 mount -t tmpfs tmpfs /var/lib/cni
-modprobe -a virtio_pci virtio_net virtio_blk dm_mod loop overlay br_netfilter veth nf_conntrack
+modprobe -a virtio_net dm_mod loop overlay br_netfilter veth nf_conntrack
 
 hostname "$HOST"
 ip link set lo up

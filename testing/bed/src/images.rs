@@ -118,7 +118,7 @@ async fn ramen_images() -> anyhow::Result<String> {
     ))
 }
 
-/// Leaves `node.img` and `vmlinuz` in the bed's folder.
+/// Leaves `node.img`, `vmlinuz` and `initrd` in the bed's folder.
 pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Result<()> {
     let work = layout::state().join("build");
     fs::create_dir_all(work.join("tmp"))?;
@@ -202,5 +202,13 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
         mke2fs -q -t ext4 -d root ../node.img 4G"#
     );
     run(&work, &import).await?;
+    let busybox = quote(&packages::busybox().await?);
+    let initrd = format!(
+        "mkdir -p initrd/{{dev,root}} && cp {busybox} initrd/busybox && install own/initrd.sh initrd/init
+        modprobe --dirname root --set-version {kernel} --show-depends --all virtio_pci virtio_blk |
+            awk '!seen[$2]++ {{ print $2, \"initrd/\" ++count \".ko\" }}' | xargs -L 1 cp
+        cd initrd && find . | ./busybox cpio -o -H newc >../../initrd"
+    );
+    run(&work, &initrd).await?;
     Ok(fs::remove_dir_all(work)?)
 }

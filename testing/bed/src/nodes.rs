@@ -26,21 +26,21 @@ pub fn power_on(node: Node) -> anyhow::Result<()> {
     };
     // With random addresses, QEMU would translate each program again whenever it starts.
     let kernel = format!(
-        "root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps
-         apparmor=0 audit=0 ipv6.disable=1 init_on_alloc=0 nowatchdog nvme_core.io_timeout=600
+        "console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps
+         apparmor=0 audit=0 ipv6.disable=1 init_on_alloc=0 nowatchdog
          NODE={} HOST={host} ADDRESS={} GATEWAY={GATEWAY} PODS={} SERVER={} TOKEN={host} SLACK={timer_slack_ns}",
         node.name(),
         node.address(),
         node.pod_range(),
         node.cluster.address(),
     );
-    // Emulated even where /dev/kvm exists: nested in some hypervisors, the kernel hangs with it. The root disk is NVMe
-    // because that driver is built in. What a guest has sent to a disk survives QEMU's death in this machine's cache.
+    // Emulated even where /dev/kvm exists: nested in some hypervisors, the kernel hangs with it. What a guest has sent
+    // to a disk survives QEMU's death in this machine's cache.
     let qemu = format!(
         "qemu-system-x86_64 -M q35 -accel tcg -cpu Westmere,+rdrand -m 4096 -nodefaults -no-user-config -display none
-         -no-reboot -serial stdio -kernel ../vmlinuz -append '{kernel}'
-         -drive file={host}.root,id=root,if=none,format=raw,cache=unsafe -device nvme,drive=root,serial=root
+         -no-reboot -serial stdio -kernel ../vmlinuz -initrd ../initrd -append '{kernel}'
          -drive file={host}.data,id=data,if=none,format=raw,cache=unsafe -device virtio-blk-pci,drive=data
+         -drive file={host}.root,id=root,if=none,format=raw,cache=unsafe -device virtio-blk-pci,drive=root
          -netdev tap,id=net,ifname={host},script=no,downscript=no
          -device virtio-net-pci,netdev=net,mac=52:54:00:00:{:02}:{:02},romfile=",
         node.cluster as u8, node.number,
