@@ -199,7 +199,7 @@ fn ramen_is_taken_over_and_handed_back_as_documented() {
     let mut pages = Reader::of(&terminal, &[&sections[0], &sections[1]]);
     terminal.does(
         r#"
-printf 'kind: RamenConfig\nhealth:\n  healthProbeBindAddress: :8081\nramenOpsNamespace: theirs\n' > theirs.yaml
+printf 'kind: RamenConfig\nhealth:\n  healthProbeBindAddress: :8081\nramenOpsNamespace: theirs\ndrClusterOperator: {}\n' > theirs.yaml
 for pair in hub:hub east:dr-cluster west:dr-cluster; do
   k="kubectl --context ${pair%:*} -n ramen-system" operator=ramen-${pair#*:}-operator
   $k create deployment $operator --image=ramendr
@@ -229,7 +229,14 @@ done"#,
     for words in ["uninstall", "annotate"] {
         pages.follow(words, &[]);
     }
-    assert_eq!(terminal.does(config), terminal.does("cat theirs.yaml"));
+    let restored = terminal.does(config);
+    for setting in [
+        "ramenOpsNamespace: theirs",
+        "\nvolumeUnprotectionEnabled: false",
+        "\n  deploymentAutomationEnabled: false",
+    ] {
+        assert!(restored.contains(setting), "{restored}");
+    }
     pages.finish();
     assert!(terminal.close());
 }

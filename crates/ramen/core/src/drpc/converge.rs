@@ -19,7 +19,8 @@ use serde_json::json;
 use super::placement::Entry;
 use super::site::DesiredState;
 use super::{
-    Observed, Outcome, Pass, Placement, Site, Step, at, desired_vrg, namespaces, refused, routine,
+    Observed, Outcome, Pass, Placement, Site, Step, at, desired_vrg, failover, namespaces, refused,
+    routine,
 };
 use crate::report::holds;
 
@@ -59,7 +60,9 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     let want = DesiredState::new(&primary, Role::Primary, primary.action);
     desired_vrg::send(pass, home, &want);
     let promoted = if primary.stage == Stage::Promoting {
-        loses_nothing(pass, &primary, peer).and_then(|()| place(pass, &mut primary, home, &want))
+        loses_nothing(pass, &primary, peer)
+            .and_then(|()| is_still_fenced(pass, &primary, peer))
+            .and_then(|()| place(pass, &mut primary, home, &want))
     } else {
         Ok(())
     };
@@ -125,29 +128,42 @@ pub(super) fn is_by_hand(o: &Observed) -> bool {
     matches!(o.placement, Placement::Manual) || !o.drpc.spec.protected_namespaces.is_empty()
 }
 
-/// A failover that has been renamed Relocate would still discard what the other cluster writes.
+/// A failover that has been withdrawn, or renamed Relocate, would still discard what the other cluster writes.
 fn loses_nothing(pass: &Pass, primary: &Primary, peer: &Site) -> Outcome {
     let (o, name) = (pass.o, &peer.name);
-    let relocates = o.drpc.spec.action == Some(Action::Relocate) && !o.moves_from(primary);
+    let asked = o.drpc.spec.action == Some(Action::Failover) && !o.moves_from(primary);
     let still_primary = peer
         .role()
         .map_or(primary.action == Some(Action::Failover), |role| {
             role == Role::Primary
         });
-    if !relocates || !still_primary || pass.last_placed() != name {
+    if asked || !still_primary || pass.last_placed() != name {
         return Ok(());
     }
     let by = format!(
         "a failover promoted {} while {name} is still primary, and completing it would lose writes",
         primary.cluster
     );
-    let problem = Problem::new("The relocation cannot start", by)
+    let (fact, then) = match o.drpc.spec.action {
+        Some(Action::Relocate) => ("The relocation cannot start", " first and then relocate"),
+        _ => ("The failover is paused", ""),
+    };
+    let problem = Problem::new(fact, by)
         .advise("Set the action to Failover again to accept the loss")
-        .advise(format!(
-            "To keep the writes, return to {name} first and then relocate"
-        ))
+        .advise(format!("To keep the writes, return to {name}{then}"))
         .run(o.set_action(Action::Failover, name));
     refused("Waiting", problem)
+}
+
+/// The source of a failover on shared storage may have been unfenced since it began.
+fn is_still_fenced(pass: &Pass, primary: &Primary, peer: &Site) -> Outcome {
+    let still_runs = peer.role() != Some(Role::Secondary) && pass.last_placed() == peer.name;
+    match primary.action {
+        Some(Action::Failover) if still_runs && desired_vrg::is_metro(pass.o) => {
+            failover::is_fenced(peer)
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Gives the application to the cluster once its volumes are primary, and all there.
@@ -270,7 +286,8 @@ fn entries(o: &Observed, primary: &Primary, peer_told: bool) -> Vec<Entry> {
 
 /// Sets PeerReady, and returns it.
 fn report_peer(pass: &mut Pass, primary: &Primary, peer: &Site) -> bool {
-    let ready = primary.stage == Stage::Placed && is_secondary(primary, peer);
+    let follows = is_secondary(primary, peer) && !peer.is_retired();
+    let ready = primary.stage == Stage::Placed && follows;
     match (primary.stage, primary.action) {
         _ if ready => pass.report.set(PEER_READY, true, "Success", "Ready"),
         (Stage::Promoting, Some(Action::Failover)) => pass.report.set(
@@ -285,7 +302,7 @@ fn report_peer(pass: &mut Pass, primary: &Primary, peer: &Site) -> bool {
             "NotStarted",
             format!("Relocation in progress to cluster {:?}", primary.cluster),
         ),
-        _ if is_secondary(primary, peer) => pass.report.set(
+        _ if follows => pass.report.set(
             PEER_READY,
             false,
             "NotStarted",
@@ -307,7 +324,8 @@ fn report_peer(pass: &mut Pass, primary: &Primary, peer: &Site) -> bool {
                 ),
                 _ => ("is not a secondary yet", ""),
             };
-            let problem = Problem::new(format!("Cluster {} {state}", peer.name), peer.unready());
+            let cause = peer.retirement().unwrap_or_else(|| peer.unready());
+            let problem = Problem::new(format!("Cluster {} {state}", peer.name), cause);
             let message = pass.message(
                 problem.advise(advice),
                 advice.is_empty() && peer.is_healthy(),

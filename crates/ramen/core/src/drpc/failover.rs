@@ -91,9 +91,19 @@ fn is_valid(pass: &Pass, target: &Site) -> Outcome {
             .status()
             .is_some_and(|status| status.state == Some(State::Secondary))
         && target.is_true(DATA_PROTECTED);
+    // A relocation promotes its target only after that has all the data.
+    let was_synced = (pass.status.primary.as_ref()).is_some_and(|primary| {
+        primary.cluster == *name && primary.action == Some(Action::Relocate)
+    });
     let by = match target.view {
         Seen::Unknown(_) => return refused("Waiting", Problem::new(what, target.unready())),
-        _ if is_secondary || pass.last_placed() == name || o.accepts_loss_on(name) => return Ok(()),
+        _ if is_secondary
+            || was_synced
+            || pass.last_placed() == name
+            || o.accepts_loss_on(name) =>
+        {
+            return Ok(());
+        }
         _ if target.role() == Some(Role::Primary) => format!(
             "it has not been demoted and lacks all writes on {} since the last failover",
             pass.last_placed()
@@ -123,7 +133,7 @@ pub(super) fn is_unfenced(o: &Observed, target: &Site, fact: &str) -> Outcome {
 }
 
 /// Shared storage would be written from both sides.
-fn is_fenced(source: &Site) -> Outcome {
+pub(super) fn is_fenced(source: &Site) -> Outcome {
     fence::source_is_fenced(&source.name, source.cluster.as_ref())
         .or_else(|problem| at(Phase::FailingOver, Progression::WaitForFencing, *problem))
 }

@@ -33,6 +33,7 @@ pub(super) fn first(o: &Observed, home: &Site, standby: &Site, now: Timestamp) -
     };
     let problem = late(home, now)
         .or_else(|| Some(o.invalid("A namespace is not protected", namespaces::left_out(o)?)))
+        .or_else(|| standby.retirement().map(unusable))
         .or_else(|| fenced(o, standby))
         .or_else(|| standby.foreign_pvcs().map(unusable))
         .or_else(|| standby.denies(STANDBY_READY).map(unusable))

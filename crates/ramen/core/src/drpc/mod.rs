@@ -44,7 +44,9 @@ use farshore_common::meta::{self, annotation, label};
 use farshore_common::text::{is_name, shell};
 use farshore_common::{Cause, CauseKind, Note, Problem, status_differs};
 use farshore_ramen_api::added::DrpcAdded;
-use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY, PROTECTED, ROLLED_BACK, STALLED};
+use farshore_ramen_api::conditions::{
+    AVAILABLE, PEER_READY, PROTECTED, READY_TO_MOVE, ROLLED_BACK, STALLED,
+};
 use farshore_ramen_api::config::RamenConfig;
 use farshore_ramen_api::drpc::{DRPlacementControlStatus, Phase, Primary, Progression, Stage};
 use farshore_ramen_api::meta::{annotations, labels};
@@ -203,7 +205,12 @@ impl Observed {
     /// Whether the spec asks for something else than what the record leads to.
     fn moves_from(&self, primary: &Primary) -> bool {
         let spec = &self.drpc.spec;
+        // The storage may need its maintenance mode to promote without the source.
+        let forces = spec.action == Some(Action::Failover)
+            && underway::is_relocating_to(&self.drpc, primary)
+            && !desired_vrg::is_metro(self);
         primary.stage == Stage::Vacating
+            || forces
             || (spec.action.is_some() && (spec.dry_run || spec.target() != primary.cluster))
     }
 
@@ -483,6 +490,7 @@ pub fn unobserved(
     }
     report.init(PEER_READY, Truth::False, "Initiating", "Initialization");
     report.set(PROTECTED, false, "Error", problem);
+    report.remove(READY_TO_MOVE);
     status.conditions = report.conditions;
     status
 }
@@ -506,7 +514,8 @@ fn idle_interval(pass: &Pass) -> Duration {
 
 fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
-    checks::run(pass)?;
+    // The other members of its group would stop their applications for it.
+    checks::run(pass).inspect_err(|_| pass.report.remove(READY_TO_MOVE))?;
     vrg_namespace::run(pass)?;
     recover::run(pass)?;
     deploy::join(pass)?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use farshore_common::Problem;
-use farshore_common::conditions::Truth;
+use farshore_common::conditions::{self, Truth};
 use farshore_common::meta::{self, path};
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::added::DrpcAdded;
@@ -74,12 +74,9 @@ pub(super) fn report(pass: &mut Pass) {
         .and_then(|vrg| Some(vrg.status.as_ref()?.conditions.clone()))
         .unwrap_or_default();
     // While the application is on its way, what was last known of it is what counts.
-    if let Some(vrg) = home
-        .view
-        .present()
-        .filter(|_| primary.stage != Stage::Promoting)
-    {
+    if let Some(vrg) = home.view.present().filter(|_| has_run_on(pass, &primary)) {
         remember(pass, vrg);
+        remember_new_pvcs(pass, home);
     }
     let broken = fault(o, home, peer).map(|problem| (Truth::False, "Error", problem.into()));
     let (truth, reason, message) =
@@ -94,10 +91,32 @@ pub(super) fn report(pass: &mut Pass) {
     pass.report.set(PROTECTED, truth, reason, message);
 }
 
+/// A target that is demoted again before it got the application knows only what it could restore.
+fn has_run_on(pass: &Pass, primary: &Primary) -> bool {
+    match primary.stage {
+        Stage::Promoting => false,
+        Stage::Placed => true,
+        Stage::Vacating => pass.last_placed() == primary.cluster,
+    }
+}
+
+/// While one PVC keeps a VRG from being primary, the others are in use. A failover must miss them if they are not stored.
+fn remember_new_pvcs(pass: &mut Pass, home: &Site) {
+    let (Some(status), Some(known)) = (home.status(), &mut pass.status.resource_conditions) else {
+        return;
+    };
+    let known = &mut known.resource_meta.protectedpvcs;
+    for pvc in &status.protected_pvcs {
+        if conditions::is_true(&pvc.conditions, DATA_READY) && !known.contains(&pvc.name) {
+            known.push(pvc.name.clone());
+        }
+    }
+}
+
 /// The added fields of the status. While the application is on its way, the last known capture counts.
 pub(super) fn added(pass: &Pass) -> DrpcAdded {
     let (o, mut added) = (pass.o, pass.o.added.clone());
-    let placed = (pass.status.primary.as_ref()).filter(|it| it.stage != Stage::Promoting);
+    let placed = (pass.status.primary.as_ref()).filter(|it| has_run_on(pass, it));
     let captured = placed.and_then(|primary| o.site(&primary.cluster)?.captured.clone());
     let time = &mut added.last_kube_object_protection_time;
     *time = captured

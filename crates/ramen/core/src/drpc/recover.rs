@@ -176,9 +176,14 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
         let wait = Problem::new("Initialization", site.unready());
         return routine(true, refused("Initiating", wait));
     }
-    let edited = o
-        .status()
-        .is_some_and(|status| status.observed_generation < o.drpc.metadata.generation);
+    // An edit of another field is no consent to the action of a backup. Two edits may have removed it and set it again.
+    let edited = o.status().is_some_and(|status| {
+        let (spec, generation) = (&o.drpc.spec, o.drpc.metadata.generation);
+        match generation.unwrap_or(0) - status.observed_generation.unwrap_or(0) {
+            1 => status.observed_action != describe_action(spec.action, spec.target()),
+            edits => edits > 1,
+        }
+    });
     let told = is_paused(o) && edited && o.drpc.spec.action.is_some();
     let (stop, by) = match find(o) {
         Finding::Fresh => return Ok(()),

@@ -12,8 +12,8 @@ use farshore_ramen_api::{Action, VolumeReplicationGroup};
 
 use super::site::DesiredState;
 use super::{
-    Delivery, Outcome, Pass, Site, Step, at, consensus, converge, desired_vrg, failover, gaps,
-    refused, routine,
+    Delivery, Observed, Outcome, Pass, Site, Step, at, consensus, converge, desired_vrg, failover,
+    gaps, refused, routine,
 };
 use crate::epoch;
 
@@ -43,7 +43,8 @@ pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
         });
         if pass.last_placed() == source.name {
             stop(pass, primary, source, target)?;
-            let demoted = demote(pass, source, &secondary(Action::Relocate));
+            let demoted = demote(pass, source, &secondary(Action::Relocate))
+                .or_else(|wait| warn_of_target(o, target).and(Err(wait)));
             let checked = Some(converge::secondary(primary, target));
             let checked = checked.filter(|asked| !asked.check.is_empty());
             let want = checked.unwrap_or_else(|| secondary(Action::Relocate));
@@ -81,7 +82,10 @@ fn may_begin(pass: &mut Pass, primary: &Primary, target: &Site, source: &Site) -
     if primary.stage == Stage::Promoting && pass.last_placed() == target.name {
         return Ok(());
     }
-    if let Some(fault) = source.fault().or_else(|| target.fault()) {
+    if let Some(fault) = (source.retirement())
+        .or_else(|| source.fault())
+        .or_else(|| target.fault())
+    {
         return not_yet(NOT_STARTED, fault);
     }
     let asked = converge::secondary(primary, target);
@@ -213,6 +217,21 @@ fn stop(pass: &mut Pass, primary: &Primary, source: &Site, target: &Site) -> Out
             source.unmet(&STORED),
         ),
     }
+}
+
+/// You are not asked to remove an application that could not start on the target.
+fn warn_of_target(o: &Observed, target: &Site) -> Outcome {
+    let Some(cause) = target.failure().filter(|_| converge::is_by_hand(o)) else {
+        return Ok(());
+    };
+    let fact = format!("The application could not start on {}", target.name);
+    let wait =
+        Problem::new(fact, cause).advise("Do not remove it from the source until this is fixed");
+    at(
+        Phase::Relocating,
+        Progression::EnsuringVolumesAreSecondary,
+        wait.advise(CANCEL),
+    )
 }
 
 /// Whether a cluster refuses every spec, and so is still the secondary that it was. It could never confirm a demotion.

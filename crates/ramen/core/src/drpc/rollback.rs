@@ -4,14 +4,17 @@
 use std::borrow::Cow;
 
 use farshore_common::meta::path;
+use farshore_common::object::is_deleted;
 use farshore_common::words::list;
 use farshore_common::{Cause, Note, Problem, conditions};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{PEER_READY, ROLLED_BACK};
-use jiff::SignedDuration;
+use farshore_ramen_api::drpc::Stage;
+use farshore_ramen_api::vrg::{Role, State};
+use jiff::{SignedDuration, Timestamp};
 
 use super::underway::{home, is_rolled_back, is_under_way};
-use super::{Observed, Peer, converge, gaps, recover};
+use super::{Observed, Peer, checks, converge, gaps, recover};
 use crate::report::Report;
 
 /// How long a relocation is under way before an error ends it. Most errors pass sooner.
@@ -29,8 +32,16 @@ pub(super) fn decide<'a>(
     notes: &mut Vec<Note>,
 ) -> Cow<'a, Observed> {
     let (spec, deleted) = (&o.drpc.spec, o.drpc.metadata.deletion_timestamp.is_some());
-    if !is_rolled_back(&o.drpc) {
-        report.remove(ROLLED_BACK);
+    match conditions::get(&report.conditions, ROLLED_BACK).cloned() {
+        Some(said) if is_rolled_back(&o.drpc) => {
+            report.set(ROLLED_BACK, true, &said.reason, said.message)
+        }
+        _ => report.remove(ROLLED_BACK),
+    }
+    if let Some(home) = home(&o.drpc).filter(|home| returns_first(o, home, report.now)) {
+        let mut effective = relocating_to(o, home);
+        effective.drpc.metadata.deletion_timestamp = None;
+        return Cow::Owned(effective);
     }
     let Some(home) = home(&o.drpc).filter(|_| !deleted && !recover::is_needed(o)) else {
         return Cow::Borrowed(o);
@@ -59,11 +70,37 @@ pub(super) fn decide<'a>(
     } else {
         return Cow::Borrowed(o);
     };
+    Cow::Owned(relocating_to(o, target))
+}
+
+fn relocating_to(o: &Observed, target: &str) -> Observed {
     let mut effective = o.clone();
     let spec = &mut effective.drpc.spec;
     (spec.action, spec.dry_run) = (Some(Action::Relocate), false);
     spec.preferred_cluster = target.into();
-    Cow::Owned(effective)
+    effective
+}
+
+/// Whether a DRPC that is being deleted brings back the application that its relocation has stopped. A member of a global
+/// group cannot return alone.
+fn returns_first(o: &Observed, home: &str, now: Timestamp) -> bool {
+    let deleted = o.drpc.metadata.deletion_timestamp.as_ref();
+    let is_stopped = o.primary().is_some_and(|primary| match primary.stage {
+        Stage::Vacating => true,
+        Stage::Promoting => primary.action == Some(Action::Relocate),
+        Stage::Placed => false,
+    });
+    deleted.is_some_and(|since| now < since.0 + GRACE)
+        && is_stopped
+        && o.group().is_none()
+        && !recover::is_needed(o)
+        && checks::fault(o).is_none()
+        && !o
+            .placement
+            .object()
+            .is_some_and(|(_, placement)| is_deleted(placement))
+        && o.site(home)
+            .is_some_and(|site| site.view.present().is_some() && !site.is_retired())
 }
 
 fn reason_to_return(o: &Observed, home: &str, report: &Report) -> Option<Cause> {
@@ -81,6 +118,15 @@ fn reason_to_return(o: &Observed, home: &str, report: &Report) -> Option<Cause> 
     let unreachable = source.view.unknown().is_some()
         || (primary.cluster == target.name && target.view.unknown().is_some());
     if unreachable || report.now < began.last_transition_time.0 + GRACE {
+        return None;
+    }
+    // You may be deleting the application at this moment, and would delete what has just been brought back.
+    let is_being_removed = source.role() == Some(Role::Secondary)
+        && source.failure().is_none()
+        && source
+            .status()
+            .is_none_or(|status| status.state != Some(State::Secondary));
+    if converge::is_by_hand(o) && is_being_removed {
         return None;
     }
     let missing = converge::missing_pvcs(o.status()?, target);

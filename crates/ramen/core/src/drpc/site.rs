@@ -147,6 +147,13 @@ impl Site {
             .is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_some())
     }
 
+    /// The same, as a cause.
+    pub(super) fn retirement(&self) -> Option<Cause> {
+        let cluster = ObjectRef::new("DRCluster", "", &self.name);
+        self.is_retired()
+            .then(|| Cause::of(cluster, "is being deleted"))
+    }
+
     /// The status of the view, if it answers the view's spec.
     pub(super) fn status(&self) -> Option<&VolumeReplicationGroupStatus> {
         let vrg = self

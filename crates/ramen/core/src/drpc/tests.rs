@@ -500,6 +500,9 @@ fn a_hub_from_an_older_backup_changes_nothing_until_the_action_is_set_anew() {
         env.o.drpc = backup;
         assert_eq!(env.run(), NOTHING);
         assert_eq!(env.status().phase, Some(Phase::WaitForUser));
+        // An edit of another field.
+        env.ask(FAILOVER, "west");
+        assert_eq!(env.run(), NOTHING);
         env.ask(FAILOVER, "east");
         assert_eq!(env.run(), NOTHING);
         assert_eq!(env.status().phase, Some(Phase::FailedOver));
@@ -542,15 +545,51 @@ fn a_cluster_in_the_middle_of_a_resync_is_neither_ready_nor_a_target() {
 }
 
 #[test]
-fn a_failover_that_is_renamed_relocate_does_not_discard_what_the_source_writes() {
-    let mut env = DrpcEnv::deployed();
+fn a_failover_that_is_withdrawn_or_renamed_does_not_discard_what_the_source_writes() {
+    for action in [RELOCATE, None] {
+        let mut env = DrpcEnv::deployed();
+        env.deaf.push("west");
+        env.ask(FAILOVER, "west");
+        env.run();
+        env.ask(action, "west");
+        env.deaf.clear();
+        assert_eq!(env.run(), NOTHING);
+        assert!(env.says(AVAILABLE).contains("return to east"));
+    }
+}
+
+#[test]
+fn a_failover_on_shared_storage_places_nothing_once_its_source_is_unfenced() {
+    let mut env = DrpcEnv::declared();
+    let shared = json!({"peerClasses": [{"storageClassName": "sc", "storageID": ["a"]}]});
+    env.o.policy.as_mut().unwrap().status = Some(of(
+        json!({"drType": "Metro", "sync": shared, "conditions": [condition("Validated", 1)]}),
+    ));
+    env.run();
+    let mut fenced = condition("Fenced", 1);
+    fenced["reason"] = json!("Fenced");
+    let east = env.site("east").cluster.as_mut().unwrap();
+    (east.metadata.generation, east.status) = (Some(1), Some(of(json!({"conditions": [fenced]}))));
     env.deaf.push("west");
     env.ask(FAILOVER, "west");
-    env.run();
-    env.ask(RELOCATE, "west");
+    assert_eq!(env.run(), ["west primary", "place (east)"]);
+    env.site("east").cluster.as_mut().unwrap().status = None;
     env.deaf.clear();
     assert_eq!(env.run(), NOTHING);
-    assert!(env.says(AVAILABLE).contains("return to east first"));
+    env.assert_says(AVAILABLE, "False", "east is not fenced");
+}
+
+#[test]
+fn a_pvc_is_recorded_while_another_keeps_its_vrg_from_being_primary() {
+    let mut env = DrpcEnv::deployed();
+    let status = env.shown("east");
+    status.state = None;
+    status.protected_pvcs = of(
+        json!([{"name": "new", "conditions": [condition("DataReady", 1)]}, {"name": "pending"}]),
+    );
+    env.run();
+    let known = env.status().resource_conditions.as_ref().unwrap();
+    assert_eq!(known.resource_meta.protectedpvcs, ["data", "new"]);
 }
 
 #[test]

@@ -1,10 +1,9 @@
 //! What a DRPC's status says of a relocation that has begun. The other members of its group read the same.
 
+use farshore_common::conditions;
 use farshore_ramen_api::conditions::ROLLED_BACK;
-use farshore_ramen_api::drpc::Stage;
+use farshore_ramen_api::drpc::{Primary, Stage};
 use farshore_ramen_api::{Action, DRPlacementControl};
-
-use crate::report::holds;
 
 /// The cluster on which the application last ran.
 pub(super) fn home(drpc: &DRPlacementControl) -> Option<&str> {
@@ -15,19 +14,25 @@ pub(super) fn home(drpc: &DRPlacementControl) -> Option<&str> {
 /// Whether a relocation has begun to stop the application, and has not placed it.
 pub(super) fn is_under_way(drpc: &DRPlacementControl) -> bool {
     let primary = (drpc.status.as_ref()).and_then(|status| status.primary.as_ref());
-    primary.is_some_and(|primary| match primary.stage {
-        Stage::Vacating => true,
-        Stage::Promoting => {
-            primary.action == Some(Action::Relocate)
-                && home(drpc).is_some_and(|home| home != primary.cluster)
-        }
-        Stage::Placed => false,
-    })
+    primary
+        .is_some_and(|primary| primary.stage == Stage::Vacating || is_relocating_to(drpc, primary))
 }
 
+/// Whether this record is of a relocation that promotes its target.
+pub(super) fn is_relocating_to(drpc: &DRPlacementControl, primary: &Primary) -> bool {
+    primary.stage == Stage::Promoting
+        && primary.action == Some(Action::Relocate)
+        && home(drpc).is_some_and(|home| home != primary.cluster)
+}
+
+/// An edit of another field is no new attempt. Two edits are: the action may have been removed and set again.
 pub(super) fn is_rolled_back(drpc: &DRPlacementControl) -> bool {
-    (drpc.status.as_ref())
-        .is_some_and(|status| holds(&status.conditions, ROLLED_BACK, drpc.metadata.generation))
+    let said =
+        (drpc.status.as_ref()).and_then(|status| conditions::get(&status.conditions, ROLLED_BACK));
+    let edits = said.and_then(|said| Some(drpc.metadata.generation? - said.observed_generation?));
+    let leaves =
+        drpc.spec.action == Some(Action::Relocate) && home(drpc) != Some(drpc.spec.target());
+    edits == Some(0) || (edits == Some(1) && leaves)
 }
 
 /// Where the application returns to, if its status says that it does.

@@ -250,12 +250,16 @@ impl<'a> Pass<'a> {
         if !sent.is_empty() {
             self.carry(peer);
         }
-        let plan = match (self.plan(peer), &both) {
+        let mut plan = match (self.plan(peer), &both) {
             (Ok(Some(plan)), _) => plan,
             (_, Some(why)) if sent.is_empty() => return Err(why.clone()),
             (Ok(None), _) => return Ok(vec![unreported(peer)]),
             (Err(why), _) => return Err(why),
         };
+        plan.inherits = state::is_fenced(&o.cluster)
+            && sent
+                .iter()
+                .all(|sent| request::is_inherited(&sent.manifest));
         let missing = plan.missing(&o.cluster, sent, Want::Fenced);
         let turns = sent
             .iter()

@@ -63,6 +63,8 @@ pub(super) struct Plan {
     pub targets: Vec<Value>,
     /// Shared storage that none of them reaches.
     pub gap: Option<Cause>,
+    /// Whether RamenDR's NetworkFences count, because they are the fence that stands.
+    pub inherits: bool,
 }
 
 pub(super) fn plan(
@@ -115,7 +117,11 @@ pub(super) fn plan(
     }
     match gap {
         Some(why) if targets.is_empty() => Err(why),
-        gap => Ok(Plan { targets, gap }),
+        gap => Ok(Plan {
+            targets,
+            gap,
+            inherits: false,
+        }),
     }
 }
 
@@ -138,7 +144,9 @@ impl Plan {
     /// Whether the answer of this NetworkFence counts for the fence.
     pub fn needs(&self, fence: &Value) -> bool {
         let mut targets = self.targets.iter();
-        !request::proves_nothing(fence) && targets.any(|target| request::same_target(target, fence))
+        !request::proves_nothing(fence)
+            && (self.inherits || !request::is_inherited(fence))
+            && targets.any(|target| request::same_target(target, fence))
     }
 
     /// Those that have to be sent beside these. An unfence adds none for addresses that a fence left out.

@@ -117,6 +117,11 @@ pub(super) fn proves_nothing(fence: &Value) -> bool {
     annotation(fence, PREVIOUS_RESULT) == Want::of(fence).success()
 }
 
+/// Whether RamenDR has sent it. It leaves one behind, with its old success, when a fence is lifted by hand.
+pub(super) fn is_inherited(fence: &Value) -> bool {
+    annotation(fence, DR_CLUSTER).is_empty()
+}
+
 /// A NetworkFence with the name and the spec of `like`, and the state `want`.
 pub(super) fn manifest(cluster: &str, like: &Value, want: Want) -> Value {
     let mut fence = json!({"metadata": {"name": name(like), "annotations": {DR_CLUSTER: cluster}}, "spec": like["spec"]});
@@ -167,7 +172,14 @@ impl Request<'_> {
                 return (Answer::Failed(self.cause(new, state)), None);
             }
             Seen::Present(shown) if is_deleted(shown) => None,
-            Seen::Present(shown) => Some(manifest(self.cluster, shown, Want::of(shown))),
+            Seen::Present(shown) => {
+                let mut adopted = manifest(self.cluster, shown, Want::of(shown));
+                if is_inherited(shown) && Want::of(shown) == Want::Fenced {
+                    adopted["metadata"]["annotations"][PREVIOUS_RESULT] =
+                        json!(Want::Fenced.success());
+                }
+                Some(adopted)
+            }
         };
         (self.unanswered(new), send)
     }

@@ -406,3 +406,24 @@ fn the_peer_is_the_one_that_shares_the_storage_and_does_not_change() {
     hub.annotate(FENCED_FROM, "west");
     assert_eq!(found(&hub, &all).unwrap(), "west");
 }
+
+#[test]
+fn a_network_fence_of_ramendr_counts_only_while_its_fence_stands() {
+    for (stands, has_work) in [(true, true), (false, true), (false, false)] {
+        let mut hub = Hub::fenced();
+        hub.sent()[0].manifest["metadata"]["annotations"] = json!({});
+        hub.answer("Succeeded", Want::Fenced.success());
+        hub.annotate(FENCED_FROM, "");
+        if stands {
+            hub.reports(State::Fenced, "");
+            assert_eq!(hub.names(), [FIRST]);
+            continue;
+        }
+        hub.sent().retain(|_| has_work);
+        hub.set(Some(Fence::Fenced));
+        hub.run();
+        hub.reports(State::Fencing, "network-fence-nfc-east.2");
+        hub.answer("Succeeded", Want::Fenced.success());
+        assert_eq!([hub.run(), hub.run()], [State::Fenced; 2]);
+    }
+}

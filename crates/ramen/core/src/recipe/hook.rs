@@ -50,6 +50,8 @@ pub enum Work {
         command: Vec<String>,
         /// Whether one pod, or one of each workload, is enough.
         single: bool,
+        /// Whether it succeeds without pods.
+        optional: bool,
     },
     /// Waits until a condition holds for all targets.
     Check {
@@ -69,6 +71,17 @@ pub enum Work {
         /// Whether the Job of an earlier run is replaced.
         recreate: bool,
     },
+}
+
+/// What an operation is run for.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Purpose {
+    /// To prepare for a Backup.
+    Capture,
+    /// For a restore, whose pods may not exist yet.
+    Restore,
+    /// To let the application go on. No pod may keep that from the others.
+    Resume,
 }
 
 /// The operations of a scale hook.
@@ -136,6 +149,7 @@ pub(super) fn resolve<'a>(
                     format!("{path}.ops[{}].command is empty, has an open quote, or is not a JSON array of strings", op.name)
                 })?,
                 single: hook.single_pod_only,
+                optional: hook.skip_hook_if_not_present,
             };
             (work, op.timeout, &*op.on_error, &*op.inverse_op)
         }
@@ -263,6 +277,10 @@ fn job_manifest(
         "apiVersion": "batch/v1", "kind": "Job", "spec": parsed["spec"],
         "metadata": {"name": job, "namespace": namespace, "labels": own("labels"), "annotations": own("annotations")},
     });
+    // A Job that is deleted before its result is read would be created again.
+    if let Value::Object(spec) = &mut manifest["spec"] {
+        spec.remove("ttlSecondsAfterFinished");
+    }
     manifest["metadata"]["labels"][HOOK_NAME] = json!(hook);
     manifest["metadata"]["labels"]["ramendr.openshift.io/job-name"] = json!(job);
     Ok(manifest)
@@ -337,11 +355,11 @@ fn controls(owner: &Value, object: &Value) -> bool {
 }
 
 /// The selected pods to run a command in. An error says which is not running yet.
-pub fn running(selected: &[Value], single: bool) -> Result<Vec<&Value>, String> {
+pub fn running(selected: &[Value], single: bool, purpose: Purpose) -> Result<Vec<&Value>, String> {
     let live = selected.iter().filter(|pod| !has_finished(pod));
     let (mut running, pending): (Vec<_>, Vec<_>) = live.partition(|pod| phase(pod) == "Running");
     match pending.first() {
-        Some(pod) if !single || running.is_empty() => {
+        Some(pod) if running.is_empty() || (!single && purpose != Purpose::Resume) => {
             return Err(format!("pod {} is not running", name(pod)));
         }
         _ if single => running.truncate(1),
@@ -356,8 +374,9 @@ pub fn pods_of<'a>(
     sets: &[Value],
     pods: &'a [Value],
     single: bool,
+    purpose: Purpose,
 ) -> Result<Vec<&'a Value>, String> {
-    let mut all = Vec::new();
+    let (mut all, mut lacking) = (Vec::new(), None);
     for workload in workloads {
         let owners: Vec<&Value> = sets
             .iter()
@@ -373,11 +392,14 @@ pub fn pods_of<'a>(
             })
             .peekable();
         if own.peek().is_none() && workload["spec"]["replicas"] != 0 {
-            return Err(format!("{} has no running pod", name(workload)));
+            lacking.get_or_insert(workload);
         }
         all.extend(own.take(if single { 1 } else { usize::MAX }));
     }
-    Ok(all)
+    match lacking.filter(|_| all.is_empty() || purpose != Purpose::Resume) {
+        Some(workload) => Err(format!("{} has no running pod", name(workload))),
+        None => Ok(all),
+    }
 }
 
 /// The next patch of a workload; None when the operation is done with it. An error says what it waits for.

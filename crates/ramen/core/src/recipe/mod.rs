@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use farshore_ramen_api::kube_objects::KubeObjectProtection;
 use farshore_ramen_api::recipe::{self as api, RecipeSpec, RestoreStatus};
-use hook::Operation;
+use hook::{Operation, Scale, Work};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -142,6 +142,49 @@ pub struct Group {
     pub restore_status: Option<RestoreStatus>,
 }
 
+impl Plan {
+    /// A workload that was scaled down for its capture is restored without replicas.
+    fn scale_up_after_restore(&mut self) {
+        for step in &self.backup.steps {
+            let Action::Hook(name) = &step.action else {
+                continue;
+            };
+            let down = (self.operations.get(name))
+                .filter(|it| matches!(it.work, Work::Scale(_, Scale::Down)));
+            let Some(up) = down.and_then(|down| down.inverse.clone()).map(Action::Hook) else {
+                continue;
+            };
+            if self.restore.steps.iter().all(|step| step.action != up) {
+                self.restore.steps.push(Entry {
+                    action: up,
+                    ..step.clone()
+                });
+            }
+        }
+    }
+
+    /// Whether the restore would fail, or miss something essential, without this group's Backup.
+    pub fn needs(&self, backup: &str) -> bool {
+        self.restore.steps.iter().any(|step| {
+            matches!(&step.action, Action::Group(group) if group.backup == backup)
+                && (step.essential || self.restore.fail_on == FailOn::Any)
+        })
+    }
+
+    /// The checks of the restore.
+    pub fn restore_checks(&self) -> impl Iterator<Item = (&String, &Operation)> {
+        let hooks = self
+            .restore
+            .steps
+            .iter()
+            .filter_map(|step| match &step.action {
+                Action::Hook(name) => self.operations.get_key_value(name),
+                Action::Group(_) => None,
+            });
+        hooks.filter(|(_, operation)| matches!(operation.work, Work::Check { .. }))
+    }
+}
+
 impl Workflow {
     /// Its groups.
     pub fn groups(&self) -> impl Iterator<Item = &Group> {
@@ -151,15 +194,30 @@ impl Workflow {
         })
     }
 
-    fn of(groups: impl IntoIterator<Item = Group>) -> Self {
-        let entry = |(index, group)| Entry {
-            index,
+    fn of(group: Group) -> Self {
+        let step = Entry {
+            index: 0,
             essential: true,
             action: Action::Group(Box::new(group)),
         };
         Self {
-            steps: groups.into_iter().enumerate().map(entry).collect(),
+            steps: vec![step],
             fail_on: FailOn::Any,
+        }
+    }
+
+    fn without_hooks(&self) -> Self {
+        let groups = self
+            .steps
+            .iter()
+            .filter(|step| matches!(step.action, Action::Group(_)));
+        let steps = groups.enumerate().map(|(index, step)| Entry {
+            index,
+            ..step.clone()
+        });
+        Self {
+            steps: steps.collect(),
+            fail_on: self.fail_on,
         }
     }
 }
@@ -256,18 +314,19 @@ impl Recipe {
         };
         plan.backup = match named("backup") {
             Some(workflow) => self.workflow(workflow, None, scope, &mut plan.operations)?,
-            None => Workflow::of([Group {
+            None => Workflow::of(Group {
                 namespaces: scope.namespaces.clone(),
                 selector: spec.kube_object_selector.clone(),
                 ..Group::default()
-            }]),
+            }),
         };
         plan.restore = match named("restore") {
             Some(workflow) => {
                 self.workflow(workflow, Some(&plan.backup), scope, &mut plan.operations)?
             }
-            None => Workflow::of(plan.backup.groups().cloned()),
+            None => plan.backup.without_hooks(),
         };
+        plan.scale_up_after_restore();
         Ok(plan)
     }
 

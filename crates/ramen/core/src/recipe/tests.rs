@@ -271,22 +271,27 @@ fn a_command_runs_in_the_running_pods_of_its_workloads() {
         object("x", "other", "Running"),
     ];
     assert_eq!(
-        hook::pods_of(&workloads, &sets, &pods, false).unwrap(),
+        hook::pods_of(&workloads, &sets, &pods, false, hook::Purpose::Capture).unwrap(),
         [&pods[1], &pods[2]]
     );
     assert_eq!(
-        hook::pods_of(&workloads, &sets, &pods, true).unwrap(),
+        hook::pods_of(&workloads, &sets, &pods, true, hook::Purpose::Capture).unwrap(),
         [&pods[1]]
     );
     assert_eq!(
-        hook::pods_of(&workloads, &sets, &pods[..1], true).unwrap_err(),
+        hook::pods_of(&workloads, &sets, &pods[..1], true, hook::Purpose::Capture).unwrap_err(),
         "d has no running pod"
     );
     assert_eq!(
-        hook::running(&pods, false).unwrap_err(),
+        hook::running(&pods, false, hook::Purpose::Capture).unwrap_err(),
         "pod a is not running"
     );
-    assert_eq!(hook::running(&pods, true).unwrap(), [&pods[1]]);
+    assert_eq!(
+        hook::running(&pods, true, hook::Purpose::Capture).unwrap(),
+        [&pods[1]]
+    );
+    let resumed = hook::running(&pods, false, hook::Purpose::Resume).unwrap();
+    assert!(resumed.contains(&&pods[1]) && !resumed.contains(&&pods[0]));
 }
 
 #[test]

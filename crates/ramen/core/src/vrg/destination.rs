@@ -63,7 +63,8 @@ pub(super) fn report(pass: &mut Pass, due: bool) -> Vec<String> {
     let (mut unknown, mut differs) = (Vec::new(), false);
     for claim in o.held().filter(|claim| due && o.selects(claim)) {
         match handle(o, claim) {
-            Ok(there) => differs |= there.is_some(),
+            // RamenDR never updates the condition of a group, and after the way back would wait for it forever.
+            Ok(there) => differs |= there.is_some() && ReplicationRef::of_held(o, claim).kind == VR,
             Err(why) => unknown.push(format!("PVC {}: {why}", path(claim))),
         }
     }

@@ -43,7 +43,7 @@ use farshore_ramen_api::meta::{NO_S3, annotations, finalizers, labels};
 use farshore_ramen_api::vrg::{Role, State, VolumeReplicationGroupStatus};
 use farshore_ramen_api::{Action, VolumeReplicationGroup};
 pub use global::{Sibling, users};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 use serde_json::Value;
 
@@ -367,6 +367,18 @@ struct Pass<'a> {
 impl Pass<'_> {
     fn write(&mut self, writes: impl IntoIterator<Item = Write>) {
         self.steps.extend(writes.into_iter().map(Step::Write));
+    }
+
+    /// Whether this much has passed since a time. If not, the VRG is reconciled again when it has.
+    fn has_lasted(&mut self, since: &Value, timeout: SignedDuration) -> bool {
+        let Ok(since) = object::text(since).parse::<Timestamp>() else {
+            return false;
+        };
+        let left = timeout - self.report.now.duration_since(since);
+        if left.is_positive() {
+            self.requeue = self.requeue.min(left.unsigned_abs());
+        }
+        !left.is_positive()
     }
 
     /// Sets a condition to False. The hub quotes those that block an action and adds its own command, so they have none.

@@ -8,6 +8,7 @@ use farshore_common::words::list_by;
 use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY};
 use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_api::vrg::{PvcGroup, Role};
+use jiff::SignedDuration;
 use serde_json::Value;
 
 use super::classify::{self, ClassifiedPvc};
@@ -18,6 +19,8 @@ use super::verdict::Verdict;
 use super::{Observed, Pass, Step, destination, foreign, global, restore, upload};
 use crate::kinds::VGR;
 use crate::report::holds;
+
+const BINDING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;
@@ -224,15 +227,30 @@ fn hold(pass: &mut Pass, claim: &Value, group: &str, unit: &ReplicationRef) -> R
         ("Bound" | "Lost", None) => {
             return Err(Verdict::Failed(format!("PV {volume} does not exist")));
         }
-        _ => return Err(Verdict::Waiting("PVC not bound yet".into())),
+        _ => return Err(unbound(pass, claim)),
     }
     let group = (!group.is_empty()).then_some((group, unit.name.as_str()));
-    let writes = pvc::hold(o, claim, group);
+    let mut writes = pvc::hold(o, claim, group);
+    if writes.is_empty() {
+        writes.extend(unit.find(o).and_then(|found| pvc::rejoin(found, claim)));
+    }
     if writes.is_empty() {
         return Ok(());
     }
     pass.write(writes);
     Err(Verdict::Waiting("PVC is being marked as protected".into()))
+}
+
+/// A PVC that waits for its first pod for good must not keep the others from being uploaded.
+fn unbound(pass: &mut Pass, claim: &Value) -> Verdict {
+    let why = "PVC not bound yet".into();
+    if !pvc::volume_name(claim).is_empty() || pass.o.held().next().is_none() {
+        return Verdict::Waiting(why);
+    }
+    match pass.has_lasted(&claim["metadata"]["creationTimestamp"], BINDING_TIMEOUT) {
+        true => Verdict::Unreplicated(why),
+        false => Verdict::Waiting(why),
+    }
 }
 
 fn promote(
@@ -258,6 +276,7 @@ fn promote(
             ));
         }
         Some(found) => {
+            unit.end_stuck_deletion(pass, found);
             let verdict = match unit.verdict(o, found, Role::Primary) {
                 Verdict::Replicating => unit
                     .late(pass, found)

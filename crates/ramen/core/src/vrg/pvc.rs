@@ -2,7 +2,9 @@
 //! PV is found again.
 
 use farshore_common::meta;
-use farshore_common::object::{annotation, items, label, text};
+use farshore_common::object::{
+    annotation, has_finalizer, is_deleted, items, label, matches, name, text,
+};
 use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use serde_json::{Value, json};
 
@@ -12,6 +14,9 @@ use crate::{Write, write};
 
 /// Prefix of csi-addons' finalizers and annotations on a PVC.
 pub(super) const CSI_ADDONS: &str = "replication.storage.openshift.io/";
+
+/// csi-addons' finalizer on a group and on each of its PVCs.
+const GROUP_MEMBER: &str = "replication.storage.openshift.io/vgr-protection";
 
 pub(super) fn volume_name(claim: &Value) -> &str {
     text(&claim["spec"]["volumeName"])
@@ -50,6 +55,21 @@ pub(super) fn hold(o: &Observed, claim: &Value, group: Option<(&str, &str)>) -> 
         .into_iter()
         .chain(o.volume(claim).and_then(retain))
         .collect()
+}
+
+/// Gives a PVC that was recreated the finalizer of its group again. csi-addons knows its members by name and adds it only
+/// once. Without it, the volume would leave the group when the PVC is deleted, before its last writes have crossed.
+pub(super) fn rejoin(group: &Value, claim: &Value) -> Option<Write> {
+    let mut listed = items(&group["status"]["persistentVolumeClaimsRefList"]);
+    let selector = serde_json::from_value(group["spec"]["source"]["selector"].clone());
+    let lacks = has_finalizer(group, GROUP_MEMBER)
+        && !has_finalizer(claim, GROUP_MEMBER)
+        && !is_deleted(group)
+        && !is_deleted(claim)
+        && listed.any(|entry| entry["name"] == name(claim))
+        && selector.is_ok_and(|selector| matches(&selector, claim));
+    let patch = json!({"metadata": {"finalizers": write::finalizers(claim, GROUP_MEMBER, true)}});
+    lacks.then(|| Write::patch(PERSISTENT_VOLUME_CLAIM, claim, patch))
 }
 
 /// Keeps a volume beyond its PVC, unless it is kept already.

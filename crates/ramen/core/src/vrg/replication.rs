@@ -1,17 +1,22 @@
 //! A VolumeReplication or VolumeGroupReplication: which one a PVC has, and what it is made of.
 
 use farshore_common::meta;
-use farshore_common::object::{is_deleted, label, name, namespace, text};
+use farshore_common::object::{has_finalizer, is_deleted, label, name, namespace, text};
 use farshore_ramen_api::API_VERSION;
 use farshore_ramen_api::meta::{labels, own_vgr};
 use farshore_ramen_api::vrg::Role;
+use jiff::SignedDuration;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::classify::ClassifiedPvc;
-use super::{Observed, pvc};
-use crate::Write;
+use super::{Observed, Pass, pvc};
 use crate::kinds::{Kind, VGR, VR};
+use crate::{Write, write};
+
+const CSI_ADDONS_FINALIZER: &str = "replication.storage.openshift.io";
+/// After this time, the storage is taken to refuse the deletion of a VolumeReplication.
+const STUCK: SignedDuration = SignedDuration::from_mins(1);
 
 /// The name of a replication.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -154,6 +159,24 @@ impl ReplicationRef {
         }
         metadata["labels"][labels::CREATED_BY_RAMEN] = json!("true");
         metadata
+    }
+
+    /// For a VRG that is primary again while the VolumeReplication of its demotion is still being deleted. Ceph refuses to
+    /// end the replication of a secondary until the other side is primary, and after a cancelled relocation it never is.
+    pub fn end_stuck_deletion(&self, pass: &mut Pass, found: &Value) {
+        let single = self.inner(pass.o, found).unwrap_or(found);
+        if single["kind"] == VR.kind
+            && wants(single, Role::Secondary)
+            && has_finalizer(single, CSI_ADDONS_FINALIZER)
+            && pass.has_lasted(&single["metadata"]["deletionTimestamp"], STUCK)
+        {
+            let others = write::finalizers(single, CSI_ADDONS_FINALIZER, false);
+            pass.write([Write::patch(
+                VR,
+                single,
+                json!({"metadata": {"finalizers": others}}),
+            )]);
+        }
     }
 
     /// Asks for a state, unless it is asked for already.

@@ -251,6 +251,7 @@ fn groups(pass: &mut Pass, stored: &Stored) -> Result<(), NotRestored> {
         match unit.find(o) {
             // Its successor must get the handle too.
             Some(found) if is_deleted(found) => {
+                unit.end_stuck_deletion(pass, found);
                 coming.push(format!("the old {unit} is still being deleted"));
             }
             Some(_) => {}

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::object::{is_deleted, items, path};
+use farshore_common::object::{is_deleted, items, path, text};
 use farshore_common::words::list;
 use farshore_common::{Problem, conditions};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{
-    CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY,
-    STANDBY_READY,
+    CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
+    DESTINATION_INFO_AVAILABLE, GLOBAL_SECONDARY, STANDBY_READY,
 };
 use farshore_ramen_api::vrg::Role;
 use serde_json::Value;
@@ -35,6 +35,7 @@ pub(super) fn run(pass: &mut Pass) {
         "Unused",
         "Cluster data is not protected as Secondary",
     );
+    pass.report.remove(DESTINATION_INFO_AVAILABLE);
     pass.status.prepare_for_final_sync_complete = false;
     pass.status.final_sync_complete = false;
     pass.status.last_group_sync_bytes = None;
@@ -67,9 +68,11 @@ pub(super) fn run(pass: &mut Pass) {
         for claim in claims {
             let verdict = match busy(o, claim) {
                 Some(why) => Verdict::Waiting(why),
-                None if done && is_unproven(pass, unit, claim) => Verdict::Failed(format!(
-                    "{unit} was deleted before its demotion was confirmed; cancel the relocation"
-                )),
+                None if verdict.is_protected() && is_unproven(pass, unit, claim) => {
+                    Verdict::Failed(format!(
+                        "{unit} was deleted before its demotion was confirmed; cancel the relocation"
+                    ))
+                }
                 None if done => {
                     // Storage that both clusters share has no second copy.
                     pass.write(pvc::release(
@@ -146,7 +149,7 @@ fn is_unproven(pass: &Pass, unit: &ReplicationRef, claim: &Value) -> bool {
         .and_then(|entry| conditions::get(&entry.conditions, DATA_READY));
     o.vrg.spec.async_.is_some()
         && o.vrg.spec.action == Some(Action::Relocate)
-        && unit.find(o).is_none()
+        && unit.find(o).is_none_or(is_deleted)
         && ready.is_none_or(|ready| ready.reason != "Replicated")
 }
 
@@ -155,15 +158,29 @@ fn is_resyncing(replication: &Value) -> bool {
         .any(|condition| condition["type"] == "Resyncing" && condition["status"] == "True")
 }
 
+/// Ceph RBD reports a resync for as long as the other side is primary. It refuses the deletion until the resync has ended,
+/// so there the deletion is the evidence.
+fn resyncs_until_deleted(o: &Observed, claims: &[&Value]) -> bool {
+    let mut volumes = claims.iter().filter_map(|claim| o.volume(claim));
+    o.vrg.spec.action == Some(Action::Failover)
+        && volumes
+            .any(|volume| text(&volume["spec"]["csi"]["driver"]).ends_with("rbd.csi.ceph.com"))
+}
+
 /// Demotes a replication of the VRG's own, and deletes it when it is in sync.
 fn demote(pass: &mut Pass, unit: &ReplicationRef, claims: &[&Value]) -> Verdict {
     let o = pass.o;
-    let Some(found) = unit
-        .find(o)
-        .filter(|found| !(is_deleted(found) && wants(found, Role::Secondary)))
-    else {
+    let Some(found) = unit.find(o) else {
         return Verdict::Synced;
     };
+    let ends_by_deletion = resyncs_until_deleted(o, claims);
+    if is_deleted(found) && wants(found, Role::Secondary) {
+        return if ends_by_deletion {
+            Verdict::Replicating
+        } else {
+            Verdict::Synced
+        };
+    }
     if let Some(claim) = claims.iter().find(|claim| busy(o, claim).is_some()) {
         return Verdict::Waiting(format!(
             "PVC {} of the same {} is still in use",
@@ -172,7 +189,7 @@ fn demote(pass: &mut Pass, unit: &ReplicationRef, claims: &[&Value]) -> Verdict 
         ));
     }
     let verdict = unit.verdict(o, found, Role::Secondary);
-    match verdict.is_protected() {
+    match verdict.is_protected() || (ends_by_deletion && verdict == Verdict::Replicating) {
         true => pass.write([Write::delete(unit.kind, found)]),
         false => pass.write(unit.request_role(
             found,

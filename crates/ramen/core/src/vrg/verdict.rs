@@ -67,7 +67,7 @@ impl ReplicationRef {
     }
 
     /// The VolumeReplication that csi-addons has made for a group.
-    fn inner<'a>(&self, o: &'a Observed, group: &Value) -> Option<&'a Value> {
+    pub fn inner<'a>(&self, o: &'a Observed, group: &Value) -> Option<&'a Value> {
         let inner = Self {
             kind: VR,
             name: group["spec"]["volumeReplicationName"].as_str()?.into(),

@@ -167,8 +167,9 @@ async fn users(frame: &Frame, o: &mut Observed) -> Result<()> {
     for namespace in &namespaces {
         o.pods.extend(mounting_pods(frame, namespace).await?);
     }
-    // While a pod is there its attachments add nothing, and they can only be listed for the whole cluster.
-    if !vrg::users(&Vec::from_iter(o.held().cloned()), &o.pods, &[]).is_empty() {
+    // While each PVC has a pod their attachments add nothing, and they can only be listed for the whole cluster.
+    let members = Vec::from_iter(o.members().cloned());
+    if vrg::users(&members, &o.pods, &[]).len() == members.len() {
         return Ok(());
     }
     let volumes = o.volume_names();

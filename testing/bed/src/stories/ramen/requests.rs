@@ -1,12 +1,13 @@
 //! The operators' requests, from the API servers' audit logs.
 
-use std::fs::File;
+use std::collections::BTreeSet;
+use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Seek, SeekFrom};
 
 use anyhow::ensure;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
-use crate::layout::Cluster;
+use crate::layout::{Cluster, state};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -23,7 +24,7 @@ struct Status {
 }
 
 /// A position in the logs of all clusters.
-#[derive(Default)]
+#[derive(Default, Deserialize, Serialize)]
 pub struct Requests([u64; 3]);
 
 impl Requests {
@@ -54,15 +55,23 @@ impl Requests {
     }
 }
 
+/// The requests that were forbidden since the last call, which may have been in another process.
+pub fn forbidden() -> anyhow::Result<BTreeSet<String>> {
+    let file = state().join("requests-checked");
+    let mut position: Requests = match file.exists() {
+        true => serde_json::from_slice(&fs::read(&file)?)?,
+        false => Requests::default(),
+    };
+    let mut all = position.read()?;
+    fs::write(file, serde_json::to_vec(&position)?)?;
+    all.retain(|request| request.response_status.code == 403);
+    let line = |request: &Request| format!("{} {}", request.verb, request.path);
+    Ok(all.iter().map(line).collect())
+}
+
 /// The charts' roles allow all that Farshore asks for. The original is a cluster administrator.
 pub fn none_was_forbidden() -> anyhow::Result<()> {
-    let all = Requests::default().read()?;
-    let forbidden = all
-        .iter()
-        .filter(|request| request.response_status.code == 403);
-    let forbidden: std::collections::BTreeSet<_> = forbidden
-        .map(|request| format!("{} {}", request.verb, request.path))
-        .collect();
+    let forbidden = forbidden()?;
     ensure!(
         forbidden.is_empty(),
         "these requests were forbidden: {forbidden:#?}"

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::apps::{self, Action, App};
 use super::products::{self, GO_BACK, Product, TAKE_OVER};
+use super::requests;
 use super::world::World;
 use crate::api::{Api, RAMEN, REPLICATION, condition, items, text, uid};
 use crate::layout::Cluster::{self, Hub};
@@ -47,7 +48,10 @@ pub async fn switch(world: &World, to: Product, apps: &[App], home: Cluster) -> 
     let (before, array) = (running_parts(world, home).await?, Array::read()?);
     match to {
         Product::Farshore => products::follow_the_manual(TAKE_OVER, ..).await?,
-        Product::Original => products::follow_the_manual(GO_BACK, ..1).await?,
+        Product::Original => {
+            requests::none_was_forbidden()?;
+            products::follow_the_manual(GO_BACK, ..1).await?
+        }
     }
     until("the new operators to write each status", async || {
         for app in apps {
@@ -69,6 +73,11 @@ pub async fn switch(world: &World, to: Product, apps: &[App], home: Cluster) -> 
     })
     .await?;
     if to == Product::Original {
+        // Helm deletes the roles while the pods are ending.
+        let late = requests::forbidden()?.len();
+        progress(&format!(
+            "  {late} requests were forbidden during the uninstallation"
+        ));
         products::follow_the_manual(GO_BACK, 1..).await?;
     }
     tokio::time::sleep(QUIET).await;

@@ -52,7 +52,7 @@ fn removing_the_action_at_any_moment_leaves_the_application_running() {
 }
 
 #[test]
-fn a_relocation_that_keeps_failing_is_rolled_back_until_the_spec_changes() {
+fn a_relocation_that_keeps_failing_is_rolled_back_until_it_is_requested_again() {
     let mut env = DrpcEnv::deployed();
     env.ask(RELOCATE, "west");
     env.run_to("west", Stage::Promoting);
@@ -70,6 +70,10 @@ fn a_relocation_that_keeps_failing_is_rolled_back_until_the_spec_changes() {
     env.assert_says(PROTECTED, "True", "");
     assert_eq!(env.says(STALLED), "");
 
+    // An edit of another field.
+    env.ask(RELOCATE, "west");
+    assert_eq!(env.run(), NOTHING);
+    env.ask(None, "west");
     env.ask(RELOCATE, "west");
     env.run();
     assert_eq!(env.o.placement.active(), ["west"]);
@@ -143,4 +147,113 @@ fn a_target_that_refuses_its_promotion_does_not_hold_up_the_return() {
     env.now += DEADLINE;
     assert_eq!(env.run(), ["west secondary", "east primary", "place east"]);
     env.assert_says(AVAILABLE, "False RolledBack", "denied");
+}
+
+#[test]
+fn a_return_does_not_forget_a_pvc_that_the_target_lacked() {
+    let mut env = DrpcEnv::declared();
+    env.claims = &["data", "logs"];
+    env.run();
+    env.ask(RELOCATE, "west");
+    env.run_to("west", Stage::Promoting);
+    env.claims = &["data"];
+    env.run();
+    env.ask(None, "west");
+    env.run();
+    assert_eq!(env.o.placement.active(), NOTHING);
+    env.assert_says(AVAILABLE, "False", "PVC logs is in no S3 store");
+}
+
+#[test]
+fn a_relocation_does_not_roll_back_while_its_user_removes_the_application() {
+    let mut env = DrpcEnv::deployed();
+    env.o.placement = Placement::Manual;
+    env.ask(RELOCATE, "west");
+    while env.site("east").role() == Some(Role::Primary) {
+        env.answer();
+        env.step();
+    }
+    env.answer();
+    env.shown("east").state = None;
+    env.reports("west", ["DataReady", "False", "Error", "no licence"]);
+    env.now += DEADLINE;
+    env.run();
+    assert_eq!(env.says(ROLLED_BACK), "");
+    env.assert_says(AVAILABLE, "False Relocating", "Do not remove it");
+    env.deaf.retain(|name| *name != "east");
+    env.run();
+    env.assert_says(AVAILABLE, "False RolledBack", "no licence");
+}
+
+#[test]
+fn deleting_the_drpc_at_any_moment_leaves_the_application_placed() {
+    for moment in 0..10 {
+        let mut env = DrpcEnv::deployed();
+        env.ask(RELOCATE, "west");
+        for _ in 0..moment {
+            env.answer();
+            env.step();
+        }
+        let last = underway::home(&env.o.drpc).unwrap().to_owned();
+        env.o.drpc.metadata.deletion_timestamp = Some(Time(env.now));
+        env.run();
+        assert_eq!(env.o.placement.active(), [last], "{moment}");
+        assert!(env.o.sites.iter().all(|site| site.sent.is_absent()));
+    }
+}
+
+#[test]
+fn a_failover_takes_over_from_a_relocation_whose_source_is_lost() {
+    let mut env = DrpcEnv::deployed();
+    env.ask(RELOCATE, "west");
+    env.run_to("west", Stage::Promoting);
+    env.deaf.push("west");
+    env.run();
+    env.lose("east");
+    env.ask(FAILOVER, "west");
+    env.run();
+    assert_eq!(env.status().phase, Some(Phase::FailingOver));
+    env.deaf.retain(|name| *name != "west");
+    env.run();
+    assert_eq!(env.status().phase, Some(Phase::FailedOver));
+}
+
+#[test]
+fn a_cluster_that_is_being_removed_is_neither_a_standby_nor_a_source() {
+    let retired = |name| {
+        let mut env = DrpcEnv::deployed();
+        let now = Some(Time(env.now));
+        env.site(name)
+            .cluster
+            .as_mut()
+            .unwrap()
+            .metadata
+            .deletion_timestamp = now;
+        env
+    };
+    let mut env = retired("west");
+    env.run();
+    for type_ in [PROTECTED, PEER_READY] {
+        env.assert_says(type_, "False", "DRCluster west is being deleted");
+    }
+    let mut env = retired("east");
+    env.ask(RELOCATE, "west");
+    env.run();
+    env.assert_says(
+        AVAILABLE,
+        "False Waiting",
+        "DRCluster east is being deleted",
+    );
+}
+
+#[test]
+fn a_member_that_turns_invalid_is_no_longer_ready() {
+    let mut env = DrpcEnv::deployed();
+    env.with_peer(|peer| peer.action = None);
+    env.ask(RELOCATE, "west");
+    env.run();
+    assert!(Peer::from(&env.o.drpc).ready);
+    env.o.placement = Placement::Missing;
+    env.run();
+    assert!(!Peer::from(&env.o.drpc).ready);
 }

@@ -40,7 +40,7 @@ pub use velero::{CREDENTIAL_KEY, credential_secret};
 use super::{POLL, Pass};
 use crate::Write;
 use crate::kinds::Kind;
-use crate::recipe::hook::Operation;
+use crate::recipe::hook::{Operation, Purpose};
 use crate::report::holds;
 
 /// Time between two checks that Velero is alive.
@@ -75,6 +75,8 @@ pub enum Step {
 pub enum Task {
     /// Empties a folder in each store, and stores the spec of the Recipe there.
     Clear {
+        /// The checks of the restore. If the operator may not read their objects, it fails now and not in a failover.
+        checks: Vec<(String, Operation)>,
         /// S3 profiles.
         profiles: Vec<String>,
         /// The folder.
@@ -87,7 +89,7 @@ pub enum Task {
     /// Creates a Backup from the first of these that is complete.
     Import(Vec<Source>),
     /// Runs a hook, in the background.
-    Hook(String, Box<Operation>),
+    Hook(String, Box<Operation>, Purpose),
     /// Deletes the VRG's Jobs, the credentials that no location uses, and its captures.
     Release {
         /// The S3 profiles to delete captures from.
@@ -190,6 +192,12 @@ pub(super) fn run(pass: &mut Pass) {
             pass.report
                 .set(RECIPE_SUPPORTED, false, "FieldsIgnored", message);
         }
+        _ if !o.is_primary() && o.has_ramendrs_recipe() => pass.report.set(
+            RECIPE_SUPPORTED,
+            false,
+            "NotUpdated",
+            "The Recipe is RamenDR's copy. A failover would run it without your edits on the primary. Delete its ManifestWork on the hub.",
+        ),
         _ => pass.report.remove(RECIPE_SUPPORTED),
     }
     let stores = velero::locations(pass);
@@ -250,10 +258,10 @@ fn inactive(pass: &mut Pass) {
     if o.has_started() && interrupt(pass, "kubeObjectProtection was turned off") {
         // The captures stay until the VRG is deleted: the field may be gone only to get past a failing restore.
         let _ = release_objects(pass, Vec::new());
-        if pass.captures().progress.not_reverted.is_empty() {
-            pass.report
-                .set(HOOKS_READY, true, "Unused", "No hook has run");
-        }
+        // No further workflow could show that the pods run again. The event HookNotReverted has named them.
+        pass.captures().progress.not_reverted.clear();
+        pass.report
+            .set(HOOKS_READY, true, "Unused", "No hook has run");
     }
     let (namespace, name) = meta::namespace_and_name(&o.vrg.metadata);
     let (reason, problem) = match &o.vrg.spec.kube_object_protection {

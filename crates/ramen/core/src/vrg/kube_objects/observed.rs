@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use farshore_common::meta::{self, annotation};
-use farshore_common::object::{has_finalizer, matches, name, namespace, phase};
+use farshore_common::object::{has_finalizer, label, matches, name, namespace, phase};
 use farshore_common::{Seen, conditions};
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_READY, KUBE_OBJECTS_PROTECTED, KUBE_OBJECTS_READY, UNSUPPORTED,
 };
 use farshore_ramen_api::kube_objects::{Config, ENABLE, KubeObjectProtection, Progress, Run};
-use farshore_ramen_api::meta::{NO_S3, finalizers};
+use farshore_ramen_api::meta::{NO_S3, finalizers, labels};
 use farshore_velero::stored::{backup_file, restore_file};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector};
 use serde_json::{Value, json};
@@ -235,6 +235,18 @@ impl Observed {
 
     fn is_vm_recipe(&self, (namespace, name): &(String, String)) -> bool {
         *namespace == self.config.ramen_ops_namespace && name == VM_RECIPE
+    }
+
+    /// Whether a capture is running. It must end under the Recipe that has quiesced the application.
+    pub fn is_capturing(&self) -> bool {
+        self.run().is_some_and(|run| !run.restores)
+    }
+
+    pub(super) fn has_ramendrs_recipe(&self) -> bool {
+        self.kube_objects.recipe.present().is_some_and(|recipe| {
+            label(recipe, labels::CREATED_BY_RAMEN) == "true"
+                && label(recipe, labels::OWNER_NAME).is_empty()
+        })
     }
 
     pub(super) fn may_copy_recipe(&self) -> bool {

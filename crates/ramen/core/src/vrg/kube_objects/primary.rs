@@ -295,9 +295,9 @@ fn interval(spec: &KubeObjectProtection) -> Result<SignedDuration, String> {
 /// A Recipe travels with its captures, since its cluster may be lost by the time that it is needed.
 fn copy_recipe(pass: &mut Pass) {
     let o = pass.o;
-    let wanted = o.recipe_ref().filter(|_| {
-        o.kube_objects.recipe.is_absent() && o.vrg.spec.action.is_some() && o.may_copy_recipe()
-    });
+    let wanted = o
+        .recipe_ref()
+        .filter(|_| o.kube_objects.recipe.is_absent() && o.needs_recovery() && o.may_copy_recipe());
     let Some(((namespace, name), capture)) = wanted.zip(last_capture(&pass.added)) else {
         return;
     };

@@ -19,6 +19,8 @@ struct World {
     failing: Vec<&'static str>,
     /// Whether a write of the VRG to the store is lost.
     store_lags: bool,
+    /// What each Backup finds.
+    items: u32,
 }
 
 fn recipe(fail_on: &str) -> Value {
@@ -54,6 +56,7 @@ impl World {
             log: Vec::new(),
             failing: Vec::new(),
             store_lags: false,
+            items: 2,
         }
     }
 
@@ -89,7 +92,7 @@ impl World {
                     Task::Clear { prefix, .. } => {
                         self.log.push(prefix.replace("shop/app/kube-objects/", ""))
                     }
-                    Task::Hook(name, _) => {
+                    Task::Hook(name, ..) => {
                         result = if fails(&name) {
                             Err("exit 1".into())
                         } else {
@@ -102,7 +105,7 @@ impl World {
                         backup["status"] = if fails(name(&backup)) {
                             failed
                         } else {
-                            json!({"phase": "Completed"})
+                            json!({"phase": "Completed", "progress": {"itemsBackedUp": self.items}})
                         };
                         backup
                     })),
@@ -226,6 +229,12 @@ fn pods_that_may_be_left_quiesced_are_reported() {
     world.failing.clear();
     world.after(10);
     world.reports(HOOKS_READY, "True", "");
+    world.failing = vec!["unlock"];
+    world.after(300);
+    world.reports(HOOKS_READY, "False", "");
+    world.o.vrg.spec.kube_object_protection = None;
+    world.after(0);
+    world.reports(HOOKS_READY, "True", "");
 
     let mut without = recipe("any-error");
     without["spec"]["hooks"][0]["ops"][0]["inverseOp"] = json!("");
@@ -245,7 +254,8 @@ fn fail_on_decides_which_failures_count() {
         ("any-error", &["extra"][..], false),
         ("essential-error", &["extra"], true),
         ("essential-error", &["main"], false),
-        ("full-error", &["main"], true),
+        ("full-error", &["extra"], true),
+        ("full-error", &["main"], false),
         ("full-error", &["main", "extra"], false),
     ] {
         let mut world = World::new(recipe(fail_on));
@@ -397,4 +407,42 @@ fn the_settings_choose_the_namespace_the_credential_and_the_ca() {
         "False/Disabled",
         "kubeObjectProtection.disabled",
     );
+}
+
+#[test]
+fn an_empty_capture_does_not_replace_the_last_one() {
+    let mut world = World::new(recipe("any-error"));
+    world.after(0);
+    world.items = 1;
+    assert_eq!(
+        (world.after(300), world.number()),
+        ("0/ db/lock db/unlock".into(), Some(1))
+    );
+    world.reports(KUBE_OBJECTS_PROTECTED, "False", "found no resources");
+}
+
+#[test]
+fn what_a_capture_scales_down_its_restore_scales_up() {
+    let mut scaling = recipe("any-error");
+    scaling["spec"]["hooks"] = json!([{"name": "db", "namespace": "shop", "type": "scale", "selectResource": "deployment", "nameSelector": "db"}]);
+    scaling["spec"]["workflows"][0]["sequence"] =
+        json!([{"hook": "db/down"}, {"group": "main"}, {"hook": "db/up"}]);
+    let mut world = World::new(scaling);
+    world.after(0);
+    let steps = world.o.kube_objects.plan.unwrap().unwrap().restore.steps;
+    assert_eq!(
+        (steps.len(), &steps[1].action),
+        (2, &crate::recipe::Action::Hook("db/up".into()))
+    );
+}
+
+#[test]
+fn a_standby_names_a_recipe_that_ramendr_has_copied() {
+    let mut copy = recipe("any-error");
+    copy["metadata"]["labels"] =
+        json!({farshore_ramen_api::meta::labels::CREATED_BY_RAMEN: "true"});
+    let mut world = World::new(copy);
+    world.o.vrg.spec.replication_state = "secondary".into();
+    world.after(0);
+    world.reports(RECIPE_SUPPORTED, "False/NotUpdated", "ManifestWork");
 }

@@ -361,10 +361,13 @@ pub(super) fn backup(o: &Observed, group: &Group, number: i64, profile: &str) ->
 }
 
 pub(super) fn restore(o: &Observed, group: &Group, index: usize, backup: &str) -> Value {
+    // Velero refuses a type that is in both lists.
+    let mut excluded = excluded(o, group);
+    excluded.retain(|type_| NEVER_CAPTURED.contains(&&**type_) || !group.included.contains(type_));
     // With the namespaces, whoever can write to the store cannot have objects created anywhere else.
     let mut spec = json!({
         "backupName": backup, "includedNamespaces": group.namespaces, "includedResources": group.included,
-        "excludedResources": excluded(o, group), "includeClusterResources": group.cluster_resources,
+        "excludedResources": excluded, "includeClusterResources": group.cluster_resources,
     });
     let optional = [
         ("labelSelector", json!(group.selector)),

@@ -1,16 +1,17 @@
 //! Takes a workflow through its steps. The status records a step before it starts, so a restart repeats no command.
 
-use farshore_common::object::{find, name, namespace};
+use farshore_common::object::{find, items, name, namespace};
 use farshore_ramen_api::kube_objects::Run;
 use farshore_velero::kinds::{BACKUP, RESTORE};
 use farshore_velero::stored::{BACKUP_OBJECT, backup_file};
 use jiff::SignedDuration;
+use serde_json::Value;
 
-use super::super::Pass;
+use super::super::{Observed, Pass};
 use super::record::record;
 use super::velero::{self, Locations};
 use super::{Attempt, Source, Step, Task, age, last_capture, now};
-use crate::recipe::hook::{Operation, Work};
+use crate::recipe::hook::{Operation, Purpose, Work};
 use crate::recipe::{Action, Entry, FailOn, Group, Plan, Workflow};
 
 /// How long a Backup may take, while a hook has quiesced the application and otherwise.
@@ -68,7 +69,7 @@ pub(super) fn advance(
     loop {
         if let Some(inverse) = run.reverting.first().cloned() {
             let result = match plan.and_then(|plan| plan.operations.get(&inverse)) {
-                Some(operation) => hook(pass, run, &inverse, operation)?,
+                Some(operation) => hook(pass, run, &inverse, operation, Purpose::Resume)?,
                 None => Err("it is no longer in the Recipe".into()),
             };
             run.not_reverted.extend(
@@ -89,7 +90,7 @@ pub(super) fn advance(
             }
             fail(
                 run,
-                unchanged,
+                plan,
                 obsolete
                     .unwrap_or(
                         "the Recipe, the namespaces or the S3 profiles changed during the workflow",
@@ -100,14 +101,14 @@ pub(super) fn advance(
         };
         let workflow = workflow(plan, run);
         let Ok(position) = usize::try_from(run.step.saturating_sub(1)) else {
-            match prepare(pass, run)? {
+            match prepare(pass, run, plan)? {
                 Ok(_) => run.step = 1,
                 Err(why) => fail(run, Some(plan), why),
             }
             continue;
         };
         let Some(step) = workflow.steps.get(position) else {
-            match verdict(workflow, run) {
+            match verdict(workflow, run).and_then(|()| is_restorable(pass.o, run, plan)) {
                 Ok(()) => return Ok(()),
                 Err(why) => fail(run, Some(plan), why),
             }
@@ -201,6 +202,38 @@ fn verdict(workflow: &Workflow, run: &Run) -> Result<(), String> {
     }
 }
 
+/// A capture that a restore could not use must not replace the last one.
+fn is_restorable(o: &Observed, run: &Run, plan: &Plan) -> Result<(), String> {
+    if run.restores {
+        return Ok(());
+    }
+    let lacks_a_group = (1..).zip(&plan.backup.steps).any(|(position, step)| {
+        run.failed_steps.contains(&position)
+            && matches!(&step.action, Action::Group(group) if plan.needs(&group.backup))
+    });
+    if lacks_a_group {
+        return Err(format!(
+            "the restore needs a group that failed: {}",
+            run.warnings.join("; ")
+        ));
+    }
+    // Velero omits a count of zero. Unless the types are listed, the namespaces themselves are items.
+    let is_empty = |backup: &Value| {
+        let progress = &backup["status"]["progress"];
+        let count = |field: &str| items(&backup["spec"][field]).count() as u64;
+        let namespaces = if count("includedResources") == 0 {
+            count("includedNamespaces")
+        } else {
+            0
+        };
+        progress.is_object() && progress["itemsBackedUp"].as_u64().unwrap_or(0) <= namespaces
+    };
+    match o.kube_objects.backups.iter().all(is_empty) {
+        true => Err("Velero found no resources; check the namespaces and the selectors".into()),
+        false => Ok(()),
+    }
+}
+
 fn hook_step(
     pass: &mut Pass,
     run: &mut Run,
@@ -218,7 +251,18 @@ fn hook_step(
     if let Some(inverse) = inverse.filter(|inverse| !run.inverse_ops.contains(inverse)) {
         run.inverse_ops.push(inverse.clone());
     }
-    let why = match hook(pass, run, name, operation)? {
+    let mut later = plan
+        .backup
+        .steps
+        .iter()
+        .filter(|other| other.index > step.index);
+    let purpose = match run.restores {
+        _ if reverts => Purpose::Resume,
+        true => Purpose::Restore,
+        false if later.any(|other| matches!(other.action, Action::Group(_))) => Purpose::Capture,
+        false => Purpose::Resume,
+    };
+    let why = match hook(pass, run, name, operation, purpose)? {
         Ok(warning) => {
             run.inverse_ops.retain(|inverse| inverse != name);
             run.warnings
@@ -250,7 +294,13 @@ fn hook_step(
     Ok(())
 }
 
-fn hook(pass: &mut Pass, run: &mut Run, name: &str, operation: &Operation) -> Outcome {
+fn hook(
+    pass: &mut Pass,
+    run: &mut Run,
+    name: &str,
+    operation: &Operation,
+    purpose: Purpose,
+) -> Outcome {
     let waiting = Err(format!("hook {name} is running"));
     let started = run.step_start_time.is_some();
     match pass.o.kube_objects.attempt(&key(run)).filter(|_| started) {
@@ -270,7 +320,7 @@ fn hook(pass: &mut Pass, run: &mut Run, name: &str, operation: &Operation) -> Ou
     run.step_start_time = run.step_start_time.take().or_else(|| now(pass));
     pass.kube_step(Step::Start(
         key(run),
-        Task::Hook(name.into(), Box::new(operation.clone())),
+        Task::Hook(name.into(), Box::new(operation.clone()), purpose),
     ));
     waiting
 }
@@ -285,7 +335,7 @@ fn attempt(pass: &mut Pass, run: &Run, task: Task, waiting: String) -> Outcome {
 }
 
 /// Removes the requests of earlier runs, which have the same names, and empties the folder of a capture.
-fn prepare(pass: &mut Pass, run: &Run) -> Outcome {
+fn prepare(pass: &mut Pass, run: &Run, plan: &Plan) -> Outcome {
     let o = pass.o;
     let k = &o.kube_objects;
     if let Some(cause) = k.locations.unknown() {
@@ -314,7 +364,11 @@ fn prepare(pass: &mut Pass, run: &Run) -> Outcome {
         return Ok(Err(format!("folder {} holds the last capture", run.number)));
     }
     record(pass).map_or(Ok(()), Err)?;
+    let checks = plan
+        .restore_checks()
+        .map(|(name, check)| (name.clone(), check.clone()));
     let task = Task::Clear {
+        checks: checks.collect(),
         profiles: o.capture_profiles(),
         prefix: format!("{}{}/", velero::captures(o), run.number),
         recipe: k

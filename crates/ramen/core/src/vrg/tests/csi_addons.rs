@@ -278,3 +278,104 @@ fn a_restored_pvc_has_no_annotation_of_the_other_clusters_csi_addons() {
         json!({"mine": "stays", annotations::RESTORED: "True"})
     );
 }
+
+#[test]
+fn a_recreated_pvc_gets_the_finalizer_of_its_group_again() {
+    let member = "replication.storage.openshift.io/vgr-protection";
+    let mut o = running(true);
+    o.replications[0]["metadata"]["finalizers"] = json!([member]);
+    let decision = decide(&o, now());
+    let patch = written(&decision, kinds::PERSISTENT_VOLUME_CLAIM).unwrap();
+    assert_eq!(
+        patch["metadata"]["finalizers"],
+        json!([finalizers::PVC, member])
+    );
+    assert_says(&decision, DATA_READY, "False", &["PVC ns/data"]);
+    o.claims[0]["metadata"]["finalizers"] = patch["metadata"]["finalizers"].clone();
+    assert_says(&decide(&o, now()), DATA_READY, "True", &[]);
+}
+
+#[test]
+fn a_pvc_that_stays_pending_does_not_keep_the_others_out_of_the_stores() {
+    let mut o = running(false);
+    o.claims.push(json!({
+        "metadata": {"name": "later", "namespace": "ns", "creationTimestamp": now()},
+        "spec": {"storageClassName": "sc"}, "status": {"phase": "Pending"},
+    }));
+    let uploads = |decision: &Decision| {
+        decision
+            .steps
+            .iter()
+            .any(|step| matches!(step, Step::Store(..)))
+    };
+    let early = decide(&o, now());
+    assert!(!uploads(&early) && early.requeue == Duration::from_mins(1));
+    let late = decide(&o, now() + early.requeue);
+    assert!(uploads(&late));
+    assert_says(
+        &late,
+        DATA_PROTECTED,
+        "False Error",
+        &["PVC ns/later: PVC not bound yet"],
+    );
+}
+
+/// A former primary whose PVC is deleted, and whose VolumeReplication is demoted.
+fn demoted(action: Action) -> Observed {
+    let mut o = running(false);
+    (o.vrg.spec.replication_state, o.vrg.spec.action) = ("secondary".into(), Some(action));
+    o.claims[0]["metadata"]["deletionTimestamp"] = json!(now());
+    o.replications[0]["spec"] =
+        json!({"replicationState": "secondary", "autoResync": action == Action::Failover});
+    o.replications[0]["status"]["state"] = json!("Secondary");
+    o
+}
+
+#[test]
+fn a_replication_that_is_deleted_during_its_demotion_proves_no_final_sync() {
+    let mut o = demoted(Action::Relocate);
+    let confirmed = decide(&o, now()).status;
+    o.replications[0]["metadata"]["deletionTimestamp"] = json!(now());
+    assert_says(
+        &decide(&o, now()),
+        DATA_READY,
+        "False Error",
+        &["before its demotion was confirmed"],
+    );
+    o.vrg.status = Some(confirmed);
+    assert_eq!(decide(&o, now()).status.state, Some(State::Secondary));
+}
+
+#[test]
+fn the_resync_of_ceph_has_ended_when_its_replication_is_gone() {
+    let mut o = demoted(Action::Failover);
+    for type_ in ["Degraded", "Resyncing"] {
+        report(&mut o, type_, "True");
+    }
+    let deletes = |o: &Observed| {
+        let mut steps = decide(o, now()).steps.into_iter();
+        steps.any(|step| matches!(step, Step::Write(Write::Delete(kinds::VR, _))))
+    };
+    assert!(!deletes(&o));
+    o.volumes[0]["spec"]["csi"]["driver"] = json!("openshift-storage.rbd.csi.ceph.com");
+    assert!(deletes(&o));
+    o.replications[0]["metadata"]["deletionTimestamp"] = json!(now());
+    assert_says(&decide(&o, now()), DATA_PROTECTED, "False", &[]);
+    o.replications.clear();
+    assert_says(&decide(&o, now()), DATA_PROTECTED, "True", &[]);
+}
+
+#[test]
+fn a_return_does_not_wait_for_a_deletion_that_the_storage_refuses() {
+    let mut o = running(false);
+    let old = &mut o.replications[0];
+    old["spec"]["replicationState"] = json!("secondary");
+    old["metadata"]["deletionTimestamp"] = json!(now());
+    old["metadata"]["finalizers"] = json!(["replication.storage.openshift.io", "other"]);
+    assert_eq!(written(&decide(&o, now()), kinds::VR), None);
+    let later = decide(&o, now() + Duration::from_mins(1));
+    assert_eq!(
+        written(&later, kinds::VR).unwrap()["metadata"]["finalizers"],
+        json!(["other"])
+    );
+}

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use farshore_common::meta;
 use farshore_common::object::{annotation, is_deleted, label, name, path, text};
+use farshore_common::words::list;
+use farshore_common::{CauseKind, meta};
 use farshore_ramen_api::meta::labels::{CREATED_BY_RAMEN, OWNER_NAME, OWNER_NAMESPACE};
 use farshore_ramen_core::kinds::{JOB, POD, REPLICA_SET};
-use farshore_ramen_core::recipe::hook::{self, HOOK_NAME, Operation, Scale, Targets, Work};
+use farshore_ramen_core::recipe::hook::{
+    self, HOOK_NAME, Operation, Purpose, Scale, Targets, Work,
+};
 use farshore_runtime::frame::{Frame, Objects};
 use futures::future::BoxFuture;
 use kube::core::ObjectMeta;
@@ -33,6 +36,7 @@ pub(super) async fn run(
     vrg: ObjectMeta,
     step: String,
     operation: Operation,
+    purpose: Purpose,
 ) -> Result<Option<String>, String> {
     let hook = Hook { frame, operation };
     match &hook.operation.work {
@@ -41,8 +45,14 @@ pub(super) async fn run(
             container,
             command,
             single,
+            optional,
         } => {
-            let pods = hook.until(|| Box::pin(hook.pods(targets, *single))).await?;
+            let required = !*optional
+                && (purpose == Purpose::Restore || (*single && purpose == Purpose::Capture));
+            let pods = hook
+                .until(|| Box::pin(hook.pods(targets, *single, required, purpose)))
+                .await?;
+            let mut errors = Vec::new();
             for pod in &pods {
                 let container = if container.is_empty() {
                     text(&pod["spec"]["containers"][0]["name"])
@@ -54,12 +64,18 @@ pub(super) async fn run(
                     exec::run(&hook.frame.process().client, pod, container, command),
                 )
                 .await;
-                ran.unwrap_or_else(|_| {
+                let ran = ran.unwrap_or_else(|_| {
                     Err(format!("{}, and may still be running", hook.timed_out()))
-                })
-                .map_err(|why| format!("in pod {}: {why}", path(pod)))?;
+                });
+                errors.extend(ran.err().map(|why| format!("in pod {}: {why}", path(pod))));
+                if !errors.is_empty() && purpose != Purpose::Resume && !hook.operation.continues {
+                    break;
+                }
             }
-            Ok(pods.is_empty().then(|| "selected no running pod".into()))
+            match errors[..] {
+                [] => Ok(pods.is_empty().then(|| "selected no running pod".into())),
+                _ => Err(list(&errors)),
+            }
         }
         Work::Check {
             targets,
@@ -100,6 +116,25 @@ pub(super) async fn run(
                 .await
         }
     }
+}
+
+/// An error names a check whose objects the operator may not list.
+pub(super) async fn may_read(frame: &Frame, checks: &[(String, Operation)]) -> Result<(), String> {
+    for (name, operation) in checks {
+        let hook = Hook {
+            frame: frame.clone(),
+            operation: operation.clone(),
+        };
+        if let Work::Check { targets, .. } = &operation.work
+            && let Err(error) = hook.objects(targets).list("").await
+            && error.0.kind == CauseKind::Forbidden
+        {
+            return Err(format!(
+                "hook {name} would fail the restore: {error}. Grant that permission on both clusters"
+            ));
+        }
+    }
+    Ok(())
 }
 
 impl Hook {
@@ -150,11 +185,20 @@ impl Hook {
             .ok_or_else(nothing)
     }
 
-    async fn pods(&self, targets: &Targets, single: bool) -> Look<Vec<Value>> {
-        let selected = self.selected(targets).await?;
+    async fn pods(
+        &self,
+        targets: &Targets,
+        single: bool,
+        required: bool,
+        purpose: Purpose,
+    ) -> Look<Vec<Value>> {
+        let selected = match required {
+            true => self.some(targets).await?,
+            false => self.selected(targets).await?,
+        };
         let owned = |pods: Vec<&Value>| Ok(pods.into_iter().cloned().collect());
         if targets.plural == POD.plural {
-            return hook::running(&selected, single).map(owned);
+            return hook::running(&selected, single, purpose).map(owned);
         }
         let (mut sets, mut pods) = (Vec::new(), Vec::new());
         for (kind, all) in [(REPLICA_SET, &mut sets), (POD, &mut pods)] {
@@ -165,7 +209,7 @@ impl Hook {
                 .await
                 .map_err(|error| error.to_string())?;
         }
-        hook::pods_of(&selected, &sets, &pods, single).map(owned)
+        hook::pods_of(&selected, &sets, &pods, single, purpose).map(owned)
     }
 
     async fn scale(&self, targets: &Targets, scale: Scale) -> Look<Option<String>> {

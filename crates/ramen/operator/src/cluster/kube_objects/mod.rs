@@ -42,6 +42,8 @@ pub(super) struct Tasks {
 struct Memory {
     attempt: Arc<Mutex<Option<(String, Attempt)>>>,
     error: Option<String>,
+    /// The Recipe under which the running capture began.
+    recipe: Option<Value>,
     /// Dropping it stops the hook, so none outlives the process's Lease.
     hook: JoinSet<()>,
 }
@@ -101,6 +103,16 @@ pub(super) async fn observe(cx: &Context, o: &mut Observed) -> crate::Result<()>
             ),
             Seen::Unknown(cause) => Seen::Unknown(cause),
         };
+    }
+    let (capturing, live) = (o.is_capturing(), o.kube_objects.recipe.present().cloned());
+    let kept = cx.state.tasks.of(o, |memory| {
+        if !capturing {
+            memory.recipe = live;
+        }
+        memory.recipe.clone()
+    });
+    if let Some(recipe) = kept {
+        o.kube_objects.recipe = Seen::Present(recipe);
     }
     o.plan_kube_objects();
     let Some(owned) = o.owned() else {
@@ -202,7 +214,7 @@ async fn start(cx: &Context, o: &Observed, key: &str, task: &Task) {
         }
     };
     let done = match task {
-        Task::Hook(name, operation) => {
+        Task::Hook(name, operation, purpose) => {
             tracing::info!(
                 vrg = meta::path(&o.vrg.metadata),
                 hook = name,
@@ -213,6 +225,7 @@ async fn start(cx: &Context, o: &Observed, key: &str, task: &Task) {
                 o.vrg.metadata.clone(),
                 key.into(),
                 (**operation).clone(),
+                *purpose,
             );
             return tasks.of(o, |memory| {
                 *lock(&memory.attempt) = Some((key.into(), Attempt::Running));
@@ -223,10 +236,14 @@ async fn start(cx: &Context, o: &Observed, key: &str, task: &Task) {
             });
         }
         Task::Clear {
+            checks,
             profiles,
             prefix,
             recipe,
-        } => clear(cx, o, profiles, prefix, recipe.as_ref()).await,
+        } => match hook::may_read(&tasks.frame, checks).await {
+            Ok(()) => clear(cx, o, profiles, prefix, recipe.as_ref()).await,
+            refused => refused,
+        },
         Task::Create(kind, manifests) => {
             let (objects, mut done) = (
                 cx.frame.local::<Value>(*kind, o.kube_objects.namespace()),
@@ -303,9 +320,14 @@ async fn import(cx: &Context, o: &Observed, sources: &[Source]) -> Result<(), St
     } in sources
     {
         match json_file(cx, o, profile, key).await {
-            Ok(found) if phase(&found) == COMPLETED && found["spec"].is_object() => {
+            // Velero completes a Backup even if it cannot update this file. The stored VRG shows that it did.
+            Ok(found)
+                if [COMPLETED, "Finalizing"].contains(&phase(&found))
+                    && found["spec"].is_object() =>
+            {
                 let mut backup = stored::import(&found, location);
                 backup["metadata"] = metadata.clone();
+                backup["status"]["phase"] = json!(COMPLETED);
                 // Velero would delete an expired one, with its files.
                 backup["status"]["expiration"] = Value::Null;
                 let backups = cx.frame.local::<Value>(BACKUP, namespace(&backup));

@@ -268,7 +268,12 @@ async fn a_fence_of_the_original_is_adopted_and_the_works_of_others_stay() -> Re
     user.set_operator("hub", true).await?;
     user.cluster_reports("east", ["Fenced", "True", "Fenced"], &[])
         .await?;
-    assert_eq!(fences.list("").await?, [before]);
+    // The DRCluster did not show that fence, so its success may be an old one.
+    let all = fences.list("").await?;
+    assert_eq!(
+        (&all[0], name_of(&all[1])),
+        (&before, &*format!("{name}.2"))
+    );
     user.set_fence("east", "Unfenced").await?;
     user.cluster_reports("east", ["Clean", "True", "Clean"], &["successfully"])
         .await?;
