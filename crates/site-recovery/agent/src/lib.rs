@@ -11,7 +11,6 @@ pub mod kernel;
 mod lease;
 mod memory;
 mod observe;
-mod recent;
 mod reconcile;
 mod report;
 mod startup;
@@ -110,7 +109,6 @@ async fn body(process: Process, kernel: SharedKernel) -> Result<(), ProcessError
         node: config.node,
         kernel,
         memory: Arc::default(),
-        recent: Arc::default(),
     };
     let kernel_changes = process
         .shutdown

@@ -257,7 +257,6 @@ impl ClusterClient {
             cluster: self.cluster.clone(),
             collection,
             wake_on: &[],
-            fields: &[],
         }
     }
 

@@ -61,7 +61,7 @@ pub fn controller(hub: &Hub) -> Controller {
         Box::pin(reconcile(cx, request))
     })
     .named(managers::PROTECTION)
-    .concurrency(16)
+    .concurrency(8)
 }
 
 async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeue, ReconcileError> {
