@@ -83,24 +83,28 @@ pub(crate) struct PodPorts {
     metrics: Option<String>,
     /// The mounted certificate; only outside.
     mount: Option<PathBuf>,
+    /// Where the webhooks of a subprocess listen.
+    listener: Option<SocketAddr>,
 }
 
 impl PodPorts {
-    /// The ports of a pod at this address.
+    /// The ports of a pod at this address. A subprocess comes with a path for its certificate.
     pub async fn of(
         network: &PodNetwork,
         client: &Client,
         pod: &DynamicObject,
         address: &str,
         env: &mut BTreeMap<String, String>,
+        subprocess_folder: Option<PathBuf>,
         end: &CancellationToken,
-    ) -> kube::Result<Self> {
+    ) -> anyhow::Result<Self> {
         let mut ports = Self {
             network: network.clone(),
             pod: pod.uid().unwrap_or_default(),
             webhooks: None,
             metrics: None,
             mount: None,
+            listener: None,
         };
         if let Some(listens) = env.get_mut(METRICS_ADDRESS) {
             let port = listens.rsplit(':').next().unwrap_or_default();
@@ -116,23 +120,41 @@ impl PodPorts {
             return Ok(ports);
         };
         let namespace = pod.namespace().unwrap_or_default();
-        ports.webhooks = Some(match &network.routing {
-            Routing::InProcess(_) => format!("{}.{namespace}.svc", name_of(&service)),
-            Routing::Proxied(proxy) => {
-                let dir = proxy.dir.join(&ports.pod);
-                tokio::spawn(mount(client.clone(), namespace, dir.clone(), end.clone()));
-                env.insert(CERT_DIR.into(), dir.display().to_string());
-                env.insert(WEBHOOK_ADDRESS.into(), ANY_PORT.into());
-                ports.mount = Some(dir);
-                let address = text(&service["spec"]["clusterIP"]);
-                format!("{address}:443")
-            }
-        });
+        let is_subprocess = subprocess_folder.is_some();
+        let mounts;
+        (ports.webhooks, mounts) = match &network.routing {
+            Routing::InProcess(_) => (
+                Some(format!("{}.{namespace}.svc", name_of(&service))),
+                subprocess_folder,
+            ),
+            Routing::Proxied(proxy) => (
+                Some(format!("{}:443", text(&service["spec"]["clusterIP"]))),
+                Some(proxy.dir.join(&ports.pod)),
+            ),
+        };
+        let Some(dir) = mounts else { return Ok(ports) };
+        tokio::spawn(mount(client.clone(), namespace, dir.clone(), end.clone()));
+        env.insert(CERT_DIR.into(), dir.display().to_string());
+        ports.mount = Some(dir);
+        // A subprocess cannot report the port that it has got.
+        if is_subprocess {
+            ports.listener = Some(std::net::TcpListener::bind(ANY_PORT)?.local_addr()?);
+        }
+        let listener = ports.listener.map(|address| address.to_string());
+        env.insert(WEBHOOK_ADDRESS.into(), listener.unwrap_or(ANY_PORT.into()));
         Ok(ports)
     }
 
     /// What a process is started with so that its webhooks are found here.
     pub fn webhooks(&self) -> Endpoint<Webhooks> {
+        if let Some((host, address)) = self.webhooks.clone().zip(self.listener) {
+            self.network.owners().insert(host.clone(), self.pod.clone());
+            match &self.network.routing {
+                Routing::InProcess(hooks) => hooks.address(&host, &address.to_string()),
+                Routing::Proxied(proxy) => drop(proxy.places().insert(host, address)),
+            }
+            return Endpoint::default();
+        }
         let answer = |webhooks: Webhooks, request| async move { webhooks.answer(request).await };
         self.door(self.webhooks.as_ref(), answer)
     }

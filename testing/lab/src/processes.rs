@@ -20,6 +20,7 @@ use crate::fence::{CrashPoint, Fence};
 use crate::logs::Log;
 use crate::objects::{Objects, items, text};
 use crate::pod_network::{PodNetwork, PodPorts};
+use crate::servers::temporary;
 use crate::subprocesses::Subprocesses;
 use crate::wire::Wire;
 
@@ -184,7 +185,17 @@ impl Processes {
         let token = account_token(host.client, &namespace, account.unwrap_or("default")).await?;
         let end = self.0.shutdown.child_token();
         let mut env = environment(container, pod);
-        let ports = PodPorts::of(host.network, host.client, pod, address, &mut env, &end).await?;
+        let is_subprocess = self.0.subprocesses.program().is_some() && !program.in_process_only;
+        let ports = PodPorts::of(
+            host.network,
+            host.client,
+            pod,
+            address,
+            &mut env,
+            is_subprocess.then(temporary).transpose()?,
+            &end,
+        )
+        .await?;
         let log = Log::new(self.0.clock.clone());
         let start = Start {
             program,

@@ -1,5 +1,5 @@
 //! Runs Farshore's processes as programs of their own, to measure their memory and processor time. They reach the lab's
-//! API servers over TLS and serve no ports.
+//! API servers over TLS and serve no metrics.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,9 +10,6 @@ use farshore_runtime::{CancellationToken, ProcessError};
 use tokio::process::Command;
 
 use crate::servers::{private, temporary};
-
-/// What a pod would listen at: all of them have one network here.
-const LISTENERS: [&str; 2] = ["METRICS_ADDRESS", "WEBHOOK_CERT_DIR"];
 
 /// Which processes run as programs of their own; clones share it.
 #[derive(Clone, Default)]
@@ -65,7 +62,8 @@ impl Subprocesses {
         let folder = TempDir(folder.map_err(|e| failed("no folder", &e))?);
         let file = folder.0.join("kubeconfig");
         std::fs::write(&file, kubeconfig).map_err(|e| failed("writing its kubeconfig", &e))?;
-        env.retain(|name, _| !LISTENERS.contains(&name.as_str()));
+        // All of them have one network here.
+        env.remove("METRICS_ADDRESS");
         let mut child = Command::new("setpriv")
             .args(["--pdeathsig", "KILL", "--"])
             .arg(&program)

@@ -1,5 +1,6 @@
 //! The objects of one watch, and whether they may be used.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -61,6 +62,36 @@ struct Entry {
     version: u64,
     /// As text, an object takes a tenth of the memory that it takes parsed.
     json: Arc<str>,
+    /// The parts that lists have asked for.
+    parts: RefCell<Vec<(Fields, Arc<str>)>>,
+}
+
+/// JSON pointers.
+type Fields = &'static [&'static str];
+
+impl Entry {
+    fn part(&self, fields: Fields) -> Arc<str> {
+        if fields.is_empty() {
+            return self.json.clone();
+        }
+        let mut parts = self.parts.borrow_mut();
+        if let Some((_, part)) = parts.iter().find(|(known, _)| *known == fields) {
+            return part.clone();
+        }
+        let (mut whole, mut part) = (parse(&self.json), Value::Null);
+        for pointer in ["/metadata/name", "/metadata/namespace"]
+            .iter()
+            .chain(fields)
+        {
+            if let Some(value) = whole.pointer_mut(pointer) {
+                let keys = pointer.split('/').skip(1);
+                *keys.fold(&mut part, |object, key| &mut object[key]) = value.take();
+            }
+        }
+        let part = Arc::<str>::from(part.to_string());
+        parts.push((fields, part.clone()));
+        part
+    }
 }
 
 pub(super) struct Cache {
@@ -126,6 +157,7 @@ impl Cache {
         &mut self,
         namespace: &str,
         wanted: &[(String, Option<&str>)],
+        fields: Fields,
     ) -> Option<Vec<Arc<str>>> {
         let implied = |(pointer, value): &(String, Option<&str>)| {
             wanted
@@ -138,7 +170,7 @@ impl Cache {
         if !self.is_usable() || !covered || self.outdated.iter().any(|key| inside(&key)) {
             return None;
         }
-        let json = |key: &Key| Some(self.objects.get(key)?.json.clone());
+        let json = |key: &Key| Some(self.objects.get(key)?.part(fields));
         let narrower = wanted.iter().rev().filter(|term| !watched.contains(term));
         let Some((pointer, value)) = narrower
             .filter_map(|(pointer, value)| Some((pointer, (*value)?)))
@@ -147,7 +179,7 @@ impl Cache {
             let from = self.objects.range((namespace.to_owned(), String::new())..);
             return Some(
                 from.take_while(|(key, _)| inside(key))
-                    .map(|(_, entry)| entry.json.clone())
+                    .map(|(_, entry)| entry.part(fields))
                     .collect(),
             );
         };
@@ -230,6 +262,7 @@ impl Cache {
             let entry = Entry {
                 version: version(object),
                 json: object.to_string().into(),
+                parts: RefCell::default(),
             };
             self.objects.insert(key.clone(), entry);
         }
@@ -253,5 +286,33 @@ impl Cache {
         }
         // In a watch of metadata, the version is all that shows a change of the rest.
         (change[0] != change[1] || !self.watch.serves_reads).then_some(change)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::frame::Collection;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_part_of_an_object_follows_its_changes() {
+        let mut cache = Cache::new(Watch::cache(Collection::default()));
+        cache.set_valid_until(Some(Instant::now() + std::time::Duration::from_secs(1)));
+        for port in [1, 2] {
+            let metadata = json!({"name": "a", "resourceVersion": port.to_string()});
+            cache.event(
+                json!({"metadata": metadata, "spec": {"port": port, "rest": 0}}),
+                false,
+            );
+            let parts = cache
+                .candidates("", &[], &["/spec/port", "/status/absent"])
+                .unwrap();
+            assert_eq!(
+                parse(&parts[0]),
+                json!({"metadata": {"name": "a"}, "spec": {"port": port}})
+            );
+        }
     }
 }

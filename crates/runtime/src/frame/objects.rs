@@ -36,6 +36,13 @@ impl<T> Objects<T> {
         self
     }
 
+    /// For lists that need only names, namespaces and the fields at these JSON pointers, which must include the labels that
+    /// they select by. A cache keeps that part of each object, so a long list costs a fraction.
+    pub fn fields(mut self, fields: &'static [&'static str]) -> Objects<Value> {
+        self.0.fields = fields;
+        self.0.into()
+    }
+
     /// What is read does not wake the reader.
     #[must_use]
     pub fn unwatched(mut self) -> Self {

@@ -35,6 +35,8 @@ pub struct Requests {
     pub(super) collection: Collection,
     /// The fields whose changes wake the reader. If there are none, all do.
     pub(super) wake_on: &'static [&'static str],
+    /// The fields that the reader of a list needs. If there are none, all.
+    pub(super) fields: &'static [&'static str],
 }
 
 pub(super) fn decode<T: DeserializeOwned>(object: Value) -> Result<T, Cause> {

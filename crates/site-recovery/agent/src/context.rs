@@ -7,6 +7,7 @@ use farshore_runtime::frame::Frame;
 
 use crate::kernel::SharedKernel;
 use crate::memory::Memory;
+use crate::recent::Recent;
 
 #[derive(Clone)]
 pub(crate) struct Agent {
@@ -14,6 +15,8 @@ pub(crate) struct Agent {
     pub node: String,
     pub kernel: SharedKernel,
     pub memory: Arc<Memory>,
+    /// Of the resource that is being reconciled.
+    pub recent: Arc<Recent>,
 }
 
 impl Deref for Agent {

@@ -50,14 +50,15 @@ pub(crate) async fn look(
 ) -> Result<Frontend, ReconcileError> {
     let names = names_of(resource, &volume.pvc_name, volume.index);
     let claims = agent.own::<PersistentVolumeClaim>(&names.namespace);
-    let Some(claim) = claims.get(&names.claim).await? else {
+    let Some(claim) = agent.recent.get(&claims, &names.claim).await? else {
         return Ok(Frontend::Incomplete);
     };
     let bound = claim.spec.as_ref().and_then(|s| s.volume_name.as_ref());
     if bound != Some(&names.volume) {
         return Ok(Frontend::Replaced);
     }
-    let Some(pv) = agent.own::<PersistentVolume>("").get(&names.volume).await? else {
+    let volumes = agent.own::<PersistentVolume>("");
+    let Some(pv) = agent.recent.get(&volumes, &names.volume).await? else {
         return Ok(Frontend::Incomplete);
     };
     let local = pv.spec.as_ref().and_then(|s| s.local.as_ref());

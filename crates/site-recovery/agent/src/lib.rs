@@ -11,6 +11,7 @@ pub mod kernel;
 mod lease;
 mod memory;
 mod observe;
+mod recent;
 mod reconcile;
 mod report;
 mod startup;
@@ -109,6 +110,7 @@ async fn body(process: Process, kernel: SharedKernel) -> Result<(), ProcessError
         node: config.node,
         kernel,
         memory: Arc::default(),
+        recent: Arc::default(),
     };
     let kernel_changes = process
         .shutdown

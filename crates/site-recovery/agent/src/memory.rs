@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use farshore_site_recovery_api::DRBDResource;
@@ -17,6 +17,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use tokio::sync::watch;
 use tokio::time::Instant;
+
+use crate::recent::Recent;
 
 /// How long the result of a probe is used.
 const PROBE_LIFETIME: Duration = Duration::from_secs(4);
@@ -56,6 +58,7 @@ struct Inner {
     copied: BTreeMap<Key, BTreeMap<i32, (String, i64)>>,
     /// The last copy of persistent state, with the UID of the resource.
     state_copied: BTreeMap<Key, (Option<String>, StateCopy)>,
+    recent: BTreeMap<Key, Arc<Recent>>,
     /// When each peer was probed, and why it was unreachable.
     probed: BTreeMap<SocketAddr, (Instant, Option<String>)>,
 }
@@ -86,6 +89,10 @@ impl Memory {
         }
     }
 
+    pub(crate) fn recent(&self, key: &Key) -> Arc<Recent> {
+        self.lock().recent.entry(key.clone()).or_default().clone()
+    }
+
     pub(crate) fn has(&self, key: &Key) -> bool {
         self.lock().claims.contains_key(key)
     }
@@ -98,6 +105,7 @@ impl Memory {
         inner.found.remove(key);
         inner.held.remove(key);
         inner.copied.remove(key);
+        inner.recent.remove(key);
         inner.state_copied.remove(key);
         inner.owners.retain(|_, owner| owner != key);
     }

@@ -75,6 +75,9 @@ pub(crate) async fn observe(
     if seen.resource.metadata.deletion_timestamp.is_some() {
         return Ok(seen);
     }
+    agent
+        .recent
+        .begin(&seen.resource, &Vec::from_iter(seen.kernel.values()));
     let anchor = disks::anchor(agent, &namespace, &names::anchor_pod(&name)).await?;
     seen.anchor = anchor.as_ref().map(|pod| pod.anchor.clone());
 
@@ -83,7 +86,7 @@ pub(crate) async fn observe(
         Some(named) => named.name.clone(),
         None => names::shared_secret(&name),
     };
-    let secret = secrets.get(&secret_name).await?;
+    let secret = agent.recent.get(&secrets, &secret_name).await?;
     seen.secret = secret.and_then(|s| {
         let bytes = s.data?.remove(SECRET_KEY)?.0;
         Some(String::from_utf8(bytes).ok()?.into())

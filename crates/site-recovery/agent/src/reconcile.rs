@@ -22,7 +22,7 @@ pub(crate) fn controller(agent: &Agent) -> Controller {
     Controller::new(agent, |agent, resource| {
         Box::pin(reconcile(agent, resource))
     })
-    .concurrency(4)
+    .concurrency(16)
     .on_gone(move |namespace, name| {
         let agent = own.clone();
         Box::pin(async move { release(&agent, &(namespace, name)).await })
@@ -37,6 +37,10 @@ async fn reconcile(agent: &Agent, resource: DRBDResource) -> Result<Requeue, Rec
     }
     // Its steps change the kernel, where no resourceVersion guards them.
     agent.confirm().await;
+    let agent = &Agent {
+        recent: agent.memory.recent(&key(&resource)),
+        ..agent.clone()
+    };
     let (key, resources, mut first) = (key(&resource), agent.beside(&resource), Some(resource));
     for _ in 0..ROUNDS {
         let resource = match first.take() {
@@ -52,6 +56,19 @@ async fn reconcile(agent: &Agent, resource: DRBDResource) -> Result<Requeue, Rec
         let mut seen = observe::observe(agent, resource).await?;
         let now = agent.now();
         let decision = node::decide(&seen, now);
+        let changes_role = |step: &Step| matches!(step, Step::Primary { .. } | Step::Secondary(_));
+        let is_ready = seen
+            .volumes
+            .iter()
+            .all(|volume| volume.frontend && volume.error.is_none())
+            && seen.anchor.as_ref().is_some_and(|anchor| anchor.running);
+        if !(is_ready && decision.steps.iter().all(changes_role)) {
+            let reused = agent.recent.reused().is_some();
+            agent.recent.forget();
+            if reused {
+                continue;
+            }
+        }
         if decision.steps.is_empty() {
             return report(agent, &seen, &decision).await;
         }
@@ -103,5 +120,6 @@ async fn report(
         agent.memory.wrote(&key(&seen.resource), agent.now());
         agent.publish(&seen.resource, &decision.notes).await;
     }
-    Ok(decision.requeue.into())
+    let again = decision.requeue.into_iter().chain(agent.recent.reused());
+    Ok(again.min().into())
 }

@@ -58,7 +58,7 @@ impl AsMut<Frame> for Hub {
     }
 }
 
-/// Instances, claims and nodes are read live: the clusters may have many that do not concern the zone.
+/// Claims and nodes are read live: the clusters may have many that do not concern the zone.
 fn watch(zone: &str, cluster: Option<&str>, read: &Collection) -> Option<Watch> {
     match (cluster, &*read.kind) {
         (None, "Secret" | "Namespace" | "CustomResourceDefinition") => None,
@@ -69,6 +69,10 @@ fn watch(zone: &str, cluster: Option<&str>, read: &Collection) -> Option<Watch> 
         (Some(_), "VirtualMachine") => {
             Some(Watch::cache(read.everywhere()).labels(format!("{}={zone}", labels::ZONE)))
         }
+        // An instance has no label of ours.
+        (Some(_), "VirtualMachineInstance") => Some(
+            Watch::cache(read.everywhere()).without(&["/status/interfaces", "/status/guestOSInfo"]),
+        ),
         (Some(_), _) => None,
     }
 }

@@ -1,9 +1,9 @@
 //! The admission webhooks of a workload cluster: what each verdict of `farshore_site_recovery_core::admission` depends
-//! on is read here, live, and nothing else.
+//! on is read here, live, and nothing else. Only the search for a port or a claim among all DRBDResources uses the cache.
 
 use std::sync::Arc;
 
-use farshore_common::Seen;
+use farshore_common::{Seen, object};
 use farshore_runtime::frame::{Frame, Own};
 use farshore_runtime::webhook::{CERT_DIR, FACT_LIMIT, Webhooks};
 use farshore_site_recovery_api::protection_group::DesiredState;
@@ -109,6 +109,35 @@ impl Look {
             .cloned()
     }
 
+    /// The DRBDResources that have such a volume. Each pod that starts asks this, so a list of all would make a failover's
+    /// work grow with the square of its VMs.
+    async fn with_volume(
+        &self,
+        namespace: &str,
+        is_it: impl Fn(&Value) -> bool + Sync,
+    ) -> Seen<Vec<DRBDResource>> {
+        let has = |resource: Value| {
+            let spec = &resource["spec"];
+            let mut volumes = object::items(&spec["volumes"]).chain([&spec["joining"]]);
+            let place = [object::namespace(&resource), object::name(&resource)];
+            volumes.any(&is_it).then(|| place.map(str::to_owned))
+        };
+        let all = self.frame.cached().own::<DRBDResource>(namespace);
+        let places = all
+            .fields(&["/spec/volumes", "/spec/joining"])
+            .look_some("", has)
+            .await;
+        let mut found = Vec::new();
+        for [namespace, name] in places.present().into_iter().flatten() {
+            match self.frame.own(namespace).look(name).await {
+                Seen::Present(resource) => found.push(resource),
+                Seen::Absent => {}
+                Seen::Unknown(why) => return Seen::Unknown(why),
+            }
+        }
+        places.map_into(|_| found)
+    }
+
     /// The DRBDResource of a VM; one that stays before one that is leaving.
     async fn resource_of(&self, namespace: &str, vm: &str) -> Seen<DRBDResource> {
         let of_vm = |r: DRBDResource| (r.spec.vm_ref.name == vm).then_some(r);
@@ -133,11 +162,8 @@ async fn resource(look: &Look, asked: Asked<DRBDResource>) -> Verdict {
     };
     let others = if let Some(new) = takes_ports {
         let ports: Vec<i32> = new.spec.all_volumes().map(|v| v.port).collect();
-        let rival = |r: DRBDResource| {
-            let shares = r.spec.all_volumes().any(|v| ports.contains(&v.port));
-            shares.then_some(r)
-        };
-        look.frame.own("").look_some("", rival).await
+        let shares = |volume: &Value| ports.iter().any(|port| volume["port"] == *port);
+        look.with_volume("", shares).await
     } else {
         unasked()
     };
@@ -195,7 +221,8 @@ async fn use_claim(look: &Look, asked: Asked<Value>) -> Verdict {
         return Verdict::default();
     };
     let namespace = metadata(user, "namespace");
-    let resources = look.frame.own(namespace).look_all("").await;
+    let backs = |volume: &Value| claims.contains(&object::text(&volume["pvcName"]));
+    let resources = look.with_volume(namespace, backs).await;
     let Some((backing, resource)) = resources
         .present()
         .and_then(|all| claim::backed(&claims, all))

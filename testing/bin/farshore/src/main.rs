@@ -100,8 +100,14 @@ enum Command {
         #[arg(value_enum)]
         what: Option<Bench>,
         /// Number of VMs. A zone has 1001 ports, and each disk needs one.
-        #[arg(long, default_value_t = 1000)]
-        vms: usize,
+        #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u16).range(1..=1001))]
+        vms: u16,
+        /// The kind of API server, for site-recovery.
+        #[arg(long, value_enum, default_value_t = ServerKind::Embedded)]
+        engine: ServerKind,
+        /// The format of the results, for site-recovery.
+        #[arg(short, long, value_enum, default_value_t = Output::Text)]
+        output: Output,
         /// Number of Testudo instances.
         #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u16).range(1..))]
         instances: u16,
@@ -128,14 +134,19 @@ enum Wire {
 enum Bench {
     /// The embedded API server beside the real one. Needs KUBEBUILDER_ASSETS.
     Apiserver,
-    /// Many VMs in one group, in virtual time, followed by `memory`.
+    /// Many VMs in one group: protection, and a planned and an unplanned failover beside the floor.
+    #[value(alias = "memory")]
     SiteRecovery,
-    /// Many VMs in one group, in real time, with the peak memory of each process.
-    Memory,
     /// Many instances that sync every minute.
     Testudo,
     /// The failover of many applications in one global group.
     Ramen,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum Output {
+    Text,
+    Json,
 }
 
 #[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
@@ -247,6 +258,8 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Bench {
             what,
             vms,
+            engine,
+            output,
             instances,
             vrgs,
             transport,
@@ -255,12 +268,14 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 None => site_recovery::bench::overview().await?,
                 Some(Bench::Apiserver) => bench::apiserver::run().await?,
                 Some(Bench::SiteRecovery) => {
-                    site_recovery::bench::scale(vms)?;
-                    site_recovery::bench::memory(vms).await?;
+                    let report = site_recovery::bench::scale::run(vms.into(), engine).await?;
+                    match output {
+                        Output::Text => print!("{report}"),
+                        Output::Json => println!("{:#}", serde_json::json!(report)),
+                    }
                 }
                 Some(Bench::Testudo) => testudo::bench::run(instances.into()).await?,
                 Some(Bench::Ramen) => ramen::bench::run(vrgs.into(), transport).await?,
-                Some(Bench::Memory) => site_recovery::bench::memory(vms).await?,
             }
             Ok(ExitCode::SUCCESS)
         }

@@ -1,6 +1,7 @@
 //! What the benchmarks of all engines use: counts of API writes, and the memory of processes.
 
 pub mod apiserver;
+pub mod cost;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -140,7 +140,7 @@ impl SiteRecoveryLab {
         self.wire.kubeconfig(&[(cluster, &token)])
     }
 
-    async fn install_zone_controller(&self, webhooks: bool) -> Result<()> {
+    pub(crate) async fn install_zone_controller(&self, webhooks: bool) -> Result<()> {
         // In a simulation every user is an administrator.
         let values = json!({ "webhooks": webhooks, "restrictForce": !self.clock.is_virtual() });
         let release = ("site-recovery", SYSTEM_NAMESPACE);

@@ -257,6 +257,7 @@ impl ClusterClient {
             cluster: self.cluster.clone(),
             collection,
             wake_on: &[],
+            fields: &[],
         }
     }
 

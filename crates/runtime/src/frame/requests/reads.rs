@@ -163,8 +163,9 @@ impl Requests {
                 .rev()
                 .find_map(|(pointer, value)| Some((pointer.as_str(), (*value)?)));
             let (pointer, value) = narrowest.unwrap_or_default();
-            let read =
-                |cache: &mut Cache| cache.candidates(&self.collection.namespace, terms.as_ref()?);
+            let read = |cache: &mut Cache| {
+                cache.candidates(&self.collection.namespace, terms.as_ref()?, self.fields)
+            };
             if let Some(candidates) = self.cached(pointer, value, read) {
                 let terms = terms.unwrap_or_default();
                 let all = candidates.iter().map(|json| cache::parse(json));

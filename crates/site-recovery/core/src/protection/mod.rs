@@ -402,14 +402,27 @@ fn note_phase(request: &ProtectionRequest, old: &ProtectionRequestStatus, decisi
         }
         return;
     };
+    let epoch = decision.status.role_epoch.unwrap_or_default();
+    // The FailoverRequest reports a planned role change for all its VMs at once.
+    let is_routine = |phase| {
+        matches!(
+            phase,
+            ProtectionPhase::Protected | ProtectionPhase::FailingOver
+        )
+    };
+    if is_routine(phase) && old.phase.is_some_and(is_routine) && !roles::declared(request, epoch) {
+        return;
+    }
     let from = old.phase.map_or("new", ProtectionPhase::as_str);
     let why = match phase {
         ProtectionPhase::Failed => condition_message(decision, condition::VALIDATED),
         ProtectionPhase::Degraded => condition_message(decision, condition::PROTECTED),
         ProtectionPhase::FailingOver => {
-            let status = &decision.status;
-            let epoch = status.role_epoch.unwrap_or_default();
-            let from = status.target_cluster.as_deref().unwrap_or_default();
+            let from = decision
+                .status
+                .target_cluster
+                .as_deref()
+                .unwrap_or_default();
             let first = if roles::declared(request, epoch) {
                 format!(" Cluster {from} is not waited for while it is unreachable.")
             } else {

@@ -61,7 +61,7 @@ pub fn controller(hub: &Hub) -> Controller {
         Box::pin(reconcile(cx, request))
     })
     .named(managers::PROTECTION)
-    .concurrency(8)
+    .concurrency(16)
 }
 
 async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeue, ReconcileError> {

@@ -2,9 +2,11 @@
 //! cannot be the moment before an instance appears then.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use farshore_common::kind::{Kind, NAMESPACE, SECRET, STORAGE_CLASS, kind};
-use farshore_common::{CauseKind, Seen, conditions, object};
+use farshore_common::object::{self, items, text};
+use farshore_common::{CauseKind, Seen, conditions, meta};
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::conditions::request as condition;
@@ -28,6 +30,9 @@ use super::{claims, dry_runs, references};
 use crate::hub::{Clusters, Hub};
 use crate::reads;
 
+/// Shortest time between two reads of what no watch reports, for a pair that is in order.
+const UNWATCHED: Duration = Duration::from_secs(30);
+
 /// What has to be looked at in the request's phase.
 struct Needs {
     /// The disks are being checked and ports chosen.
@@ -42,10 +47,12 @@ struct Needs {
     added: bool,
     /// Whether the nodes report: an unplanned failover answers for the roles, or a side does not replicate.
     nodes: bool,
+    /// Whether what no watch reports is read: the Secrets and the sizes of the disks.
+    unwatched: bool,
 }
 
 impl Needs {
-    fn of(request: &ProtectionRequest) -> Self {
+    fn of(hub: &Hub, request: &ProtectionRequest) -> Self {
         use ProtectionPhase::{
             CreatingDRBD, Degraded, Failed, FailingOver, Protected, Syncing, Validating,
         };
@@ -57,18 +64,20 @@ impl Needs {
         let added =
             told.is_some_and(|all| conditions::is_true(all, condition::UNREPLICATED_VOLUME));
         let rolled_back = protection::is_rolled_back(request);
+        let epoch = roles::epoch_with(request, &request.spec.source_cluster);
+        let nodes = phase == Some(Degraded) || roles::declared(request, epoch);
+        let resizes = told.is_some_and(|all| conditions::is_true(all, condition::RESIZE_PENDING));
+        let is_routine = matches!(phase, Some(Protected | FailingOver))
+            && !(deleting || resizes || hub.failed_steps().is_some());
         Self {
+            unwatched: !is_routine || hub.is_due(UNWATCHED),
             added: settled && (added || joins) && !deleting,
             validating: !deleting && !rolled_back && matches!(phase, Some(Validating | Failed)),
             building: deleting || rolled_back || matches!(phase, Some(CreatingDRBD | Syncing)),
             changing_roles: phase == Some(FailingOver),
             deleting,
             settled,
-            nodes: phase == Some(Degraded)
-                || roles::declared(
-                    request,
-                    roles::epoch_with(request, &request.spec.source_cluster),
-                ),
+            nodes,
         }
     }
 }
@@ -78,22 +87,49 @@ pub async fn others(
     hub: &Hub,
     own: &ProtectionRequest,
 ) -> Result<(Vec<ProtectionRequest>, Vec<i32>, Vec<VmRef>), ReconcileError> {
+    const FIELDS: &[&str] = &[
+        "/metadata/deletionTimestamp",
+        "/spec/vmNamespace",
+        "/spec/vmName",
+        "/status/phase",
+        "/status/volumes",
+        "/status/joining",
+    ];
     let (vm, mut ports, mut starting) = (own.vm(), Vec::new(), Vec::new());
-    let rival = |other: ProtectionRequest| {
-        if other.metadata.name == own.metadata.name {
+    let rival = |other: Value| {
+        let name = object::name(&other);
+        if name == meta::name(&own.metadata) {
             return None;
         }
-        ports.extend(other.all_volumes().map(|v| v.port));
-        let phase = other.status.as_ref().and_then(|s| s.phase);
-        if phase == Some(ProtectionPhase::CreatingDRBD)
-            && other.metadata.deletion_timestamp.is_none()
+        let protects = VmRef {
+            namespace: text(&other["spec"]["vmNamespace"]).into(),
+            name: text(&other["spec"]["vmName"]).into(),
+        };
+        let rival = (protects == vm).then(|| name.to_owned());
+        ports.extend(ports_of(&other["status"]));
+        if object::phase(&other) == ProtectionPhase::CreatingDRBD.as_str()
+            && !object::is_deleted(&other)
         {
-            starting.push(other.vm());
+            starting.push(protects);
         }
-        (other.vm() == vm).then_some(other)
+        rival
     };
-    let rivals = hub.objects().unwatched().filter_map("", rival).await?;
+    // Only this process assigns ports, and its cache has its own writes. It also has every request that is older than `own`.
+    let all = hub
+        .cached()
+        .unwatched()
+        .own::<ProtectionRequest>(&hub.namespace);
+    let mut rivals = Vec::new();
+    for name in all.fields(FIELDS).filter_map("", rival).await? {
+        rivals.extend(hub.objects().unwatched().get(&name).await?);
+    }
     Ok((rivals, ports, starting))
+}
+
+/// The ports in the status of a request, or in the spec of a DRBDResource.
+fn ports_of(holder: &Value) -> impl Iterator<Item = i32> {
+    let volumes = items(&holder["volumes"]).chain([&holder["joining"]]);
+    volumes.filter_map(|volume| volume["port"].as_i64()?.try_into().ok())
 }
 
 /// Reads everything about a request.
@@ -103,7 +139,7 @@ pub async fn observe(
     request: ProtectionRequest,
 ) -> Result<(Observed, Clusters), ReconcileError> {
     let zone = hub.read_zone().await?;
-    let needs = Needs::of(&request);
+    let needs = Needs::of(hub, &request);
     let policies = hub.objects().wake_on(&["/spec"]).list("").await?;
     let drbd_volumes = drbd_volumes(hub, &request).await?;
     let (others, taken_ports, starting) = if needs.validating || needs.added {
@@ -169,7 +205,7 @@ pub async fn observe(
     } else if needs.added {
         claims::all(&mut seen, &reachable, false).await;
     } else if needs.settled || needs.changing_roles {
-        claims::in_use(&mut seen, &reachable, needs.settled).await;
+        claims::in_use(&mut seen, &reachable, needs.settled && needs.unwatched).await;
     }
     if needs.deleting {
         claims::made(&mut seen, &reachable).await;
@@ -264,7 +300,10 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
     if let Some(cause) = machine.unknown() {
         return Side::unreachable(cause);
     }
-    let vmi = cluster.json(INSTANCE, &vm.namespace).look(&vm.name).await;
+    let instances = cluster
+        .json(INSTANCE, &vm.namespace)
+        .wake_on(&["/status/phase", "/metadata/deletionTimestamp"]);
+    let vmi = instances.look(&vm.name).await;
     // The VM may have come from the cache of a cluster that has just been lost.
     if let Some(cause) = vmi
         .unknown()
@@ -293,7 +332,7 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
         side.storage_classes = classes
             .look_some("", |class| Some(object::name(&class).into()))
             .await;
-        side.ports = ports(hub, cluster).await;
+        side.ports = ports(cluster).await;
     }
     let node = side
         .resource
@@ -318,7 +357,7 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
                 .unwrap_or_default(),
             terminating: object::is_deleted(namespace),
         });
-    if !needs.validating {
+    if !needs.validating && needs.unwatched {
         let secrets = cluster.json(SECRET, &vm.namespace);
         side.secret = secrets
             .look_metadata(&names::shared_secret(&name))
@@ -353,20 +392,17 @@ async fn migrations(cluster: &ClusterClient, vm: &VmRef) -> Seen<Vec<String>> {
     Seen::Present(open.map(|m| object::name(m).into()).collect())
 }
 
-/// Ports of the zone's DRBDResources, with the holder of each.
-async fn ports(hub: &Hub, cluster: &ClusterClient) -> Seen<Vec<(String, i32)>> {
-    let held = |r: DRBDResource| {
-        let holder = format!("{}/{}", r.namespace().unwrap_or_default(), r.name_any());
+/// Ports of a cluster's DRBDResources, with the holder of each. One that the cache lacks is refused by its webhook and its agent.
+async fn ports(cluster: &ClusterClient) -> Seen<Vec<(String, i32)>> {
+    let held = |resource: Value| {
+        let ports = ports_of(&resource["spec"]);
         Some(Vec::from_iter(
-            r.spec.all_volumes().map(|v| (holder.clone(), v.port)),
+            ports.map(|port| (object::path(&resource), port)),
         ))
     };
-    let found = cluster
-        .objects("")
-        .unwatched()
-        .look_some(&hub.selector(), held)
-        .await;
-    found.map(|all| all.concat())
+    let all = cluster.cached().objects::<DRBDResource>("").unwatched();
+    let all = all.fields(&["/spec/volumes", "/spec/joining"]);
+    all.look_some("", held).await.map(|all| all.concat())
 }
 
 /// Whether a mirror on this cluster lists the VM.

@@ -30,7 +30,7 @@ pub async fn observe(
     };
     let limited = |class: StorageClass| Some((class.name_any(), Topology::of_class(&class)?));
     let (resources, nodes, classes) = (
-        cluster.objects("").unwatched(),
+        cluster.cached().objects("").unwatched(),
         cluster.objects(""),
         cluster.objects(""),
     );

@@ -17,7 +17,7 @@ use serde_json::Value;
 use crate::context::Context;
 
 /// VMs of one decision at a time.
-const WRITES: usize = 8;
+const WRITES: usize = 16;
 
 /// The controller of this cluster's ProtectionGroups.
 pub fn controller(cx: &Context) -> Controller {

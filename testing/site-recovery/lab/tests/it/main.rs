@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
 
+mod counts;
 mod drbd_kernel;
 mod drbd_pair;
 mod drbd_properties;

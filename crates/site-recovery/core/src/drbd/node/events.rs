@@ -14,8 +14,14 @@ pub(super) fn notes(
 ) -> Vec<Note> {
     let mut notes = Vec::new();
     let known = |role: Option<Role>| role.filter(|r| *r != Role::Unknown);
+    // The FailoverRequest reports the role changes of all its VMs at once.
+    let spec = &seen.resource.spec;
+    let as_asked = known(before.role).is_some()
+        && status.role == Some(spec.role)
+        && spec.role_epoch > before.role_epoch.unwrap_or(spec.role_epoch);
     if let (old, Some(new)) = (before.role, status.role)
         && old != Some(new)
+        && !as_asked
         && (new == Role::Primary || known(old).is_some())
     {
         let epoch = status.role_epoch.unwrap_or_default();

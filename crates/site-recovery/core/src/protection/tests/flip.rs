@@ -147,16 +147,27 @@ fn a_flip_is_told_epoch_by_epoch() {
 }
 
 #[test]
-fn the_event_of_a_flip_says_who_gives_way_to_whom() {
+fn a_role_change_has_an_event_only_if_it_is_forced() {
     let mut world = World::new(observed());
     world.settle();
     stop_both(&mut world);
     world.seen.request.spec.source_cluster = WEST.into();
+    assert!(decide(&world.seen, world.now).notes.is_empty());
+    let marks = world
+        .seen
+        .request
+        .metadata
+        .annotations
+        .get_or_insert_default();
+    marks.insert(
+        farshore_site_recovery_api::meta::annotations::FORCE_PRIMARY.into(),
+        "2".into(),
+    );
     let notes = decide(&world.seen, world.now).notes;
     let told = notes.iter().find(|n| n.reason == "FailingOver").unwrap();
     for part in [
         "Protected → FailingOver",
-        "demoted on east first",
+        "east is not waited for",
         "Promoting the disks on west",
         "role epoch 2",
     ] {
