@@ -37,7 +37,7 @@ impl ApiServer {
                 json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
             let mut writer = server.writer(&namespaces);
             let made = at_once(writer.create(object, "", Managed::Done));
-            debug_assert!(made.is_ok(), "an empty store takes the standard namespaces");
+            assert!(made.is_ok(), "an empty store takes the standard namespaces");
         }
         for object in rbac::default_objects() {
             let plural = format!(
@@ -47,18 +47,18 @@ impl ApiServer {
             let resource = server.builtin("rbac.authorization.k8s.io", &plural);
             let mut writer = server.writer(&resource);
             let made = at_once(writer.create(object.clone(), "", Managed::Done));
-            debug_assert!(made.is_ok(), "an empty store takes the default roles");
+            assert!(made.is_ok(), "an empty store takes the default roles");
         }
         let classes = server.builtin("scheduling.k8s.io", "priorityclasses");
         for object in priority::default_objects() {
             let mut writer = server.writer(&classes);
             let made = at_once(writer.create(object, "", Managed::Done));
-            debug_assert!(made.is_ok(), "an empty store takes the system's classes");
+            assert!(made.is_ok(), "an empty store takes the system's classes");
         }
         let services = server.builtin("", "services");
         let mut writer = server.writer(&services);
         let made = at_once(writer.create(builtin::service::own(), "default", Managed::Done));
-        debug_assert!(
+        assert!(
             made.is_ok(),
             "an empty store takes the server's own Service"
         );

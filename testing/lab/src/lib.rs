@@ -25,3 +25,7 @@ pub mod upgrade;
 pub mod upstream;
 pub mod wait;
 pub mod wire;
+
+/// For every program and test that runs a lab, which would spend up to a third of its time in the system's allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -116,7 +116,7 @@ fn owned(call: &Call, object: &mut Value, manager: &str, subresource: Option<&st
         &version,
         &now,
     );
-    debug_assert!(noted.is_ok(), "built-in kinds need no conversion");
+    assert!(noted.is_ok(), "built-in kinds need no conversion");
 }
 
 /// Creates a review: nothing is stored, the answer is the review with its status.

@@ -19,9 +19,6 @@ use farshore_site_recovery_sim::SiteRecovery;
 use farshore_site_recovery_sim::generate::with_a_lost_site;
 use farshore_testudo_sim::Testudo;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// The most runs that are spent on shortening a schedule.
 const TRIES: usize = 60;
 

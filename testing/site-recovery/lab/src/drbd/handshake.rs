@@ -268,7 +268,7 @@ impl State {
         if own.disk() != DiskState::Inconsistent {
             for side in [own, peer] {
                 side.md(|m| {
-                    debug_assert!(m.dirty.is_empty(), "the same generation, yet blocks differ");
+                    assert!(m.dirty.is_empty(), "the same generation, yet blocks differ");
                     m.disk = DiskState::UpToDate;
                 });
             }
