@@ -31,6 +31,12 @@ fn helm_lists_shows_and_removes_what_the_zone_controller_installed() {
             format!("{helm} get manifest {release} | kubectl --context {context} diff -f -");
         assert_eq!(terminal.does(&compared), "");
     }
+    // The zone controller would install the release again.
+    let of_hub = "kubectl --context hub -n site-recovery-system";
+    terminal.does(&format!("{of_hub} scale deployment --all --replicas=0"));
+    terminal.does(&format!(
+        "{of_hub} wait --for=delete pod --all --timeout=120s"
+    ));
     let of_east = format!("--context east -n {WORKLOAD_NAMESPACE}");
     let removed =
         format!("helm --kube-context east -n {WORKLOAD_NAMESPACE} uninstall site-recovery --wait");
