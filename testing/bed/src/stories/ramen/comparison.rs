@@ -40,7 +40,18 @@ const FIELDS: &str = "/status/phase /status/progression /status/state /status/pr
     /spec/volumeGroupReplicationHandle /spec/persistentVolumeReclaimPolicy";
 
 pub async fn record(product: Product, moment: &str, apps: &[App]) -> anyhow::Result<()> {
-    let lines: Vec<_> = facts(apps).await?.into_iter().collect();
+    // RamenDR reports Protected before a standby that waits for its Recipe has a state.
+    let has_no_state = |fact: &&String| {
+        fact.contains(" volumereplicationgroups ") && fact.ends_with("/status/state \"Unknown\"")
+    };
+    let lines = until("every VRG to report its state", async || {
+        let all = Vec::from_iter(facts(apps).await?);
+        match all.iter().find(has_no_state) {
+            Some(fact) if moment == MOMENTS[0] => anyhow::bail!("{fact}"),
+            _ => Ok(all),
+        }
+    })
+    .await?;
     Ok(fs::write(file(product, moment), lines.join("\n"))?)
 }
 
