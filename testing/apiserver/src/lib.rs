@@ -10,6 +10,7 @@ pub(crate) mod body;
 pub(crate) mod builtin;
 pub(crate) mod client_cert;
 pub(crate) mod clock;
+mod connections;
 pub(crate) mod conversion;
 pub(crate) mod convert;
 pub(crate) mod discovery;

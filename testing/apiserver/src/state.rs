@@ -32,6 +32,7 @@ pub(crate) struct Server {
     pub log: RequestLog,
     pub fault: Fault,
     pub hooks: Hooks,
+    pub connections: crate::connections::Pool,
     /// Token of the user `kubernetes-admin`.
     pub admin: String,
     pub allotted: ServiceCounters,
@@ -70,6 +71,7 @@ impl Server {
             log: RequestLog::default(),
             fault: Fault::default(),
             hooks: options.hooks,
+            connections: Default::default(),
             admin,
             allotted: ServiceCounters::default(),
             authority: OnceLock::new(),

@@ -20,7 +20,7 @@ use crate::meta;
 use crate::state::Server;
 use crate::store::Key;
 
-use crate::routes::{Route, collect};
+use crate::routes::Route;
 
 /// Label that ties an EndpointSlice to its Service.
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
@@ -119,14 +119,14 @@ async fn exchange(
     .header(USER_AGENT, "kube-apiserver-admission")
     .body(body)
     .map_err(|e| e.to_string())?;
-    let address = match server.hooks.find(&to.host, to.port) {
+    let (address, pool) = match server.hooks.find(&to.host, to.port) {
         Some(Route::InProcess(service)) => {
             return service.oneshot(request).await.map_err(|e| e.to_string());
         }
-        Some(Route::Address(address)) => address,
-        None => address(server, to)?,
+        Some(Route::Address(address)) => (address, Some(&server.connections)),
+        None => (address(server, to)?, None),
     };
-    tls::send(server, &address, &to.host, &to.roots, request).await
+    tls::send(server, pool, &address, &to.host, &to.roots, request).await
 }
 
 /// An IPv6 address stands in brackets inside a URL.

@@ -1,4 +1,4 @@
-//! One HTTPS request over a new connection.
+//! One HTTPS request, over a new connection or one that has just been used.
 
 use std::sync::Arc;
 
@@ -19,14 +19,15 @@ use rustls::{
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::collect;
 use crate::clock::Clock;
+use crate::connections::{Connection, Pool};
 use crate::state::Server;
 
 /// Sends a request to an address, trusting only `roots` (PEM) and expecting a certificate for `host`. HTTP/1.1, as
-/// webhooks are called with.
+/// webhooks are called with. Only a `pool` reuses connections.
 pub(super) async fn send(
     server: &Server,
+    pool: Option<&Pool>,
     address: &str,
     host: &str,
     roots: &[u8],
@@ -36,6 +37,33 @@ pub(super) async fn send(
     if let Some(path) = request.uri().path_and_query().cloned() {
         *request.uri_mut() = path.into();
     }
+    let peer = (address.to_owned(), host.to_owned(), roots.to_vec());
+    // The server may have closed an idle connection.
+    let reused = match pool.and_then(|pool| pool.take(&peer)) {
+        Some(idle) => idle.exchange(request.clone()).await.ok(),
+        None => None,
+    };
+    let (response, connection) = match reused {
+        Some(reused) => reused,
+        None => {
+            connect(server, address, host, roots)
+                .await?
+                .exchange(request)
+                .await?
+        }
+    };
+    if let Some(pool) = pool {
+        pool.put(peer, connection);
+    }
+    Ok(response)
+}
+
+async fn connect(
+    server: &Server,
+    address: &str,
+    host: &str,
+    roots: &[u8],
+) -> Result<Connection, String> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let verifier = Verifier::new(roots, provider.clone())?;
     let mut config = ClientConfig::builder_with_details(provider, Clock::of(server))
@@ -54,30 +82,17 @@ pub(super) async fn send(
         .connect(name, stream)
         .await
         .map_err(|e| handshake(&e))?;
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
+    let (sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
         .await
         .map_err(|e| e.to_string())?;
-    let exchange = async {
-        let response = sender
-            .send_request(request)
-            .await
-            .map_err(|e| e.to_string())?;
-        let (parts, body) = response.into_parts();
-        let bytes = collect(body).await.map_err(|e| e.to_string())?;
-        Ok(Response::from_parts(parts, bytes))
-    };
-    let connection = async {
+    let driver = Box::pin(async {
         match connection.await {
             // The connection is over; the answer says how.
             Ok(()) => std::future::pending().await,
             Err(error) => error.to_string(),
         }
-    };
-    tokio::select! {
-        biased;
-        answer = exchange => answer,
-        broken = connection => Err(broken),
-    }
+    });
+    Ok(Connection { sender, driver })
 }
 
 /// Trusts what the roots vouch for and, as a Go client does, a server that shows one of the roots: who signs their own
