@@ -16,6 +16,8 @@ const SLOW_FAILURE: Duration = Duration::from_secs(1);
 /// How long an open breaker fails requests at once. Without it, hundreds of reconciles would each wait for a lost
 /// cluster, with the failover queued behind them.
 const OPEN_FOR: Duration = Duration::from_secs(1);
+/// How much longer it fails the requests that leave the trial to others.
+const LEFT_TO_OTHERS: Duration = Duration::from_secs(5);
 /// Longest time that the one trial request keeps the others from being sent.
 const TRIAL_LIMIT: Duration = Duration::from_secs(10);
 
@@ -59,16 +61,18 @@ impl Connection {
         std::mem::take(&mut lock(&self.health).newly_open)
     }
 
-    /// Awaits a request. While the breaker is open, one request at a time finds out whether the server is back.
+    /// Awaits a request. While the breaker is open, one request at a time finds out whether the server is back. One
+    /// that `fails_fast` does so only if no other has for a while.
     pub async fn send<T>(
         &self,
         limit: Duration,
+        fails_fast: bool,
         request: BoxFuture<'_, kube::Result<T>>,
     ) -> kube::Result<T> {
         let error_of = |cause: &Cause| kube::Error::Service(cause.to_string().into());
         let began = Instant::now();
         if let Some((until, cause)) = &mut lock(&self.health).open {
-            if began < *until {
+            if began < *until || (fails_fast && began < *until + LEFT_TO_OTHERS) {
                 return Err(error_of(cause));
             }
             *until = began + limit.min(TRIAL_LIMIT);
@@ -116,7 +120,12 @@ mod tests {
                 let began = Instant::now();
                 let failing = tokio::time::sleep(Duration::from_secs(seconds))
                     .map(|()| Err::<(), _>(kube::Error::Service("no route to host".into())));
-                assert!(connection.send(limit, failing.boxed()).await.is_err());
+                assert!(
+                    connection
+                        .send(limit, false, failing.boxed())
+                        .await
+                        .is_err()
+                );
                 waited.set(waited.get() + usize::from(!began.elapsed().is_zero()));
             };
             for expected in [8, 1] {
@@ -130,7 +139,10 @@ mod tests {
             }
             assert!(connection.is_failing());
             tokio::time::sleep(OPEN_FOR).await;
-            connection.send(limit, ready(Ok(())).boxed()).await.unwrap();
+            let answered = || connection.send(limit, true, ready(Ok(())).boxed());
+            assert!(answered().await.is_err(), "the trial is left to others");
+            tokio::time::sleep(LEFT_TO_OTHERS).await;
+            answered().await.unwrap();
             assert!(!connection.is_failing());
         }
     }

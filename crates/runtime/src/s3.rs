@@ -307,7 +307,11 @@ impl Bucket {
             let query = request.uri().query().unwrap_or_default().to_owned();
             let answer = self
                 .connection
-                .send(TIMEOUT, Box::pin(self.connection.client.send(request)))
+                .send(
+                    TIMEOUT,
+                    false,
+                    Box::pin(self.connection.client.send(request)),
+                )
                 .await;
             let answer = answer.map_err(|why| {
                 self.explained(cause(&why).replace(&query, ""), |settings| match is_certificate(&why) {

@@ -152,6 +152,11 @@ impl Cache {
         (found.is_some() || complete).then_some(found)
     }
 
+    /// The version of an object, as far as the watch has reported it.
+    pub fn version_of(&self, key: &Key) -> Option<u64> {
+        Some(self.objects.get(key)?.version)
+    }
+
     /// At least the objects of a namespace that the terms select. None if the cache cannot tell.
     pub fn candidates(
         &mut self,

@@ -162,6 +162,17 @@ impl Caches {
         })
     }
 
+    /// See [`Cache::version_of`].
+    pub fn version_of(
+        &mut self,
+        cluster: Option<&ClusterRef>,
+        of: &Collection,
+        key: &Key,
+    ) -> Option<u64> {
+        self.of_kind(cluster, of)
+            .find_map(|(_, cache)| cache.version_of(key))
+    }
+
     /// See [`Cache::learn`]. This is how a reconciler sees its own writes.
     pub fn learn(&mut self, cluster: Option<&ClusterRef>, of: &Collection, object: &Value) {
         let learned = self

@@ -133,6 +133,7 @@ impl Frame {
             watched: true,
             manager,
             read_timeout: None,
+            needed: None,
         };
         Self {
             shared: Arc::new(shared),
@@ -177,6 +178,7 @@ impl Frame {
     pub(super) fn forget(&self, reader: &Reader) {
         lock(&self.scope.shared.caches).readers.forget(reader);
         lock(&self.shared.failed_steps).remove(reader);
+        lock(&self.shared.due).remove(reader);
     }
 
     /// The namespace whose objects are reconciled; empty for all.
@@ -211,6 +213,19 @@ impl Frame {
     /// With another timeout for each read.
     pub fn with_read_timeout(&self, timeout: Duration) -> Self {
         self.with(|scope| scope.read_timeout = Some(timeout))
+    }
+
+    /// For work that goes on without the other clusters. Its requests to one of them that is known to be unreachable fail at
+    /// once, and other requests find out whether it is back.
+    pub fn needing_only(&self, cluster: &str) -> Self {
+        self.with(|scope| scope.needed = Some(cluster.into()))
+    }
+
+    /// Whether this run has read from a cache. It may then use what the process remembers too: before it writes, it is
+    /// repeated on live reads, unless it trusts the cache.
+    pub fn has_used_cache(&self) -> bool {
+        let pass = self.scope.pass.as_ref();
+        pass.is_some_and(|pass| lock(&pass.state).used_cache)
     }
 
     /// Returns if every read of this run was live, and makes the further ones live. Otherwise the reconcile is dropped
@@ -264,9 +279,10 @@ impl Frame {
             return true;
         };
         let (mut due, now) = (lock(&self.shared.due), self.now());
-        due.retain(|_, at| *at > now);
-        let is_due = !due.contains_key(&pass.reader)
-            && due.insert(pass.reader.clone(), now + interval).is_none();
+        let is_due = due.get(&pass.reader).is_none_or(|at| *at <= now);
+        if is_due {
+            due.insert(pass.reader.clone(), now + interval);
+        }
         lock(&pass.state).was_due |= is_due;
         is_due
     }

@@ -239,7 +239,11 @@ impl Controller {
         lock(&self.rests).insert(reader.clone(), began + interval);
         let requeue = reconcile.await?;
         lock(&self.failures).remove(reader);
-        let until = (began + interval).max(Instant::now() + pace.rest_after(began.elapsed()));
+        let until = match requeue {
+            // It has a next step of its own, and does not wait for its members.
+            Requeue::After(Duration::ZERO) if pace.interval.max(self.interval).is_zero() => began,
+            _ => (began + interval).max(Instant::now() + pace.rest_after(began.elapsed())),
+        };
         lock(&self.rests).insert(reader.clone(), until);
         Ok(requeue)
     }

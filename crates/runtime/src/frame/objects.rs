@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Result;
-use super::requests::{Requests, UNSERVED, decode};
+use super::requests::{Found, Requests, UNSERVED, decode};
 
 /// The objects of one kind in one place, read as `T`. The writes are those of [`Requests`].
 pub struct Objects<T>(Requests, PhantomData<fn() -> T>);
@@ -74,7 +74,10 @@ impl<T> Objects<T> {
 
 impl<T: DeserializeOwned + Send> Objects<T> {
     async fn one(&self, name: &str, expected: &[&str]) -> Result<Option<T>, Cause> {
-        self.0.read(name, expected).await?.map(decode).transpose()
+        let found = self.0.read(name, expected).await?;
+        found
+            .map(|found| found.decode_text().or_else(decode))
+            .transpose()
     }
 
     async fn some<U: Send>(
@@ -84,7 +87,14 @@ impl<T: DeserializeOwned + Send> Objects<T> {
         mut keep: impl FnMut(T) -> Option<U> + Send,
     ) -> Result<Option<Vec<U>>, Cause> {
         let mut all = Vec::new();
-        let mut visit = |object: Value| {
+        let mut visit = |found: Found| {
+            let object = match found.decode_text() {
+                Ok(object) => {
+                    all.extend(keep(object));
+                    return Ok(());
+                }
+                Err(object) => object,
+            };
             // One without a spec asks for nothing, and its own reconcile reports it. Any other may matter to the reader.
             let has_spec = object.get("spec").is_some();
             match decode(object) {

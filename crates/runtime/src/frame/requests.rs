@@ -19,6 +19,8 @@ use crate::reconcile::ReconcileError;
 mod reads;
 mod writes;
 
+pub(super) use reads::Found;
+
 /// Timeout of a write, which may pass a webhook, and of a read on the process's own cluster.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Stands for the response about a kind that is not served: a 404 that need not be a Status, and so has no reason.
@@ -87,7 +89,10 @@ impl Requests {
                     .or(remote)
                     .filter(|_| request.method() == http::Method::GET);
                 let response = Box::pin(connection.client.request::<Value>(request));
-                match connection.send(timeout.unwrap_or(TIMEOUT), response).await {
+                let limit = timeout.unwrap_or(TIMEOUT);
+                let fails_fast = (self.cluster.as_ref().zip(self.scope.needed.as_deref()))
+                    .is_some_and(|(cluster, needed)| cluster.name != needed);
+                match connection.send(limit, fails_fast, response).await {
                     Ok(response) => Ok(Some(response)),
                     Err(kube::Error::Api(status))
                         if expected.contains(&status.reason.as_str())

@@ -58,6 +58,8 @@ pub(super) struct Scope {
     pub watched: bool,
     pub manager: &'static str,
     pub read_timeout: Option<Duration>,
+    /// See [`super::Frame::needing_only`].
+    pub needed: Option<Arc<str>>,
 }
 
 impl Scope {

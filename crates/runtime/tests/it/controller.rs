@@ -71,6 +71,10 @@ impl Probe {
                 .map(|_| Requeue::Change),
             "2000" | "1000" | "3" => {
                 sleep(Duration::from_secs(2)).await;
+                Ok(Requeue::After(Duration::from_millis(1)))
+            }
+            "4000" => {
+                sleep(Duration::from_secs(2)).await;
                 Ok(Requeue::After(Duration::ZERO))
             }
             busy if busy.starts_with("busy") => {
@@ -149,7 +153,8 @@ async fn an_object_that_changes_all_the_time_is_reconciled_at_its_pace_and_once_
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_reconcile_of_a_large_group_leaves_time_for_other_work() {
-    for (members, second) in [("2000", 8), ("1000", 6), ("3", 2)] {
+    // The one with 4,000 has a next step of its own.
+    for (members, second) in [("2000", 8), ("1000", 6), ("3", 2), ("4000", 2)] {
         let (probe, _) = Probe::start(&support::server(), &[members]).await;
         sleep(Duration::from_secs(9)).await;
         assert_eq!(

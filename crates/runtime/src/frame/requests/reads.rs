@@ -7,6 +7,7 @@ use farshore_common::object::text;
 use futures::future::BoxFuture;
 use kube::api::{GetParams, ListParams};
 use kube::core::request;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{Requests, UNSERVED};
@@ -22,6 +23,30 @@ const PAGE: u32 = 100;
 const MAX_PAGES: u32 = 10_000;
 
 type Keep<'a> = dyn FnMut(Value) -> Result<()> + Send + 'a;
+type KeepFound<'a> = dyn FnMut(Found) -> Result<()> + Send + 'a;
+
+/// An object that was read. A cache has it as text, which is decoded in a third of the time that parsing it first takes.
+pub(in crate::frame) enum Found {
+    Text(Arc<str>),
+    Parsed(Value),
+}
+
+impl Found {
+    pub fn parsed(self) -> Value {
+        match self {
+            Self::Text(json) => cache::parse(&json),
+            Self::Parsed(object) => object,
+        }
+    }
+
+    /// If it cannot be decoded as text, it is returned parsed, for a better error.
+    pub fn decode_text<T: DeserializeOwned>(self) -> Result<T, Value> {
+        match &self {
+            Self::Text(json) => serde_json::from_str(json).map_err(|_| self.parsed()),
+            Self::Parsed(_) => Err(self.parsed()),
+        }
+    }
+}
 
 impl Requests {
     /// Registers the reader for the objects with this value, and returns their source if it may serve the read.
@@ -68,6 +93,14 @@ impl Requests {
         self.source(pointer, value);
     }
 
+    /// Subscribes to an object, and returns a number that changes whenever that wakes the reader. It is for watches of
+    /// metadata, which serve no reads. None if no watch has the object.
+    pub fn watched_version(&self, name: &str) -> Option<u64> {
+        self.subscribe("/metadata/name", name);
+        let key = (self.collection.namespace.clone(), name.to_owned());
+        lock(&self.scope.shared.caches).version_of(self.cluster.as_deref(), &self.collection, &key)
+    }
+
     /// An object from a response, as readers and caches get it.
     pub(in crate::frame) fn normalized(&self, mut object: Value) -> Value {
         compare::drop_managed_fields(&mut object, self.scope.shared.manager);
@@ -112,11 +145,11 @@ impl Requests {
         &'a self,
         name: &'a str,
         expected: &'a [&str],
-    ) -> BoxFuture<'a, Result<Option<Value>, Cause>> {
+    ) -> BoxFuture<'a, Result<Option<Found>, Cause>> {
         Box::pin(async move {
             let key = (self.collection.namespace.clone(), name.to_owned());
             if let Some(found) = self.cached("/metadata/name", name, |cache| cache.get(&key)) {
-                return Ok(found.as_deref().map(cache::parse));
+                return Ok(found.map(Found::Text));
             }
             let found = self
                 .send(self.request().get(name, &GetParams::default()), expected)
@@ -124,7 +157,7 @@ impl Requests {
             if found.is_none() {
                 self.outdate(name, false);
             }
-            Ok(found.map(|object| self.learn(object)))
+            Ok(found.map(|object| Found::Parsed(self.learn(object))))
         })
     }
 
@@ -141,7 +174,8 @@ impl Requests {
 
     /// Shows each selected object to `keep`, so that a long list need not be held in memory.
     pub async fn each(&self, selector: &str, keep: &mut Keep<'_>) -> Result<()> {
-        let listed = self.visit(selector, &[], keep).await;
+        let mut keep = |found: Found| keep(found.parsed());
+        let listed = self.visit(selector, &[], &mut keep).await;
         listed
             .map(drop)
             .map_err(|cause| self.failed("listing", "*", cause))
@@ -152,7 +186,7 @@ impl Requests {
         &'a self,
         selector: &'a str,
         expected: &'a [&str],
-        keep: &'a mut Keep<'_>,
+        keep: &'a mut KeepFound<'_>,
     ) -> BoxFuture<'a, Result<bool, Cause>> {
         Box::pin(async move {
             let terms = cache::terms(selector);
@@ -168,15 +202,24 @@ impl Requests {
             };
             if let Some(candidates) = self.cached(pointer, value, read) {
                 let terms = terms.unwrap_or_default();
-                let all = candidates.iter().map(|json| cache::parse(json));
-                all.filter(|object| cache::selects(&terms, object))
+                // The cache has applied one equality, by its index or its watch.
+                let is_exact = matches!(terms[..], [] | [(_, Some(_))]);
+                let selected = |json: Arc<str>| match is_exact {
+                    true => Some(Found::Text(json)),
+                    false => Some(cache::parse(&json))
+                        .filter(|object| cache::selects(&terms, object))
+                        .map(Found::Parsed),
+                };
+                candidates
+                    .into_iter()
+                    .filter_map(selected)
                     .try_for_each(keep)?;
                 return Ok(true);
             }
             let params = ListParams::default().labels(selector);
             let listed = self
                 .pages(params, false, expected, &mut |object| {
-                    keep(self.learn(object))
+                    keep(Found::Parsed(self.learn(object)))
                 })
                 .await?;
             Ok(listed.is_some())
