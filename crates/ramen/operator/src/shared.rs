@@ -48,6 +48,7 @@ fn watch(read: &Collection) -> Option<Watch> {
 pub(crate) async fn config<T: DeserializeOwned>(frame: &Frame, name: &str) -> Result<T> {
     let namespace = &frame.process().namespace;
     let map = frame
+        .cached()
         .local::<Value>(kinds::CONFIG_MAP, namespace)
         .require(name)
         .await?;

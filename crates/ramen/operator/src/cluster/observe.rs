@@ -47,7 +47,7 @@ pub(super) async fn vrg(
         }
     }
     if o.is_primary() && !o.is_deleted() {
-        o.classes = config::replication_classes(frame).await?;
+        o.classes = config::replication_classes(&frame.cached()).await?;
     }
     let reading = match o.reads_stores() {
         Reading::Heads if frame.is_due(VERIFY_EVERY) => Reading::All,

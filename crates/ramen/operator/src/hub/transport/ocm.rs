@@ -23,6 +23,18 @@ fn views(link: &ClusterLink) -> Objects<Value> {
     link.frame.local(kinds::VIEW, link.cluster)
 }
 
+/// A work from the cache, if it is there. Only this process writes its spec, and its status names the generation that it is for.
+async fn look_at_work(link: &ClusterLink<'_>, name: &str) -> Seen<Value> {
+    let cached = link
+        .frame
+        .cached()
+        .local(kinds::MANIFEST_WORK, link.cluster);
+    match cached.look(name).await {
+        Seen::Absent => works(link).look(name).await,
+        seen => seen,
+    }
+}
+
 fn work_name(object: &RemoteObject) -> String {
     let (name, drpc) = (
         &object.name,
@@ -61,10 +73,15 @@ fn view_names(kind: Kind, namespace: &str, name: &str) -> [String; 2] {
 
 async fn find_view(link: &ClusterLink<'_>, object: &RemoteObject) -> Result<Option<Value>> {
     let [own, released] = view_names(object.kind, &object.namespace, &object.name);
-    match views(link).get(&own).await? {
+    // A view is itself a copy of any age, so a live read would prove no more than the cache.
+    let views = link
+        .frame
+        .cached()
+        .local::<Value>(kinds::VIEW, link.cluster);
+    match views.get(&own).await? {
         // Only these have one name in all releases.
         None if ![kinds::VRG, kinds::NAMESPACE].contains(&object.kind) => {
-            views(link).get(&released).await
+            views.get(&released).await
         }
         found => Ok(found),
     }
@@ -101,6 +118,7 @@ fn is_true(object: &Value, type_: &str) -> bool {
 async fn available(link: &ClusterLink<'_>) -> Result<Value, Cause> {
     let cluster = link
         .frame
+        .cached()
         .local::<Value>(kinds::MANAGED_CLUSTER, "")
         .require(link.cluster)
         .await?;
@@ -212,7 +230,7 @@ fn taken(kind: &str, name: &str) -> Cause {
 
 pub(super) async fn sent(link: &ClusterLink<'_>, object: &RemoteObject) -> Seen<Value> {
     let own = work_name(object);
-    match works(link).look(&own).await {
+    match look_at_work(link, &own).await {
         Seen::Present(work) => match carried(&work).clone() {
             mut manifest if is_for(object, &manifest["metadata"]) => {
                 // RamenDR sends an empty one.
@@ -259,7 +277,7 @@ pub(super) fn refusal(work: &Value) -> Option<Cause> {
 }
 
 pub(super) async fn delivery(link: &ClusterLink<'_>, object: &RemoteObject) -> Delivery {
-    let work = works(link).look(&work_name(object)).await;
+    let work = look_at_work(link, &work_name(object)).await;
     let Some(work) = work.present() else {
         return Delivery::Done;
     };
