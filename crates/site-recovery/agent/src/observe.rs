@@ -72,12 +72,12 @@ pub(crate) async fn observe(
         last_write: memory.last_write(&(namespace.clone(), name.clone())),
         resource,
     };
+    let states = seen.kernel.values().cloned().collect();
+    agent.recent.begin(&seen.resource, states);
     if seen.resource.metadata.deletion_timestamp.is_some() {
+        agent.recent.forget();
         return Ok(seen);
     }
-    agent
-        .recent
-        .begin(&seen.resource, &Vec::from_iter(seen.kernel.values()));
     let anchor = disks::anchor(agent, &namespace, &names::anchor_pod(&name)).await?;
     seen.anchor = anchor.as_ref().map(|pod| pod.anchor.clone());
 

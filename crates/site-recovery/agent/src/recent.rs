@@ -18,9 +18,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-/// After the first look that reuses the objects, they are read again within this time. A change of one of them that
-/// coincides with a role change is noticed that late.
-const REUSE: Duration = Duration::from_secs(30);
+/// The objects are read again within this time: Secrets, PVs and a VM's own claims have no watch.
+const REUSE: Duration = Duration::from_secs(300);
 
 /// The objects of one resource.
 #[derive(Default)]
@@ -28,78 +27,85 @@ pub(crate) struct Recent(Mutex<Inner>);
 
 #[derive(Default)]
 struct Inner {
-    /// By type and name, as text, which takes the least memory.
-    objects: BTreeMap<(&'static str, String), String>,
-    /// At the last look: the resource's version and the kernel's state, and both without what a role change alters.
-    last: [String; 2],
-    reused_since: Option<Instant>,
+    /// By type and name: what its watch had seen before it was read, and its text, which takes the least memory.
+    objects: BTreeMap<(&'static str, String), (Option<u64>, String)>,
+    read_at: Option<Instant>,
+    /// At the last look: the resource's version, the kernel's state, and both without what a role change alters.
+    version: Option<String>,
+    states: Vec<ResourceState>,
+    without_roles: String,
+    reused: bool,
 }
 
 impl Recent {
     /// Begins a look. The objects are kept if a role change explains it; otherwise one of them may have caused it.
-    pub fn begin(&self, resource: &DRBDResource, states: &[&ResourceState]) {
-        let now = [
-            json!([resource.metadata.resource_version, states]).to_string(),
-            without_roles(resource, states).to_string(),
-        ];
-        let mut inner = lock(&self.0);
-        let explained = inner.last[0] != now[0] && inner.last[1] == now[1];
-        inner.last = now;
-        if !explained
-            || inner.objects.is_empty()
-            || inner
-                .reused_since
-                .get_or_insert_with(Instant::now)
-                .elapsed()
-                >= REUSE
-        {
-            (inner.objects, inner.reused_since) = Default::default();
+    pub fn begin(&self, resource: &DRBDResource, states: Vec<ResourceState>) {
+        let without_roles = without_roles(resource, &states).to_string();
+        let (version, mut inner) = (resource.metadata.resource_version.clone(), lock(&self.0));
+        inner.reused = (inner.version != version || inner.states != states)
+            && inner.without_roles == without_roles
+            && inner.read_at.is_some_and(|at| at.elapsed() < REUSE);
+        (inner.version, inner.states, inner.without_roles) = (version, states, without_roles);
+        if !inner.reused {
+            (inner.objects, inner.read_at) = (BTreeMap::new(), Some(Instant::now()));
         }
+    }
+
+    /// Whether the last look has seen a resource of the kernel in this state.
+    pub fn has_seen(&self, state: &ResourceState) -> bool {
+        lock(&self.0).states.contains(state)
     }
 
     /// If this look has reused objects: the time until they must be read again.
     pub fn reused(&self) -> Option<Duration> {
-        let since = lock(&self.0).reused_since?;
-        Some(REUSE.saturating_sub(since.elapsed()))
+        let inner = lock(&self.0);
+        let read_at = inner.read_at.filter(|_| inner.reused)?;
+        Some(REUSE.saturating_sub(read_at.elapsed()))
     }
 
     /// Has the next look read everything.
     pub fn forget(&self) {
-        *lock(&self.0) = Inner::default();
+        let mut inner = lock(&self.0);
+        (inner.objects, inner.read_at) = Default::default();
     }
 
-    /// An object. One that was absent is always read again.
+    /// An object. One that was absent, or that its watch has seen change, is always read again.
     pub async fn get<K: Serialize + DeserializeOwned + Send>(
         &self,
         objects: &Objects<K>,
         name: &str,
     ) -> Result<Option<K>, ReconcileError> {
         let key = (type_name::<K>(), name.to_owned());
+        let version = objects.watched_version(name);
         let known = lock(&self.0)
             .objects
             .get(&key)
-            .map(|text| serde_json::from_str(text));
+            .filter(|(read, _)| *read == version)
+            .map(|(_, text)| serde_json::from_str(text));
         if let Some(Ok(known)) = known {
-            objects.subscribe("/metadata/name", name);
             return Ok(Some(known));
         }
         let found = objects.get(name).await?;
         let text = found
             .as_ref()
             .and_then(|found| serde_json::to_string(found).ok());
-        lock(&self.0).objects.extend(text.map(|text| (key, text)));
+        let mut inner = lock(&self.0);
+        match text {
+            Some(text) => inner.objects.insert(key, (version, text)),
+            None => inner.objects.remove(&key),
+        };
         Ok(found)
     }
 }
 
-fn without_roles(resource: &DRBDResource, states: &[&ResourceState]) -> Value {
+fn without_roles(resource: &DRBDResource, states: &[ResourceState]) -> Value {
     let mut spec = resource.spec.clone();
     (spec.role, spec.role_epoch) = (Role::Unknown, 0);
-    let state = |state: &&ResourceState| ResourceState {
+    let state = |state: &ResourceState| ResourceState {
         role: Role::Unknown,
         peer_role: Role::Unknown,
         open: false,
-        ..(*state).clone()
+        ..state.clone()
     };
     let meta = &resource.metadata;
     json!([

@@ -35,20 +35,27 @@ async fn reconcile(agent: &Agent, resource: DRBDResource) -> Result<Requeue, Rec
     if !is_ours(&resource) && !agent.memory.has(&key(&resource)) {
         return Ok(Requeue::Change);
     }
-    // Its steps change the kernel, where no resourceVersion guards them.
-    agent.confirm().await;
+    // A status reports the kernel, with the epoch that it answers, so a stale spec only delays it.
+    agent.trust_cache();
+    let (key, cached) = (key(&resource), agent.beside(&resource));
     let agent = &Agent {
-        recent: agent.memory.recent(&key(&resource)),
+        frame: agent.live(),
+        recent: agent.memory.recent(&key),
         ..agent.clone()
     };
-    let (key, resources, mut first) = (key(&resource), agent.beside(&resource), Some(resource));
+    let (live, mut next) = (agent.beside(&resource), Some(resource));
     for _ in 0..ROUNDS {
-        let resource = match first.take() {
-            None => resources.get(&key.1).await?,
-            first => first,
+        let resource = match next.take() {
+            None => cached.get(&key.1).await?,
+            next => next,
         };
         // What is remembered of one that was torn down would keep its ports from others.
-        let Some(resource) = resource.filter(|r| is_ours(r) && !node::is_torn_down(r)) else {
+        let is_wanted = |r: &DRBDResource| is_ours(r) && !node::is_torn_down(r);
+        let resource = match resource.filter(is_wanted) {
+            None => live.get(&key.1).await?.filter(is_wanted),
+            wanted => wanted,
+        };
+        let Some(resource) = resource else {
             release(agent, &key).await;
             return Ok(Requeue::Change);
         };
@@ -72,6 +79,13 @@ async fn reconcile(agent: &Agent, resource: DRBDResource) -> Result<Requeue, Rec
         if decision.steps.is_empty() {
             return report(agent, &seen, &decision).await;
         }
+        // Steps change the kernel, where no resourceVersion guards them.
+        next = live.get(&key.1).await?;
+        let version = |r: &DRBDResource| r.metadata.resource_version.clone();
+        if next.as_ref().map(version) != Some(version(&seen.resource)) {
+            continue;
+        }
+        next = None;
         agent
             .publish(&seen.resource, decision.warning.as_slice())
             .await;

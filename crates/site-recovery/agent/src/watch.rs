@@ -18,12 +18,15 @@ pub(crate) async fn follow_kernel(agent: &Agent) {
         agent.kernel.changed().await;
         // A kernel that cannot be read concerns every resource: its status must not stay Ready.
         let states = agent.kernel.status().await.unwrap_or_default();
-        for (namespace, name) in reported
-            .news(states, Instant::now())
-            .iter()
-            .filter_map(|name| agent.memory.owner(name))
-        {
-            agent.wake("DRBDResource", &namespace, &name);
+        for name in reported.news(states, Instant::now()) {
+            let Some(owner) = agent.memory.owner(&name) else {
+                continue;
+            };
+            // The reconcile that has caused a change has mostly seen it too.
+            let (recent, state) = (agent.memory.recent(&owner), reported.0.get(&name));
+            if !state.is_some_and(|(state, _)| recent.has_seen(state)) {
+                agent.wake("DRBDResource", &owner.0, &owner.1);
+            }
         }
         agent.memory.kernel.send_modify(|count| *count += 1);
     }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_common::kind::NAMESPACE;
-use farshore_common::object::{annotation, text};
+use farshore_common::kind::{NAMESPACE, NODE};
+use farshore_common::object::{annotation, items, text};
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::frame::{
-    ClusterClient, ClusterRef, Collection, Engine, Frame, Objects, Own, Watch,
+    ClusterClient, ClusterRef, Collection, Engine, Frame, Objects, Own, Watch, lock,
 };
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_runtime::{Process, ProcessError};
@@ -23,9 +23,16 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
 use serde_json::Value;
 use tokio::sync::OnceCell;
+use tokio::time::Instant;
 
 /// Pause between reads of the zone at start.
 const ZONE_PAUSE: Duration = Duration::from_secs(5);
+
+/// How long the state of a node serves the reconciles that run on cached reads. All VMs of a node ask for it.
+const NODE_VALID: Duration = Duration::from_secs(2);
+
+/// By cluster and node: when it was read, and whether it was Ready.
+type Nodes = BTreeMap<(String, String), (Instant, bool)>;
 
 /// The workload clusters, by name.
 pub type Clusters = BTreeMap<String, ClusterClient>;
@@ -42,6 +49,7 @@ pub struct Hub {
     own_uid: Arc<OnceCell<String>>,
     /// The zone's identity, once a cluster or a hand-over has established it.
     identity: Arc<OnceCell<String>>,
+    nodes: Arc<Mutex<Nodes>>,
 }
 
 impl Deref for Hub {
@@ -70,9 +78,9 @@ fn watch(zone: &str, cluster: Option<&str>, read: &Collection) -> Option<Watch> 
             Some(Watch::cache(read.everywhere()).labels(format!("{}={zone}", labels::ZONE)))
         }
         // An instance has no label of ours.
-        (Some(_), "VirtualMachineInstance") => Some(
-            Watch::cache(read.everywhere()).without(&["/status/interfaces", "/status/guestOSInfo"]),
-        ),
+        (Some(_), "VirtualMachineInstance") => {
+            Some(Watch::cache(read.everywhere()).without(&["/status/guestOSInfo"]))
+        }
         (Some(_), _) => None,
     }
 }
@@ -106,6 +114,7 @@ impl Hub {
             namespace,
             own_uid: Arc::default(),
             identity: Arc::default(),
+            nodes: Arc::default(),
         })
     }
 
@@ -234,6 +243,27 @@ impl Hub {
             self.expect_identity(reference.clone(), uid);
         }
         self.frame.cluster(reference).await
+    }
+
+    /// Whether a node exists and is Ready. None if that cannot be read.
+    pub async fn is_node_ready(&self, cluster: &ClusterClient, name: &str) -> Option<bool> {
+        let key = (cluster.name.clone(), name.to_owned());
+        let known = lock(&self.nodes).get(&key).copied();
+        if let Some((at, ready)) = known.filter(|_| self.has_used_cache())
+            && at.elapsed() < NODE_VALID
+        {
+            return Some(ready);
+        }
+        let ready = match cluster.json(NODE, "").look(name).await {
+            Seen::Unknown(_) => return None,
+            Seen::Absent => false,
+            Seen::Present(node) => items(&node["status"]["conditions"])
+                .any(|c| c["type"] == "Ready" && c["status"] == "True"),
+        };
+        let mut nodes = lock(&self.nodes);
+        nodes.retain(|_, (at, _)| at.elapsed() < NODE_VALID);
+        nodes.insert(key, (Instant::now(), ready));
+        Some(ready)
     }
 
     /// Both workload clusters; none without a zone.

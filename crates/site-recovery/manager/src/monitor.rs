@@ -70,9 +70,10 @@ pub fn controller(hub: &Hub) -> Controller {
         probed: Arc::default(),
     };
     let polls = monitor.polls.clone();
-    let pace = |monitor: &ReplicationGroupStatus| Pace {
-        interval: PACE,
-        members: monitor.status.as_ref().map_or(0, |s| s.vms.len()),
+    let pace = |monitor: &ReplicationGroupStatus| {
+        let members = monitor.status.as_ref().map_or(0, |s| s.vms.len());
+        let interval = PACE.max(reads::report_interval(members));
+        Pace { interval, members }
     };
     Controller::with_pace(&monitor, pace, |monitor, status| {
         Box::pin(monitor.update(status))
@@ -155,7 +156,7 @@ impl Monitor {
         let resources = join_all(Vec::from_iter(reads)).await;
         let resources: BTreeMap<_, _> = clusters.keys().cloned().zip(resources).collect();
         Ok(Observed {
-            lost_nodes: lost_nodes(&clusters, &resources).await,
+            lost_nodes: lost_nodes(hub, &clusters, &resources).await,
             monitor,
             members,
             unresolved,
@@ -243,6 +244,7 @@ impl Monitor {
 
 /// While one cluster is unreachable, the members' nodes on the other that are not Ready.
 async fn lost_nodes(
+    hub: &Hub,
     clusters: &Clusters,
     resources: &BTreeMap<String, Resources>,
 ) -> BTreeSet<(String, String)> {
@@ -254,7 +256,7 @@ async fn lost_nodes(
         let all = resources.present().into_iter().flat_map(BTreeMap::values);
         let nodes: BTreeSet<&String> = all.filter_map(|r| r.spec.node_name.as_ref()).collect();
         for node in nodes {
-            if reads::is_node_ready(cluster, node).await == Some(false) {
+            if hub.is_node_ready(cluster, node).await == Some(false) {
                 lost.insert((cluster.name.clone(), node.clone()));
             }
         }

@@ -33,6 +33,7 @@ async fn reconcile(hub: &Hub, mut own: DRBDReplicationPolicy) -> Result<Requeue,
     };
     hub.objects::<ProtectionRequest>()
         .wake_on(&["/metadata/uid"])
+        .fields(&["/metadata/uid"])
         .each("", &mut count)
         .await?;
     if let Some(status) =

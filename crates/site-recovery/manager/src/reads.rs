@@ -1,10 +1,9 @@
 //! Reads that several reconcilers make.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use farshore_common::Seen;
-use farshore_common::kind::NODE;
-use farshore_common::object::items;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{components, labels};
@@ -19,6 +18,11 @@ use crate::hub::Hub;
 
 /// Most members whose requests are read one by one; for more, one list costs less.
 pub const FEW: usize = 20;
+
+/// Shortest time between two reports that each read all members of a group. They must not hold up its failover.
+pub fn report_interval(members: usize) -> Duration {
+    Duration::from_millis(5 * members as u64)
+}
 
 /// The FailoverRequests of a group.
 pub async fn failovers(hub: &Hub, group: &str) -> Result<Vec<FailoverRequest>, ReconcileError> {
@@ -70,18 +74,6 @@ pub async fn requests_waking_on(
         (names.contains(&r.name_any()) || vms.contains(&r.vm())).then_some(r)
     };
     all.unwatched().filter_map("", named).await
-}
-
-/// Whether a node exists and is Ready. None if that cannot be read.
-pub async fn is_node_ready(cluster: &ClusterClient, name: &str) -> Option<bool> {
-    match cluster.json(NODE, "").look(name).await {
-        Seen::Unknown(_) => None,
-        Seen::Absent => Some(false),
-        Seen::Present(node) => Some(
-            items(&node["status"]["conditions"])
-                .any(|c| c["type"] == "Ready" && c["status"] == "True"),
-        ),
-    }
 }
 
 /// The pods of the zone's node agents.

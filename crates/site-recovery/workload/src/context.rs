@@ -23,7 +23,7 @@ const METADATA_MIN_BYTES: i64 = 16 << 20;
 pub struct Context {
     frame: Frame,
     pub(crate) config: Config,
-    /// Held while a VM with anti-affinity gets its node, so that it sees where the one before it went.
+    /// Held while a VM gets its node, so that it sees where the one before it went, and with which ports.
     pub(crate) choosing: Arc<tokio::sync::Mutex<()>>,
     pub(crate) findings: Arc<Mutex<Findings>>,
 }

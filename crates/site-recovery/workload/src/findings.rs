@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_site_recovery_core::drbd::node_report::NodeReport;
-use farshore_site_recovery_core::placement::{AgentState, UserKind};
+use farshore_site_recovery_core::placement::{AgentState, Node, UserKind};
 use tokio::time::Instant;
 
 /// Namespace and name of a DRBDResource.
@@ -14,6 +14,8 @@ pub type Key = (String, String);
 pub struct Findings {
     /// By node, for the nodes that hold resources.
     pub agents: BTreeMap<String, AgentState>,
+    /// The same nodes, as they were last polled.
+    pub nodes: BTreeMap<String, Option<Node>>,
     /// The report of each node's agent, and when it was read.
     pub reports: BTreeMap<String, (Instant, Option<NodeReport>)>,
     /// The pods and instances that were seen to use the PVCs of each resource.

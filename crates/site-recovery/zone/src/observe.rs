@@ -36,19 +36,22 @@ impl Zones {
         let settings = self.own::<ZoneSettings>(&namespace).unwatched();
         observed.settings = settings.require(&name).await?.spec;
         let count = |request: ProtectionRequest| {
-            let ports = request.status.as_ref().map_or(0, |s| s.volumes.len());
+            let volumes = request.status.iter().flat_map(|s| &s.volumes);
+            let ports = Vec::from_iter(volumes.map(|volume| volume.port));
             Some((request.vm(), protected_vms(&[request]), ports))
         };
         let requests = self
             .cached()
             .own(&namespace)
             .wake_on(&["/status/phase", "/status/volumes"]);
+        let mut in_use = std::collections::BTreeSet::new();
         // Their CRD may have been deleted; this cycle puts it back.
         for (vm, protected, ports) in requests.filter_map_if_served("", count).await? {
             observed.requested.push(vm);
             observed.protected_vms += protected;
-            observed.ports += ports;
+            in_use.extend(ports);
         }
+        observed.ports = in_use.len();
         let (zone, uid) = (&observed.zone, &observed.namespace_uid);
         let probes = zone
             .spec

@@ -43,7 +43,10 @@ pub fn pace(zone: &ProtectionZone) -> Pace {
         .is_some_and(|s| conditions::is_true(&s.conditions, types::READY));
     Pace {
         interval: if ready { PACE } else { Duration::ZERO },
-        members: 0,
+        // Each cycle counts all requests.
+        members: (zone.status.as_ref())
+            .and_then(|s| usize::try_from(s.protected_vms?).ok())
+            .unwrap_or(0),
     }
 }
 

@@ -95,8 +95,8 @@ enum Command {
         /// The benchmark to run.
         #[arg(value_enum)]
         what: Option<Bench>,
-        /// Number of VMs. A zone has 1001 ports, and each disk needs one.
-        #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u16).range(1..=1001))]
+        /// Number of VMs.
+        #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u16).range(1..=9999))]
         vms: u16,
         /// The kind of API server, for site-recovery.
         #[arg(long, value_enum, default_value_t = ServerKind::Embedded)]
@@ -131,8 +131,9 @@ enum Bench {
     /// The embedded API server beside the real one. Needs KUBEBUILDER_ASSETS.
     Apiserver,
     /// Many VMs in one group: protection, and a planned and an unplanned failover beside the floor.
-    #[value(alias = "memory")]
     SiteRecovery,
+    /// The same as site-recovery, which has the peak memory of each process.
+    Memory,
     /// Many instances that sync every minute.
     Testudo,
     /// The failover of many applications in one global group.
@@ -263,7 +264,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             match what {
                 None => site_recovery::bench::overview().await?,
                 Some(Bench::Apiserver) => bench::apiserver::run().await?,
-                Some(Bench::SiteRecovery) => {
+                Some(Bench::SiteRecovery | Bench::Memory) => {
                     let report = site_recovery::bench::scale::run(vms.into(), engine).await?;
                     match output {
                         Output::Text => print!("{report}"),

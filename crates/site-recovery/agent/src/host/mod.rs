@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use command::Runner;
@@ -90,8 +90,11 @@ struct Drbd {
     module: Module,
     changed: Notify,
     syncing: AtomicBool,
-    /// Held while the state is read and learned from, so that an older state never follows a newer one.
-    reading: tokio::sync::Mutex<()>,
+    /// Held while the state is read and learned from, so that an older state never follows a newer one. It has the last
+    /// state, with the number of its read.
+    reading: tokio::sync::Mutex<(u64, Vec<ResourceState>)>,
+    /// How many reads of the state have begun.
+    reads: AtomicU64,
 }
 
 impl Host {
@@ -110,6 +113,7 @@ impl Host {
             changed: Notify::new(),
             syncing: AtomicBool::new(false),
             reading: tokio::sync::Mutex::default(),
+            reads: AtomicU64::new(0),
             options,
         });
         drbd.changed.notify_one();
@@ -146,7 +150,13 @@ impl Drbd {
 
     async fn status(&self) -> Result<Vec<ResourceState>, KernelError> {
         let series = self.series().await?;
-        let _reading = self.reading.lock().await;
+        let begun = self.reads.load(Ordering::SeqCst);
+        let mut last = self.reading.lock().await;
+        // A read serves all who asked before it began. Otherwise the role changes of a node would wait in line here.
+        if last.0 > begun {
+            return Ok(last.1.clone());
+        }
+        let number = self.reads.fetch_add(1, Ordering::SeqCst) + 1;
         let text = self.runner.run("status", status::command(series)).await?;
         let states = status::parse(&text, series).map_err(|why| {
             KernelError::Other(format!("what drbdsetup prints is not understood ({why}); use the drbd-utils of the agent's image"))
@@ -159,7 +169,9 @@ impl Drbd {
         };
         self.syncing
             .store(!states.iter().all(rests), Ordering::Relaxed);
-        Ok(states.into_iter().map(|s| self.interpret(s)).collect())
+        let states = Vec::from_iter(states.into_iter().map(|s| self.interpret(s)));
+        *last = (number, states.clone());
+        Ok(states)
     }
 
     /// Adds what the kernel does not know, or no longer tells.

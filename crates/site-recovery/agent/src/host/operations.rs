@@ -36,9 +36,15 @@ impl Drbd {
     /// Puts the `.res` file in place, when drbdadm has accepted it.
     pub(super) async fn install(&self, config: &ResourceConfig) -> Result<(), KernelError> {
         self.refuse_what_is_taken(config).await?;
-        let text = res_file::render(config, self.series().await?);
+        let mut text = res_file::render(config, self.series().await?);
         let file = self.store.res_file(&config.name);
-        if !std::fs::read_to_string(&file).is_ok_and(|before| before == text) {
+        let before = std::fs::read_to_string(&file).ok();
+        if let Some(before) = before.as_ref().filter(|before| **before != text)
+            && (self.find(&config.name).await?).is_some_and(|state| state.role == Role::Primary)
+        {
+            text = res_file::with_activity_log_of(before, &text);
+        }
+        if before.as_ref() != Some(&text) {
             let draft = Draft::write(file, &text)?;
             // Unlike `dump`, it does not ask that the address be up already.
             self.drbdadm_with(

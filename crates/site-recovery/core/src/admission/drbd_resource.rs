@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | DR-1 | `nodeName` stays once it is set |
 //! | DR-2 | only the manager makes and deletes them and gives them roles, or whoever sets [`BREAK_GLASS`] |
-//! | DR-4 | every volume has a port of its own |
+//! | DR-4 | every volume has a port of its own on its node |
 //! | – | `vmRef`, `zone`, `cluster`, `peerCluster` stay; `roleEpoch` does not go back |
 //!
 //! At most 15 volumes (DR-3) and ports between 7000 and 8000 (DR-4) are the schema's alone, in words of
@@ -43,7 +43,7 @@ pub fn judge(asked: &Asked<DRBDResource>, facts: &Facts) -> Verdict {
     let ours = facts.ours.manager.has(&asked.by);
     match &asked.change {
         Change::Create { new } => {
-            let rules = made_by(new, ours).and_then(|()| ports(new, facts));
+            let rules = made_by(new, ours).and_then(|()| ports(new, facts, ours));
             super::verdict(rules, Vec::new())
         }
         Change::Update { old, new } => {
@@ -55,7 +55,7 @@ pub fn judge(asked: &Asked<DRBDResource>, facts: &Facts) -> Verdict {
             let roles =
                 (old.spec.role, old.spec.role_epoch) == (new.spec.role, new.spec.role_epoch);
             let rules = if roles { Ok(()) } else { made_by(new, ours) };
-            super::verdict(rules.and_then(|()| update(old, new, facts)), warnings)
+            super::verdict(rules.and_then(|()| update(old, new, facts, ours)), warnings)
         }
         Change::Delete { old } => {
             let mut warnings = Vec::new();
@@ -92,7 +92,7 @@ fn made_by(resource: &DRBDResource, ours: bool) -> Result<(), Denial> {
     )))
 }
 
-fn update(old: &DRBDResource, new: &DRBDResource, facts: &Facts) -> Result<(), Denial> {
+fn update(old: &DRBDResource, new: &DRBDResource, facts: &Facts, ours: bool) -> Result<(), Denial> {
     let (was, is) = (&old.spec, &new.spec);
     if was.node_name.is_some() {
         let message = "spec.nodeName is immutable once set";
@@ -119,17 +119,23 @@ fn update(old: &DRBDResource, new: &DRBDResource, facts: &Facts) -> Result<(), D
     if was.volumes == is.volumes && was.joining == is.joining {
         return Ok(());
     }
-    ports(new, facts)
+    ports(new, facts, ours)
 }
 
-/// DR-4: within the resource, and beside all others of the cluster.
-fn ports(new: &DRBDResource, facts: &Facts) -> Result<(), Denial> {
+/// DR-4: within the resource, and beside the others of the cluster that are or may come to be on its node. The manager
+/// shares a port with bound resources only where placement has another node to choose.
+fn ports(new: &DRBDResource, facts: &Facts, ours: bool) -> Result<(), Denial> {
     let others = known_all(&facts.others, "the DRBDResources of this cluster")?;
     let mut taken = BTreeMap::new();
     for other in others {
         let same = other.metadata.name == new.metadata.name
             && other.metadata.namespace == new.metadata.namespace;
-        if !same {
+        let meets = match (&new.spec.node_name, &other.spec.node_name) {
+            (Some(own), Some(others)) => own == others,
+            (None, None) => true,
+            _ => !ours,
+        };
+        if meets && !same {
             let title = format!(
                 "DRBDResource {}/{}",
                 namespace(&other.metadata),

@@ -25,3 +25,9 @@ pub(crate) fn volume_lost(resource: &DRBDResource) -> Option<&Condition> {
     .filter_map(|type_| farshore_common::conditions::get(&status.conditions, type_));
     volumes.find(|c| c.status == "False" && c.reason == VOLUME_LOST)
 }
+
+/// The ports in the status of a ProtectionRequest, or in the spec of a DRBDResource.
+pub fn ports_of(holder: &serde_json::Value) -> impl Iterator<Item = i32> {
+    let volumes = farshore_common::object::items(&holder["volumes"]).chain([&holder["joining"]]);
+    volumes.filter_map(|volume| volume["port"].as_i64()?.try_into().ok())
+}

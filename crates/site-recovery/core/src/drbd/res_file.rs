@@ -11,12 +11,21 @@ const GREATEST_RATE: i64 = 4_194_304;
 const QUORUM: &str =
     "quorum 2; on-no-quorum suspend-io; on-suspended-primary-outdated force-secondary; ";
 
+/// 4 MiB each. Writes outside the extents in the log first write metadata; after a crash of the Primary, all in it are
+/// compared. This is near the most that the default size of the log holds.
+const ACTIVITY_LOG_EXTENTS: u32 = 6007;
+/// Pages that the peer buffers, and writes between two barriers. DRBD's default of 2,048 limits a fast link.
+const BUFFERS: u32 = 8000;
+
 /// Prints a resource as a file that stands alone (`drbdadm -c FILE`): one bad file among several that are read together
 /// fails every command for all of them. `usage-count no` keeps drbdadm from asking the network, and its own 5 s for a
 /// command are less than DRBD takes to find that a peer is gone.
 ///
 /// Nothing promotes but an order to do so, and no split brain resolves itself. There is no `fencing`: it needs a handler
 /// on the host, outside of the agent's container, and [`super::history`] does its work.
+///
+/// Checksums keep a sync from sending and allocating zeros. `rs-discard-granularity` would be faster, but takes a discarded
+/// block for zeros, which not all storage guarantees.
 pub fn render(r: &ResourceConfig, series: Series) -> String {
     let hosts = ordered(r);
     let (auto_promote, rr_conflict, mesh) = match series {
@@ -37,9 +46,11 @@ global {{ usage-count no; cmd-timeout-short 30; }}
 
 resource {name} {{
     options {{ {auto_promote}on-no-data-accessible suspend-io; {quorum}}}
-    disk {{ on-io-error detach; c-fill-target 1M; c-min-rate {min_rate}k; c-max-rate {max_rate}k; }}
+    disk {{ on-io-error detach; al-extents {ACTIVITY_LOG_EXTENTS}; c-plan-ahead 20; c-fill-target 1M; c-min-rate {min_rate}k; c-max-rate {max_rate}k; }}
     net {{
         protocol {protocol};
+        max-buffers {BUFFERS};
+        max-epoch-size {BUFFERS};
         cram-hmac-alg sha256;
         shared-secret {secret};
         after-sb-0pri disconnect;
@@ -72,6 +83,16 @@ resource {name} {{
         csums = quoted(&r.net.csums_algorithm),
         sides = hosts.map(|host| side(r, host, series)).concat(),
     )
+}
+
+/// `new` with the activity log of the file `before`, if release 0.1.0 wrote that. DRBD refuses to resize the log of a device
+/// that is being written to.
+pub fn with_activity_log_of(before: &str, new: &str) -> String {
+    let option = format!("al-extents {ACTIVITY_LOG_EXTENTS}; ");
+    match before.contains("on-io-error detach;") && !before.contains(&option) {
+        true => new.replacen(&option, "", 1),
+        false => new.into(),
+    }
 }
 
 /// The parser wants devices in the peer's section too; each node uses those of its own alone. The metadata is flexible,
@@ -158,6 +179,16 @@ mod tests {
         let mut config = config();
         (config.local.address, config.peer.address) = ("10.2.0.1".into(), "10.1.0.1".into());
         insta::assert_snapshot!("drbd-84", render(&config, Series::V84));
+    }
+
+    #[test]
+    fn an_activity_log_is_kept_as_an_earlier_file_has_it() {
+        let new = render(&config(), Series::V9);
+        let kept = with_activity_log_of("disk { on-io-error detach; }", &new);
+        assert!(!kept.contains("al-extents") && kept.contains("max-buffers"));
+        assert_eq!(with_activity_log_of(&kept, &new), kept);
+        assert_eq!(with_activity_log_of(&new, &new), new);
+        assert_eq!(with_activity_log_of("resource {", &new), new);
     }
 
     #[test]

@@ -11,7 +11,7 @@
 //! | `RunningPreHooks` | creates Jobs on the target ([`hooks`]); skipped without hooks | every Job has ended |
 //! | `StoppingOnSource` | mirror on the source: `desiredState: stopped` | that mirror reports `stopped` |
 //! | `RemovingTaints` | takes the quorum taints off the target's nodes | none is left, and the disks are still equal |
-//! | `PromotingTarget` | **the role change**: every member's `sourceCluster` becomes the target | DRBD reports every member Primary on the target |
+//! | `PromotingTarget` | **the role change**: every member's `sourceCluster` becomes the target; after the first promotion, the target's mirror is told to run | DRBD reports every member Primary on the target |
 //! | `StartingOnTarget` | mirror on the target: `desiredState: running` | that mirror reports `running` |
 //! | `RunningPostHooks` | creates Jobs on the target; skipped without hooks | every Job has ended |
 //! | `Completed` | releases the Lease | never |

@@ -22,7 +22,7 @@ use farshore_site_recovery_api::drbd::Protocol;
 use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::{ProtectionRequest, VmRef};
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use super::context::FailoverContext;
 use super::evidence::{data_at_risk, hears_peer, source_stopped, unreplicated};
@@ -31,7 +31,7 @@ use super::observed::{Observed, Side};
 use crate::protection::roles;
 use crate::refs;
 
-/// How long a source must have been silent before the failover goes on without it.
+/// How long a source must have been silent before the failover goes on without it. The time before the request counts.
 pub const UNREACHABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 /// How long a source that answers has to stop its VMs, unless their grace periods are longer.
 pub const STOP_LIMIT: Duration = Duration::from_secs(60);
@@ -63,6 +63,14 @@ pub fn unreachable(seen: &Observed) -> Option<Cause> {
     let lost: Vec<&String> = lost.into_iter().collect();
     let first = refs::node(&source.cluster, lost.first()?);
     Some(Cause::from(format!("Node {} is not reporting", words::list(&lost))).about(first))
+}
+
+/// Since when the hub's group has found the source unreachable, if it still is.
+pub fn lost_since(seen: &Observed) -> Option<Timestamp> {
+    seen.source.mirror.unknown()?;
+    let mut clusters = seen.group.as_ref()?.status.as_ref()?.clusters.iter();
+    let source = clusters.find(|c| c.cluster == seen.source.cluster)?;
+    Some(source.unreachable_since.as_ref()?.0)
 }
 
 /// What the mirror on the source says of this VM, since it was told to stop.

@@ -107,7 +107,10 @@ impl VmStates<'_> {
             },
             State::RemovingTaints => (Phase::Stopped, None),
             State::PromotingTarget => match evidence::is_primary(target, vm) {
-                Ok(()) => (Phase::Promoted, None),
+                Ok(()) => match state_of(&self.target, target, vm) {
+                    Some((CurrentState::Running, _)) => (Phase::Running, None),
+                    _ => (Phase::Promoted, None),
+                },
                 Err(why) => {
                     let message = format!("DRBD on {} {why}", target.cluster);
                     (Phase::Promoting, Some(message))

@@ -1,8 +1,11 @@
 //! Required pod anti-affinity between protected VMs. A standby has no pod, so the scheduler cannot keep standbys apart.
 
+use farshore_common::object;
 use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::meta::annotations;
 use k8s_openapi::api::core::v1::PodAffinityTerm;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::constraints::Constraints;
 use super::fit::Node;
@@ -20,9 +23,34 @@ pub struct Placed {
     pub node: String,
     /// What it requires, and its labels.
     pub constraints: Constraints,
+    /// The ports of its disks.
+    #[serde(default)]
+    pub ports: Vec<i32>,
 }
 
 impl Placed {
+    /// The fields of a DRBDResource that [`Self::of_fields`] reads, as JSON pointers.
+    pub const FIELDS: &[&str] = &[
+        "/metadata/annotations",
+        "/spec/vmRef",
+        "/spec/nodeName",
+        "/spec/volumes",
+        "/spec/joining",
+    ];
+
+    /// As [`Self::of`], for long lists.
+    pub fn of_fields(resource: &Value) -> Option<Self> {
+        let (spec, constraints) = (&resource["spec"], annotations::NODE_CONSTRAINTS);
+        Some(Self {
+            namespace: object::namespace(resource).into(),
+            name: spec["vmRef"]["name"].as_str()?.into(),
+            node: spec["nodeName"].as_str()?.into(),
+            constraints: serde_json::from_str(object::annotation(resource, constraints))
+                .unwrap_or_default(),
+            ports: crate::drbd::ports_of(spec).collect(),
+        })
+    }
+
     /// The VM of a resource, if that is bound.
     pub fn of(resource: &DRBDResource) -> Option<Self> {
         Some(Self {
@@ -31,6 +59,7 @@ impl Placed {
             node: resource.spec.node_name.clone()?,
             // An invalid annotation on one resource must not block other VMs.
             constraints: Constraints::of_resource(resource).unwrap_or_default(),
+            ports: resource.spec.all_volumes().map(|v| v.port).collect(),
         })
     }
 

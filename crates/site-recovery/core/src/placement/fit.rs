@@ -229,6 +229,8 @@ pub enum Misfit {
     Resource(String),
     /// Required pod anti-affinity keeps the VM away from this protected VM.
     AntiAffinity(String),
+    /// Another VM on it has this port.
+    PortTaken(i32),
     /// No selector can single it out.
     NoUniqueHostname,
     /// Its condition Ready is not True.
@@ -258,6 +260,7 @@ impl Misfit {
             | Self::Topology { .. }
             | Self::Resource(_)
             | Self::AntiAffinity(_)
+            | Self::PortTaken(_)
             | Self::NoUniqueHostname => false,
             Self::Taint(key) => {
                 key.starts_with("node.kubernetes.io/") || taints::QUORUM.contains(&key.as_str())
@@ -283,6 +286,7 @@ impl fmt::Display for Misfit {
             Self::AntiAffinity(vm) => {
                 write!(f, "violates the required podAntiAffinity with VM {vm}")
             }
+            Self::PortTaken(port) => write!(f, "uses port {port} for another VM"),
             Self::NoUniqueHostname => write!(f, "has no unique label {HOSTNAME}"),
             Self::NotReady => f.write_str("is NotReady"),
             Self::Cordoned => f.write_str("is cordoned"),

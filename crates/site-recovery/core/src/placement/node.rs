@@ -144,7 +144,16 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
             None,
         )
     })?;
-    let unusable = |node: &Node| node.misfit(&needs, &seen.topologies);
+    let taken = |node: &Node| {
+        let there = seen.placed.iter().filter(|p| p.node == node.name);
+        let is_own = |port: &&i32| seen.resource.spec.all_volumes().any(|v| v.port == **port);
+        let port = there.flat_map(|p| &p.ports).find(is_own);
+        port.map(|port| Misfit::PortTaken(*port))
+    };
+    let unusable = |node: &Node| {
+        node.misfit(&needs, &seen.topologies)
+            .or_else(|| taken(node))
+    };
     let find = |name: &str| seen.nodes.iter().find(|n| n.name == name);
     let conflicts = |node: &Node| {
         conflict((namespace(seen), &needs, node), &seen.placed, &seen.nodes).is_some()

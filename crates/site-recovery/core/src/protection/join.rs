@@ -45,6 +45,13 @@ pub(crate) fn decide(
         remove_copy(ctx, decision, &new.pvc);
         return None;
     }
+    if is_port_lost(ctx, new.port) {
+        let Ok(port) = validate::added_port(ctx) else {
+            return Some("no port is free for it on the VM's nodes".into());
+        };
+        decision.status.joining = Some(ProtectedVolume { port, ..new });
+        return Some("its initial sync is about to start".into());
+    }
     if !names_replicated(machine, &new) {
         rename(ctx, decision, machine, &new);
         return Some("its initial sync is about to start".into());
@@ -126,6 +133,21 @@ fn begin(
         first.get_or_insert(why);
     }
     first
+}
+
+/// Whether another VM with this port has come to one of the pair's nodes. Placement knows of a disk's port only from step 3 on.
+fn is_port_lost(ctx: &RequestContext, port: i32) -> bool {
+    let is_taken = |side: &Side| {
+        let mut held = side.ports.present().into_iter().flatten();
+        held.any(|held| {
+            held.port == port && held.node.is_some() && held.node.as_deref() == health::node(side)
+        })
+    };
+    let sides = [ctx.s, ctx.t];
+    sides
+        .iter()
+        .all(|side| side_has(side, |spec| spec.joining.is_none()))
+        && sides.into_iter().any(is_taken)
 }
 
 fn side_has(side: &Side, what: impl Fn(&DRBDResourceSpec) -> bool) -> bool {

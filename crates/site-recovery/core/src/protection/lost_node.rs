@@ -3,7 +3,7 @@
 //! never applies to the next one. A lost source is first failed over, and is the standby then.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::{Cause, Note, Problem};
+use farshore_common::{Cause, Note, Problem, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::annotations;
@@ -53,13 +53,38 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision, health: &Hea
                 "the replica on node {named} is connected. Set it again if the node is lost and the request is Degraded"
             );
             forget(decision, &why);
-        } else if held && ctx.t.node_lost && roles::seen(&ctx.s.resource, Role::Primary, epoch) {
+        } else if held && lacks_ports(ctx, named) {
+            let why = format!(
+                "every other node of cluster {} uses one of the VM's ports. Add a node, then set it again",
+                ctx.target
+            );
+            forget(decision, &why);
+        } else if held
+            && ctx.t.node_lost
+            && !matches!(ctx.t.site, Some(Seen::Unknown(_)))
+            && roles::seen(&ctx.s.resource, Role::Primary, epoch)
+        {
             decision.steps.push(Step::Abandon {
                 cluster: ctx.target.into(),
             });
         }
     }
     report(ctx, decision, named.map(String::as_str));
+}
+
+/// Whether the VM shares ports, and no other node with an agent has them free. Its replica would be discarded for nothing.
+fn lacks_ports(ctx: &RequestContext, lost: &str) -> bool {
+    let Some(site) = ctx.t.site.as_ref().and_then(Seen::present) else {
+        return false;
+    };
+    let is_own = |port: &i32| ctx.seen.request.all_volumes().any(|v| v.port == *port);
+    let sharing = site.placed.iter().filter(|vm| vm.ports.iter().any(is_own));
+    let taken = Vec::from_iter(sharing.map(|vm| &vm.node));
+    let mut others = site
+        .nodes
+        .iter()
+        .filter(|node| node.agent && node.name != lost);
+    !taken.is_empty() && others.all(|node| taken.contains(&&node.name))
 }
 
 /// Takes the choice off the request, and says why.

@@ -96,9 +96,9 @@ pub struct Observed {
     pub policies: Vec<DRBDReplicationPolicy>,
     /// The other requests for the same VM; read only while ports are chosen.
     pub others: Vec<ProtectionRequest>,
-    /// The ports of all other requests of the namespace; read with `others`.
+    /// The ports of all other requests of the namespace, each with `namespace/name` of its DRBDResource; read with `others`.
     #[serde(default)]
-    pub taken_ports: Vec<i32>,
+    pub taken_ports: Vec<(String, i32)>,
     /// The VMs of other requests that are in the phase `CreatingDRBD`; read with `others`.
     #[serde(default)]
     pub starting: Vec<farshore_site_recovery_api::VmRef>,

@@ -1,5 +1,7 @@
 //! Whether both clusters have a node for the VM. Checked during validation, before the VM is stopped.
 
+use std::collections::BTreeMap;
+
 use farshore_common::Seen;
 use farshore_site_recovery_api::VmRef;
 use serde_json::Value;
@@ -15,6 +17,8 @@ pub(super) struct Eligible {
     pub source_node: Option<String>,
     /// Why each node of `spec.placement` is not used.
     pub ignored_hints: Vec<String>,
+    /// For each cluster, a node that placement can choose: the one that the VM must have, or that has the fewest ports in use.
+    pub nodes: BTreeMap<String, String>,
 }
 
 /// A cluster has no node for the VM.
@@ -82,7 +86,10 @@ pub(super) fn check(
             .filter(|r| r.metadata.deletion_timestamp.is_none());
         if let Some(name) = left_over.and_then(|r| r.spec.node_name.as_deref()) {
             let (cause, temporary) = match find(name).map(misfit) {
-                Some(None) => continue,
+                Some(None) => {
+                    eligible.nodes.insert(cluster.into(), name.into());
+                    continue;
+                }
                 Some(Some(misfit)) => (misfit.to_string(), misfit.is_temporary()),
                 None => ("does not exist".into(), false),
             };
@@ -115,10 +122,20 @@ pub(super) fn check(
         if which == Which::Source {
             eligible.source_node = hinted.clone().or(current.map(|n| n.name.clone()));
         }
-        if hinted.is_some() {
+        if let Some(hinted) = hinted {
+            eligible.nodes.insert(cluster.into(), hinted);
             continue;
         }
         let candidates = current.map_or(&site.nodes[..], std::slice::from_ref);
+        let in_use = |node: &&Node| {
+            let there = site.placed.iter().filter(|p| p.node == node.name);
+            there.map(|p| p.ports.len()).sum::<usize>()
+        };
+        let fitting = candidates.iter().filter(|node| misfit(node).is_none());
+        if let Some(node) = fitting.min_by_key(in_use) {
+            eligible.nodes.insert(cluster.into(), node.name.clone());
+            continue;
+        }
         let misfits: Option<Vec<(&Node, Misfit)>> = candidates
             .iter()
             .map(|node| Some((node, misfit(node)?)))

@@ -9,6 +9,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::ports::Held;
+
 use crate::drbd::options::{Options, Origin};
 use crate::placement::{Node, Placed, Topology};
 
@@ -31,9 +33,8 @@ pub struct Side {
     /// Its nodes and the topology of its storage; read only while validating.
     #[serde(default)]
     pub site: Option<Seen<Site>>,
-    /// Ports of the zone's other DRBDResources, with `namespace/name` of who holds each; read only
-    /// while ports are chosen.
-    pub ports: Seen<Vec<(String, i32)>>,
+    /// The ports of its DRBDResources; read only while ports are chosen.
+    pub ports: Seen<Vec<Held>>,
     /// The VM's namespace.
     pub namespace: Seen<Namespace>,
     /// The Secret of the peers. Its content is never observed.

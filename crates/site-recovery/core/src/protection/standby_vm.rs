@@ -82,7 +82,11 @@ impl Model<'_> {
         found.write_to(&mut new, self.node, &identity);
         let differs = (wanted != found).then(|| found.hash());
         vm::annotate(&mut new, annotations::STANDBY_HASH, differs.as_deref());
-        vm::annotate(&mut new, annotations::SOURCE_HASH, Some(&wanted.hash()));
+        // A VM that has been the primary lacks it, and while it is equal that is not worth a write in each failover.
+        let hash = (recorded.or(differs.as_deref()))
+            .or(vm::annotation(standby, annotations::SOURCE_HASH))
+            .map(|_| wanted.hash());
+        vm::annotate(&mut new, annotations::SOURCE_HASH, hash.as_deref());
         follow_run_state(&mut new, &self.primary, self.instance);
         (new, wanted.missing_in(&found))
     }

@@ -1,7 +1,7 @@
 //! Whether a request can be carried out, from what stands on both clusters. What is wrong ends in the condition
 //! `Validated`. A request that failed is looked at again when the world changes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::conditions::Truth;
 use farshore_common::words::{self};
@@ -16,8 +16,8 @@ use super::context::{RequestContext, not_protected};
 use super::nodes::{self, Eligible, Ineligible};
 use super::verdict::{Verdict, cannot, not_yet, refuse, wait};
 use super::{
-    Decision, MOST_DISKS, MOVING, SETTLED, backing, claim_checks, disks, ports, resource, roles,
-    staging, state, volumes,
+    Decision, MOST_DISKS, MOVING, SETTLED, backing, claim_checks, disks, health, ports, resource,
+    roles, staging, state, volumes,
 };
 use crate::vm;
 
@@ -128,7 +128,7 @@ pub(crate) fn added_disk(
                     .advise("A failover may have left this very disk there, with its data. Check before you delete it, or use another PVC name"),
             );
         }
-        new.port = free_ports(ctx, 1)?[0];
+        new.port = added_port(ctx)?;
         Ok(new)
     });
     match found {
@@ -164,7 +164,7 @@ fn check(
     let claims: Vec<&str> = planned.iter().filter_map(|p| p.claim.as_deref()).collect();
     let eligible = nodes::check(ctx, vm, &claims).or_else(no_node)?;
     admitted(ctx)?;
-    let ports = choose_ports(ctx, replicated.len())?;
+    let ports = choose_ports(ctx, &eligible.nodes, replicated.len())?;
     for (volume, port) in replicated.iter_mut().zip(ports) {
         volume.port = port;
     }
@@ -373,40 +373,67 @@ fn standby_side(
     )
 }
 
-/// A port for each disk: those of a left-over pair of the same VM, else the lowest free ones.
-fn choose_ports(ctx: &RequestContext, wanted: usize) -> Result<Vec<i32>, Verdict> {
+/// A port for each disk: those of a left-over pair of the same VM, else free ones.
+fn choose_ports(
+    ctx: &RequestContext,
+    nodes: &BTreeMap<String, String>,
+    wanted: usize,
+) -> Result<Vec<i32>, Verdict> {
     for side in [ctx.s, ctx.t] {
         let left_over = side.resource.present().map_or(&[][..], |r| &r.spec.volumes);
         if left_over.len() == wanted {
             return Ok(left_over.iter().map(|v| v.port).collect());
         }
     }
-    free_ports(ctx, wanted)
+    free_ports(ctx, nodes, wanted)
 }
 
-/// The lowest ports that neither another VM has nor this request.
-fn free_ports(ctx: &RequestContext, wanted: usize) -> Result<Vec<i32>, Verdict> {
-    let mut taken: BTreeSet<i32> = ctx.seen.request.all_volumes().map(|v| v.port).collect();
-    taken.extend(&ctx.seen.taken_ports);
+/// A further port that is free on the pair's nodes.
+pub(super) fn added_port(ctx: &RequestContext) -> Result<i32, Verdict> {
+    let bound = [(ctx.source, ctx.s), (ctx.target, ctx.t)].into_iter();
+    let bound =
+        bound.filter_map(|(cluster, side)| Some((cluster.into(), health::node(side)?.into())));
+    Ok(free_ports(ctx, &bound.collect(), 1)?[0])
+}
+
+/// Ports that are free on these nodes, which are given by cluster.
+fn free_ports(
+    ctx: &RequestContext,
+    nodes: &BTreeMap<String, String>,
+    wanted: usize,
+) -> Result<Vec<i32>, Verdict> {
     let own = format!("{}/{}", ctx.vm.namespace, ctx.resource);
-    for side in [ctx.s, ctx.t] {
+    let clusters = [(ctx.source, ctx.s), (ctx.target, ctx.t)].map(|(cluster, side)| {
         let held = side.ports.present().into_iter().flatten();
-        let others = held.filter(|(holder, _)| *holder != own);
-        taken.extend(others.map(|(_, port)| *port));
-    }
+        ports::OnCluster {
+            held: held.filter(|held| held.by != own).collect(),
+            node: nodes.get(cluster).map(String::as_str),
+        }
+    });
+    let mut users = ports::users(&ctx.seen.taken_ports, &clusters);
+    users.extend(
+        ctx.seen
+            .request
+            .all_volumes()
+            .map(|v| (v.port, ports::Use::Here)),
+    );
     let range = &ctx.zone.spec.ports;
-    ports::allocate(range, &taken, wanted).or_else(|short| {
+    ports::allocate(range, &users, wanted).or_else(|short| {
+        if short.free + short.pending >= short.wanted {
+            let cause = "the zone has no unused port, and other VMs must get their nodes before it can share theirs";
+            return wait(condition::PORTS_EXHAUSTED, not_yet(cause.to_owned()));
+        }
         refuse(
             condition::PORTS_EXHAUSTED,
             cannot(format!(
-                "it needs {}, and ProtectionZone {} has {} free between {} and {}",
+                "it needs {}, and ProtectionZone {} has {} free between {} and {} on the VM's nodes",
                 words::count(short.wanted, "port"),
                 ctx.zone_name,
                 short.free,
                 range.start,
                 range.end
             ))
-            .advise("Unprotect another VM, or widen spec.ports"),
+            .advise("Unprotect another VM, add nodes, or widen spec.ports"),
         )
     })
 }

@@ -102,6 +102,30 @@ impl Look {
             .await
     }
 
+    /// The requests for a VM. They are searched in the cache, or creating requests would take the square of their number;
+    /// the reconciler refuses one that this misses.
+    async fn requests_for(&self, vm: &VmRef) -> Seen<Vec<ProtectionRequest>> {
+        let name = |request: Value| {
+            let spec = &request["spec"];
+            (spec["vmNamespace"] == *vm.namespace && spec["vmName"] == *vm.name)
+                .then(|| farshore_common::object::name(&request).to_owned())
+        };
+        let all = self
+            .hub
+            .cached()
+            .own::<ProtectionRequest>(&self.hub.namespace);
+        let all = all.fields(&["/spec/vmNamespace", "/spec/vmName"]);
+        let (names, mut found) = (all.look_some("", name).await, Vec::new());
+        for name in names.present().into_iter().flatten() {
+            match self.one(name).await {
+                Seen::Present(request) => found.push(request),
+                Seen::Absent => {}
+                Seen::Unknown(why) => return Seen::Unknown(why),
+            }
+        }
+        names.map_into(|_| found)
+    }
+
     async fn zone(&self) -> Seen<ProtectionZone> {
         self.one(&self.hub.zone).await
     }

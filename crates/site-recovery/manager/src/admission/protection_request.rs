@@ -67,7 +67,7 @@ async fn facts(look: &Look, asked: &Asked<ProtectionRequest>) -> Facts {
                 (zone, vm)
             };
             let vm = new.vm();
-            let rivals = look.some(|other: &ProtectionRequest| other.vm() == vm);
+            let rivals = look.requests_for(&vm);
             let here = futures::future::join(look.all(), rivals);
             ((facts.zone, facts.vm), (facts.policies, facts.requests)) =
                 futures::future::join(there, here).await;

@@ -1,8 +1,9 @@
 //! The failover-controller: carries out FailoverRequests as `farshore_site_recovery_core::failover` decides.
 //!
 //! Every round decides, stores the status, publishes the transitions, and then runs the steps. What a round may do
-//! is stored before it begins, so a process that dies anywhere is continued by the next. Every round that writes has
-//! read live, in the order that `observe` gives.
+//! is stored before it begins, so a process that dies anywhere is continued by the next. A round that only reports
+//! progress, or starts the VMs on the target, may rest on the caches. Every other round that writes has read live, in the
+//! order that `observe` gives.
 
 mod act;
 mod observe;
@@ -12,16 +13,23 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use farshore_common::{conditions, status_differs};
 use farshore_runtime::frame::{Controller, Frame, Pace, lock};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::FailoverRequest;
-use farshore_site_recovery_api::failover_request::FailoverType;
+use farshore_site_recovery_api::conditions::failover::ROLES_FLIPPED;
+use farshore_site_recovery_api::failover_request::FailoverState::{
+    PromotingTarget, StartingOnTarget, StoppingOnSource,
+};
+use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverType};
 use farshore_site_recovery_api::meta::managers;
+use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_core::failover::plan::plan;
-use farshore_site_recovery_core::failover::{LOOK_AGAIN, decide, needs};
+use farshore_site_recovery_core::failover::{Decision, LOOK_AGAIN, Step, decide, needs};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use survey::Survey;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::hub::Hub;
 
@@ -108,11 +116,14 @@ async fn reconcile(
     let hub = &context.hub;
     let status = request.status.as_ref();
     let running = status.is_some_and(|s| s.start_time.is_some() && s.completion_time.is_none());
+    let name = request.name_any();
     // VMs may be down, and must not wait until a watch that hangs is noticed.
-    if running && hub.is_due(LOOK_AGAIN) {
+    let informed = lock(&context.surveys)
+        .get(&name)
+        .and_then(|(_, s)| s.informed);
+    if running && informed.is_none_or(|at| at.elapsed() >= LOOK_AGAIN) {
         hub.confirm().await;
     }
-    let name = request.name_any();
     match round(context, request).await {
         Err(error) if error.is_conflict() => Ok(Requeue::After(AFTER_CONFLICT)),
         // A failover has a timeout, so its pauses must not grow.
@@ -125,7 +136,12 @@ async fn reconcile(
 }
 
 async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue, ReconcileError> {
-    let hub = &context.hub;
+    let hub = &match request.spec.failover_type {
+        FailoverType::Unplanned => context
+            .hub
+            .with(|frame| frame.needing_only(&request.spec.target_cluster)),
+        FailoverType::Planned => context.hub.clone(),
+    };
     let (mut metadata, before) = (
         request.metadata.clone(),
         request.status.clone().unwrap_or_default(),
@@ -140,9 +156,25 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
         let mut survey = kept.map(|(_, survey)| survey).unwrap_or_default();
         observe::add_guests(hub, &mut seen, &mut survey).await;
         observe::add_liveness(hub, &mut seen, &mut survey).await;
-        lock(&context.surveys).insert(name, (uid, survey));
+        lock(&context.surveys).insert(name.clone(), (uid, survey));
     }
     let decision = decide(&seen, hub.now());
+    if is_routine(&before, &decision) && seen.origin().mark().is_none() {
+        hub.trust_cache();
+    }
+    let is_informed = !hub.has_used_cache() || status_differs(&before, &decision.status);
+    if let Some((_, survey)) = lock(&context.surveys)
+        .get_mut(&name)
+        .filter(|_| is_informed)
+    {
+        // A round that is sure to write would only be repeated on live reads.
+        let stops_or_flips = before.state != decision.status.state
+            && matches!(
+                decision.status.state,
+                Some(StoppingOnSource | PromotingTarget)
+            );
+        survey.informed = (!stops_or_flips).then(Instant::now);
+    }
     let requests = hub.objects::<FailoverRequest>();
     requests
         .patch_status(&mut metadata, &before, &decision.status)
@@ -164,6 +196,37 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
             tracing::warn!(request = seen.name(), %error, "failover step failed");
             Ok(Requeue::After(LOOK_AGAIN))
         }
+    }
+}
+
+/// Whether stale reads can only have delayed this decision: it reports progress, or goes on after the role change. There
+/// its evidence carries the epoch or generation that it answers, and the site checks the disks before it starts a VM.
+fn is_routine(before: &FailoverRequestStatus, decision: &Decision) -> bool {
+    let same_facts = || {
+        let fact = |c: &Condition| (c.type_.clone(), c.status.clone(), c.reason.clone());
+        let after = decision.status.conditions.iter().map(fact);
+        before.conditions.iter().map(fact).eq(after)
+    };
+    let starts = |step: &Step| {
+        matches!(
+            step,
+            Step::SetDesiredState {
+                desired: DesiredState::Running,
+                ..
+            }
+        )
+    };
+    match (before.state, decision.status.state) {
+        (Some(StoppingOnSource), Some(StoppingOnSource)) => {
+            decision.steps.is_empty() && same_facts()
+        }
+        (Some(PromotingTarget), Some(PromotingTarget | StartingOnTarget))
+        | (Some(StartingOnTarget), Some(StartingOnTarget)) => {
+            // Until then it decides whether the source is out of the way, and what data is at risk.
+            conditions::is_true(&decision.status.conditions, ROLES_FLIPPED)
+                && decision.steps.iter().all(starts)
+        }
+        _ => false,
     }
 }
 

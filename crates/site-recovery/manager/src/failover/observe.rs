@@ -234,12 +234,7 @@ async fn nodes_of(
         return BTreeMap::new();
     }
     let cluster = hub.cluster(&seen.zone, cluster).await;
-    let ready = join_all(
-        pinned
-            .iter()
-            .map(|node| reads::is_node_ready(&cluster, node)),
-    )
-    .await;
+    let ready = join_all(pinned.iter().map(|node| hub.is_node_ready(&cluster, node))).await;
     pinned
         .into_iter()
         .zip(ready)

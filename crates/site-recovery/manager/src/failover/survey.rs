@@ -39,6 +39,8 @@ pub(super) struct Survey {
     pub guests: BTreeMap<VmRef, Guest>,
     /// The VMs whose pods the target refused.
     pub refusals: Vec<(Vec<VmRef>, Cause)>,
+    /// When a round last read live, or had news from the caches. None has the next one read live.
+    pub informed: Option<Instant>,
     guests_read: Option<Instant>,
     probed: Option<Instant>,
     leases: BTreeMap<Process, Heartbeat>,

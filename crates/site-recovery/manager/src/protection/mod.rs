@@ -65,7 +65,13 @@ pub fn controller(hub: &Hub) -> Controller {
 }
 
 async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeue, ReconcileError> {
-    let hub = &cx.hub;
+    let epoch = roles::epoch_with(&request, &request.spec.source_cluster);
+    let hub = &match protection::is_moving(&request) && roles::declared(&request, epoch) {
+        true => cx
+            .hub
+            .with(|frame| frame.needing_only(&request.spec.source_cluster)),
+        false => cx.hub.clone(),
+    };
     let (mut seen, clusters) = observe::observe(hub, &cx.claims, request).await?;
     let mut decision = protection::decide(&seen, hub.now());
     let is_new = |port| !seen.request.all_volumes().any(|v| v.port == port);
@@ -139,6 +145,14 @@ fn may_be_stale(seen: &Observed, status: &ProtectionRequestStatus, steps: &[Step
                 !forced
                     && only(&patch["spec"], &["role", "roleEpoch"])
                     && only(&patch["metadata"], &["resourceVersion"])
+            }
+            // The former primary becomes the standby. It is halted, and stays so.
+            Step::PatchVm { cluster, patch, .. } => {
+                protection::is_moving(request)
+                    && *cluster != request.spec.source_cluster
+                    && ["running", "runStrategy"]
+                        .iter()
+                        .all(|f| patch["spec"].get(f).is_none())
             }
             _ => false,
         })

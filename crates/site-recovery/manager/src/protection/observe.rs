@@ -5,19 +5,22 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_common::kind::{Kind, NAMESPACE, SECRET, STORAGE_CLASS, kind};
-use farshore_common::object::{self, items, text};
+use farshore_common::object::{self, text};
 use farshore_common::{CauseKind, Seen, conditions, meta};
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::conditions::request as condition;
-use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::policy_settings::PolicySettings;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{
     DRBDResource, DRBDVolume, GROUP, ProtectionGroup, ProtectionRequest, VmRef, names,
 };
+use farshore_site_recovery_core::drbd::ports_of;
 use farshore_site_recovery_core::group;
 use farshore_site_recovery_core::kinds::{INSTANCE, MIGRATION, VM};
+use farshore_site_recovery_core::placement::Placed;
+use farshore_site_recovery_core::protection::ports::Held;
 use farshore_site_recovery_core::protection::{
     self, Namespace, Observed, Side, policy, roles, volumes,
 };
@@ -30,7 +33,7 @@ use super::{claims, dry_runs, references};
 use crate::hub::{Clusters, Hub};
 use crate::reads;
 
-/// Shortest time between two reads of what no watch reports, for a pair that is in order.
+/// Shortest time between two reads of what no watch reports, for an established pair.
 const UNWATCHED: Duration = Duration::from_secs(30);
 
 /// What has to be looked at in the request's phase.
@@ -67,10 +70,10 @@ impl Needs {
         let epoch = roles::epoch_with(request, &request.spec.source_cluster);
         let nodes = phase == Some(Degraded) || roles::declared(request, epoch);
         let resizes = told.is_some_and(|all| conditions::is_true(all, condition::RESIZE_PENDING));
-        let is_routine = matches!(phase, Some(Protected | FailingOver))
+        let is_routine = matches!(phase, Some(Protected | Degraded | FailingOver))
             && !(deleting || resizes || hub.failed_steps().is_some());
         Self {
-            unwatched: !is_routine || hub.is_due(UNWATCHED),
+            unwatched: !is_routine || (!protection::is_moving(request) && hub.is_due(UNWATCHED)),
             added: settled && (added || joins) && !deleting,
             validating: !deleting && !rolled_back && matches!(phase, Some(Validating | Failed)),
             building: deleting || rolled_back || matches!(phase, Some(CreatingDRBD | Syncing)),
@@ -86,7 +89,7 @@ impl Needs {
 pub async fn others(
     hub: &Hub,
     own: &ProtectionRequest,
-) -> Result<(Vec<ProtectionRequest>, Vec<i32>, Vec<VmRef>), ReconcileError> {
+) -> Result<(Vec<ProtectionRequest>, Vec<(String, i32)>, Vec<VmRef>), ReconcileError> {
     const FIELDS: &[&str] = &[
         "/metadata/deletionTimestamp",
         "/spec/vmNamespace",
@@ -94,6 +97,7 @@ pub async fn others(
         "/status/phase",
         "/status/volumes",
         "/status/joining",
+        "/status/drbdResourceName",
     ];
     let (vm, mut ports, mut starting) = (own.vm(), Vec::new(), Vec::new());
     let rival = |other: Value| {
@@ -106,7 +110,12 @@ pub async fn others(
             name: text(&other["spec"]["vmName"]).into(),
         };
         let rival = (protects == vm).then(|| name.to_owned());
-        ports.extend(ports_of(&other["status"]));
+        let resource = format!(
+            "{}/{}",
+            protects.namespace,
+            text(&other["status"]["drbdResourceName"])
+        );
+        ports.extend(ports_of(&other["status"]).map(|port| (resource.clone(), port)));
         if object::phase(&other) == ProtectionPhase::CreatingDRBD.as_str()
             && !object::is_deleted(&other)
         {
@@ -124,12 +133,6 @@ pub async fn others(
         rivals.extend(hub.objects().unwatched().get(&name).await?);
     }
     Ok((rivals, ports, starting))
-}
-
-/// The ports in the status of a request, or in the spec of a DRBDResource.
-fn ports_of(holder: &Value) -> impl Iterator<Item = i32> {
-    let volumes = items(&holder["volumes"]).chain([&holder["joining"]]);
-    volumes.filter_map(|volume| volume["port"].as_i64()?.try_into().ok())
 }
 
 /// Reads everything about a request.
@@ -216,6 +219,14 @@ pub async fn observe(
     } else if needs.settled || needs.building {
         references::observe(&mut seen, &reachable).await;
         dry_runs::swap(hub, &mut seen, &reachable).await;
+    }
+    if seen
+        .request
+        .annotations()
+        .contains_key(annotations::REPLACE_NODE)
+        && needs.settled
+    {
+        sites(hub, &mut seen, &reachable).await;
     }
     if let Some(cluster) = reachable
         .get(&source)
@@ -339,7 +350,7 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
         .present()
         .and_then(|r| r.spec.node_name.as_ref());
     if let Some(node) = node.filter(|_| needs.nodes) {
-        side.node_lost = reads::is_node_ready(cluster, node).await == Some(false);
+        side.node_lost = hub.is_node_ready(cluster, node).await == Some(false);
     }
     // A VM that runs where its role is not has to be stopped, by its group or without one.
     let strays = side.vmi.present().is_some() && cluster.name != seen.request.spec.source_cluster;
@@ -393,15 +404,17 @@ async fn migrations(cluster: &ClusterClient, vm: &VmRef) -> Seen<Vec<String>> {
 }
 
 /// Ports of a cluster's DRBDResources, with the holder of each. One that the cache lacks is refused by its webhook and its agent.
-async fn ports(cluster: &ClusterClient) -> Seen<Vec<(String, i32)>> {
+async fn ports(cluster: &ClusterClient) -> Seen<Vec<Held>> {
     let held = |resource: Value| {
-        let ports = ports_of(&resource["spec"]);
-        Some(Vec::from_iter(
-            ports.map(|port| (object::path(&resource), port)),
-        ))
+        let held = |port| Held {
+            by: object::path(&resource),
+            node: resource["spec"]["nodeName"].as_str().map(Into::into),
+            port,
+        };
+        Some(Vec::from_iter(ports_of(&resource["spec"]).map(held)))
     };
     let all = cluster.cached().objects::<DRBDResource>("").unwatched();
-    let all = all.fields(&["/spec/volumes", "/spec/joining"]);
+    let all = all.fields(Placed::FIELDS);
     all.look_some("", held).await.map(|all| all.concat())
 }
 

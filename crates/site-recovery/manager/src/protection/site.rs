@@ -13,6 +13,7 @@ use futures::future::join_all;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::ResourceExt;
+use serde_json::Value;
 
 use crate::hub::Hub;
 use crate::reads;
@@ -25,12 +26,16 @@ pub async fn observe(
     vm: &VmRef,
     side: &Side,
 ) -> Result<Site, Cause> {
-    let other = |resource: DRBDResource| {
-        Placed::of(&resource).filter(|p| p.namespace != vm.namespace || p.name != vm.name)
+    let other = |resource: Value| {
+        Placed::of_fields(&resource).filter(|p| p.namespace != vm.namespace || p.name != vm.name)
     };
     let limited = |class: StorageClass| Some((class.name_any(), Topology::of_class(&class)?));
     let (resources, nodes, classes) = (
-        cluster.cached().objects("").unwatched(),
+        cluster
+            .cached()
+            .objects::<DRBDResource>("")
+            .unwatched()
+            .fields(Placed::FIELDS),
         cluster.objects(""),
         cluster.objects(""),
     );

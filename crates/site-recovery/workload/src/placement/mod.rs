@@ -13,7 +13,7 @@ use farshore_common::{CauseKind, Note};
 use farshore_runtime::frame::Controller;
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_core::placement::{Constraints, decide};
+use farshore_site_recovery_core::placement::decide;
 use serde_json::json;
 
 use crate::context::Context;
@@ -33,9 +33,7 @@ async fn reconcile(cx: &Context, resource: DRBDResource) -> Result<Requeue, Reco
     if resource.spec.node_name.is_none() {
         // Most of what decides the node has no cache, and would be read twice.
         cx.confirm().await;
-        if Constraints::of_resource(&resource).is_ok_and(|c| !c.anti_affinity.is_empty()) {
-            _turn = Some(cx.choosing.lock().await);
-        }
+        _turn = Some(cx.choosing.lock().await);
     }
     let seen = observe::observe(cx, resource).await?;
     let mut decision = decide(&seen, cx.now());

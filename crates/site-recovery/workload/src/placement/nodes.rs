@@ -57,9 +57,9 @@ pub async fn follow(cx: &Context) {
                 nodes.entry(node).or_default().resources.push(key);
             }
             nodes.retain(|_, node| !node.resources.is_empty());
-            lock(&cx.findings)
-                .agents
-                .retain(|name, _| nodes.contains_key(name));
+            let mut findings = lock(&cx.findings);
+            findings.agents.retain(|name, _| nodes.contains_key(name));
+            findings.nodes.retain(|name, _| nodes.contains_key(name));
         }
         loop {
             join_all(nodes.iter_mut().map(|(name, node)| poll(cx, name, node))).await;
@@ -85,6 +85,7 @@ async fn poll(cx: &Context, name: &str, followed: &mut Followed) {
     };
     let report = remember(cx, name, lease.as_ref());
     let mut node = node.as_ref().map(Node::of);
+    lock(&cx.findings).nodes.insert(name.into(), node.clone());
     if !node.as_ref().is_some_and(|n| n.ready) {
         followed.liveness.node_down();
     }

@@ -13,9 +13,7 @@ use farshore_site_recovery_core::placement::{
     Anchor, Claim, Node, Observed, Placed, Topology, VolumeClaims, Warning, is_outgrown, is_stuck,
     origin_claim,
 };
-use k8s_openapi::api::core::v1::{
-    self as core, Event, PersistentVolume, PersistentVolumeClaim, Pod,
-};
+use k8s_openapi::api::core::v1::{Event, PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
@@ -61,9 +59,7 @@ pub async fn observe(cx: &Context, resource: DRBDResource) -> Result<Observed, R
         let pods = cx.own::<Pod>(&namespace).unwatched();
         seen.consumer_node = consumer_node(&pods, &seen.resource, &anchor).await?;
     }
-    if seen.vm_node.is_none() && seen.consumer_node.is_none() {
-        seen.placed = placed(cx).await?;
-    }
+    seen.placed = placed(cx).await?;
     seen.nodes = all_nodes(cx, &seen.resource.spec.zone).await?;
     for node in &mut seen.nodes {
         node.bound = seen.placed.iter().filter(|p| p.node == node.name).count();
@@ -206,7 +202,8 @@ async fn added_anchors(
     Ok(())
 }
 
-/// Reads the bound node live: a drain cordons it only a moment before it evicts the anchor pod.
+/// Reads the bound node. The last poll serves while the anchor pod runs and nothing is written: a drain cordons the node
+/// only a moment before it evicts that pod.
 async fn bound_node(cx: &Context, seen: &mut Observed) -> Result<(), ReconcileError> {
     let Some(name) = &seen.resource.spec.node_name else {
         return Ok(());
@@ -216,10 +213,18 @@ async fn bound_node(cx: &Context, seen: &mut Observed) -> Result<(), ReconcileEr
         .get(name)
         .copied()
         .unwrap_or_default();
-    let Some(node) = cx.own::<core::Node>("").get(name).await? else {
+    let is_quiet = seen
+        .anchor
+        .as_ref()
+        .is_some_and(|a| a.runs() && !a.deleting);
+    let polled = lock(&cx.findings).nodes.get(name).cloned();
+    let node = match polled.filter(|_| is_quiet && cx.has_used_cache()) {
+        Some(polled) => polled,
+        None => cx.own("").get(name).await?.as_ref().map(Node::of),
+    };
+    let Some(mut node) = node else {
         return Ok(());
     };
-    let mut node = Node::of(&node);
     if let Some(network) = &cx.config.network {
         let report = nodes::report(cx, name).await;
         if report.present().is_none() {
@@ -352,8 +357,10 @@ async fn all_nodes(cx: &Context, zone: &str) -> Result<Vec<Node>, ReconcileError
     Ok(all)
 }
 
-/// The VMs of all DRBDResources that are bound.
+/// The VMs of all DRBDResources that are bound. Only this process binds them, and its cache has its own writes.
 async fn placed(cx: &Context) -> Result<Vec<Placed>, ReconcileError> {
-    let bound = |resource: DRBDResource| Placed::of(&resource);
-    cx.own("").unwatched().filter_map("", bound).await
+    let all = cx.cached().own::<DRBDResource>("").unwatched();
+    let all = all.fields(Placed::FIELDS);
+    all.filter_map("", |fields| Placed::of_fields(&fields))
+        .await
 }

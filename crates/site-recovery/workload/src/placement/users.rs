@@ -13,12 +13,12 @@ use farshore_site_recovery_core::kinds::INSTANCE;
 use farshore_site_recovery_core::placement::{Observed, User, UserKind, origin_claim};
 use kube::ResourceExt;
 use serde_json::Value;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::context::Context;
 use crate::findings::Key;
 
-/// Shortest time between two surveys.
+/// Shortest time between two surveys. With many pods it is longer, so that they take at most a tenth of the time.
 const REST: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(10);
 
@@ -28,8 +28,10 @@ type Candidates = BTreeSet<(UserKind, String)>;
 pub async fn follow(cx: &Context) {
     loop {
         let (frame, changed) = cx.following("users of claims");
+        let began = Instant::now();
         match survey(&frame.cached()).await {
             Ok(found) => {
+                let rest = (began.elapsed() * 9).clamp(REST, RETRY);
                 let before = std::mem::replace(&mut lock(&cx.findings).users, found.clone());
                 for ((namespace, name), _) in found
                     .iter()
@@ -38,7 +40,7 @@ pub async fn follow(cx: &Context) {
                     cx.wake("DRBDResource", namespace, name);
                 }
                 changed.await;
-                sleep(REST).await;
+                sleep(rest).await;
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot check what uses the backing PVCs");

@@ -49,9 +49,9 @@ async fn it_follows_changes_everywhere_and_writes_nothing_when_all_is_well() {
     let cluster = Cluster::new().await;
     let run = tokio::spawn(farshore_workload::run(cluster.process.clone()));
     let resources: Api<DRBDResource> = cluster.api();
-    cluster
-        .create(&resources, support::resource(RESOURCE, "db01", "Secondary"))
-        .await;
+    let mut standby = support::resource(RESOURCE, "db01", "Secondary");
+    standby["spec"]["volumes"][0]["port"] = json!(7001);
+    cluster.create(&resources, standby).await;
     cluster.vm("db", true, "Primary").await;
     cluster
         .mirror(

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use farshore_lab::objects::{items, text};
 use farshore_lab::storage::{DISK_IMAGE, Volume};
+use farshore_site_recovery_api::meta::labels::PROTECTION_REQUEST;
 use farshore_site_recovery_api::names::frontend_pvc;
 use serde_json::Value;
 
@@ -50,11 +51,15 @@ impl User<'_> {
         namespace: &str,
         claim: &str,
     ) -> Result<Option<String>> {
-        let resources = self
+        // Checking each of a thousand VMs must not read the resources of all.
+        let claims = self
             .lab
-            .objects(cluster, "DRBDResource", namespace)
-            .list("")
-            .await;
+            .objects(cluster, "PersistentVolumeClaim", namespace);
+        let found = claims.get(claim).await.unwrap_or_default();
+        let request = found["metadata"]["labels"][PROTECTION_REQUEST].as_str();
+        let selector = request.map_or(String::new(), |name| format!("{PROTECTION_REQUEST}={name}"));
+        let resources = self.lab.objects(cluster, "DRBDResource", namespace);
+        let resources = resources.list(&selector).await;
         // A lab without a zone does not serve the kind.
         let resources = farshore_lab::simulators::absent_is_fine(resources)?.unwrap_or_default();
         let volumes = resources

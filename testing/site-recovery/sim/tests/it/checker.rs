@@ -288,6 +288,23 @@ async fn a_start_before_the_disks_are_primary_is_told_and_so_is_one_on_both_side
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_vm_that_starts_before_its_own_disks_are_primary_is_reported() {
+    let vm = |strategy: &str| json!({"kind": "VirtualMachine", "metadata": {"namespace": "shop", "name": "shop0"}, "spec": {"runStrategy": strategy}});
+    for (role, violated) in [("Primary", false), ("Secondary", true)] {
+        let mut fixture = Fixture::new();
+        let until = fixture.in_seconds(300);
+        fixture.put("hub", failover("PromotingTarget", until));
+        fixture.put("west", resource(VM, ("Primary", 2), (role, 2)));
+        fixture.put("west", vm("Halted"));
+        fixture.put("west", vm("Always"));
+        assert_eq!(
+            fixture.violated().contains(&"start-after-primary".into()),
+            violated
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lock_that_is_taken_or_let_go_too_early_is_told() {
     let begin = |state: &str| {
         let mut fixture = Fixture::new();

@@ -79,6 +79,8 @@ pub struct Stage<'a> {
     has_flipped: bool,
     /// Whether it did so itself for every VM, from equal disks.
     flipped_all: bool,
+    /// Whether it may have told the target to run.
+    has_started: bool,
 }
 
 impl<'a> Stage<'a> {
@@ -93,6 +95,7 @@ impl<'a> Stage<'a> {
             now,
             cause: (reason.into(), message.into()),
             has_flipped: journal.reason_of(reason::ROLES_FLIPPED).is_some(),
+            has_started: journal.reason_of(reason::TARGET_RUNNING).is_some(),
             flipped_all: matches!(
                 journal.reason_of(reason::ROLES_FLIPPED),
                 Some(promote::FLIPPING | promote::FLIPPED | rollback::RETURNED)
@@ -220,7 +223,7 @@ impl<'a> Stage<'a> {
                 "The disks are assigned to {target}, and {} is being deleted, so the VMs will not start. Recreate the group, which starts them when the disks on {target} are UpToDate, or start them there manually",
                 seen.group_title()
             ),
-            State::PromotingTarget => {
+            State::PromotingTarget if !self.has_started => {
                 format!(
                     "The VMs are down on both clusters. They start on {target} automatically when the disks there are connected and UpToDate. A new FailoverRequest to {target} tracks that and runs the remaining hooks"
                 )
@@ -399,7 +402,10 @@ pub fn may_reverse(stage: &Stage) -> bool {
     if stage.state == State::PromotingTarget {
         // Promotions have no times of their own, and a large group needs longer for them.
         let per_vm = SignedDuration::from_millis(100) * i32::try_from(seen.vms.len()).unwrap_or(0);
-        return nothing_was_started(stage) && stage.now >= stage.since + STALLED + per_vm;
+        let has_stalled = stage.now >= stage.since + STALLED + per_vm;
+        if !has_stalled || !stage.has_started {
+            return has_stalled && nothing_was_started(stage);
+        }
     }
     let vms = || seen.request.status.iter().flat_map(|s| &s.vm_statuses);
     let is_down = |vm: &FailoverVmStatus| {
@@ -410,7 +416,7 @@ pub fn may_reverse(stage: &Stage) -> bool {
         vm.start_time.is_some() && vm.end_time.is_none() && guest.is_none_or(|g| g.running)
     };
     let arrivals = vms().filter_map(|vm| Some(vm.end_time.as_ref()?.0));
-    let last = arrivals.max().unwrap_or(stage.since);
+    let last = arrivals.fold(stage.since, Timestamp::max);
     let delays = target.spec.members.iter().map(|m| m.start_delay_seconds);
     let delay = SignedDuration::from_secs(delays.max().unwrap_or(0).into());
     // A first start on a node pulls the launcher's image, and a slow stop may have left it little time.
@@ -435,6 +441,7 @@ fn is_schedulable(side: &Side, vm: &VmRef) -> bool {
 fn nothing_was_started(stage: &Stage) -> bool {
     let mirror = stage.seen.target.mirror.present();
     stage.flipped_all
+        && !(stage.state == State::PromotingTarget && stage.has_started)
         && mirror.is_some_and(|m| reports(m, DesiredState::Stopped, CurrentState::Stopped))
 }
 

@@ -15,7 +15,7 @@ use super::{
     timed_out, wanted,
 };
 use crate::failover::context::{FailoverContext, Member};
-use crate::failover::evidence::{all_primary, group_reports, is_primary};
+use crate::failover::evidence::{all_primary, group_reports, is_in_sync, is_primary};
 use crate::failover::hooks::{self, Progress, When};
 use crate::failover::journal::{Failure, Journal};
 use crate::failover::step::Step;
@@ -93,8 +93,44 @@ pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
             State::StartingOnTarget,
             format!("the disks are Primary on {}", seen.target.cluster),
         ),
-        Err(problem) => wait_for_promotion(stage, problem, fence(seen)),
+        Err(problem) => {
+            let mut steps = fence(seen);
+            if stage.now < stage.deadline && may_start_early(seen) {
+                steps.extend(start(seen, journal));
+            }
+            wait_for_promotion(stage, problem, steps)
+        }
     }
+}
+
+/// Whether the target is told to run while some disks are still being promoted; it starts each VM when that has its own.
+/// From the first promotion on, [`may_return`] no longer holds. While any disk is in doubt, all VMs wait for the last.
+fn may_start_early(seen: &FailoverContext) -> bool {
+    let is_sound = |m: &Member| match unplanned::is(seen) {
+        true => (seen.target.resource(&m.vm).present())
+            .is_some_and(|r| r.metadata.deletion_timestamp.is_none()),
+        false => is_in_sync(seen, &m.vm),
+    };
+    // Until a VM of the first start order can start, nothing is gained.
+    let members = || (seen.target.mirror.present().into_iter()).flat_map(|m| &m.spec.members);
+    let first = members().map(|m| m.start_order).min();
+    let mut first = members()
+        .filter(|m| Some(m.start_order) == first)
+        .flat_map(|m| &m.vm_ref);
+    wanted(seen).0 == DesiredState::Running
+        && first.any(|vm| is_primary(&seen.target, vm).is_ok())
+        && seen.vms.iter().all(is_sound)
+}
+
+/// Records that the target is told what the hub's group says, and tells it.
+fn start(seen: &FailoverContext, journal: &mut Journal) -> Vec<Step> {
+    journal.fact(
+        reason::TARGET_RUNNING,
+        Truth::Unknown,
+        "Starting",
+        &format!("Starting VMs on {}.", seen.target.cluster),
+    );
+    set_desired_state(&seen.target, wanted(seen).0)
 }
 
 /// Tells a source that was silent, and answers again, to stop.
@@ -133,14 +169,8 @@ pub(super) fn starting_on_target(stage: &Stage, journal: &mut Journal) -> Next {
             stage.wait(reason::IN_PROGRESS, problem, vec![])
         });
     }
-    journal.fact(
-        reason::TARGET_RUNNING,
-        Truth::Unknown,
-        "Starting",
-        &format!("Starting VMs on {}.", seen.target.cluster),
-    );
     let mut steps = fence(seen);
-    steps.extend(set_desired_state(&seen.target, wanted));
+    steps.extend(start(seen, journal));
     wait_after_role_change(stage, problem, |problem| {
         stage.wait_for_vms(&seen.target, reached, problem, steps)
     })

@@ -37,7 +37,7 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
     }
     // The target was told to start, so its guests have to shut down first.
     let mut passed = journal.status().steps.iter();
-    let was_started = passed.any(|step| step.name == State::StartingOnTarget);
+    let was_started = stage.has_started || passed.any(|step| step.name == State::StartingOnTarget);
     let guests = if was_started { grace::seconds(seen) } else { 0 };
     let limit = ROLLBACK_LIMIT.as_secs().cast_signed() + guests;
     let timed_out = stage.now >= stage.since + SignedDuration::from_secs(limit);

@@ -134,7 +134,8 @@ fn without_the_source(stage: &Stage, journal: &mut Journal, why: &Cause) -> Next
         }
         None => {
             let limit = unplanned::UNREACHABLE_TIMEOUT.as_secs();
-            if waited >= limit {
+            let since = unplanned::lost_since(seen).map_or(stage.since, |at| at.min(stage.since));
+            if stage.now.duration_since(since).as_secs() >= limit {
                 return Next::Enter(
                     State::RemovingTaints,
                     format!("continuing without {source}, which is unreachable"),

@@ -16,6 +16,7 @@ use farshore_site_recovery_api::protection_group::{
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef};
 pub use instance::{Instance, complaint};
 use jiff::Timestamp;
+pub use plan::not_primary;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -123,7 +123,11 @@ pub(super) fn start(seen: &Observed, now: Timestamp) -> Plan {
 
 /// Whether the next wave may begin as far as this VM goes.
 fn is_up(member: &Member) -> bool {
-    member.object.is_some()
+    // The instance of a halted VM is about to go, or is gone already and only in a cache.
+    member
+        .object
+        .as_ref()
+        .is_some_and(|machine| !vm::is_halted(machine))
         && member
             .instance
             .as_ref()
@@ -233,7 +237,7 @@ fn on_primary(seen: &Observed, member: &Member) -> Result<(), Problem> {
 }
 
 /// Why the VM's disks may not be written here; none when this side is Primary, by the newest epoch.
-fn not_primary(member: &Member) -> Option<String> {
+pub fn not_primary(member: &Member) -> Option<String> {
     let Some(resource) = &member.resource else {
         return Some("it has no DRBDResource".into());
     };

@@ -131,8 +131,7 @@ fn bad_input_lands_in_a_condition_that_says_what_to_do() {
                 start: 7000,
                 end: 7001,
             };
-            s.sides.get_mut(WEST).unwrap().ports =
-                Seen::Present(vec![("shop/drbd-other".into(), 7001)]);
+            s.sides.get_mut(WEST).unwrap().ports = Seen::Present(vec![held(7001)]);
         }),
         ("cluster does not answer", |s| {
             s.sides
@@ -367,11 +366,19 @@ fn a_refused_request_does_not_keep_out_the_one_that_corrects_it() {
     );
 }
 
+fn held(port: i32) -> crate::protection::ports::Held {
+    crate::protection::ports::Held {
+        by: "shop/drbd-other".into(),
+        node: Some("west-1".into()),
+        port,
+    }
+}
+
 #[test]
 fn ports_of_others_are_passed_over_and_kept_once_chosen() {
     let mut seen = validating();
-    seen.taken_ports.push(7000);
-    seen.sides.get_mut(WEST).unwrap().ports = Seen::Present(vec![("shop/drbd-x".into(), 7002)]);
+    seen.taken_ports.push(("shop/drbd-new".into(), 7000));
+    seen.sides.get_mut(WEST).unwrap().ports = Seen::Present(vec![held(7002)]);
     let decision = decide(&seen, "2026-01-01T00:00:30Z".parse().unwrap());
     let ports: Vec<i32> = decision.status.volumes.iter().map(|v| v.port).collect();
     assert_eq!(ports, [7001, 7003]);

@@ -40,6 +40,49 @@ fn returns_roles(world: &World) -> bool {
         .any(|s| matches!(s, Step::SetSourceCluster { .. }))
 }
 
+/// Only the first VM's disks are promoted on the target.
+fn half_promoted() -> World {
+    let mut world = reach(PromotingTarget);
+    set_role(&mut world.seen.source, Role::Secondary);
+    let first = World::resources(&mut world.seen.target).values_mut().next();
+    first.unwrap().status.as_mut().unwrap().role = Some(Role::Primary);
+    world
+}
+
+#[test]
+fn the_target_is_told_to_run_after_the_first_promotion_unless_a_disk_is_in_doubt() {
+    let told = |mut world: World| {
+        world.round();
+        assert_eq!(world.state(), PromotingTarget);
+        World::mirror(&mut world.seen.target).spec.desired_state
+    };
+    assert_eq!(told(reach(PromotingTarget)), DesiredState::Stopped);
+    assert_eq!(told(half_promoted()), DesiredState::Running);
+    let mut world = half_promoted();
+    disconnect(&mut world.seen.source);
+    assert_eq!(told(world), DesiredState::Stopped);
+}
+
+#[test]
+fn a_promotion_that_stalls_after_some_vms_have_started_stops_them_before_the_roles_go_back() {
+    let mut world = half_promoted();
+    world.round();
+    World::report(&mut world.seen.target, CurrentState::Mixed);
+    world.budget_is_over();
+    world.trace.clear();
+    for _ in 0..3 {
+        world.round();
+    }
+    assert_eq!(world.state(), RollingBack);
+    assert_eq!(
+        World::mirror(&mut world.seen.target).spec.desired_state,
+        DesiredState::Stopped
+    );
+    assert!(!returns_roles(&world), "the target has not stopped yet");
+    assert_eq!(world.run(), Failed);
+    assert_eq!(world.status().rolled_back, Some(true));
+}
+
 #[test]
 fn vms_that_do_not_start_on_the_target_run_on_the_source_again() {
     let mut world = not_starting();

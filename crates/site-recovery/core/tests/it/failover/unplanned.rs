@@ -57,6 +57,22 @@ fn flips(world: &World) -> Vec<Option<i64>> {
 }
 
 #[test]
+fn the_time_that_a_source_was_unreachable_before_the_request_counts() {
+    for (before, left) in [(60, 0), (6, 4)] {
+        let mut world = lost();
+        let (begin, since) = (world.now, super::world::at(-before).to_string());
+        let east = serde_json::json!({"cluster": "east", "currentState": "unknown", "unreachableSince": since});
+        let status = serde_json::from_value(serde_json::json!({"clusters": [east]}));
+        world.seen.group.as_mut().unwrap().status = Some(status.unwrap());
+        while !world.state().is_past_flip() {
+            let decision = world.round();
+            world.pass(decision.requeue.unwrap());
+        }
+        assert_eq!(world.now.duration_since(begin).as_secs(), left);
+    }
+}
+
+#[test]
 fn a_lost_source_is_not_waited_for() {
     let mut world = lost();
     let begin = world.now;

@@ -24,6 +24,7 @@ mod metrics;
 mod module;
 mod nodes;
 mod placement;
+mod ports;
 mod protection;
 mod restored_hub;
 mod rights;
