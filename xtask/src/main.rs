@@ -14,7 +14,8 @@ usage: cargo xtask <task>
   bed up|down|test   run the test bed, which has real nodes
   bench [what]       benchmark the lab, or: site-recovery (1,000 VMs), testudo (200 instances),
                      ramen (500 VRGs), apiserver (against the real one in KUBEBUILDER_ASSETS)
-  e2e-drbd           run the node agent on a real kernel, in two QEMU virtual machines
+  e2e-drbd           run the node agent on a real kernel, in two QEMU virtual machines;
+                     --benchmark compares our DRBD configuration with one tuned by hand
   mutants [name …]   check that the simulation detects the faults in testing/mutations
   fuzz [target …] [--seconds N]
                      fuzz the embedded API server, 600 seconds for each target by default";

@@ -47,10 +47,30 @@ pub struct Image {
     pub folder: PathBuf,
     pub kernel: PathBuf,
     pub initramfs: PathBuf,
+    /// Whether the folder `/peers` has the modules of DRBD 9.
+    pub has_drbd_9: bool,
 }
 
 impl Image {
-    pub fn build(folder: &Path, agent: &Path) -> anyhow::Result<Self> {
+    pub fn with_agent(folder: &Path, agent: &Path) -> anyhow::Result<Self> {
+        Self::build(folder, (agent, "drbd-node-agent"))
+    }
+
+    /// With fio in place of the agent, and with DRBD 9 if `FARSHORE_PEERS` has it.
+    pub fn for_benchmark(folder: &Path) -> anyhow::Result<Self> {
+        let fio =
+            shell(folder, "command -v fio").context("fio is missing. Run: apt-get install fio")?;
+        let peers = std::env::var_os("FARSHORE_PEERS").map(|peers| Path::new(&peers).join("drbd"));
+        for module in peers.iter().flat_map(fs::read_dir).flatten() {
+            let module = module?;
+            let place = format!("peers/{}", module.file_name().display());
+            copy(&module.path(), &folder.join("root"), &place)?;
+        }
+        Self::build(folder, (Path::new(&fio), "bin/fio"))
+    }
+
+    /// `program` is a file, and its place in the image.
+    fn build(folder: &Path, program: (&Path, &str)) -> anyhow::Result<Self> {
         for program in ["qemu-system-x86_64", "cpio", "depmod", "strip"]
             .iter()
             .chain(&TOOLS)
@@ -76,7 +96,7 @@ impl Image {
         ] {
             fs::create_dir_all(root.join(empty))?;
         }
-        add_programs(&root, agent)?;
+        add_programs(&root, program)?;
         add_modules(&root, &kernel, &version)?;
         fs::write(root.join("init"), include_str!("init.sh"))?;
         fs::set_permissions(root.join("init"), fs::Permissions::from_mode(0o755))?;
@@ -88,18 +108,16 @@ impl Image {
             folder: folder.into(),
             kernel: kernel.join(format!("boot/vmlinuz-{version}")),
             initramfs: folder.join("initramfs"),
+            has_drbd_9: root.join("peers/drbd.ko").exists(),
         })
     }
 }
 
-fn add_programs(root: &Path, agent: &Path) -> anyhow::Result<()> {
-    copy(agent, root, "drbd-node-agent")?;
-    shell(root, "strip drbd-node-agent")?;
+fn add_programs(root: &Path, (program, place): (&Path, &str)) -> anyhow::Result<()> {
+    copy(program, root, place)?;
+    shell(root, &format!("strip {place}"))?;
     // ldd fails for a static program.
-    let needed = shell(
-        root,
-        &format!("ldd ./drbd-node-agent {} || true", TOOLS.join(" ")),
-    )?;
+    let needed = shell(root, &format!("ldd ./{place} {} || true", TOOLS.join(" ")))?;
     let libraries = needed
         .split_whitespace()
         .filter(|w| w.starts_with('/') && !w.ends_with(':'));

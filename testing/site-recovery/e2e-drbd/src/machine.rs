@@ -53,7 +53,7 @@ impl Machine {
         );
         for disk in disks {
             words += &format!(
-                " -drive file={disk},id={disk},if=none,format=raw,cache=unsafe -device virtio-blk-pci,drive={disk},serial={disk}"
+                " -drive file={disk},id={disk},if=none,format=raw,cache=unsafe,discard=unmap -device virtio-blk-pci,drive={disk},serial={disk}"
             );
         }
         let mut qemu = Command::new("qemu-system-x86_64")

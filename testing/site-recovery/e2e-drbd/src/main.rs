@@ -2,6 +2,7 @@
 //! It needs Debian's packages and no root, and stands in for manager, placement and kubelet. `cargo xtask e2e-drbd` runs it.
 
 mod cluster;
+mod data_path;
 mod image;
 mod machine;
 mod site;
@@ -12,14 +13,21 @@ use site::Site;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
+    let folder = Scratch::within(&std::env::temp_dir())?;
+    match &Vec::from_iter(std::env::args().skip(1))[..] {
+        [] => {}
+        [one] if one == "--benchmark" => {
+            return data_path::run(&Image::for_benchmark(&folder.0)?).await;
+        }
+        _ => anyhow::bail!("usage: cargo xtask e2e-drbd [--benchmark]"),
+    }
     let agent = std::env::current_exe()?.with_file_name("farshore-operator");
     anyhow::ensure!(
         agent.exists(),
         "{} is missing; `cargo xtask e2e-drbd` builds it",
         agent.display()
     );
-    let folder = Scratch::within(&std::env::temp_dir())?;
-    let image = Image::build(&folder.0, &agent)?;
+    let image = Image::with_agent(&folder.0, &agent)?;
     let (east, west) = tokio::try_join!(Site::start(&image, 0), Site::start(&image, 1))?;
     let told = story::run(&east, &west).await;
     if told.is_err() {
