@@ -88,8 +88,8 @@ spec:
           expr: siterecovery_ports_in_use / siterecovery_ports_total > 0.9
           labels: { severity: warning }
           annotations:
-            summary: "ProtectionZone {{ $labels.zone }} has few ports left for replicated disks"
-            description: "Each disk takes one. Put further VMs into another zone."
+            summary: "ProtectionZone {{ $labels.zone }} has few unused ports left for replicated disks"
+            description: "Further disks share ports with disks on other nodes, so fewer nodes can take them."
         - alert: SiteRecoveryNodeStuckNotReady
           expr: siterecovery_node_ready == 0
           for: 10m
