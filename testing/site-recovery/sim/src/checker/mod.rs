@@ -9,6 +9,7 @@ mod ownership;
 mod recoverable;
 mod replicas;
 mod split_brain;
+mod starts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -625,76 +626,6 @@ impl Inner {
             );
             self.broken("roles", &what);
         }
-    }
-
-    /// A failover tells a group to run only after a promotion there, which ends the rollback without a restart. A group is
-    /// never told to run on both sides.
-    fn starts_when_primary(&mut self, cluster: &str, before: &Value, after: &Value) {
-        let told = |o| text(o, "/spec/desiredState");
-        if told(after) != "running" || told(before) == "running" {
-            return;
-        }
-        let (namespace, group) = (
-            text(after, "/metadata/namespace"),
-            text(after, "/metadata/name"),
-        );
-        let peer = peer_of(cluster);
-        let there = self.model.get(peer, "ProtectionGroup", &key(after));
-        let holder = self.model.holder(namespace, group);
-        let unplanned = holder.is_some_and(|f| text(f, "/spec/failoverType") == "unplanned");
-        if there.is_some_and(|m| told(m) == "running") && !unplanned {
-            let what = format!("group {group} is set to run on {cluster} and on {peer}");
-            self.broken("start-on-one-side", &what);
-        }
-        let by_failover = self
-            .model
-            .holder(namespace, group)
-            .is_some_and(|f| text(f, "/spec/targetCluster") == cluster);
-        if !by_failover {
-            return;
-        }
-        let members = self.members(group);
-        if !members.iter().any(|vm| self.was_seen_primary(cluster, vm)) {
-            let what = format!(
-                "group {group} is started on {cluster} before any of its disks was seen Primary there"
-            );
-            self.broken("start-after-primary", &what);
-        }
-    }
-
-    /// In a failover, each VM is started only where its own disks were seen Primary.
-    fn vm_starts_when_primary(&mut self, cluster: &str, before: &Value, after: &Value) {
-        let halted =
-            |vm: &Value| vm["spec"]["runStrategy"] == "Halted" || vm["spec"]["running"] == false;
-        let vm = key(after);
-        let Some((group, _)) = self
-            .vms
-            .get(&vm)
-            .filter(|_| halted(before) && !halted(after))
-        else {
-            return;
-        };
-        let by_failover = self.model.all("hub", "FailoverRequest").any(|f| {
-            matches!(
-                text(f, "/status/state"),
-                "PromotingTarget" | "StartingOnTarget"
-            ) && text(f, "/spec/protectionGroupRef/name") == group
-                && text(f, "/spec/targetCluster") == cluster
-        });
-        if by_failover && !self.by_hand && !self.was_seen_primary(cluster, &vm) {
-            let what =
-                format!("{vm} is started on {cluster} before its disks were seen Primary there");
-            self.broken("start-after-primary", &what);
-        }
-    }
-
-    fn was_seen_primary(&self, cluster: &str, vm: &str) -> bool {
-        let (of, name) = vm.split_once('/').unwrap_or_default();
-        self.model.resource(cluster, of, name).is_some_and(|r| {
-            let epoch = number(r, "/spec/roleEpoch");
-            let seen = (cluster.to_owned(), key(r), "Primary".to_owned(), epoch);
-            text(r, "/spec/role") == "Primary" && self.reported.contains(&seen)
-        })
     }
 
     /// The lock of a group goes from one request to another only when it is released, has expired or has lost its holder,
