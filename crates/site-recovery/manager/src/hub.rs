@@ -31,6 +31,9 @@ const ZONE_PAUSE: Duration = Duration::from_secs(5);
 /// How long the state of a node serves the reconciles that run on cached reads. All VMs of a node ask for it.
 const NODE_VALID: Duration = Duration::from_secs(2);
 
+/// How long a request counts as failing over after a round of its failover. The next round comes sooner.
+const ROUND_VALID: Duration = Duration::from_secs(15);
+
 /// By cluster and node: when it was read, and whether it was Ready.
 type Nodes = BTreeMap<(String, String), (Instant, bool)>;
 
@@ -50,6 +53,8 @@ pub struct Hub {
     /// The zone's identity, once a cluster or a hand-over has established it.
     identity: Arc<OnceCell<String>>,
     nodes: Arc<Mutex<Nodes>>,
+    /// By ProtectionRequest: the last round of a failover that stops or starts its VM.
+    rounds: Arc<Mutex<BTreeMap<String, Instant>>>,
 }
 
 impl Deref for Hub {
@@ -115,6 +120,7 @@ impl Hub {
             own_uid: Arc::default(),
             identity: Arc::default(),
             nodes: Arc::default(),
+            rounds: Arc::default(),
         })
     }
 
@@ -264,6 +270,19 @@ impl Hub {
         nodes.retain(|_, (at, _)| at.elapsed() < NODE_VALID);
         nodes.insert(key, (Instant::now(), ready));
         Some(ready)
+    }
+
+    /// Notes that a failover is stopping or starting the VMs of these requests.
+    pub fn note_failover(&self, requests: impl Iterator<Item = String>) {
+        let (mut rounds, now) = (lock(&self.rounds), Instant::now());
+        rounds.retain(|_, at| now - *at < ROUND_VALID);
+        rounds.extend(requests.map(|name| (name, now)));
+    }
+
+    /// Whether that was just noted for a request. Its periodic checks then wait, to leave the servers to the failover.
+    pub fn is_failing_over(&self, request: &str) -> bool {
+        let last = lock(&self.rounds).get(request).copied();
+        last.is_some_and(|at| at.elapsed() < ROUND_VALID)
     }
 
     /// Both workload clusters; none without a zone.

@@ -159,6 +159,9 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
         lock(&context.surveys).insert(name.clone(), (uid, survey));
     }
     let decision = decide(&seen, hub.now());
+    if let Some(StoppingOnSource | PromotingTarget | StartingOnTarget) = decision.status.state {
+        hub.note_failover(seen.members.iter().map(ResourceExt::name_any));
+    }
     if is_routine(&before, &decision) && seen.origin().mark().is_none() {
         hub.trust_cache();
     }

@@ -72,8 +72,9 @@ impl Needs {
         let resizes = told.is_some_and(|all| conditions::is_true(all, condition::RESIZE_PENDING));
         let is_routine = matches!(phase, Some(Protected | Degraded | FailingOver))
             && !(deleting || resizes || hub.failed_steps().is_some());
+        let is_busy = protection::is_moving(request) || hub.is_failing_over(&request.name_any());
         Self {
-            unwatched: !is_routine || (!protection::is_moving(request) && hub.is_due(UNWATCHED)),
+            unwatched: !is_routine || (!is_busy && hub.is_due(UNWATCHED)),
             added: settled && (added || joins) && !deleting,
             validating: !deleting && !rolled_back && matches!(phase, Some(Validating | Failed)),
             building: deleting || rolled_back || matches!(phase, Some(CreatingDRBD | Syncing)),
