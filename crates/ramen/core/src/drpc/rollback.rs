@@ -39,6 +39,11 @@ pub(super) fn decide<'a>(
         _ => report.remove(ROLLED_BACK),
     }
     if let Some(home) = home(&o.drpc).filter(|home| returns_first(o, home, report.now)) {
+        // Without the condition, it would report Relocated when it is back.
+        if spec.target() != home {
+            let message = "The relocation was rolled back because the DRPC is being deleted.";
+            report.set(ROLLED_BACK, true, "Deleting", message);
+        }
         let mut effective = relocating_to(o, home);
         effective.drpc.metadata.deletion_timestamp = None;
         return Cow::Owned(effective);

@@ -12,6 +12,11 @@ fn what_was_fixed_stays_fixed() {
 }
 
 #[test]
+fn what_was_fixed_in_ramen_stays_fixed() {
+    replay::<Ramen>("ramen/sim/schedules", |_| true);
+}
+
+#[test]
 fn the_schedule_of_a_mutation_passes_without_it() {
     replay::<SiteRecovery>("mutations", |name| !name.starts_with("ramen-"));
 }
