@@ -157,6 +157,7 @@ rules:
   - siterecovery.trilio.io
   resources:
   - drbdreplicationpolicies
+  - protectiongroups
   verbs:
   - create
 - apiGroups:

@@ -18,6 +18,10 @@ rules:
       - failoverrequests
       - testfailovers
     verbs: ["get", "list", "watch", "patch"]
+  # For the groups that it adopts from a site.
+  - apiGroups: ["siterecovery.trilio.io"]
+    resources: ["protectiongroups"]
+    verbs: ["create"]
   - apiGroups: ["siterecovery.trilio.io"]
     resources: ["replicationgroupstatuses", "rpoevents"]
     verbs: ["get", "list", "watch", "create", "patch", "delete"]

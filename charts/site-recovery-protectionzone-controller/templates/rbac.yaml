@@ -58,9 +58,9 @@ rules:
   - apiGroups: ["siterecovery.trilio.io"]
     resources: ["replicationgroupstatuses", "rpoevents"]
     verbs: ["get", "list", "watch", "create", "patch", "delete"]
-  # What else it does in a zone's namespace: the default policy.
+  # What else it does in a zone's namespace: the default policy. The manager creates the groups that it adopts.
   - apiGroups: ["siterecovery.trilio.io"]
-    resources: ["drbdreplicationpolicies"]
+    resources: ["drbdreplicationpolicies", "protectiongroups"]
     verbs: ["create"]
   - apiGroups: ["siterecovery.trilio.io"]
     resources:

@@ -4,6 +4,7 @@ mod cluster;
 mod command_line;
 pub mod exit;
 pub mod gather;
+mod install;
 mod output;
 pub mod pgctl;
 pub mod plan;

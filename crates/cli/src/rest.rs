@@ -1,5 +1,6 @@
 //! Requests to an API server, in JSON. Unlike `kube::Api`, they are compiled once and not for each kind.
 
+use farshore_common::object::{self, text};
 use futures::future::BoxFuture;
 use http::Method;
 use http::header::CONTENT_TYPE;
@@ -19,6 +20,29 @@ pub fn collection<K: Resource<DynamicType = ()>>(namespace: &str) -> String {
 /// The path of an object.
 pub fn path<K: Resource<DynamicType = ()>>(namespace: &str, name: &str) -> String {
     format!("{}/{name}", collection::<K>(namespace))
+}
+
+/// The path of the objects of a manifest's kind and namespace. The kind must have a regular plural.
+pub fn collection_of(manifest: &Value) -> String {
+    let (api_version, kind) = (
+        text(&manifest["apiVersion"]),
+        text(&manifest["kind"]).to_lowercase(),
+    );
+    let root = if api_version == "v1" { "api" } else { "apis" };
+    let scope = match object::namespace(manifest) {
+        "" => String::new(),
+        namespace => format!("/namespaces/{namespace}"),
+    };
+    let plural = match kind.strip_suffix('y') {
+        Some(stem) => format!("{stem}ies"),
+        None => kind + "s",
+    };
+    format!("/{root}/{api_version}{scope}/{plural}")
+}
+
+/// The path of a manifest's object.
+pub fn path_of(manifest: &Value) -> String {
+    format!("{}/{}", collection_of(manifest), object::name(manifest))
 }
 
 fn send<'a>(

@@ -305,6 +305,7 @@ spec:
           - siterecovery.trilio.io
           resources:
           - drbdreplicationpolicies
+          - protectiongroups
           verbs:
           - create
         - apiGroups:

@@ -1,5 +1,5 @@
-//! `pgctl`: disaster recovery from a terminal. It writes nothing but custom resources of the hub, so whatever it starts
-//! goes on without it.
+//! `pgctl`: disaster recovery from a terminal. Except for `recover`, it writes nothing but custom resources of the hub, so
+//! whatever it starts goes on without it.
 
 mod config;
 mod evacuate;
@@ -12,6 +12,7 @@ mod object;
 mod options;
 mod protect;
 mod protect_plan;
+mod recover;
 mod repair;
 mod session;
 mod status;
@@ -81,6 +82,8 @@ pgctl zone list
 pgctl zone create metro --primary east --dr west --wait
 pgctl zone take-over metro --wait
 pgctl zone delete metro --wait
+pgctl recover --from west --dry-run
+pgctl recover --from west.kubeconfig --context west
 pgctl config set-hub prod --context hub --zone metro
 pgctl config use-hub prod
 pgctl config delete-hub prod
@@ -96,6 +99,8 @@ enum Command {
     /// List, create, take over or delete zones
     #[command(subcommand, visible_alias = "deployment", alias = "zones")]
     Zone(zone::Verb),
+    /// Rebuild a lost hub from the sites that are left, on any cluster
+    Recover(recover::Recover),
     /// Save and select hubs
     #[command(subcommand)]
     Config(config::Verb),
@@ -195,6 +200,7 @@ async fn run(
             let hub = Hub::connect(globals).await?;
             verb.run(&hub).await.map_err(|error| hub.failed(error))
         }
+        Command::Recover(recover) => recover.run(&Hub::connect(globals).await?).await,
         Command::InZone(mut command) => {
             if let InZone::Protect(protect) = &mut command {
                 protect.take_namespace(&mut globals)?;

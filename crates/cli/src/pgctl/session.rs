@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::config;
 use super::options::{GlobalOptions, WaitOptions, program};
-use crate::cluster::Cluster;
+use crate::cluster::{Access, Cluster};
 use crate::exit::Exit;
 use crate::output::{self, Confirmation, Format};
 use crate::table::{cell, table};
@@ -47,6 +47,11 @@ impl Hub {
             globals,
             chosen,
         })
+    }
+
+    /// Where the hub's address and credential were found.
+    pub fn access(&self) -> Access {
+        self.chosen.access()
     }
 
     /// A command of ours that reaches the same hub and zone when it is pasted.

@@ -24,6 +24,9 @@ pub struct TakeOver {
     /// Name of the zone, as it was restored on this hub
     #[arg(value_parser = name)]
     name: String,
+    /// A cluster that is lost; it is taken over when it returns
+    #[arg(long, value_name = "CLUSTER", value_parser = name)]
+    without: Option<String>,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
@@ -34,7 +37,10 @@ impl TakeOver {
     pub async fn run(self, hub: &Hub) -> anyhow::Result<()> {
         let name = &self.name;
         let session = hub.session_in(&names::zone_namespace(name)).await?;
-        let claims = claims(&session).await?;
+        if let Some(lost) = &self.without {
+            session.peer_of(lost)?;
+        }
+        let claims = claims(&session, self.without.as_ref()).await?;
         if !claims
             .iter()
             .any(|(claim, _)| matches!(claim, Claim::Foreign { .. }))
@@ -45,12 +51,13 @@ impl TakeOver {
             );
         }
         let needed = HandOver::needed(name, claims.iter().map(|(claim, record)| (claim, record)));
-        let needed = needed.ok_or_else(|| {
+        let mut needed = needed.ok_or_else(|| {
             Exit::Refused.because(format!(
                 "the clusters are claimed by another zone than {name}, or by two different hubs. Run: {}",
                 hub.command("zone list -o wide")
             ))
         })?;
+        needed.without = self.without;
         let question = format!(
             "Take the clusters of zone {name} over from the hub whose namespace has the UID {}? That hub can no longer manage them. No VM is stopped.",
             needed.holder
@@ -78,11 +85,20 @@ impl TakeOver {
     }
 }
 
-async fn claims(session: &Session<'_>) -> anyhow::Result<Vec<(Claim, Record)>> {
+async fn claims(
+    session: &Session<'_>,
+    lost: Option<&String>,
+) -> anyhow::Result<Vec<(Claim, Record)>> {
     let path = |namespace: &str| format!("{}/{namespace}", rest::NAMESPACES);
     let own = rest::get(&session.hub.cluster.client, &path(&session.namespace)).await?;
     let mut claims = Vec::new();
-    for cluster in &session.zone.spec.clusters {
+    for cluster in session
+        .zone
+        .spec
+        .clusters
+        .iter()
+        .filter(|c| Some(&c.name) != lost)
+    {
         let read = async {
             let site = session.site(&cluster.name).await?;
             bounded(rest::get_opt(&site, &path(WORKLOAD_NAMESPACE))).await
@@ -90,7 +106,10 @@ async fn claims(session: &Session<'_>) -> anyhow::Result<Vec<(Claim, Record)>> {
         let found = read.await.map_err(|cause| {
             advise(
                 &unreadable(&cluster.name, &cause),
-                "A hand-over needs both clusters. Nothing was changed.",
+                &format!(
+                    "Nothing was changed. If that site is lost, add --without {}.",
+                    cluster.name
+                ),
             )
         })?;
         let all = found.unwrap_or_default()["metadata"]["annotations"].take();

@@ -70,21 +70,7 @@ pub fn manifests(account: &str) -> anyhow::Result<Vec<Value>> {
 /// Makes the account, or brings its rights up to this version's.
 pub async fn grant(admin: &Cluster, account: &str) -> anyhow::Result<()> {
     for manifest in manifests(account)? {
-        let (api_version, kind) = (
-            object::text(&manifest["apiVersion"]),
-            object::text(&manifest["kind"]),
-        );
-        let root = if api_version == "v1" { "api" } else { "apis" };
-        let scope = match object::namespace(&manifest) {
-            "" => String::new(),
-            namespace => format!("/namespaces/{namespace}"),
-        };
-        // Every kind among them has a regular plural.
-        let path = format!(
-            "/{root}/{api_version}{scope}/{}s/{}?fieldManager=tsrctl&force=true",
-            kind.to_lowercase(),
-            object::name(&manifest)
-        );
+        let path = rest::path_of(&manifest) + "?fieldManager=tsrctl&force=true";
         let applied = rest::apply(&admin.client, &path, &manifest).await;
         applied.map_err(|e| admin.failed(e))?;
     }

@@ -1,19 +1,18 @@
 //! `zone-credential create`.
 
-use farshore_api::meta::labels;
 use farshore_common::words;
-use k8s_openapi::ByteString;
 
 use serde_json::json;
 
 use super::account::{self, CredentialRequest};
 use super::kubeconfig;
+use super::recovery::Credential;
 use super::source::Source;
-use super::store::{CLUSTER, CLUSTER_UID, Slot, Store, ZoneOptions};
+use super::store::{Slot, Store, ZoneOptions};
 use crate::cluster::{Access, Cluster, name};
 use crate::exit::Exit;
 use crate::output::Format;
-use crate::rest;
+use crate::{install, rest};
 
 #[derive(clap::Args)]
 pub struct Create {
@@ -82,7 +81,7 @@ impl Create {
         if let Some(proxy) = &self.proxy_url {
             endpoint["proxy-url"] = json!(proxy);
         }
-        make_namespace(hub, namespace).await?;
+        install::namespace(hub, namespace).await?;
         let request = CredentialRequest {
             cluster,
             uid: &uid,
@@ -91,14 +90,14 @@ impl Create {
             lifetime: self.token_ttl,
         };
         let new = request.issue(&admin).await?;
-        let secret = json!({
-            "apiVersion": "v1", "kind": "Secret",
-            "metadata": {
-                "name": name,
-                "labels": { labels::ZONE: self.options.zone, CLUSTER: cluster },
-                "annotations": { CLUSTER_UID: uid },
-            },
-            "data": { &slot.key: ByteString(new.0.clone()) }});
+        let credential = Credential {
+            zone: &self.options.zone,
+            cluster,
+            uid: &uid,
+            secret: name,
+            key: &slot.key,
+        };
+        let secret = credential.manifest(&new);
         if let Err(error) = rest::create(&hub.client, &store.secrets, &secret).await {
             return Err(account::not_stored(error, hub, &admin, &new).await);
         }
@@ -132,15 +131,5 @@ impl Create {
             return Ok(());
         };
         Err(Exit::Refused.because(why))
-    }
-}
-
-async fn make_namespace(hub: &Cluster, name: &str) -> kube::Result<()> {
-    let namespace =
-        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } });
-    match rest::create(&hub.client, rest::NAMESPACES, &namespace).await {
-        // Who may not make namespaces may have been given this one.
-        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 409) => Ok(()),
-        made => made.map(drop),
     }
 }

@@ -6,6 +6,7 @@ mod delete;
 mod inspect;
 mod kubeconfig;
 mod probe;
+mod recovery;
 mod rotate;
 mod source;
 mod store;
@@ -14,6 +15,8 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
+pub(crate) use self::probe::identity;
+pub(crate) use self::recovery::{Credential, store_credential};
 use crate::cluster::Access;
 use crate::output::{self, Format};
 use crate::{command_line, exit};

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use farshore_api::meta::{KUBECONFIG_KEY, WORKLOAD_NAMESPACE, annotations};
+use farshore_api::zone_settings::gates::HUB_ON_SITE;
 use farshore_api::{ProtectionZone, names};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Client, ResourceExt};
@@ -29,6 +30,9 @@ pub struct ZoneOptions {
     /// Namespace of the zone on the hub [default: dr-ZONE]
     #[arg(short, long, value_parser = name)]
     namespace: Option<String>,
+    /// Accept a hub that is one of the zone's clusters, before the zone exists
+    #[arg(long)]
+    hub_on_site: bool,
 }
 
 pub struct Store {
@@ -38,6 +42,8 @@ pub struct Store {
     pub secrets: String,
     pub zone: Option<ProtectionZone>,
     labelled: Vec<Secret>,
+    /// Whether the hub may be one of the zone's clusters.
+    hub_on_site: bool,
 }
 
 /// Where the credential of one cluster belongs, and what is there.
@@ -101,7 +107,10 @@ impl ZoneOptions {
                 other.name_any()
             )));
         }
-        if zone.is_none() && is_claimed(hub).await {
+        let has_gate =
+            |zone: &ProtectionZone| zone.spec.feature_gates.get(HUB_ON_SITE) == Some(&true);
+        let hub_on_site = self.hub_on_site || zone.as_ref().is_some_and(has_gate);
+        if zone.is_none() && !hub_on_site && is_claimed(hub).await {
             anyhow::bail!(
                 "{} is a workload cluster, not the hub. Select the hub with --context",
                 hub.server()
@@ -116,6 +125,7 @@ impl ZoneOptions {
             secrets,
             zone,
             labelled,
+            hub_on_site,
         })
     }
 }
@@ -239,7 +249,8 @@ impl Store {
             .await
             .map_err(|e| source.failed(e))?;
         // Who administers one zone may not be allowed to ask the hub who it is.
-        let known = if self.uid(cluster) != Some(&uid)
+        let known = if !self.hub_on_site
+            && self.uid(cluster) != Some(&uid)
             && probe::identity(hub).await.is_ok_and(|hub| hub == uid)
         {
             Err(Exit::Refused.because(format!(

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
 
 mod helm;
+mod lost_hub;
 mod quickstart;
 mod ramen;
 mod reader;

@@ -99,10 +99,27 @@ pub struct Amounts {
 pub mod annotations {
     /// On a ProtectionRequest in a server-side dry run: the webhook also validates the VM, as the manager would.
     pub const VALIDATE: &str = "siterecovery.trilio.io/validate";
-    /// On a ProtectionZone: `<namespace UID>/<epoch>` of the claim that this hub may take over.
+    /// On a ProtectionZone: `<namespace UID>/<epoch>` of the claim that this hub may take over. With `/<cluster>` appended,
+    /// the hand-over does not wait for that cluster.
     pub const TAKE_OVER: &str = "siterecovery.trilio.io/take-over";
     /// On the product's namespace of a workload cluster: rises with each new holder. A claim of release 0.1.0 has none.
     pub const CLAIM_EPOCH: &str = "siterecovery.trilio.io/claim-epoch";
     /// On that namespace: a `replicationNetwork.cidr` that release 0.1.0 stored without effect. Remove it to use the network.
     pub const INACTIVE_NETWORK: &str = "siterecovery.trilio.io/inactive-replication-network";
+    /// On that namespace: `true` once the cluster has hosted the zone's hub. Its mirrors are then in that namespace.
+    pub const HOSTED_HUB: &str = "siterecovery.trilio.io/hosted-hub";
+    /// On that namespace, a DRBDResource and a mirror: what else is needed to rebuild the hub's object, as JSON.
+    pub const HUB_COPY: &str = "siterecovery.trilio.io/hub-copy";
+    /// On the hub's ProtectionGroup: `<cluster>/<namespace>/<generation>` of the group on a site that it follows.
+    pub const ADOPTED_FROM: &str = "siterecovery.trilio.io/adopted-from";
+    /// On a ProtectionGroup that was created on a site: `Adopted`, or why the hub has not adopted it.
+    pub const ADOPTION: &str = "siterecovery.trilio.io/adoption";
+}
+
+/// Feature gates that have come since release 0.1.0.
+pub mod gates {
+    /// One of the zone's clusters may be the hub.
+    pub const HUB_ON_SITE: &str = "HubOnSite";
+    /// The hub adopts ProtectionGroups that are created on the active cluster.
+    pub const ADOPT_SITE_GROUPS: &str = "AdoptSiteGroups";
 }

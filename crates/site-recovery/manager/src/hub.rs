@@ -15,8 +15,8 @@ use farshore_runtime::reconcile::ReconcileError;
 use farshore_runtime::{Process, ProcessError};
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, labels, managers};
 use farshore_site_recovery_api::zone::ZoneCluster;
-use farshore_site_recovery_api::{GROUP, ProtectionZone};
-use farshore_site_recovery_core::zone::hand_over::Record;
+use farshore_site_recovery_api::{GROUP, ProtectionGroup, ProtectionZone};
+use farshore_site_recovery_core::zone::hand_over::{Record, Successor};
 use farshore_site_recovery_core::zone::{self, Claim, READ_TIMEOUT};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Namespace;
@@ -52,6 +52,8 @@ pub struct Hub {
     own_uid: Arc<OnceCell<String>>,
     /// The zone's identity, once a cluster or a hand-over has established it.
     identity: Arc<OnceCell<String>>,
+    /// By cluster: the claim as it was last read. It still counts while that cluster is unreachable.
+    claims: Arc<Mutex<BTreeMap<String, (Claim, Record)>>>,
     nodes: Arc<Mutex<Nodes>>,
     /// By ProtectionRequest: the last round of a failover that stops or starts its VM.
     rounds: Arc<Mutex<BTreeMap<String, Instant>>>,
@@ -119,6 +121,7 @@ impl Hub {
             namespace,
             own_uid: Arc::default(),
             identity: Arc::default(),
+            claims: Arc::default(),
             nodes: Arc::default(),
             rounds: Arc::default(),
         })
@@ -178,7 +181,11 @@ impl Hub {
             Seen::Unknown(cause) => return Err(cause),
         };
         let own = self.own_uid().await.map_err(|error| error.0)?;
-        let refusal = match zone::claim(found.annotations(), false, own) {
+        let claim = zone::claim(found.annotations(), false, own);
+        let record = Record::of(found.annotations());
+        let recorded = record.identity.clone();
+        lock(&self.claims).insert(client.name.clone(), (claim.clone(), record));
+        let refusal = match claim {
             Claim::Free | Claim::Terminating => return Ok(()),
             Claim::Foreign {
                 zone,
@@ -187,7 +194,6 @@ impl Hub {
                 "it is claimed by ProtectionZone {zone} in another namespace (UID {namespace_uid}), so this hub sends it no request"
             ),
             Claim::Held => {
-                let recorded = Record::of(found.annotations()).identity;
                 let recorded = recorded.as_deref().unwrap_or(own);
                 let used = self.identity.get_or_init(async || recorded.into()).await;
                 if used == recorded {
@@ -199,6 +205,36 @@ impl Hub {
             }
         };
         Err(Cause::new(CauseKind::Forbidden, refusal))
+    }
+
+    /// Makes every request to a cluster fail if another hub has taken the zone over on either cluster.
+    fn unless_replaced(&self, client: ClusterClient) -> ClusterClient {
+        let claims = lock(&self.claims);
+        let epochs = claims.values().map(|(claim, record)| (claim, record.epoch));
+        match Successor::among(&self.zone, epochs) {
+            None => client,
+            Some(Successor { holder, epoch, .. }) => client.refusing(Cause::new(
+                CauseKind::Forbidden,
+                format!(
+                    "the zone is claimed by the hub whose namespace has the UID {holder}, at hub epoch {epoch}, so this hub sends it no request"
+                ),
+            )),
+        }
+    }
+
+    /// The namespace of the mirrors on a cluster that [`Self::cluster`] has returned.
+    pub fn mirror_namespace(&self, cluster: &str) -> String {
+        let claims = lock(&self.claims);
+        let record = claims.get(cluster).map(|(_, record)| record);
+        record.map_or_else(
+            || self.namespace.clone(),
+            |r| r.mirror_namespace(&self.zone),
+        )
+    }
+
+    /// The mirrors on such a cluster.
+    pub fn mirrors(&self, cluster: &ClusterClient) -> Objects<ProtectionGroup> {
+        cluster.objects(&self.mirror_namespace(&cluster.name))
     }
 
     /// The zone. Its counts change with every VM, and wake no reader.
@@ -226,7 +262,7 @@ impl Hub {
     pub async fn cluster(&self, zone: &ProtectionZone, cluster: &ZoneCluster) -> ClusterClient {
         let client = self.cluster_to_read(zone, cluster).await;
         match self.check_claim(&client).await {
-            Ok(()) => client,
+            Ok(()) => self.unless_replaced(client),
             Err(cause) => client.refusing(cause),
         }
     }
@@ -297,8 +333,9 @@ impl Hub {
                 .map(|cluster| self.cluster(zone, cluster)),
         )
         .await;
+        // The cluster that was read first is judged again, with the claim of the second.
         all.into_iter()
-            .map(|cluster| (cluster.name.clone(), cluster))
+            .map(|cluster| (cluster.name.clone(), self.unless_replaced(cluster)))
             .collect()
     }
 }

@@ -14,6 +14,7 @@ mod needs;
 mod policy;
 mod protection;
 mod reads;
+mod site_groups;
 mod test_failover;
 
 use farshore_runtime::{Process, ProcessError, beside, frame, leader};
@@ -41,6 +42,7 @@ async fn body(process: Process) -> Result<(), ProcessError> {
             failover::controller,
             test_failover::controller,
             monitor::controller,
+            site_groups::controller,
         ];
         frame::run(&hub, all.map(|controller| controller(&hub)).into()).await;
         Ok(())

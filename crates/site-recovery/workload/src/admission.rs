@@ -7,11 +7,12 @@ use farshore_common::{Seen, object};
 use farshore_runtime::frame::{Frame, Own};
 use farshore_runtime::webhook::{CERT_DIR, FACT_LIMIT, Webhooks};
 use farshore_site_recovery_api::protection_group::DesiredState;
-use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, names};
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
 use farshore_site_recovery_core::admission::{
     Asked, Change, OwnIdentities, Requester, Subjects, Verdict, claim, deletion, drbd_resource,
     migration, snapshot, virtual_machine,
 };
+use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::vm;
 use kube::CustomResourceExt;
@@ -100,9 +101,9 @@ impl Look {
             (lists && mirror.spec.desired_state == DesiredState::Stopped)
                 .then_some(mirror.metadata.name?)
         };
-        let mirrors = self.frame.own(&names::zone_namespace(&resource.spec.zone));
+        let mirrors = self.frame.own("");
         mirrors
-            .look_some("", stopped)
+            .look_some(&mirror_selector(), stopped)
             .await
             .present()?
             .first()

@@ -79,12 +79,12 @@ pub async fn take(
     .await
 }
 
-/// Writes our claim with a record, if the claim and its record are still as they were seen.
+/// Writes a holder with its record, if the claim and its record are still as `owner` has seen them.
 pub async fn replace(
     client: &ClusterClient,
     owner: &Owner<'_>,
     seen: (&Claim, &Record),
-    record: &Record,
+    (holder, record): (&Owner<'_>, &Record),
 ) -> Result<()> {
     let namespaces = client.objects::<Namespace>("");
     retry_on_conflict(|| async {
@@ -97,7 +97,7 @@ pub async fn replace(
                 client.name
             )));
         }
-        let patch = json!({"metadata": {"annotations": owner.annotations(record)}});
+        let patch = json!({"metadata": {"annotations": holder.annotations(record)}});
         namespaces.patch(&mut live.metadata, patch).await
     })
     .await

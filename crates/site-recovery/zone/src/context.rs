@@ -58,6 +58,7 @@ fn watch(cluster: Option<&str>, read: &Collection) -> Option<Watch> {
         (_, "CustomResourceDefinition") => Some(cache.labels(crds::selector()).without(&["/spec"])),
         (None, "ProtectionZone") => Some(Watch::cache(read.everywhere())),
         (None, "ProtectionRequest") => Some(cache.without(&["/status/conditions"])),
+        (None, "DRBDReplicationPolicy") => Some(cache.without(&["/status"])),
         (None, "Secret") => Some(metadata),
         (Some(_), "Namespace") => {
             Some(metadata.fields(format!("metadata.name={WORKLOAD_NAMESPACE}")))

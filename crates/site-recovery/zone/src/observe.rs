@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::object;
 use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::zone_settings::ZoneSettings;
-use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
+use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone};
 use farshore_site_recovery_core::zone::{Claim, Observed, protected_vms};
 use futures::future::try_join_all;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
+use serde_json::Value;
 
 use crate::context::Zones;
 use crate::{Result, probe};
@@ -35,6 +37,12 @@ impl Zones {
         observed.hub_uid = self.namespace_uid("kube-system").await?;
         let settings = self.own::<ZoneSettings>(&namespace).unwatched();
         observed.settings = settings.require(&name).await?.spec;
+        observed.controller = self.state.values.of_controller.clone();
+        let spec =
+            |mut policy: Value| Some((object::name(&policy).to_owned(), policy["spec"].take()));
+        let policies = self.cached().own::<DRBDReplicationPolicy>(&namespace);
+        let policies = policies.wake_on(&["/spec"]).fields(&["/spec"]);
+        observed.policies = BTreeMap::from_iter(policies.filter_map_if_served("", spec).await?);
         let count = |request: ProtectionRequest| {
             let volumes = request.status.iter().flat_map(|s| &s.volumes);
             let ports = Vec::from_iter(volumes.map(|volume| volume.port));

@@ -32,9 +32,6 @@ const SITE_LIMIT: Duration = Duration::from_secs(180);
 /// Shortest time between two looks at a zone that is ready.
 const PACE: Duration = Duration::from_secs(2);
 
-/// Whether stacks get admission webhooks: `true`, or not.
-const WEBHOOKS: &str = "WEBHOOKS";
-
 /// Nothing waits for a zone that is ready, and its VMs may come by the hundred.
 pub fn pace(zone: &ProtectionZone) -> Pace {
     let ready = zone
@@ -147,6 +144,11 @@ impl Zones {
                             .map(|()| Claim::Free)
                             .map_err(|error| error.to_string());
                         outcomes.claims.insert(name.clone(), result);
+                    }
+                }
+                Step::Yield(name) => {
+                    if let Err(error) = hand_over::yield_to_successor(seen, name).await {
+                        tracing::warn!(cluster = name, %error, "cannot leave the claim to the newer hub; retrying");
                     }
                 }
                 Step::ApplyCrds(_) | Step::Certify(_) | Step::Deploy(_) | Step::CreatePolicy => {}
@@ -322,11 +324,7 @@ impl Zones {
             .or_else(|| known.map(|(webhooks, ..)| webhooks.bundle.clone()))
             .unwrap_or_else(|| wanted::NO_BUNDLE.to_owned());
         let webhooks = Webhooks {
-            enabled: self
-                .process()
-                .env
-                .get(WEBHOOKS)
-                .is_some_and(|v| v == "true"),
+            enabled: self.state.values.has_webhooks(),
             bundle,
             trusts: match cluster {
                 Some(cluster) => cluster.user.clone(),

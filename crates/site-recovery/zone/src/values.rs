@@ -8,6 +8,8 @@ use serde_json::{Map, Value, json};
 
 /// Holds [`StackValues`] as YAML.
 const VARIABLE: &str = "STACK_VALUES";
+/// Whether stacks get admission webhooks: `true`, or not.
+const WEBHOOKS: &str = "WEBHOOKS";
 
 /// The values of these names of the controller's chart.
 #[derive(Default, Deserialize)]
@@ -17,6 +19,9 @@ pub struct StackValues {
     image_pull_secrets: Vec<Value>,
     manager: Map<String, Value>,
     workload: Map<String, Value>,
+    /// Values with which the controller's chart installs the same again.
+    #[serde(skip)]
+    pub of_controller: Value,
 }
 
 #[derive(Deserialize)]
@@ -30,12 +35,22 @@ struct Images {
 impl StackValues {
     /// Reads the environment. Without the variable, the charts' defaults hold.
     pub fn read(process: &Process) -> Result<Self, ProcessError> {
-        serde_saphyr::from_str(process.optional(VARIABLE).unwrap_or("{}")).map_err(|error| {
+        let text = process.optional(VARIABLE).unwrap_or("{}");
+        let unreadable = |error: serde_saphyr::Error| {
             ProcessError::new(format!(
                 "{} does not start: {VARIABLE} cannot be read; correct the values image, imagePullSecrets, manager and workload of its chart: {error}",
                 process.name
             ))
-        })
+        };
+        let mut values: Self = serde_saphyr::from_str(text).map_err(unreadable)?;
+        values.of_controller = serde_saphyr::from_str(text).map_err(unreadable)?;
+        values.of_controller["webhooks"] = json!(process.optional(WEBHOOKS) == Some("true"));
+        Ok(values)
+    }
+
+    /// Whether the stacks get admission webhooks.
+    pub fn has_webhooks(&self) -> bool {
+        self.of_controller["webhooks"] == true
     }
 
     /// Values of the manager's chart. `own` are those that the controller decides, and go over all others.

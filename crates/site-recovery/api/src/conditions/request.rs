@@ -20,6 +20,8 @@ pub const RESIZE_PENDING: &str = "ResizePending";
 pub const DEPENDENCIES_MISSING: &str = "DependenciesMissing";
 /// There while the request is being deleted: False, with what its removal waits for.
 pub const UNPROTECTED: &str = "Unprotected";
+/// There while a restored request has seen the replica of one cluster only: Unknown, `ClusterUnreachable`.
+pub const ADOPTED: &str = "Adopted";
 
 pub const VM_NOT_FOUND: &str = "VMNotFound";
 pub const VM_ALREADY_PROTECTED: &str = "VMAlreadyProtected";

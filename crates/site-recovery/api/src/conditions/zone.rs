@@ -57,3 +57,6 @@ pub const SETTINGS_VALID: &str = "SettingsValid";
 pub const UNKNOWN_CLUSTER: &str = "UnknownCluster";
 /// Reason of a zone that cannot be deleted, because its agents still serve replicas.
 pub const REPLICAS_EXIST: &str = "ReplicasExist";
+/// Only while it is False: one of the zone's clusters hosts the hub.
+pub const HUB_INDEPENDENT: &str = "HubIndependent";
+pub const HUB_ON_SITE: &str = "HubOnSite";

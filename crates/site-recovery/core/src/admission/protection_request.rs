@@ -112,8 +112,8 @@ fn only_request(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
 /// PR-6. The VM is looked at again before anything is done to it.
 fn few_disks(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
     let vm = new.vm();
-    let what = format!("VirtualMachine {vm} (cluster {})", new.spec.source_cluster);
-    let Some(machine) = known(&facts.vm, &what)? else {
+    // A request that is restored after the loss of its site must be accepted.
+    let Some(machine) = facts.vm.present() else {
         return Ok(());
     };
     let all = disks::unprotected_volumes(machine);
@@ -135,6 +135,13 @@ fn creation_warnings(new: &ProtectionRequest, facts: &Facts) -> Vec<String> {
         let VmRef { namespace, name } = new.vm();
         warnings.push(format!(
             "VirtualMachine {namespace}/{name} does not exist on cluster {}: validation fails until it does",
+            new.spec.source_cluster
+        ));
+    }
+    if let Some(why) = facts.vm.unknown() {
+        warnings.push(format!(
+            "cannot read VirtualMachine {} on cluster {} ({why}): a new protection waits until it can",
+            new.vm(),
             new.spec.source_cluster
         ));
     }

@@ -14,12 +14,18 @@
 use farshore_common::{Seen, words};
 use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::zone::{Distribution, ZoneCluster};
+use farshore_site_recovery_api::zone_settings::gates::{ADOPT_SITE_GROUPS, HUB_ON_SITE};
 
 use super::{Asked, Change, Denial, Verdict, fixed, known, name, namespace};
 use crate::zone::network::Cidr;
 
 /// Gates that the product asks for.
-const GATES: [&str; 2] = ["CustomReplicationPolicy", "ReplicationProtocolA"];
+const GATES: [&str; 4] = [
+    ADOPT_SITE_GROUPS,
+    "CustomReplicationPolicy",
+    HUB_ON_SITE,
+    "ReplicationProtocolA",
+];
 
 /// What the answers depend on: for a deletion and a changed replication network.
 #[derive(Clone, Debug)]
@@ -98,7 +104,7 @@ fn gates(old: Option<&ProtectionZone>, new: &ProtectionZone) -> Result<(), Denia
             &format!("spec.featureGates.{gate}"),
             format!(
                 "spec.featureGates: there is no feature gate \"{gate}\"; there are {}",
-                GATES.join(" and ")
+                GATES.join(", ")
             ),
         )),
     }

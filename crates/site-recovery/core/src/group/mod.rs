@@ -2,3 +2,20 @@
 
 pub mod hub;
 pub mod local;
+pub mod on_site;
+
+use farshore_site_recovery_api::ProtectionGroup;
+use farshore_site_recovery_api::meta::labels::MIRROR;
+
+/// Whether a group is a mirror of one on the hub.
+pub fn is_mirror(group: &ProtectionGroup) -> bool {
+    let labels = group.metadata.labels.as_ref();
+    labels
+        .and_then(|all| all.get(MIRROR))
+        .is_some_and(|value| value == "true")
+}
+
+/// The label selector of mirrors.
+pub fn mirror_selector() -> String {
+    format!("{MIRROR}=true")
+}

@@ -1,8 +1,10 @@
 //! A request that comes back from a backup or from Git has a new UID and no status. It takes over the pair that its
 //! predecessor left, from what the sites record. Neither the VM nor a role is touched.
+//!
+//! One site is enough if its replica is complete: the other may be lost, and the VM must be able to fail over.
 
 use farshore_common::Note;
-use farshore_common::conditions::Truth;
+use farshore_common::conditions::{self, Truth};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::Role;
@@ -12,7 +14,7 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::json;
 
 use super::context::{RequestContext, not_protected};
-use super::{Decision, Side, Step, backing, disks, volumes};
+use super::{Decision, Side, Step, backing, disks, is_half_adopted, volumes};
 use crate::drbd::node::was_up_to_date;
 
 /// Choices that discard data. Each was made for a situation that the backup has outlived.
@@ -27,6 +29,17 @@ fn label<'a>(resource: &'a DRBDResource, key: &str) -> Option<&'a str> {
     Some(resource.metadata.labels.as_ref()?.get(key)?.as_str())
 }
 
+/// The DRBDResources that a request of this name has left.
+fn left(ctx: &RequestContext) -> Vec<DRBDResource> {
+    let found = [ctx.s, ctx.t].map(|side| side.resource.present());
+    let found = found.into_iter().flatten();
+    found
+        .filter(|r| r.metadata.deletion_timestamp.is_none())
+        .filter(|r| label(r, labels::PROTECTION_REQUEST) == Some(ctx.request))
+        .cloned()
+        .collect()
+}
+
 /// Returns whether the request was decided here. If not, it is validated as a new one.
 pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> bool {
     let held = ctx
@@ -34,19 +47,20 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> bool {
         .others
         .iter()
         .any(|other| other.all_volumes().next().is_some());
-    if ctx.unknown().is_some() || held || !decision.status.volumes.is_empty() {
+    let is_lost = |side: &Side| side.resource.unknown().is_some();
+    let (lost, read) = match (is_lost(ctx.s), is_lost(ctx.t)) {
+        (true, false) => (Some(ctx.source), vec![ctx.t]),
+        (false, true) => (Some(ctx.target), vec![ctx.s]),
+        _ => (None, vec![ctx.s, ctx.t]),
+    };
+    let is_unknown = read.iter().any(|side| side.unknown().is_some());
+    if is_unknown || held || !decision.status.volumes.is_empty() {
         return false;
     }
-    let left = |side: &'_ Side| {
-        let resource = side
-            .resource
-            .present()
-            .filter(|r| r.metadata.deletion_timestamp.is_none());
-        resource
-            .filter(|r| label(r, labels::PROTECTION_REQUEST) == Some(ctx.request))
-            .cloned()
-    };
-    let pair: Vec<DRBDResource> = [ctx.s, ctx.t].into_iter().filter_map(left).collect();
+    let pair = left(ctx);
+    if lost.is_some() && !pair.iter().all(was_up_to_date) {
+        return false;
+    }
     let Some(newest) = pair
         .iter()
         .max_by_key(|r| (r.spec.role_epoch, r.spec.role == Role::Primary))
@@ -61,7 +75,12 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> bool {
     let volume =
         |v: &DRBDVolumeSpec| volumes::protected(&v.name, &v.pvc_name, v.size_bytes, v.port);
     let replicated: Vec<_> = spec.volumes.iter().map(volume).collect();
-    let machine = ctx.side(holder).vm.present();
+    // A standby that has been in sync shows as much: the first sync begins when the VM has left its own disks.
+    let witness = match lost == Some(holder) {
+        true => spec.cluster.as_str(),
+        false => holder,
+    };
+    let machine = ctx.side(witness).vm.present();
     let in_use = machine.is_some_and(|vm| {
         disks::owner(vm) == Some(&ctx.owner()) && disks::is_swapped(vm, &replicated)
     });
@@ -69,7 +88,7 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> bool {
     let unfinished = pair
         .iter()
         .all(|r| r.spec.initial_source == (r.spec.cluster == ctx.source));
-    let resumed = unfinished && holder == ctx.source;
+    let resumed = unfinished && holder == ctx.source && lost.is_none();
     if !in_use && !resumed {
         return false;
     }
@@ -139,8 +158,34 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> bool {
         reason,
         &message,
     );
+    if let Some(lost) = lost {
+        let message = format!(
+            "The replica on {lost} has not been seen. Until then, only an unplanned failover promotes a disk."
+        );
+        let reason = condition::CLUSTER_UNREACHABLE;
+        ctx.set(
+            decision,
+            condition::ADOPTED,
+            Truth::Unknown,
+            reason,
+            message,
+        );
+    }
     decision.notes.push(Note::normal("Adopted", message));
     true
+}
+
+/// Adopts what is on a cluster that was lost, when it returns. Its claims come first: the DRBDResource's label, which the
+/// other steps replace, is what they are recognized by.
+pub(super) fn complete(ctx: &RequestContext, decision: &mut Decision) {
+    if !is_half_adopted(&ctx.seen.request) || ctx.unknown().is_some() {
+        return;
+    }
+    let steps = relabel(ctx, &left(ctx));
+    if steps.is_empty() {
+        conditions::remove(&mut decision.status.conditions, condition::ADOPTED);
+    }
+    decision.steps.extend(steps);
 }
 
 /// Makes the claims that were created for the predecessor this request's. Those with an owner go with it anyway.

@@ -11,7 +11,7 @@ use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, VmRef, n
 use jiff::Timestamp;
 
 use super::Step;
-use super::{Decision, Observed, SETTLED, Side, WAITING, policy, zone_refusal};
+use super::{Decision, Observed, SETTLED, Side, WAITING, is_half_adopted, policy, zone_refusal};
 use crate::run_state::{self, Guest};
 use crate::{message, refs, vm};
 use serde_json::Value;
@@ -180,6 +180,14 @@ impl<'a> RequestContext<'a> {
     pub fn unknown(&self) -> Option<(&'a str, &'a Cause)> {
         let source = self.s.unknown().map(|why| (self.source, why));
         source.or_else(|| self.t.unknown().map(|why| (self.target, why)))
+    }
+
+    /// Whether the request has adopted one cluster's replica, and the other has not been read since.
+    pub fn knows_one_side_only(&self) -> bool {
+        let is_unread = [self.s, self.t]
+            .iter()
+            .any(|s| s.resource.unknown().is_some());
+        is_unread && is_half_adopted(&self.seen.request)
     }
 
     /// Whether an unplanned failover answers for this epoch.

@@ -357,7 +357,10 @@ fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decisio
         ProtectionPhase::Protected
         | ProtectionPhase::Degraded
         | ProtectionPhase::FailingOver
-        | ProtectionPhase::Unprotecting => settled::decide(ctx, decision),
+        | ProtectionPhase::Unprotecting => {
+            adopt::complete(ctx, decision);
+            settled::decide(ctx, decision);
+        }
     }
 }
 
@@ -365,6 +368,12 @@ fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decisio
 pub fn is_rolled_back(request: &ProtectionRequest) -> bool {
     let status = request.status.as_ref();
     status.is_some_and(|s| conditions::is_true(&s.conditions, condition::ROLLED_BACK))
+}
+
+/// Whether the request has adopted the replica of one cluster, and not yet that of the other.
+pub fn is_half_adopted(request: &ProtectionRequest) -> bool {
+    let status = request.status.as_ref();
+    status.is_some_and(|s| conditions::get(&s.conditions, condition::ADOPTED).is_some())
 }
 
 /// Whether the pair changes roles, or is to: a failover waits for each look at the request then.

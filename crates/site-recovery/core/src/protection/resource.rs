@@ -6,6 +6,7 @@ use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceSpec, DRBDVolumeSpec};
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
+use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
 use farshore_site_recovery_api::{DRBDResource, LocalRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
@@ -13,6 +14,7 @@ use serde_json::{Value, json};
 use super::context::{RequestContext, Which};
 use super::{Step, backing, health, join_checks, policy, roles};
 use crate::drbd::options::{Options, VolumeOptions};
+use crate::hub_copy;
 use crate::placement::Constraints;
 
 /// A new DRBDResource for one side of a pair. `None` while the storage class is not known.
@@ -81,6 +83,7 @@ pub(crate) fn new(
     let notes = [
         (annotations::NODE_CONSTRAINTS, constraints(ctx, side)),
         (annotations::OPTIONS, options.annotation()),
+        (HUB_COPY, hub_copy::of_request(&ctx.seen.request)),
     ];
     let notes = notes
         .into_iter()
@@ -201,7 +204,9 @@ pub(crate) fn changes(
         }
         // A node that has started anew asks whether its role still holds. It does while the request says so.
         let asked = live.status.as_ref().and_then(|s| s.role_asked_at.clone());
-        if asked.is_some() && role_holds(live, cluster == ctx.source, epoch) {
+        // A hub that has seen one side only does not know whether the other was promoted since.
+        let is_informed = declared || !ctx.knows_one_side_only();
+        if asked.is_some() && is_informed && role_holds(live, cluster == ctx.source, epoch) {
             spec.role_confirmed_for = asked;
         }
         if let Some(local) = peer.resource.present().and_then(|p| p.spec.local.clone()) {
@@ -226,6 +231,7 @@ pub(crate) fn changes(
             (annotations::FORCE_PRIMARY, forced),
             (annotations::RESOLVE_SPLIT_BRAIN, ctx.keeps()),
             (annotations::OPTIONS, options.annotation()),
+            (HUB_COPY, hub_copy::of_request(&ctx.seen.request)),
         ];
         // Until a node is bound, a change of the VM can make one eligible. Afterwards other VMs' anti-affinity is checked
         // against it; without the pinned host name, it is the same before and after a failover.

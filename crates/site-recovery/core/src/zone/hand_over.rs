@@ -6,13 +6,16 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use farshore_site_recovery_api::meta::annotations::ZONE_IDENTITY;
+use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::zone_settings::annotations::{
-    CLAIM_EPOCH, INACTIVE_NETWORK, TAKE_OVER,
+    CLAIM_EPOCH, HOSTED_HUB, HUB_COPY, INACTIVE_NETWORK, TAKE_OVER,
 };
 use serde_json::{Value, json};
 
 use super::{Claim, Cluster, Observed};
+use crate::hub_copy::ZoneCopy;
 
 /// Annotations of the product's namespace on a workload cluster, beside the two that name the holder.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,6 +26,10 @@ pub struct Record {
     pub identity: Option<String>,
     /// The replication network that release 0.1.0 stored without effect.
     pub inactive_network: Option<String>,
+    /// Whether the cluster hosts the hub, or has: a hub that was replaced may still have its groups there.
+    pub hosted_hub: bool,
+    /// A [`ZoneCopy`].
+    pub hub_copy: Option<String>,
 }
 
 impl Record {
@@ -33,6 +40,16 @@ impl Record {
             epoch: value(CLAIM_EPOCH).and_then(|n| n.parse().ok()).unwrap_or(0),
             identity: value(ZONE_IDENTITY),
             inactive_network: value(INACTIVE_NETWORK),
+            hosted_hub: value(HOSTED_HUB).is_some(),
+            hub_copy: value(HUB_COPY),
+        }
+    }
+
+    /// The namespace of the cluster's mirrors. On a hub, the zone's own namespace has the groups of the same names.
+    pub fn mirror_namespace(&self, zone: &str) -> String {
+        match self.hosted_hub {
+            true => WORKLOAD_NAMESPACE.into(),
+            false => names::zone_namespace(zone),
         }
     }
 
@@ -42,6 +59,8 @@ impl Record {
             CLAIM_EPOCH: (self.epoch > 0).then(|| self.epoch.to_string()),
             ZONE_IDENTITY: self.identity,
             INACTIVE_NETWORK: self.inactive_network,
+            HOSTED_HUB: self.hosted_hub.then_some("true"),
+            HUB_COPY: self.hub_copy,
         })
     }
 }
@@ -54,6 +73,8 @@ pub struct Confirmation {
     pub holder: String,
     /// The highest epoch of its claims.
     pub epoch: u32,
+    /// The cluster that is lost. It is taken over when it returns.
+    pub without: Option<String>,
 }
 
 impl Confirmation {
@@ -74,6 +95,7 @@ impl Confirmation {
             let needed = needed.get_or_insert_with(|| Self {
                 holder: namespace_uid.clone(),
                 epoch: 0,
+                without: None,
             });
             if theirs != zone || namespace_uid.is_empty() || needed.holder != *namespace_uid {
                 return None;
@@ -84,18 +106,69 @@ impl Confirmation {
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let (holder, epoch) = text.split_once('/')?;
+        let mut parts = text.splitn(3, '/');
         Some(Self {
-            holder: holder.into(),
-            epoch: epoch.parse().ok()?,
+            holder: parts.next()?.into(),
+            epoch: parts.next()?.parse().ok()?,
+            without: parts.next().map(Into::into),
         })
     }
 }
 
 impl fmt::Display for Confirmation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.holder, self.epoch)
+        write!(f, "{}/{}", self.holder, self.epoch)?;
+        self.without
+            .iter()
+            .try_for_each(|lost| write!(f, "/{lost}"))
     }
+}
+
+/// Another hub of the zone, whose claim is at least as new as every claim of ours.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Successor {
+    /// UID of its namespace.
+    pub holder: String,
+    /// The epoch of its claim.
+    pub epoch: u32,
+    /// False if two hubs have taken one cluster each, at the same epoch. Neither may act then.
+    pub is_newer: bool,
+}
+
+impl Successor {
+    /// The successor among claims and their epochs. A hub that has one acts on no cluster: on the one that it still
+    /// holds, it would confirm roles that the other has changed.
+    pub fn among<'a>(
+        zone: &str,
+        claims: impl IntoIterator<Item = (&'a Claim, u32)>,
+    ) -> Option<Self> {
+        let (mut own, mut newest) = (None, None);
+        for (claim, epoch) in claims {
+            match claim {
+                Claim::Held => own = own.max(Some(epoch)),
+                Claim::Foreign {
+                    zone: theirs,
+                    namespace_uid,
+                } if theirs == zone && !namespace_uid.is_empty() => {
+                    newest = newest.max(Some((epoch, namespace_uid)));
+                }
+                _ => {}
+            }
+        }
+        let (epoch, holder) = newest.filter(|(epoch, _)| Some(*epoch) >= own)?;
+        Some(Self {
+            holder: holder.clone(),
+            epoch,
+            is_newer: Some(epoch) > own,
+        })
+    }
+}
+
+/// As [`Successor::among`], for the clusters that were seen.
+pub fn successor(observed: &Observed) -> Option<Successor> {
+    let clusters = observed.clusters.iter();
+    let claims = clusters.filter_map(|c| Some((c.claim()?, c.details.record.epoch)));
+    Successor::among(observed.name(), claims)
 }
 
 /// As [`Confirmation::needed`], for the clusters that were seen.
@@ -105,8 +178,8 @@ pub fn needed(observed: &Observed) -> Option<Confirmation> {
     Confirmation::needed(observed.name(), claims)
 }
 
-/// The hand-over that is confirmed and not complete. Both clusters must be usable: two hubs with one each could start a
-/// VM on both.
+/// The hand-over that is confirmed and not complete. Both clusters must be usable, unless it names one as lost: two hubs
+/// with one each could start a VM on both.
 pub fn confirmed(observed: &Observed) -> Option<Confirmation> {
     let given = observed
         .zone
@@ -115,7 +188,9 @@ pub fn confirmed(observed: &Observed) -> Option<Confirmation> {
         .as_ref()?
         .get(TAKE_OVER)?;
     let (given, needed) = (Confirmation::parse(given)?, needed(observed)?);
-    let usable = observed.clusters.iter().all(|c| c.probe.is_ok());
+    let is_lost = |c: &Cluster| given.without.as_ref() == Some(&c.name) && c.is_out_of_reach();
+    let mut clusters = observed.clusters.iter();
+    let usable = clusters.all(|c| c.probe.is_ok() || is_lost(c));
     // After an interruption, the claim with the highest epoch may be ours already.
     let matches = given.holder == needed.holder && given.epoch >= needed.epoch;
     (matches && usable && observed.zone_fault().is_none()).then_some(given)
@@ -158,16 +233,47 @@ pub fn record(observed: &Observed, cluster: &Cluster) -> Record {
     let of_first_release = old.epoch == 0 && cluster.claim() != Some(&Claim::Free);
     let inactive =
         cidr.filter(|cidr| of_first_release || old.inactive_network.as_deref() == Some(cidr));
+    // Both claims get one epoch, so that a hand-over from either is newer than both.
+    let held = observed.clusters.iter();
+    let held = held.filter(|c| c.claim() == Some(&Claim::Held));
+    let held = held.map(|c| c.details.record.epoch).max().unwrap_or(0);
+    let epoch = match cluster.claim() {
+        Some(Claim::Held) => old.epoch.max(1),
+        Some(Claim::Foreign { .. }) => {
+            let given = confirmed(observed).map_or(0, |given| given.epoch);
+            given.max(old.epoch).saturating_add(1)
+        }
+        _ => old.epoch.saturating_add(1),
+    };
     Record {
-        epoch: match cluster.claim() {
-            Some(Claim::Held) => old.epoch.max(1),
-            Some(Claim::Foreign { .. }) => {
-                let given = confirmed(observed).map_or(0, |given| given.epoch);
-                given.max(old.epoch).saturating_add(1)
-            }
-            _ => old.epoch.saturating_add(1),
-        },
+        epoch: epoch.max(held),
         identity: Some(identity(observed)).filter(|identity| *identity != observed.namespace_uid),
         inactive_network: inactive.map(str::to_owned),
+        hosted_hub: old.hosted_hub || observed.hosts_hub(cluster),
+        hub_copy: zone_copy(observed, cluster).annotation(),
+    }
+}
+
+/// What is to be recorded on a cluster that is left to the successor.
+pub fn yielded(observed: &Observed, cluster: &Cluster, to: &Successor) -> Record {
+    Record {
+        epoch: to.epoch,
+        identity: Some(identity(observed)).filter(|identity| *identity != to.holder),
+        ..cluster.details.record.clone()
+    }
+}
+
+fn zone_copy(observed: &Observed, cluster: &Cluster) -> ZoneCopy {
+    let mut spec = json!(observed.zone.spec);
+    if let (Value::Object(spec), Value::Object(added)) = (&mut spec, json!(observed.settings)) {
+        spec.extend(added);
+    }
+    ZoneCopy {
+        name: observed.name().into(),
+        cluster: cluster.name.clone(),
+        labels: observed.zone.metadata.labels.clone().unwrap_or_default(),
+        spec,
+        policies: observed.policies.clone(),
+        controller: observed.controller.clone(),
     }
 }

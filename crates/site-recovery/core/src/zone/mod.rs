@@ -28,13 +28,14 @@ use farshore_common::{Cause, CauseKind, Problem, meta};
 use farshore_site_recovery_api::conditions::zone as conditions;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_site_recovery_api::zone::{ZoneCluster, ZonePhase};
-use farshore_site_recovery_api::zone_settings::ZoneSettingsSpec;
+use farshore_site_recovery_api::zone_settings::{ZoneSettingsSpec, gates};
 use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone, VmRef, names};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub use plan::plan;
 pub use probe::Facts;
 pub use removal::remove;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// After this time without a response to a read, a workload cluster is unreachable.
 pub const READ_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
@@ -219,6 +220,12 @@ impl Cluster {
     pub fn claim(&self) -> Option<&Claim> {
         self.probe.as_ref().ok().map(|facts| &facts.claim)
     }
+
+    /// Whether nothing is known of it. A rebuilt hub has no credential for a site that is lost.
+    pub(crate) fn is_out_of_reach(&self) -> bool {
+        let fault = self.probe.as_ref().err();
+        fault.is_some_and(|f| f.is_unknown() || f.reason == conditions::KUBECONFIG_SECRET_NOT_FOUND)
+    }
 }
 
 /// What no probe of a cluster depends on.
@@ -253,6 +260,10 @@ pub struct Observed {
     pub protected_vms: usize,
     /// DRBD ports that they take.
     pub ports: usize,
+    /// The specs of the namespace's policies, by name.
+    pub policies: BTreeMap<String, Value>,
+    /// The values of the controller's chart that decide what it installs.
+    pub controller: Value,
     /// The clusters in the order of the spec.
     pub clusters: Vec<Cluster>,
 }
@@ -269,6 +280,8 @@ impl Observed {
             hub_uid: String::new(),
             protected_vms: 0,
             ports: 0,
+            policies: BTreeMap::new(),
+            controller: Value::Null,
             clusters: Vec::new(),
         }
     }
@@ -296,6 +309,7 @@ impl Observed {
     /// trouble, and what works is kept working.
     pub fn deployed(&self) -> bool {
         self.validated()
+            || self.lost_from_the_start().is_some()
             || self
                 .zone
                 .status
@@ -307,6 +321,27 @@ impl Observed {
                         ZonePhase::Deploying | ZonePhase::Ready | ZonePhase::Degraded
                     )
                 })
+    }
+
+    /// The cluster that this zone has never reached, if the other holds replicas of an earlier one. Those can fail over.
+    pub(crate) fn lost_from_the_start(&self) -> Option<&Cluster> {
+        let [lost, other] = self.clusters.as_slice() else {
+            return None;
+        };
+        let (lost, other) = match lost.is_out_of_reach() {
+            true => (lost, other),
+            false => (other, lost),
+        };
+        let mut known = self.zone.status.iter().flat_map(|s| &s.clusters);
+        let was_reached = known.any(|c| c.name == lost.name && c.cluster_uid.is_some());
+        let has_replicas =
+            other.claim() == Some(&Claim::Held) && !other.details.replicas.is_empty();
+        (lost.is_out_of_reach() && !was_reached && has_replicas).then_some(lost)
+    }
+
+    /// Whether a cluster is the hub too.
+    pub(crate) fn hosts_hub(&self, cluster: &Cluster) -> bool {
+        cluster.uid.as_ref() == Some(&self.hub_uid)
     }
 
     /// Whether the zone was called validated before.
@@ -339,7 +374,9 @@ impl Observed {
     }
 
     fn same_cluster(&self) -> Option<Fault> {
-        let mut seen = vec![("the hub".to_owned(), self.hub_uid.as_str())];
+        const HUB: &str = "the hub";
+        let may_host = self.zone.spec.feature_gates.get(gates::HUB_ON_SITE) == Some(&true);
+        let mut seen = Vec::from_iter((!may_host).then(|| (HUB.to_owned(), self.hub_uid.as_str())));
         for cluster in &self.clusters {
             let Some(uid) = &cluster.uid else { continue };
             if let Some((other, _)) = seen.iter().find(|(_, other)| other == uid) {
@@ -352,9 +389,14 @@ impl Observed {
                     cause,
                     self.new_kubeconfig_command(&cluster.name),
                 );
-                return Some(
-                    fault.advise("Store the kubeconfig of a different cluster in its Secret"),
-                );
+                const ADVICE: &str = "Store the kubeconfig of a different cluster in its Secret";
+                return Some(match other == HUB {
+                    true => fault.advise(format!(
+                        "To let a site host the hub, set the feature gate {}. Otherwise: {ADVICE}",
+                        gates::HUB_ON_SITE
+                    )),
+                    false => fault.advise(ADVICE),
+                });
             }
             seen.push((format!("cluster {}", cluster.name), uid));
         }
@@ -394,6 +436,8 @@ pub enum Step {
     Claim(Vec<String>),
     /// Give back our claim on a cluster.
     GiveBack(String),
+    /// Leave our claim on a cluster to the newer hub that has taken the other.
+    Yield(String),
     /// Apply the CustomResourceDefinitions.
     ApplyCrds(Site),
     /// See to the certificate of the site's webhooks.

@@ -1,6 +1,6 @@
 //! Which steps a zone needs, from what was seen.
 
-use super::{Claim, Facts, Observed, Site, Step};
+use super::{Claim, Facts, Observed, Site, Step, hand_over};
 
 /// The steps, in order. A zone that was never deployed needs both clusters usable and free before
 /// anything is written; one that was keeps being served wherever that can be done.
@@ -8,7 +8,7 @@ pub fn plan(observed: &Observed) -> Vec<Step> {
     if observed.zone_fault().is_some() {
         return Vec::new();
     }
-    let usable: Vec<(&str, &Facts)> = observed
+    let mut usable: Vec<(&str, &Facts)> = observed
         .clusters
         .iter()
         .filter_map(|c| c.probe.as_ref().ok().map(|facts| (c.name.as_str(), facts)))
@@ -30,6 +30,11 @@ pub fn plan(observed: &Observed) -> Vec<Step> {
         }
     }
     let mut steps = Vec::new();
+    if let Some(successor) = hand_over::successor(observed) {
+        let held = usable.drain(..).filter(|(_, f)| f.claim == Claim::Held);
+        let yielded = held.filter(|_| successor.is_newer);
+        steps.extend(yielded.map(|(name, _)| Step::Yield(name.to_owned())));
+    }
     // In the order of the clusters' own identity: two zones that want the same two clusters meet at
     // the same one first, so neither ends with half of what the other needs.
     let identity = |name: &str| {

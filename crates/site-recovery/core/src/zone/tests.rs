@@ -123,6 +123,7 @@ fn success(observed: &Observed, steps: &[Step]) -> Outcomes {
             Step::GiveBack(name) => {
                 outcomes.claims.insert(name.clone(), Ok(Claim::Free));
             }
+            Step::Yield(_) => {}
             Step::ApplyCrds(site) => {
                 outcomes
                     .crds

@@ -5,7 +5,7 @@ use farshore_common::object::{self, text};
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
-use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest};
+use farshore_site_recovery_api::{FailoverRequest, ProtectionRequest};
 use farshore_site_recovery_core::failover::{Observed, Step};
 use farshore_site_recovery_core::kinds::INSTANCE;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -92,9 +92,7 @@ async fn run(
             desired,
             resource_version,
         } => {
-            let mirrors = workload(hub, seen, cluster)
-                .await?
-                .objects::<ProtectionGroup>(&hub.namespace);
+            let mirrors = hub.mirrors(&workload(hub, seen, cluster).await?);
             let patch = json!({"metadata": {"resourceVersion": resource_version}, "spec": {"desiredState": desired}});
             mirrors.merge(seen.group_name(), &patch).await
         }
@@ -152,7 +150,7 @@ pub(super) async fn remember(hub: &Hub, seen: &Observed) {
         };
         let written = async {
             let cluster = workload(hub, seen, &side.cluster).await?;
-            let mirrors = cluster.objects::<ProtectionGroup>(&hub.namespace);
+            let mirrors = hub.mirrors(&cluster);
             mirrors.merge(seen.group_name(), &patch).await
         };
         if let Err(error) = written.await {

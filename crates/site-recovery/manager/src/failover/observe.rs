@@ -262,10 +262,7 @@ fn former_members(seen: &Observed, all: Vec<ProtectionRequest>) -> Vec<Protectio
 /// The mirror, then the resources: resources that are seen equal after a mirror was seen stopped
 /// hold every write.
 async fn side(hub: &Hub, seen: &Observed, cluster: &ClusterClient) -> Side {
-    let mirror = cluster
-        .objects(&hub.namespace)
-        .look(seen.group_name())
-        .await;
+    let mirror = hub.mirrors(cluster).look(seen.group_name()).await;
     if let Some(cause) = mirror.unknown() {
         return Side::unknown(&cluster.name, cause);
     }
@@ -351,7 +348,7 @@ async fn look_at_target(
         let (pinned, nodes) = (pinned(seen, &target.side), cluster.objects(""));
         let found = join_all(pinned.iter().map(|name| nodes.look(name))).await;
         target.nodes = pinned.into_iter().zip(found).collect();
-        target.neighbours = Some(neighbours(seen, &cluster, arriving).await);
+        target.neighbours = Some(neighbours(hub, seen, &cluster, arriving).await);
     }
     if needs.begins {
         let standby = standby(seen, &cluster).await;
@@ -380,13 +377,15 @@ async fn look_at_target(
 
 /// Other groups on the target, in the scope of the safety check, by their mirrors.
 async fn neighbours(
+    hub: &Hub,
     seen: &Observed,
     cluster: &ClusterClient,
     arriving: &BTreeSet<String>,
 ) -> Seen<Vec<Neighbour>> {
     let scope = seen.zone.spec.failover.safety_check_scope;
+    let own = hub.mirror_namespace(&cluster.name);
     let namespace = if scope == SafetyCheckScope::Namespace {
-        seen.namespace()
+        own.as_str()
     } else {
         ""
     };
@@ -408,16 +407,16 @@ async fn neighbours(
             Seen::Unknown(why) => return Seen::Unknown(why),
         }
     }
-    let others = groups.into_iter().filter(|g| {
-        g.name_any() != seen.group_name() || g.namespace().as_deref() != Some(seen.namespace())
-    });
+    let others = groups
+        .into_iter()
+        .filter(|g| g.name_any() != seen.group_name() || g.namespace().as_ref() != Some(&own));
     let neighbour = |group: ProtectionGroup| {
         let node_of = |vm: Option<&VmRef>| pinned.get(vm?).cloned().flatten();
         Neighbour {
             namespace: group.namespace().unwrap_or_default(),
             name: group.name_any(),
             current: group.status.as_ref().and_then(|s| s.current_state),
-            arrives: group.namespace().as_deref() == Some(seen.namespace())
+            arrives: group.namespace().as_ref() == Some(&own)
                 && arriving.contains(&group.name_any()),
             nodes: group
                 .spec

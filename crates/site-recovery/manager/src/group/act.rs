@@ -4,7 +4,7 @@ use farshore_common::Seen;
 use farshore_common::kind::NAMESPACE;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{finalizers, labels};
-use farshore_site_recovery_api::{ProtectionGroup, ReplicationGroupStatus, names};
+use farshore_site_recovery_api::{ReplicationGroupStatus, names};
 use farshore_site_recovery_core::group::hub::{Observed, Step};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
@@ -20,9 +20,8 @@ pub async fn run(
     group: &mut ObjectMeta,
     step: &Step,
 ) -> Result<(), ReconcileError> {
-    let (name, namespace) = (seen.group.name_any(), names::zone_namespace(&hub.zone));
-    let mirrors =
-        |cluster: &str| named(clusters, cluster).map(|c| c.objects::<ProtectionGroup>(&namespace));
+    let name = seen.group.name_any();
+    let mirrors = |cluster: &str| named(clusters, cluster).map(|c| hub.mirrors(c));
     let statuses = hub.objects::<ReplicationGroupStatus>();
     match step {
         Step::AddFinalizer | Step::RemoveFinalizer => {
@@ -32,6 +31,7 @@ pub async fn run(
                 .await
         }
         Step::CreateMirror { cluster, mirror } => {
+            let namespace = hub.mirror_namespace(cluster);
             let namespaces = named(clusters, cluster)?.json(NAMESPACE, "");
             if namespaces.get(&namespace).await?.is_none() {
                 let metadata = json!({"name": namespace, "labels": {labels::ZONE: hub.zone}});
@@ -39,7 +39,9 @@ pub async fn run(
                     .create(&json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}))
                     .await?;
             }
-            mirrors(cluster)?.create_new(mirror).await.map(drop)
+            let mut mirror = mirror.clone();
+            mirror.metadata.namespace = Some(namespace);
+            mirrors(cluster)?.create_new(&mirror).await.map(drop)
         }
         Step::PatchMirror { cluster, patch } => mirrors(cluster)?.merge(&name, patch).await,
         Step::DeleteMirror { cluster } => {

@@ -12,6 +12,7 @@ use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::conditions::group::FAILOVER_IN_PROGRESS;
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_core::group::hub::decide;
+use farshore_site_recovery_core::group::is_mirror;
 
 use crate::hub::Hub;
 use crate::reads;
@@ -34,6 +35,10 @@ pub fn controller(hub: &Hub) -> Controller {
 }
 
 async fn reconcile(hub: &Hub, group: ProtectionGroup) -> Result<Requeue, ReconcileError> {
+    // A site that has just become the hub has its mirrors here, until they are moved.
+    if is_mirror(&group) {
+        return Ok(Requeue::Change);
+    }
     let (seen, clusters) = observe::observe(hub, group).await?;
     let decision = decide(&seen, hub.now());
     // During a failover the status follows every VM, and only informs.

@@ -204,7 +204,8 @@ pub async fn observe(
     reachable.retain(|name, _| seen.sides[name].vm.unknown().is_none());
     let gone = seen.sides.values().any(|s| s.resource.is_absent());
     let source = seen.request.spec.source_cluster.clone();
-    if needs.validating || needs.building || gone {
+    let has_returned = reachable.len() == 2 && protection::is_half_adopted(&seen.request);
+    if needs.validating || needs.building || gone || has_returned {
         claims::all(&mut seen, &reachable, needs.validating).await;
     } else if needs.added {
         claims::all(&mut seen, &reachable, false).await;
@@ -356,7 +357,7 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
     // A VM that runs where its role is not has to be stopped, by its group or without one.
     let strays = side.vmi.present().is_some() && cluster.name != seen.request.spec.source_cluster;
     if needs.deleting || strays {
-        side.mirrored = mirrored(cluster, &hub.zone, &vm).await;
+        side.mirrored = mirrored(hub, cluster, &vm).await;
     }
     let namespaces = cluster
         .json(NAMESPACE, "")
@@ -420,7 +421,7 @@ async fn ports(cluster: &ClusterClient) -> Seen<Vec<Held>> {
 }
 
 /// Whether a mirror on this cluster lists the VM.
-async fn mirrored(cluster: &ClusterClient, zone: &str, vm: &VmRef) -> Seen<bool> {
+async fn mirrored(hub: &Hub, cluster: &ClusterClient, vm: &VmRef) -> Seen<bool> {
     let lists = |g: ProtectionGroup| {
         g.spec
             .members
@@ -428,7 +429,7 @@ async fn mirrored(cluster: &ClusterClient, zone: &str, vm: &VmRef) -> Seen<bool>
             .any(|m| m.vm_ref.as_ref() == Some(vm))
             .then_some(())
     };
-    let mirrors = cluster.objects(&names::zone_namespace(zone)).unwatched();
+    let mirrors = hub.mirrors(cluster).unwatched();
     mirrors
         .look_some(&format!("{}=true", labels::MIRROR), lists)
         .await

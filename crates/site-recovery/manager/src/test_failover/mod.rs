@@ -5,8 +5,8 @@ mod observe;
 
 use farshore_runtime::frame::{Controller, Frame};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
+use farshore_site_recovery_api::TestFailover;
 use farshore_site_recovery_api::meta::managers;
-use farshore_site_recovery_api::{ProtectionGroup, TestFailover};
 use farshore_site_recovery_core::test_failover::decide;
 use kube::ResourceExt;
 
@@ -37,8 +37,9 @@ async fn reconcile(hub: &Hub, test: TestFailover) -> Result<Requeue, ReconcileEr
         if let Some((cluster, mirror)) = cluster.as_ref().zip(seen.target.mirror.present())
             && let Some(patch) = seen.origin().reminder(mirror, hub.now())
         {
-            let mirrors = cluster.objects::<ProtectionGroup>(&hub.namespace);
-            mirrors.merge(&mirror.name_any(), &patch).await?;
+            hub.mirrors(cluster)
+                .merge(&mirror.name_any(), &patch)
+                .await?;
         }
         for step in &decision.steps {
             act::run(hub, cluster.as_ref(), &mut metadata, step).await?;

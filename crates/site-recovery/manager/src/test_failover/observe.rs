@@ -69,7 +69,7 @@ pub(super) async fn observe(
         }
         if matches!(phase, None | Some(TestPhase::Pending)) {
             let group = &seen.test.spec.protection_group_ref.name;
-            seen.target.mirror = cluster.objects(&hub.namespace).look(group).await;
+            seen.target.mirror = hub.mirrors(&cluster).look(group).await;
         }
     }
     Ok((seen, Some(cluster)))

@@ -8,10 +8,11 @@ use std::time::Duration;
 use farshore_common::Note;
 use farshore_runtime::frame::{Controller, Pace};
 use farshore_runtime::reconcile::{During, ReconcileError, Requeue};
-use farshore_site_recovery_api::meta::{labels, managers};
+use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::{ProtectionGroup, VmRef};
 use farshore_site_recovery_core::group::local::{self, Decision, Member, Observed, Step};
+use farshore_site_recovery_core::group::{is_mirror, on_site};
 use farshore_site_recovery_core::kinds::VM;
 use futures::{StreamExt, TryStreamExt};
 use kube::ResourceExt;
@@ -41,18 +42,12 @@ async fn reconcile(cx: &Context, group: ProtectionGroup) -> Result<Requeue, Reco
         return Ok(Requeue::Change);
     }
     let (groups, mut metadata) = (cx.beside(&group), group.metadata.clone());
-    if group
-        .labels()
-        .get(labels::MIRROR)
-        .is_none_or(|value| value != "true")
-    {
-        groups
-            .patch_status(
-                &mut metadata,
-                &group.status,
-                &local::not_on_hub(&group, cx.now()),
-            )
-            .await?;
+    if !is_mirror(&group) {
+        if let Some(status) = on_site::status(&group, cx.now()) {
+            groups
+                .patch_status(&mut metadata, &group.status, &status)
+                .await?;
+        }
         return Ok(Requeue::Change);
     }
     let seen = observe::observe(cx, group).await?;

@@ -2,10 +2,11 @@
 
 use farshore_common::{Seen, object};
 use farshore_runtime::frame::Frame;
+use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
-use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::admission::eviction::{Facts, is_workload_manager, judge};
 use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
+use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::placement::Node;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
@@ -30,12 +31,8 @@ pub async fn evict(frame: &Frame, asked: Asked<Value>) -> Verdict {
                 facts.pod = frame.own(namespace).look(name).await;
             }
         }
-        if let Some(of_zone) = facts
-            .concerned()
-            .first()
-            .map(|r| names::zone_namespace(&r.spec.zone))
-        {
-            facts.mirrors = frame.own(&of_zone).look_all("").await;
+        if !facts.concerned().is_empty() {
+            facts.mirrors = frame.own("").look_all(&mirror_selector()).await;
         }
     }
     judge(&asked, &facts)

@@ -12,7 +12,7 @@ use super::members::Member;
 use super::{Hub, Step, WAITING};
 
 /// On a mirror: UID of the hub's group that wrote it.
-pub(super) const GROUP_UID: &str = "siterecovery.trilio.io/group-uid";
+pub const GROUP_UID: &str = "siterecovery.trilio.io/group-uid";
 
 /// Why the mirrors are left as they are.
 pub(super) enum Obstacle {

@@ -8,6 +8,7 @@ use farshore_site_recovery_api::protection_group::{
     DesiredState, GroupMember, ProtectionGroupSpec,
 };
 use farshore_site_recovery_api::replication_group_status::ReplicationGroupStatusSpec;
+use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
 use farshore_site_recovery_api::{
     LocalRef, ProtectionGroup, ProtectionRequest, ReplicationGroupStatus, names,
 };
@@ -17,7 +18,7 @@ use serde_json::{Value, json};
 use super::adoption::GROUP_UID;
 use super::members::Member;
 use super::{Hub, Step};
-use crate::{refs, vm};
+use crate::{hub_copy, refs, vm};
 
 /// Seconds between polls of a group's replication.
 const POLLING_SECONDS: i32 = 15;
@@ -122,6 +123,7 @@ impl<'a> Hub<'a> {
             (annotations::ROLE_EPOCH, self.stamp()),
             (FAILOVER, self.locked_by.clone()),
             (GROUP_UID, self.seen.group.metadata.uid.clone()),
+            (HUB_COPY, hub_copy::of_group(&self.seen.group)),
         ];
         let notes = notes
             .into_iter()
@@ -193,6 +195,7 @@ impl<'a> Hub<'a> {
         let (labels, notes) = marks(&wanted);
         new.0.extend(labels);
         new.1.remove(FAILOVER);
+        new.1.remove(HUB_COPY);
         new.1.extend(notes);
         vm::patch(&part(live, old), &part(&wanted, new))
     }

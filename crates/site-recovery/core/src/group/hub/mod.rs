@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use crate::message;
 use crate::zone::access;
+pub use adoption::GROUP_UID;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, meta};
 use farshore_site_recovery_api::conditions::group as condition;

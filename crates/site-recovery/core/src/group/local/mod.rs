@@ -8,8 +8,6 @@ mod report;
 use std::time::Duration;
 
 use farshore_common::Note;
-use farshore_common::conditions::{self, Truth};
-use farshore_site_recovery_api::conditions::group as condition;
 use farshore_site_recovery_api::protection_group::{
     CurrentState, DesiredState, ProtectionGroupStatus,
 };
@@ -107,21 +105,6 @@ pub fn members(group: &ProtectionGroup) -> Vec<Member> {
             ..Member::default()
         })
         .collect()
-}
-
-/// The status of a group that somebody has made here and not on the hub: nothing is done for it.
-pub fn not_on_hub(group: &ProtectionGroup, now: Timestamp) -> ProtectionGroupStatus {
-    let mut status = group.status.clone().unwrap_or_default();
-    conditions::set(
-        &mut status.conditions,
-        condition::READY,
-        Truth::False,
-        "NotOnHub",
-        "This ProtectionGroup is ignored: groups belong on the hub, in the zone's namespace, and are mirrored from there. Create it on the hub and delete this one.",
-        group.metadata.generation,
-        now,
-    );
-    status
 }
 
 /// Decides what the VMs of a mirror do now.

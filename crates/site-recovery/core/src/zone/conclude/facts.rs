@@ -34,7 +34,7 @@ impl Writer<'_> {
         };
         // Who a cluster is counts from then on: a kubeconfig that was refused must not decide it. It stands
         // here before the cluster is claimed, so that a removal finds the claim.
-        let validated = self.faults().is_empty();
+        let validated = self.faults().is_empty() || self.observed.lost_from_the_start().is_some();
         for cluster in &self.observed.clusters {
             let before = self.old.clusters.iter().find(|c| c.name == cluster.name);
             let lease_held = self.claim(&cluster.name).map(|c| c == Claim::Held);

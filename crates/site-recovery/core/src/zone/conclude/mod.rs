@@ -165,8 +165,19 @@ impl<'a> Writer<'a> {
             .iter()
             .find(|(_, condition)| condition.truth != Truth::True);
         let complete = fault.is_none() && unfinished.is_none();
-        let validated = complete || kept || (self.observed.validated() && fault.is_none());
-        let validated_condition = if validated {
+        let manager = self.outcomes.stacks.get(&Site::Hub);
+        let has_manager = matches!(manager, Some(Stack::Running | Stack::Pending(_)));
+        let lost = self.observed.lost_from_the_start();
+        let lost = lost.filter(|_| has_manager || self.observed.validated());
+        let validated =
+            complete || kept || lost.is_some() || (self.observed.validated() && fault.is_none());
+        let validated_condition = if let Some(lost) = lost {
+            let message = format!(
+                "The zone has adopted the installation on one cluster. It has not reached cluster {} yet; unplanned failovers away from it are possible.",
+                lost.name
+            );
+            NewCondition::new(Truth::True, types::VALIDATED, message)
+        } else if validated {
             NewCondition::new(Truth::True, types::VALIDATED, VALIDATED)
         } else {
             match (fault, unfinished) {
@@ -259,6 +270,7 @@ impl<'a> Writer<'a> {
             (true, _, _) if measuring || no_module => Some(REPORT_LOOK),
             (true, _, _) => Some(CYCLE),
             (false, false, true) => Some(ROLLOUT_LOOK),
+            (false, _, true) if lost.is_some() => Some(ROLLOUT_LOOK),
             (false, false, false) if renewing => Some(certificate::SETTLE),
             _ => None,
         };
@@ -300,8 +312,17 @@ impl<'a> Writer<'a> {
             return fault;
         };
         let command = format!("pgctl zone take-over {}", self.observed.name());
+        if let Some(newer) =
+            hand_over::successor(self.observed).filter(|_| self.observed.deployed())
+        {
+            return Fault { command, ..fault }.advise(format!(
+                "Another hub has taken this zone over, at hub epoch {}. This hub changes nothing on either cluster. Delete namespace {} here. To manage the zone from this hub again, stop the other hub first",
+                newer.epoch,
+                self.observed.namespace()
+            ));
+        }
         Fault { command, ..fault }.advise(format!(
-            "That is this zone on another hub, or in an earlier namespace. A hand-over stops that hub from managing the clusters, and needs both to be usable. To confirm it without pgctl, annotate this zone with {TAKE_OVER}={needed}"
+            "That is this zone on another hub, or in an earlier namespace. A hand-over stops that hub from managing the clusters, and needs both to be usable unless you add --without CLUSTER for a site that is lost. To confirm it without pgctl, annotate this zone with {TAKE_OVER}={needed}"
         ))
     }
 

@@ -36,7 +36,28 @@ impl Writer<'_> {
                 (types::REPLICAS_ADOPTED, self.orphans()),
             ]);
         }
+        all.extend(
+            self.hub_on_site()
+                .map(|c| (types::HUB_INDEPENDENT, Some(c))),
+        );
         all
+    }
+
+    fn hub_on_site(&self) -> Option<NewCondition> {
+        let clusters = || self.observed.clusters.iter();
+        let host = &clusters().find(|c| self.observed.hosts_hub(c))?.name;
+        let other = &clusters().find(|c| c.name != *host)?.name;
+        let problem = Problem::new(
+            format!("The hub would be lost with cluster {host}"),
+            "that cluster hosts it",
+        )
+        .advise(format!(
+            "After that, nothing fails over until you rebuild the hub on {other}"
+        ))
+        .run(format!(
+            "pgctl --context {other} recover --from {other} --dry-run"
+        ));
+        Some(warning(types::HUB_ON_SITE, problem))
     }
 
     /// Whether a cluster has agents, and none with a module: no VM can be protected then.

@@ -62,7 +62,11 @@ fn an_interrupted_hand_over_ends_with_one_epoch_and_one_identity() {
     assert_eq!((first.epoch, first.identity.as_deref()), (4, Some("old")));
     observed.clusters[0].probe.as_mut().unwrap().claim = Claim::Held;
     observed.clusters[0].details.record = first.clone();
-    assert_eq!(record(&observed, &observed.clusters[1]), first);
+    let second = record(&observed, &observed.clusters[1]);
+    assert_eq!(
+        (second.epoch, second.identity),
+        (first.epoch, first.identity)
+    );
 }
 
 #[test]
@@ -81,4 +85,37 @@ fn the_clusters_decide_the_identity_and_a_rebuilt_one_is_given_it() {
         String::new(),
     ));
     assert_eq!(identity(&observed), "pasted");
+}
+
+#[test]
+fn a_hand_over_goes_without_a_cluster_only_if_it_names_it_and_nothing_is_known_of_it() {
+    for (given, reason, taken) in [
+        ("old/1/west", conditions::CLUSTER_UNREACHABLE, true),
+        ("old/1/west", conditions::KUBECONFIG_SECRET_NOT_FOUND, true),
+        ("old/1/west", conditions::INSUFFICIENT_PERMISSIONS, false),
+        ("old/1/east", conditions::CLUSTER_UNREACHABLE, false),
+    ] {
+        let old = (foreign("metro1", "old"), 1);
+        let mut observed = world(given, [old.clone(), old]);
+        observed.clusters[1].probe = Err(Fault::new(reason, "", String::new()));
+        assert_eq!(confirmed(&observed).is_some(), taken, "{given} {reason}");
+    }
+}
+
+#[test]
+fn a_hub_leaves_its_cluster_to_a_newer_one_and_with_an_equal_one_touches_neither() {
+    let east = || Site::Cluster("east".into());
+    for (west, yields, deploys) in [
+        ((foreign("metro1", "other"), 3), true, false),
+        ((foreign("metro1", "other"), 2), false, false),
+        ((foreign("metro1", "other"), 1), false, true),
+        ((foreign("metro2", "other"), 3), false, true),
+    ] {
+        let mut observed = world("", [(Claim::Held, 2), west.clone()]);
+        observed.zone.status.get_or_insert_default().phase = Some(ZonePhase::Ready);
+        let steps = plan(&observed);
+        let found =
+            [Step::Yield("east".into()), Step::Deploy(east())].map(|step| steps.contains(&step));
+        assert_eq!(found, [yields, deploys], "{west:?}");
+    }
 }

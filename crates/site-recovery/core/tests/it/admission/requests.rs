@@ -303,7 +303,7 @@ fn what_could_not_be_read_is_never_taken_for_absent() {
     let old = in_phase("db01", "Protected");
     let flip = update(&old, |r| r.spec.source_cluster = "west".into());
     let grouped = |f: &mut Facts| f.groups = Seen::Present(vec![group("shop", &["db01"])]);
-    let rows: [(&str, Verdict); 9] = [
+    let rows: [(&str, Verdict); 8] = [
         (
             "ProtectionZone of namespace dr-metro1",
             judge(&plain, &with(|f| f.zone = unknown())),
@@ -311,10 +311,6 @@ fn what_could_not_be_read_is_never_taken_for_absent() {
         (
             "ProtectionRequests of namespace dr-metro1",
             judge(&plain, &with(|f| f.requests = unknown())),
-        ),
-        (
-            "VirtualMachine shop/db01 (cluster east)",
-            judge(&plain, &with(|f| f.vm = unknown())),
         ),
         (
             "ProtectionZone of namespace dr-metro1",
@@ -353,6 +349,9 @@ fn what_could_not_be_read_is_never_taken_for_absent() {
     for (what, verdict) in rows {
         assert!(could_not_read(&verdict, what), "{what}: {verdict:?}");
     }
+    let lost_site = judge(&plain, &with(|f| f.vm = unknown()));
+    assert!(lost_site.is_allowed());
+    assert!(lost_site.warnings[0].starts_with("cannot read VirtualMachine shop/db01"));
     // What the answer does not depend on need not be known: a warning less, that is all.
     let told = judge(
         &plain,

@@ -44,7 +44,7 @@ fn a_zone_has_a_namespace_and_keeps_its_clusters() {
     let widened = Some("spec.ports can only be widened: it must include 7000 to 8000");
     let fixed = Some("spec.clusters: names and order of clusters are immutable");
     let teleport = Some(
-        "spec.featureGates: there is no feature gate \"Teleport\"; there are CustomReplicationPolicy and ReplicationProtocolA",
+        "spec.featureGates: there is no feature gate \"Teleport\"; there are AdoptSiteGroups, CustomReplicationPolicy, HubOnSite, ReplicationProtocolA",
     );
     let cases = [
         Case("a zone", judge(&new(|_| ()), &free), None),

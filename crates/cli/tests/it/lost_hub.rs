@@ -1,0 +1,109 @@
+//! `pgctl recover`, with the procedure of the manual.
+
+use farshore_needs::needs;
+
+use crate::quickstart;
+use crate::reader::Reader;
+use crate::terminal::{Terminal, says};
+
+const PAGE: &str = "docs/operations/losing-the-hub.md#Rebuild the hub from a site";
+const ON_WEST: &str = "kubectl --context west -n dr-metro";
+
+fn protected_shop() -> Terminal {
+    let terminal = Terminal::open();
+    let mut setup = Reader::of(&terminal, &[quickstart::PAGE]);
+    setup.follow("1-zone.yaml", &[]);
+    setup.follow("4-group.yaml", &[]);
+    terminal.does("pgctl status --wait");
+    terminal
+}
+
+#[needs(kubectl, script)]
+#[test]
+fn the_hub_and_east_are_lost_and_west_alone_brings_the_vms_back() {
+    let terminal = protected_shop();
+    terminal.fault("east down");
+    terminal.fault("hub down");
+    says(
+        &terminal.exits(3, "pgctl recover --from west"),
+        &["--context"],
+    );
+    terminal.exits(3, "pgctl --context west recover --from east");
+    says(
+        &terminal.exits(2, "pgctl --context west recover --from west"),
+        &["--yes"],
+    );
+
+    let mut page = Reader::of(&terminal, &[PAGE]);
+    page.follow(
+        "--dry-run",
+        &["2 protected VMs in 1 group", "Cluster east was not read"],
+    );
+    assert!(
+        terminal
+            .does(&format!("{ON_WEST} get pz"))
+            .contains("No resources")
+    );
+    page.confirm(
+        "recover --from west",
+        &["is rebuilt", "--to west --type unplanned"],
+    );
+    says(
+        &terminal.does("kubectl --context west -n shop get vmi"),
+        &["No resources"],
+    );
+    says(
+        &terminal.does(&format!("{ON_WEST} describe pz metro")),
+        &["HubOnSite"],
+    );
+    page.confirm("--type unplanned", &["is only disconnected", "Completed"]);
+
+    terminal.fault("east up");
+    terminal.fault("hub up");
+    page.confirm("--from east west", &["is rebuilt"]);
+    page.follow("status --wait", &["Compliant"]);
+    page.follow("wait pz metro", &[]);
+    says(
+        &terminal.does("kubectl -n dr-metro describe pz metro"),
+        &["Another hub has taken this zone over"],
+    );
+    page.follow("delete namespace", &[]);
+    page.confirm("failback", &["Completed"]);
+    page.finish();
+    terminal.does("kubectl --context east -n shop wait --for=condition=Ready vm/db01 vm/web01");
+    assert!(terminal.close());
+}
+
+#[needs(kubectl)]
+#[test]
+fn a_failover_from_a_site_that_is_only_cut_off_ends_in_a_reported_split_brain() {
+    let terminal = protected_shop();
+    let instances = "kubectl --context east -n shop get vmi -o jsonpath='{..uid}'";
+    let before = terminal.does(instances);
+    terminal.fault("link cut");
+    for process in ["tsr-manager", "protectionzone"] {
+        terminal.fault(&format!(
+            "wire partition --process {process} --to east --for 1h"
+        ));
+    }
+    terminal.does("pgctl --context west recover --from .farshore/zone-west.kubeconfig --yes");
+    assert_eq!(terminal.does(instances), before);
+    let failover = "pgctl --context west failover shop --to west --type unplanned --yes --wait";
+    says(
+        &terminal.does(failover),
+        &["is only disconnected", "Completed"],
+    );
+
+    terminal.fault("wire heal");
+    terminal.fault("link heal");
+    terminal.does("pgctl --context west recover --from .farshore/kubeconfig:east west --yes");
+    terminal.does(&format!(
+        "{ON_WEST} wait --for=condition=SplitBrain pr/db01 pr/web01 --timeout=180s"
+    ));
+    terminal.does("kubectl --context east -n shop wait --for=delete vmi --all --timeout=120s");
+    says(
+        &terminal.does(&format!("{ON_WEST} describe pr db01")),
+        &["until you choose which data to keep"],
+    );
+    assert!(terminal.close());
+}

@@ -1,0 +1,102 @@
+//! What the sites keep of the hub's objects, so that a lost hub can be rebuilt from either. None of it is a credential.
+//!
+//! Each copy is an annotation of an object that the site has anyway, and holds only what that object does not show. None
+//! has a role or an active cluster, so a failover writes none.
+
+use std::collections::BTreeMap;
+
+use farshore_site_recovery_api::zone_settings::annotations::{ADOPTED_FROM, HUB_COPY};
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+/// The longest copy. All annotations of an object may take 256 KiB.
+const LIMIT: usize = 128 << 10;
+
+/// Set in the copy of a group whose hooks are longer than [`LIMIT`].
+pub const HOOKS_OMITTED: &str = "hooksOmitted";
+
+/// The zone, as it is kept with the claim on a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ZoneCopy {
+    /// Name of the zone.
+    pub name: String,
+    /// The name that the zone has for this cluster.
+    pub cluster: String,
+    /// Labels of the zone.
+    pub labels: BTreeMap<String, String>,
+    /// Its spec.
+    pub spec: Value,
+    /// The specs of its policies, by name.
+    pub policies: BTreeMap<String, Value>,
+    /// Values of the controller's chart. With others, a new hub would replace the site's agents.
+    pub controller: Value,
+}
+
+impl ZoneCopy {
+    /// The annotation's value, unless it is too long.
+    pub fn annotation(&self) -> Option<String> {
+        Some(json!(self).to_string()).filter(|text| text.len() <= LIMIT)
+    }
+}
+
+/// The copy of a request, for its DRBDResources. None if it has nothing but defaults.
+pub fn of_request(request: &ProtectionRequest) -> Option<String> {
+    let mut spec = fields(json!(request.spec));
+    for shown in [
+        "vmName",
+        "vmNamespace",
+        "sourceCluster",
+        "replicationProtocol",
+        "paused",
+    ] {
+        spec.remove(shown);
+    }
+    let defaults = json!({"rpo": 0, "syncMode": "Offline", "copyDependencies": false});
+    spec.retain(|field, value| defaults[field] != *value);
+    text(copy(&request.metadata, spec))
+}
+
+/// The copy of a group, for its mirrors.
+pub fn of_group(group: &ProtectionGroup) -> Option<String> {
+    let mut spec =
+        fields(json!({"desiredState": group.spec.desired_state, "hooks": group.spec.hooks}));
+    spec.retain(|_, value| !value.is_null() && *value != "running");
+    let whole = text(copy(&group.metadata, spec.clone()))?;
+    if whole.len() <= LIMIT {
+        return Some(whole);
+    }
+    spec.remove("hooks");
+    let mut short = copy(&group.metadata, spec);
+    short.insert(HOOKS_OMITTED.into(), true.into());
+    text(short)
+}
+
+/// The copy that an object on a site carries, as a part of the hub's manifest. Null if it has none.
+pub fn read(of: &ObjectMeta) -> Result<Value, serde_json::Error> {
+    let text = of.annotations.as_ref().and_then(|all| all.get(HUB_COPY));
+    text.map_or(Ok(Value::Null), |text| serde_json::from_str(text))
+}
+
+/// Other annotations are choices for one situation, which a rebuilt hub must not repeat.
+fn copy(of: &ObjectMeta, spec: Map<String, Value>) -> Map<String, Value> {
+    let mut annotations = of.annotations.clone().unwrap_or_default();
+    annotations.retain(|key, _| key == ADOPTED_FROM);
+    let labels = of.labels.clone().unwrap_or_default();
+    let mut all = fields(json!({"labels": labels, "annotations": annotations, "spec": spec}));
+    all.retain(|_, part| *part != json!({}));
+    all
+}
+
+fn fields(object: Value) -> Map<String, Value> {
+    match object {
+        Value::Object(fields) => fields,
+        _ => Map::new(),
+    }
+}
+
+fn text(copy: Map<String, Value>) -> Option<String> {
+    (!copy.is_empty()).then(|| Value::Object(copy).to_string())
+}

@@ -1,0 +1,325 @@
+//! Rebuilds the hub's objects from what the sites have. The result assigns each VM to the cluster that it was last given
+//! to, so creating these objects changes no role.
+
+use std::collections::BTreeMap;
+
+use farshore_common::{meta, words};
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::meta::{finalizers, labels};
+use farshore_site_recovery_api::{DRBDResource, GROUP, ProtectionGroup, VmRef, names};
+use serde_json::{Value, json};
+
+use crate::drbd::node::was_up_to_date;
+use crate::hub_copy::{self, HOOKS_OMITTED, ZoneCopy};
+use crate::zone::hand_over::Record;
+
+/// What was read on one site.
+#[derive(Clone, Debug, Default)]
+pub struct Site {
+    /// The zone that its claim names; empty without a claim.
+    pub zone: String,
+    /// What is recorded with the claim.
+    pub record: Record,
+    /// Its DRBDResources.
+    pub resources: Vec<DRBDResource>,
+    /// Its mirrors.
+    pub mirrors: Vec<ProtectionGroup>,
+}
+
+/// A group, as it is shown before it is created.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Group {
+    /// Its manifest.
+    pub manifest: Value,
+    /// The cluster that its VMs are assigned to.
+    pub active: String,
+    /// Whether a failover had moved only some of them.
+    pub is_split: bool,
+}
+
+/// The hub's objects.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Rebuilt {
+    /// The zone's name.
+    pub name: String,
+    /// The name of each site that was read, in their order.
+    pub found: Vec<String>,
+    /// The cluster that was not read, if any.
+    pub lost: Option<String>,
+    /// Values of the controller's chart. Null if the sites do not have them.
+    pub controller: Value,
+    /// The ProtectionZone.
+    pub zone: Value,
+    /// Its policies.
+    pub policies: Vec<Value>,
+    /// Its ProtectionRequests.
+    pub requests: Vec<Value>,
+    /// Its groups.
+    pub groups: Vec<Group>,
+    /// What could not be rebuilt, a sentence each.
+    pub warnings: Vec<String>,
+}
+
+/// The hub's objects, or why these sites do not describe one zone.
+pub fn rebuild(sites: &[Site]) -> Result<Rebuilt, String> {
+    let mut warnings = Vec::new();
+    let copies = sites.iter().map(|site| zone_copy(site, &mut warnings));
+    let copies = copies.collect::<Result<Vec<_>, _>>()?;
+    let by_age = sites.iter().zip(&copies);
+    let (_, copy) = by_age
+        .max_by_key(|(site, copy)| (site.record.epoch, !copy.controller.is_null()))
+        .ok_or("no site was read")?;
+    let name = &copy.name;
+    if let Some(other) = copies.iter().find(|other| other.name != *name) {
+        return Err(format!(
+            "the sites belong to two zones, {name} and {}. Recover one at a time",
+            other.name
+        ));
+    }
+    let found = Vec::from_iter(copies.iter().map(|copy| copy.cluster.clone()));
+    if let Some((_, twice)) = found
+        .iter()
+        .enumerate()
+        .find(|(at, c)| found[..*at].contains(c))
+    {
+        return Err(format!("cluster {twice} is named twice"));
+    }
+    let clusters = farshore_common::object::items(&copy.spec["clusters"]);
+    let lost = clusters
+        .filter_map(|cluster| cluster["name"].as_str())
+        .find(|cluster| !found.iter().any(|f| f == cluster))
+        .map(str::to_owned);
+    let mut requests = requests(name, sites, &mut warnings);
+    let groups = groups(name, sites, &mut requests, lost.as_deref(), &mut warnings);
+    let policy = |(policy, spec): (&String, &Value)| {
+        manifest(
+            name,
+            "DRBDReplicationPolicy",
+            policy,
+            &Value::Null,
+            spec.clone(),
+        )
+    };
+    let own = json!({"labels": copy.labels});
+    Ok(Rebuilt {
+        zone: manifest(name, "ProtectionZone", name, &own, copy.spec.clone()),
+        policies: copy.policies.iter().map(policy).collect(),
+        controller: copy.controller.clone(),
+        requests: requests.into_values().collect(),
+        name: name.clone(),
+        found,
+        lost,
+        groups,
+        warnings,
+    })
+}
+
+/// A site that release 0.1.0 has managed last has no copy. Its DRBDResources still name the zone and both clusters.
+fn zone_copy(site: &Site, warnings: &mut Vec<String>) -> Result<ZoneCopy, String> {
+    if let Some(text) = &site.record.hub_copy {
+        return serde_json::from_str(text)
+            .map_err(|why| format!("the copy of zone {} cannot be read: {why}", site.zone));
+    }
+    let mut resources = site.resources.iter().map(|r| &r.spec);
+    let Some(spec) = resources.find(|spec| site.zone.is_empty() || spec.zone == site.zone) else {
+        return Err(
+            "the cluster has neither a copy of a zone nor a replica, so it is no site of a zone"
+                .into(),
+        );
+    };
+    warnings.push(format!(
+        "Cluster {} has no copy of the zone's settings, policies and hooks. The defaults are used, unless the other site has one.",
+        spec.cluster
+    ));
+    let mut clusters = [&spec.cluster, &spec.peer_cluster];
+    clusters.sort();
+    let clusters = clusters.map(
+        |name| json!({"name": name, "kubeconfigSecretRef": {"name": format!("{name}-kubeconfig")}}),
+    );
+    Ok(ZoneCopy {
+        name: spec.zone.clone(),
+        cluster: spec.cluster.clone(),
+        spec: json!({"clusters": clusters}),
+        ..ZoneCopy::default()
+    })
+}
+
+fn requests(zone: &str, sites: &[Site], warnings: &mut Vec<String>) -> BTreeMap<VmRef, Value> {
+    let mut pairs = BTreeMap::<VmRef, Vec<&DRBDResource>>::new();
+    for resource in sites
+        .iter()
+        .flat_map(|site| &site.resources)
+        .filter(|r| r.spec.zone == zone)
+    {
+        let vm = VmRef {
+            namespace: meta::namespace(&resource.metadata).into(),
+            name: resource.spec.vm_ref.name.clone(),
+        };
+        pairs.entry(vm).or_default().push(resource);
+    }
+    let (mut all, mut unfinished) = (BTreeMap::new(), Vec::new());
+    for (vm, pair) in pairs {
+        match request(zone, &vm, &pair, warnings) {
+            Some(request) => drop(all.insert(vm, request)),
+            None => unfinished.push(vm.to_string()),
+        }
+    }
+    if !unfinished.is_empty() {
+        warnings.push(format!(
+            "VM {} is left out: it was still being protected, or was being unprotected. Its replica is unchanged.",
+            words::list(&unfinished)
+        ));
+    }
+    all
+}
+
+/// None for a pair that is not established: its request would go on to stop the VM.
+fn request(
+    zone: &str,
+    vm: &VmRef,
+    pair: &[&DRBDResource],
+    warnings: &mut Vec<String>,
+) -> Option<Value> {
+    let is_established =
+        |r: &&DRBDResource| was_up_to_date(r) && r.metadata.deletion_timestamp.is_none();
+    let newest = pair
+        .iter()
+        .max_by_key(|r| (r.spec.role_epoch, r.spec.role == Role::Primary));
+    let newest = newest.filter(|_| pair.iter().any(is_established))?;
+    let name = newest
+        .metadata
+        .labels
+        .as_ref()?
+        .get(labels::PROTECTION_REQUEST)?;
+    let holder = match newest.spec.role {
+        Role::Primary => &newest.spec.cluster,
+        _ => &newest.spec.peer_cluster,
+    };
+    let spec = json!({
+        "vmName": vm.name, "vmNamespace": vm.namespace, "sourceCluster": holder,
+        "replicationProtocol": newest.spec.protocol, "paused": newest.spec.paused,
+    });
+    let copy = readable(
+        hub_copy::read(&newest.metadata),
+        &format!("ProtectionRequest {name}"),
+        warnings,
+    );
+    Some(manifest(zone, "ProtectionRequest", name, &copy, spec))
+}
+
+fn groups(
+    zone: &str,
+    sites: &[Site],
+    requests: &mut BTreeMap<VmRef, Value>,
+    lost: Option<&str>,
+    warnings: &mut Vec<String>,
+) -> Vec<Group> {
+    let mut mirrors = BTreeMap::<&str, Vec<&ProtectionGroup>>::new();
+    let of_zone = |m: &&ProtectionGroup| {
+        m.metadata
+            .labels
+            .as_ref()
+            .and_then(|all| all.get(labels::ZONE))
+            .is_some_and(|z| z == zone)
+    };
+    for mirror in sites.iter().flat_map(|site| &site.mirrors).filter(of_zone) {
+        mirrors
+            .entry(meta::name(&mirror.metadata))
+            .or_default()
+            .push(mirror);
+    }
+    let runs = |m: &&&ProtectionGroup| json!(m.spec.desired_state) == "running";
+    let chosen = mirrors
+        .values()
+        .filter_map(|both| both.iter().find(runs).or(both.first()));
+    chosen
+        .filter_map(|mirror| group(zone, mirror, requests, lost, warnings))
+        .collect()
+}
+
+fn group(
+    zone: &str,
+    mirror: &ProtectionGroup,
+    requests: &mut BTreeMap<VmRef, Value>,
+    lost: Option<&str>,
+    warnings: &mut Vec<String>,
+) -> Option<Group> {
+    let name = meta::name(&mirror.metadata);
+    let (mut members, mut vms, mut holders) = (Vec::new(), Vec::new(), Vec::new());
+    for member in &mirror.spec.members {
+        let Some((vm, request)) = member
+            .vm_ref
+            .as_ref()
+            .and_then(|vm| Some((vm, requests.get(vm)?)))
+        else {
+            continue;
+        };
+        members.push(json!({
+            "protectionRequestRef": request["metadata"]["name"],
+            "startOrder": member.start_order, "startDelaySeconds": member.start_delay_seconds,
+        }));
+        holders.extend(request["spec"]["sourceCluster"].as_str().map(str::to_owned));
+        vms.push(vm);
+    }
+    // A group has one source. A request that names another cluster than its replicas do changes no role, and an
+    // unplanned failover away from that cluster completes the move.
+    let active = holders
+        .iter()
+        .find(|holder| Some(holder.as_str()) == lost)
+        .or(holders.first())?;
+    for request in requests
+        .iter_mut()
+        .filter(|(vm, _)| vms.contains(vm))
+        .map(|(_, request)| request)
+    {
+        request["spec"]["sourceCluster"] = json!(active);
+    }
+    let copy = readable(
+        hub_copy::read(&mirror.metadata),
+        &format!("ProtectionGroup {name}"),
+        warnings,
+    );
+    if copy[HOOKS_OMITTED] == true {
+        warnings.push(format!(
+            "The hooks of ProtectionGroup {name} were too long to be kept. Add them again."
+        ));
+    }
+    let mut spec = json!({"members": members, "sla": mirror.spec.sla});
+    if let Some(failover) = &mirror.spec.failover {
+        spec["failover"] = json!(failover);
+    }
+    let mut manifest = manifest(zone, "ProtectionGroup", name, &copy, spec);
+    // By it a site that hosts the hub knows the group as the hub's from the first moment.
+    manifest["metadata"]["finalizers"] = json!([finalizers::GROUP_CLEANUP]);
+    Some(Group {
+        manifest,
+        is_split: holders.iter().any(|holder| holder != active),
+        active: active.clone(),
+    })
+}
+
+/// A damaged copy must not keep a VM from being recovered.
+fn readable(copy: Result<Value, serde_json::Error>, of: &str, warnings: &mut Vec<String>) -> Value {
+    copy.unwrap_or_else(|why| {
+        warnings.push(format!(
+            "The settings of {of} cannot be read ({why}). The defaults are used."
+        ));
+        Value::Null
+    })
+}
+
+/// A manifest with this spec, and with what else the copy has.
+fn manifest(zone: &str, kind: &str, name: &str, copy: &Value, mut spec: Value) -> Value {
+    if let (Value::Object(spec), Value::Object(copied)) = (&mut spec, &copy["spec"]) {
+        for (field, value) in copied {
+            spec.entry(field).or_insert_with(|| value.clone());
+        }
+    }
+    let mut metadata = json!({"name": name, "namespace": names::zone_namespace(zone)});
+    for part in ["labels", "annotations"] {
+        if copy[part].as_object().is_some_and(|all| !all.is_empty()) {
+            metadata[part] = copy[part].clone();
+        }
+    }
+    json!({"apiVersion": format!("{GROUP}/v1alpha1"), "kind": kind, "metadata": metadata, "spec": spec})
+}

@@ -1,0 +1,254 @@
+//! The hub is lost together with a site, and may come back. `pgctl recover` itself is tested with the manual's page.
+
+use farshore_lab::objects::condition;
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
+use farshore_site_recovery_api::zone_settings::annotations::{CLAIM_EPOCH, HUB_COPY};
+use farshore_site_recovery_core::recovery::{self, Rebuilt};
+use farshore_site_recovery_core::zone::hand_over::Record;
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::Vm;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::{
+    ZONE, assert_no_data_loss, instance_uid, lab_with_group, lab_without_guards, pass,
+    request_says, user,
+};
+
+async fn all<K: DeserializeOwned>(
+    lab: &SiteRecoveryLab,
+    cluster: &str,
+    kind: &str,
+    namespace: &str,
+) -> Vec<K> {
+    let listed = lab.objects(cluster, kind, namespace).list("").await;
+    serde_json::from_value(json!(listed.unwrap())).unwrap()
+}
+
+async fn claim(lab: &SiteRecoveryLab, cluster: &str) -> Value {
+    let namespace = lab
+        .objects(cluster, "Namespace", "")
+        .get(WORKLOAD_NAMESPACE)
+        .await;
+    namespace.unwrap()["metadata"]["annotations"].take()
+}
+
+async fn rebuilt_from(lab: &SiteRecoveryLab, cluster: &str) -> Rebuilt {
+    let site = recovery::Site {
+        zone: ZONE.into(),
+        record: Record::of(&serde_json::from_value(claim(lab, cluster).await).unwrap()),
+        resources: all(lab, cluster, "DRBDResource", "shop").await,
+        mirrors: all(lab, cluster, "ProtectionGroup", "dr-metro").await,
+    };
+    recovery::rebuild(&[site]).unwrap()
+}
+
+/// The hub forgets the zone and all in it, and gets back what one site has. The other's credential is gone.
+async fn rebuild_hub(lab: &SiteRecoveryLab, from: &str, vms: &[Vm]) {
+    let rebuilt = rebuilt_from(lab, from).await;
+    let lost = rebuilt.lost.clone().unwrap();
+    for process in ["tsr-manager", "protectionzone"] {
+        let partition = format!("wire partition --process {process} --for 5m");
+        lab.fault(&partition).await.unwrap();
+    }
+    let deployments = user(lab).hub("Deployment");
+    deployments.delete("manager-control-plane").await.unwrap();
+    let requests = vms.iter().map(|vm| ("ProtectionRequest", vm.name.as_str()));
+    for (kind, name) in requests.chain([("ProtectionGroup", "shop"), ("ProtectionZone", ZONE)]) {
+        let (objects, release) = (
+            user(lab).hub(kind),
+            json!({"metadata": {"finalizers": null}}),
+        );
+        objects.patch(name, release).await.unwrap();
+        objects.delete(name).await.unwrap();
+    }
+    let secrets = user(lab).hub("Secret");
+    secrets.delete(&format!("{lost}-kubeconfig")).await.unwrap();
+    pass(45).await;
+    lab.fault("wire heal").await.unwrap();
+    user(lab).apply("hub", &rebuilt.zone).await.unwrap();
+    user(lab)
+        .zone_condition("ClustersValidated", "True")
+        .await
+        .unwrap();
+    let groups = rebuilt.groups.iter().map(|group| &group.manifest);
+    for manifest in rebuilt.requests.iter().chain(groups) {
+        user(lab).apply("hub", manifest).await.unwrap();
+    }
+    for vm in vms {
+        request_says(lab, &vm.name, ("Adopted", "Unknown"), &lost).await;
+    }
+}
+
+async fn bring_back(lab: &SiteRecoveryLab, site: &str, vms: &[Vm]) {
+    lab.set_site(site, true).await.unwrap();
+    user(lab).create_credentials().await.unwrap();
+    user(lab).zone_condition("Ready", "True").await.unwrap();
+    for vm in vms {
+        user(lab).protected(vm).await.unwrap();
+    }
+    user(lab).group_ready("shop").await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_site_has_what_rebuilds_the_hubs_objects_and_no_credential() {
+    let (lab, _) = lab_with_group().await;
+    let hook = json!({"name": "dns", "namespace": "shop", "jobTemplate": {"spec": {"template": {"spec": {
+        "restartPolicy": "Never", "containers": [{"name": "dns", "image": "dns"}],
+    }}}}});
+    let changes = [
+        (
+            "ProtectionGroup",
+            "shop",
+            json!({"desiredState": "stopped", "hooks": {"postFailover": [hook]}, "sla": {"rpoTargetSeconds": 9}}),
+        ),
+        (
+            "ProtectionRequest",
+            "db01",
+            json!({"copyDependencies": true}),
+        ),
+        (
+            "ProtectionZone",
+            ZONE,
+            json!({"minimumMetadataSize": "1Gi"}),
+        ),
+        (
+            "DRBDReplicationPolicy",
+            "metro-default",
+            json!({"resyncRate": {"minKiBps": 4096, "maxKiBps": 30000}}),
+        ),
+    ];
+    for (kind, name, spec) in &changes {
+        let change = json!({"metadata": {"labels": {"team": "shop"}}, "spec": spec});
+        user(&lab).hub(kind).patch(name, change).await.unwrap();
+    }
+    pass(30).await;
+    for site in ["east", "west"] {
+        let rebuilt = rebuilt_from(&lab, site).await;
+        assert_eq!(rebuilt.warnings, [""; 0]);
+        let found = [
+            &rebuilt.groups[0].manifest,
+            &rebuilt.requests[0],
+            &rebuilt.zone,
+            &rebuilt.policies[0],
+        ];
+        for ((kind, name, _), manifest) in changes.iter().zip(found) {
+            let live = user(&lab).hub(kind).get(name).await.unwrap();
+            // The server fills in the defaults.
+            let applied = super::plain(&user(&lab).apply("hub", manifest).await.unwrap());
+            assert_eq!(applied["spec"], live["spec"], "{kind} from {site}");
+            let changed = changes.iter().find(|(of, ..)| of == kind).unwrap();
+            for field in changed.2.as_object().unwrap().keys() {
+                assert_eq!(
+                    manifest["spec"][field], live["spec"][field],
+                    "{kind} from {site}"
+                );
+            }
+        }
+        assert_eq!(
+            rebuilt.groups[0].manifest["metadata"]["labels"]["team"],
+            "shop"
+        );
+        assert_eq!(rebuilt.requests[0]["spec"]["syncMode"], "Online");
+        let copy = claim(&lab, site).await[HUB_COPY].to_string();
+        assert!(
+            copy.contains("kubeconfigSecretRef") && !copy.contains("token"),
+            "{copy}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hub_that_never_reached_the_primary_site_fails_over_and_adopts_it_later() {
+    let (lab, vms) = lab_without_guards().await;
+    // So that the lost site has claims that were made for the earlier requests.
+    user(&lab).fail_over("there", "shop", "west").await.unwrap();
+    user(&lab).group_ready("shop").await.unwrap();
+    lab.set_site("west", false).await.unwrap();
+    rebuild_hub(&lab, "east", &vms).await;
+    pass(60).await;
+    assert_eq!(lab.guests.places(&vms[0].key()), [""; 0]);
+
+    user(&lab)
+        .fail_over_unplanned("lost", "shop", "east")
+        .await
+        .unwrap();
+    assert_no_data_loss(&lab, "east", &vms).await;
+    bring_back(&lab, "west", &vms).await;
+    let request = user(&lab)
+        .hub("ProtectionRequest")
+        .get("db01")
+        .await
+        .unwrap();
+    assert_eq!(*condition(&request, "Adopted"), Value::Null);
+    for vm in &vms {
+        user(&lab).unprotect(vm).await.unwrap();
+    }
+    pass(20).await;
+    let left: Vec<Value> = all(&lab, "west", "PersistentVolumeClaim", "shop").await;
+    assert_eq!(left, [Value::Null; 0]);
+    assert_no_data_loss(&lab, "east", &vms).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hub_that_is_rebuilt_from_the_primary_site_restarts_nothing() {
+    let (lab, vms) = lab_without_guards().await;
+    let instance = instance_uid(&lab, "east", &vms[0]).await;
+    lab.set_site("west", false).await.unwrap();
+    rebuild_hub(&lab, "east", &vms).await;
+    pass(120).await;
+    bring_back(&lab, "west", &vms).await;
+    assert_eq!(instance_uid(&lab, "east", &vms[0]).await, instance);
+    user(&lab).fail_over("there", "shop", "west").await.unwrap();
+    assert_no_data_loss(&lab, "west", &vms).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hub_that_is_rebuilt_from_an_outdated_site_promotes_nothing_there() {
+    let (lab, vms) = lab_without_guards().await;
+    lab.set_site("east", false).await.unwrap();
+    user(&lab)
+        .fail_over_unplanned("lost", "shop", "west")
+        .await
+        .unwrap();
+    // East returns cut off from west, and from the hub until that has forgotten the failover.
+    lab.fault("link cut").await.unwrap();
+    lab.fault("wire partition --process tsr-manager --for 5m")
+        .await
+        .unwrap();
+    lab.set_site("east", true).await.unwrap();
+    pass(5).await;
+    rebuild_hub(&lab, "east", &vms).await;
+    pass(180).await;
+    assert_eq!(lab.guests.places(&vms[0].key()), ["west"]);
+    assert_no_data_loss(&lab, "west", &vms).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hub_that_was_replaced_on_one_site_starts_nothing_on_the_other_and_leaves_it() {
+    let (lab, vms) = lab_with_group().await;
+    lab.set_site("east", false).await.unwrap();
+    let newer = json!({"metadata": {"annotations": {annotations::OWNER_ZONE_NAMESPACE_UID: "newer", CLAIM_EPOCH: "2"}}});
+    let namespaces = lab.objects("west", "Namespace", "");
+    namespaces.patch(WORKLOAD_NAMESPACE, newer).await.unwrap();
+    // Without its peer, only the manager can tell east that it is still the primary.
+    lab.fault("link cut").await.unwrap();
+    pass(30).await;
+    lab.set_site("east", true).await.unwrap();
+    pass(400).await;
+    assert_eq!(lab.guests.places(&vms[0].key()), [""; 0]);
+    let east = claim(&lab, "east").await;
+    assert_eq!(
+        (
+            &east[annotations::OWNER_ZONE_NAMESPACE_UID],
+            &east[CLAIM_EPOCH]
+        ),
+        (&json!("newer"), &json!("2"))
+    );
+    let zone = user(&lab).hub("ProtectionZone").get(ZONE).await.unwrap();
+    let message = condition(&zone, "Ready")["message"].to_string();
+    assert!(
+        message.contains("Another hub has taken this zone over, at hub epoch 2"),
+        "{message}"
+    );
+}
