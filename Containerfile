@@ -33,7 +33,7 @@ FROM base AS operator
 # Huge pages and freed memory that is kept would count against the pod's limit.
 ENV MIMALLOC_ALLOW_THP=0 MIMALLOC_PURGE_DELAY=0
 COPY --from=programs /farshore-operator /usr/bin/farshore-operator
-RUN for name in protectionzone tsr-manager workload-manager drbd-node-agent testudo-operator ramen-hub ramen-dr-cluster site-recovery-backend; do ln -s /usr/bin/farshore-operator "/$name"; done
+RUN for name in protectionzone tsr-manager workload-manager drbd-node-agent testudo-operator ramen-hub ramen-dr-cluster plan-operator site-recovery-backend; do ln -s /usr/bin/farshore-operator "/$name"; done
 
 # Users are numbers, so that a kubelet can check runAsNonRoot. Any other user works too, as OpenShift needs.
 FROM operator AS protectionzone
@@ -51,6 +51,10 @@ ENTRYPOINT ["/workload-manager"]
 FROM operator AS testudo-operator
 USER 65532:65532
 ENTRYPOINT ["/testudo-operator"]
+
+FROM operator AS plan-operator
+USER 65532:65532
+ENTRYPOINT ["/plan-operator"]
 
 FROM operator AS ramen-hub
 USER 65532:65532

@@ -17,7 +17,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The images whose process is in here.
-const IMAGES: [&str; 8] = [
+const IMAGES: [&str; 9] = [
     images::PROTECTIONZONE,
     images::TSR_MANAGER,
     images::WORKLOAD_MANAGER,
@@ -25,6 +25,7 @@ const IMAGES: [&str; 8] = [
     testudo::meta::IMAGE,
     ramen::meta::HUB_IMAGE,
     ramen::meta::CLUSTER_IMAGE,
+    farshore_plan::IMAGE,
     images::CONSOLE,
 ];
 
@@ -107,6 +108,7 @@ async fn serve(image: &str, args: Vec<String>) -> Result<(), ProcessError> {
         testudo::meta::IMAGE => farshore_testudo::run(process).await,
         ramen::meta::HUB_IMAGE => farshore_ramen::hub(process).await,
         ramen::meta::CLUSTER_IMAGE => farshore_ramen::dr_cluster(process).await,
+        farshore_plan::IMAGE => farshore_plan::run(process).await,
         _ => farshore_workload::run(process).await,
     }
 }

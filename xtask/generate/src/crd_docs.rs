@@ -23,6 +23,7 @@ pub fn render() -> anyhow::Result<String> {
         farshore_api::testudo::crds::all(),
         farshore_api::ramen::crds::hub(),
         farshore_api::ramen::crds::cluster(),
+        farshore_plan_api::crds(),
     ]
     .concat()
     {

@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 use xtask::repo::root;
 
 /// The folders that hold generated files and nothing else, in the order of their names.
-pub const FOLDERS: [&str; 5] = [
+pub const FOLDERS: [&str; 6] = [
+    PLAN_CRDS,
     RAMEN_CLUSTER_CRDS,
     RAMEN_HUB_CRDS,
     CRDS,
@@ -32,6 +33,7 @@ pub const IMAGES: [&str; 7] = [
 
 const CRDS: &str = "charts/site-recovery-protectionzone-controller/crds";
 const TESTUDO_CRDS: &str = "charts/testudo-operator/crds";
+const PLAN_CRDS: &str = "charts/plan-operator/crds";
 const RAMEN_HUB_CRDS: &str = "charts/ramen-hub/crds";
 const RAMEN_CLUSTER_CRDS: &str = "charts/ramen-dr-cluster/crds";
 const NAMESPACE: &str = "site-recovery-system";
@@ -68,6 +70,7 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
         files.insert(format!("{CRDS}/{}.yaml", name(crd)), yaml([crd])?);
     }
     for (folder, crds) in [
+        (PLAN_CRDS, farshore_plan_api::crds()),
         (TESTUDO_CRDS, farshore_api::testudo::crds::all()),
         (RAMEN_HUB_CRDS, farshore_api::ramen::crds::hub()),
         (RAMEN_CLUSTER_CRDS, farshore_api::ramen::crds::cluster()),

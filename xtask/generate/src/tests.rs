@@ -51,7 +51,12 @@ fn each_container_of_the_charts_has_an_image_that_starts_its_process_as_the_righ
     };
     let values = json!({"zone": {"name": "z"}, "cluster": {"name": "c"}});
     let mut rest = BTreeSet::from(IMAGES);
-    rest.extend(["testudo-operator", "ramen-hub", "ramen-dr-cluster"]);
+    rest.extend([
+        "testudo-operator",
+        "ramen-hub",
+        "ramen-dr-cluster",
+        "plan-operator",
+    ]);
     for chart in Chart::names() {
         let objects = Chart::embedded(&chart)
             .unwrap()
@@ -103,7 +108,7 @@ fn the_containerfile_and_the_pages_name_the_current_images_and_versions() {
             "{key}"
         );
     }
-    let pages = ["site-recovery", "testudo", "ramen", "console"]
+    let pages = ["site-recovery", "testudo", "ramen", "plans", "console"]
         .map(|name| read(&format!("docs/install/{name}.md")))
         .concat()
         + &read("docs/operations/support-bundle.md");

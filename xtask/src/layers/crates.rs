@@ -38,6 +38,7 @@ fn knows_all_engines(folder: &str) -> bool {
         folder,
         "crates/api" | "crates/cli" | "crates/console" | "crates/operator"
     ) || folder.starts_with("testing/bin/")
+        || folder.starts_with("testing/plan/")
         || folder.starts_with("xtask")
 }
 
@@ -103,13 +104,15 @@ pub fn violations(all: &[Crate]) -> Vec<String> {
 fn broken_rule(user: &str, used: &str, processes: &[&str]) -> Option<&'static str> {
     let is_neutral = engine(used).is_none() && !knows_all_engines(used);
     let same_engine = engine(user).is_some() && engine(user) == engine(used);
+    let plans_over_api =
+        engine(user) == Some("plan") && engine(used).is_some() && used.ends_with("/api");
     if STAND_INS.contains(&user) || matches!(user, "testing/bed" | "testing/detshim") {
         Some("the stand-ins and the bed use nothing of Farshore")
     } else if ships(user) && !ships(used) {
         Some("the product does not depend on what tests it")
     } else if is_simulation(used) && !is_simulation(user) {
         Some("only the simulation links detshim")
-    } else if !(knows_all_engines(user) || is_neutral || same_engine) {
+    } else if !(knows_all_engines(user) || is_neutral || same_engine || plans_over_api) {
         Some(match engine(user) {
             Some(_) => "an engine does not depend on another",
             None => "a shared crate does not depend on an engine",

@@ -17,6 +17,7 @@ fn the_program_contains_the_documented_charts() {
     assert_eq!(
         Chart::names(),
         [
+            "plan-operator",
             "ramen-dr-cluster",
             "ramen-hub",
             farshore_chart::CONSOLE,

@@ -10,10 +10,13 @@ mod failover_status;
 mod group;
 mod object;
 mod options;
+mod plans;
 mod protect;
 mod protect_plan;
+mod readiness;
 mod recover;
 mod repair;
+mod run;
 mod session;
 mod status;
 mod take_over;
@@ -84,6 +87,17 @@ pgctl zone take-over metro --wait
 pgctl zone delete metro --wait
 pgctl recover --from west --dry-run
 pgctl recover --from west.kubeconfig --context west
+pgctl readiness
+pgctl readiness shop -o wide
+pgctl run start shop --mode planned --dry-run
+pgctl run start shop --mode unplanned --wait
+pgctl run start shop --mode test --wait
+pgctl run status shop --wait
+pgctl run list
+pgctl run approve shop
+pgctl run pause shop
+pgctl run resume shop --wait
+pgctl run abort shop --wait
 pgctl config set-hub prod --context hub --zone metro
 pgctl config use-hub prod
 pgctl config delete-hub prod
@@ -101,6 +115,11 @@ enum Command {
     Zone(zone::Verb),
     /// Rebuild a lost hub from the sites that are left, on any cluster
     Recover(recover::Recover),
+    /// Start, follow and steer the runs of a recovery plan
+    #[command(subcommand)]
+    Run(run::Verb),
+    /// Show the checks of all plans, groups and applications, with the fix for each failure
+    Readiness(readiness::Readiness),
     /// Save and select hubs
     #[command(subcommand)]
     Config(config::Verb),
@@ -201,6 +220,14 @@ async fn run(
             verb.run(&hub).await.map_err(|error| hub.failed(error))
         }
         Command::Recover(recover) => recover.run(&Hub::connect(globals).await?).await,
+        Command::Run(verb) => {
+            let hub = Hub::connect(globals).await?;
+            verb.run(&hub).await.map_err(|error| hub.failed(error))
+        }
+        Command::Readiness(readiness) => {
+            let hub = Hub::connect(globals).await?;
+            readiness.run(&hub).await.map_err(|error| hub.failed(error))
+        }
         Command::InZone(mut command) => {
             if let InZone::Protect(protect) = &mut command {
                 protect.take_namespace(&mut globals)?;

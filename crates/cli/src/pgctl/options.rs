@@ -23,7 +23,7 @@ pub struct GlobalOptions {
     /// Zone [default: the hub's only zone]
     #[arg(short, long, global = true, value_parser = name, help_heading = "Connection")]
     pub zone: Option<String>,
-    /// Zone by its namespace, dr-ZONE; for `protect NAME`, the VM's namespace
+    /// Zone by its namespace, dr-ZONE; for `protect NAME`, the VM's namespace; for `run` and `readiness`, the plan's
     #[arg(short, long, global = true, value_parser = name, help_heading = "Connection")]
     pub namespace: Option<String>,
     /// Hub saved with `config set-hub`

@@ -54,6 +54,11 @@ impl Hub {
         self.chosen.access()
     }
 
+    /// The namespace of `-n`.
+    pub fn namespace(&self) -> Option<&str> {
+        self.globals.namespace.as_deref()
+    }
+
     /// A command of ours that reaches the same hub and zone when it is pasted.
     pub fn command(&self, words: &str) -> String {
         let typed = &self.globals;

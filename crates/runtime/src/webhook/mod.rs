@@ -12,6 +12,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use farshore_common::admission::{Asked, Verdict};
 use futures::FutureExt;
@@ -43,8 +44,13 @@ pub const FACT_LIMIT: Duration = Duration::from_secs(5);
 /// Where the server says that it listens, for the pod's readiness.
 pub const READY: &str = "/readyz";
 
-type Judge =
-    dyn Fn(Asked<Value>) -> BoxFuture<'static, Result<Verdict, review::Unread>> + Send + Sync;
+/// A verdict, and the operations of a JSON patch.
+pub type Mutation = (Verdict, Vec<Value>);
+
+/// It also gets the whole `userInfo`.
+type Judge = dyn Fn(Asked<Value>, Value) -> BoxFuture<'static, Result<Mutation, review::Unread>>
+    + Send
+    + Sync;
 
 /// The webhooks of a process, by path. Clones share the judges.
 #[derive(Clone, Default)]
@@ -64,21 +70,33 @@ impl Webhooks {
     }
 
     /// Reviews of objects of type `K` that come to `path` are put to `judge`.
-    pub fn on<K, F, Answer>(mut self, path: &'static str, judge: F) -> Self
+    pub fn on<K, F, Answer>(self, path: &'static str, judge: F) -> Self
     where
         K: DeserializeOwned + Send + 'static,
         F: Fn(Asked<K>) -> Answer + Send + Sync + 'static,
         Answer: Future<Output = Verdict> + Send + 'static,
     {
+        self.mutating(path, move |asked, _| {
+            judge(asked).map(|verdict| (verdict, Vec::new()))
+        })
+    }
+
+    /// As [`Self::on`], for a judge that gets the request's `userInfo` too, and may patch the object.
+    pub fn mutating<K, F, Answer>(mut self, path: &'static str, judge: F) -> Self
+    where
+        K: DeserializeOwned + Send + 'static,
+        F: Fn(Asked<K>, Value) -> Answer + Send + Sync + 'static,
+        Answer: Future<Output = Mutation> + Send + 'static,
+    {
         let judge = Arc::new(judge);
-        let answer = move |asked: Asked<Value>| {
+        let answer = move |asked: Asked<Value>, user: Value| {
             let judge = judge.clone();
             let read = review::typed(&asked);
             async move {
                 match read {
-                    Ok(typed) => Ok(judge(typed).await),
+                    Ok(typed) => Ok(judge(typed, user).await),
                     // Whoever takes a finalizer off must not be kept from it by what nobody reads.
-                    Err(_) if asked.passes() => Ok(Verdict::default()),
+                    Err(_) if asked.passes() => Ok(Mutation::default()),
                     Err(unread) => Err(unread),
                 }
             }
@@ -135,11 +153,12 @@ impl Webhooks {
             Ok(read) => read,
             Err(why) => return text(StatusCode::BAD_REQUEST, &why),
         };
-        let judged = async { (webhook.judge)(asked).await };
+        let user = serde_json::json!(request.user_info);
+        let judged = async { (webhook.judge)(asked, user).await };
         let judged = AssertUnwindSafe(judged).catch_unwind();
-        let verdict = match tokio::time::timeout(DEADLINE, judged).await {
-            Ok(Ok(Ok(verdict))) => verdict,
-            Ok(Ok(Err(unread))) => unread.verdict(),
+        let (verdict, patch) = match tokio::time::timeout(DEADLINE, judged).await {
+            Ok(Ok(Ok(mutation))) => mutation,
+            Ok(Ok(Err(unread))) => (unread.verdict(), Vec::new()),
             Ok(Err(_)) => {
                 tracing::error!(
                     path,
@@ -163,7 +182,15 @@ impl Webhooks {
             webhook.denied.inc();
         }
         let response: AdmissionResponse = review::respond(&request, verdict);
-        json(StatusCode::OK, &response.into_review())
+        if patch.is_empty() {
+            return json(StatusCode::OK, &response.into_review());
+        }
+        let mut review = serde_json::json!(response.into_review());
+        review["response"]["patchType"] = "JSONPatch".into();
+        review["response"]["patch"] = BASE64_STANDARD
+            .encode(Value::from(patch).to_string())
+            .into();
+        json(StatusCode::OK, &review)
     }
 }
 

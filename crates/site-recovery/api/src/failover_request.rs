@@ -295,3 +295,13 @@ pub struct SafetyCheckStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
+
+/// Labels of the warnings with which a server-side dry run returns its plan. Clients of every release rely on them.
+pub mod plan {
+    /// The last line of a complete plan: an API server may truncate the warnings that carry it.
+    pub const WHOLE: &str = "That is the whole plan. Nothing was changed.";
+    /// How the line begins that says that the failover would end badly.
+    pub const ENDS: &str = "It ends ";
+    /// How the line begins that says that it would wait.
+    pub const WAITS: &str = "It waits in ";
+}

@@ -2,6 +2,7 @@
 //! promoted.
 
 use farshore_common::Problem;
+use farshore_common::hold::{self, Hold};
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, KUBE_OBJECTS_PROTECTED,
     NO_CLUSTER_DATA_CONFLICT, PEER_READY,
@@ -12,8 +13,8 @@ use farshore_ramen_api::{Action, VolumeReplicationGroup};
 
 use super::site::DesiredState;
 use super::{
-    Delivery, Observed, Outcome, Pass, Site, Step, at, consensus, converge, desired_vrg, failover,
-    gaps, refused, routine,
+    Blocked, Delivery, Observed, Outcome, Pass, Site, Step, at, consensus, converge, desired_vrg,
+    failover, gaps, refused, routine,
 };
 use crate::epoch;
 
@@ -49,6 +50,7 @@ pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
             let checked = checked.filter(|asked| !asked.check.is_empty());
             let want = checked.unwrap_or_else(|| secondary(Action::Relocate));
             demoted.and(demote(pass, target, &want))?;
+            wait_for_release(pass)?;
         } else {
             // The application has never run there. Nobody will delete its PVCs, and nothing on them is worth keeping.
             let demoted = demote(pass, source, &secondary(Action::Failover));
@@ -217,6 +219,19 @@ fn stop(pass: &mut Pass, primary: &Primary, source: &Site, target: &Site) -> Out
             source.unmet(&STORED),
         ),
     }
+}
+
+fn wait_for_release(pass: &Pass) -> Outcome {
+    if Hold::of(&pass.o.drpc.metadata, pass.report.now) == Hold::Released {
+        return Ok(());
+    }
+    Err(Box::new(Blocked {
+        phase: Phase::Relocating,
+        progression: Some(Progression::EnsuringVolumesAreSecondary),
+        reason: hold::HELD,
+        problem: hold::waiting(),
+        routine: false,
+    }))
 }
 
 /// You are not asked to remove an application that could not start on the target.

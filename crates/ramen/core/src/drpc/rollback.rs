@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use farshore_common::hold::{self, HOLD_UNTIL, Hold};
 use farshore_common::meta::path;
 use farshore_common::object::is_deleted;
 use farshore_common::words::list;
@@ -62,6 +63,13 @@ pub(super) fn decide<'a>(
         report.remove(ROLLED_BACK);
         return Cow::Borrowed(o);
     } else if is_rolled_back(&o.drpc) {
+        home
+    } else if Hold::of(&o.drpc.metadata, report.now) == Hold::Expired {
+        let advice =
+            format!("To try again, remove {HOLD_UNTIL} and spec.action, and set the action again");
+        let message = hold::expired().advise(advice).to_string();
+        notes.push(Note::warning(ROLLED_BACK, &message));
+        report.set(ROLLED_BACK, true, hold::HOLD_EXPIRED, message);
         home
     } else if let Some(cause) = reason_to_return(o, home, report) {
         let fact = format!("The relocation to {} was rolled back", spec.target());

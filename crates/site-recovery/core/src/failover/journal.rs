@@ -132,18 +132,22 @@ impl Journal {
         self.status.deadline.as_ref().map(|t| t.0)
     }
 
-    /// The lock is ours: the budget runs from the moment it was taken.
-    pub fn locked(&mut self, seen: &Observed, acquired: Timestamp) {
+    /// Lets the whole timeout run from this time.
+    pub fn restart_timeout(&mut self, seen: &Observed, from: Timestamp) {
         let budget = seen
             .request
             .spec
             .timeout_seconds
             .unwrap_or(seen.zone.spec.failover.budget_seconds);
-        let start = whole_second(acquired);
-        let deadline = start + SignedDuration::from_secs(i64::from(budget));
+        let deadline = whole_second(from).checked_add(SignedDuration::from_secs(budget.into()));
+        self.status.deadline = Some(Time(deadline.unwrap_or(from)));
+    }
+
+    /// The lock is ours: the budget runs from the moment it was taken.
+    pub fn locked(&mut self, seen: &Observed, acquired: Timestamp) {
         self.status.lock = Some(lock::audit(seen, acquired));
-        self.status.start_time = Some(Time(start));
-        self.status.deadline = Some(Time(deadline));
+        self.status.start_time = Some(Time(whole_second(acquired)));
+        self.restart_timeout(seen, acquired);
         let sentence = format!(
             "This request holds Lease {}/{}.",
             seen.namespace(),
@@ -221,6 +225,7 @@ impl Journal {
 
     /// Turns back. The cause stays in the condition `Complete`.
     pub fn roll_back(&mut self, cause: Failure) {
+        conditions::remove(&mut self.status.conditions, farshore_common::hold::HELD);
         self.finish_step(StepState::Failed, &cause.message);
         self.notes
             .push(Note::warning("RollingBack", cause.message.clone()));

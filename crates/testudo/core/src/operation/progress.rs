@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::queue;
 use farshore_common::conditions::{self, Truth};
+use farshore_common::hold::{self, HELD, Hold};
 use farshore_common::meta::{name, namespace, time};
 use farshore_common::{Note, Problem, words};
 use farshore_testudo_api::instance::{DisasterInstance, StandbyLock};
@@ -277,6 +278,9 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
     }
     out.status.next_retry_time = None;
     let name = at_work.name;
+    if follow_hold(seen, out, name, now) {
+        return;
+    }
     let since = at_work.start_time.as_ref().map_or(now, |start| start.0);
     let age = now.duration_since(since).try_into().unwrap_or_default();
     let timeout = step_timeout(seen);
@@ -335,6 +339,42 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
     if !out.start_next_step(now) {
         finish(spec.operation_type, out, now);
     }
+}
+
+/// Returns whether a hold keeps the step from running in this round. Only a failover that can roll back is held.
+fn follow_hold(seen: &Observed, out: &mut Decision, step: StepName, now: Timestamp) -> bool {
+    let (operation, status) = (&seen.operation, &out.status);
+    let can_be_held = operation.spec.operation_type == OperationType::Failover
+        && !operation.spec.force
+        && !matches!(step, StepName::CheckReplicas)
+        && can_roll_back(status, step);
+    let hold = match can_be_held {
+        true => Hold::of(&operation.metadata, now),
+        false => Hold::Released,
+    };
+    let was_held = conditions::is_true(&status.conditions, HELD);
+    match hold {
+        Hold::Until(_) if step == StepName::ScaleUpTarget => {
+            let message = hold::waiting().to_string();
+            let all = &mut out.status.conditions;
+            conditions::set(all, HELD, Truth::True, HELD, &message, None, now);
+            out.status.message = Some(message);
+            return true;
+        }
+        Hold::Expired => {
+            let why = hold::expired().into();
+            step_failed(seen, out, step, hold::HOLD_EXPIRED, why, now);
+        }
+        // The time in the hold does not count against the step.
+        Hold::Released if was_held => {
+            if let Some(step) = out.step_in(StepState::Running) {
+                step.start_time = Some(time(now));
+            }
+        }
+        _ => return false,
+    }
+    conditions::remove(&mut out.status.conditions, HELD);
+    true
 }
 
 fn finish(kind: OperationType, out: &mut Decision, now: Timestamp) {

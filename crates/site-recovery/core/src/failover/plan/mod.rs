@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use farshore_common::{conditions, words};
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState;
+pub use farshore_site_recovery_api::failover_request::plan::{ENDS, WAITS, WHOLE};
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::{VmRef, names};
 use jiff::Timestamp;
@@ -22,14 +23,8 @@ const ROUNDS: usize = 100;
 
 // pgctl and the console of every release classify a plan's lines by these labels, so they must not change.
 
-/// The last line of a complete plan: an API server may truncate the warnings that carry it.
-pub const WHOLE: &str = "That is the whole plan. Nothing was changed.";
 /// How a plan begins that holds only if a silent source turns out to be lost.
 pub const UNDECIDED: &str = "Whether cluster";
-/// How the line begins that says that the failover would end badly.
-pub const ENDS: &str = "It ends ";
-/// How the line begins that says that it would wait.
-pub const WAITS: &str = "It waits in ";
 /// How the line about the downtime begins.
 pub const DOWNTIME: &str = "Expected downtime: ";
 /// How the line begins that says that no data would be lost.

@@ -8,6 +8,7 @@ mod stop;
 use std::time::Duration;
 
 use farshore_common::conditions::Truth;
+use farshore_common::hold::{self, Hold};
 use farshore_common::text::shell;
 use farshore_common::words::{self};
 use farshore_common::{Cause, Note, Problem, Seen};
@@ -165,6 +166,14 @@ impl<'a> Stage<'a> {
         )
     }
 
+    /// An unplanned failover waits for no one.
+    fn hold(&self) -> Hold {
+        match unplanned::is(self.seen) {
+            true => Hold::Released,
+            false => Hold::of(&self.seen.request.metadata, self.now),
+        }
+    }
+
     /// Seconds from this time to the deadline.
     fn seconds_left(&self, from: Timestamp) -> i64 {
         self.deadline.duration_since(from).as_secs()
@@ -292,7 +301,8 @@ fn interruption(stage: &Stage) -> Option<Next> {
             Problem::new("Aborted before the role change", "spec.abort is set"),
         ));
     }
-    None
+    (stage.hold() == Hold::Expired)
+        .then(|| stage.fail_or_roll_back(hold::HOLD_EXPIRED, hold::expired()))
 }
 
 /// Before the flip a state ends with the budget, whatever it waits for.

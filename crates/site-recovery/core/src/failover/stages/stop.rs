@@ -1,6 +1,7 @@
 //! `StoppingOnSource` and `RemovingTaints`. Up to here, everything can be rolled back.
 
 use farshore_common::conditions::Truth;
+use farshore_common::hold::{self, HELD, Hold};
 use farshore_common::words::{self};
 use farshore_common::{Cause, Problem, meta};
 use farshore_site_recovery_api::VmRef;
@@ -175,6 +176,18 @@ pub(super) fn removing_taints(stage: &Stage, journal: &mut Journal) -> Next {
     // Only now, with no writer left, equal disks mean that every acknowledged write is there.
     if let Some(obstacle) = preflight::disks(seen) {
         return stage.wait(obstacle.reason, obstacle.problem, vec![]);
+    }
+    match stage.hold() {
+        Hold::Until(until) => {
+            journal.restart_timeout(seen, until);
+            journal.fact(HELD, Truth::True, HELD, "The start waits for its release.");
+            return stage.wait(HELD, hold::waiting(), vec![]);
+        }
+        _ if journal.reason_of(HELD) == Some(HELD) => {
+            journal.restart_timeout(seen, stage.now);
+            journal.fact(HELD, Truth::False, "Released", "The hold is released.");
+        }
+        _ => {}
     }
     let verdict = safety::check(seen);
     safety::record(seen, &verdict, journal, stage.now);

@@ -1,0 +1,91 @@
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: plan-operator
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "plan.labels" . | nindent 4 }}
+spec:
+  replicas: {{ .Values.replicas }}
+  selector:
+    matchLabels:
+      {{- include "plan.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "plan.labels" . | nindent 8 }}
+    spec:
+      serviceAccountName: plan-operator
+      {{- with .Values.imagePullSecrets }}
+      imagePullSecrets:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: plan-operator
+          image: "{{ .Values.image.registry }}/plan-operator:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: RUST_LOG
+              value: {{ .Values.logLevel | quote }}
+            - name: WEBHOOK_CERT_DIR
+              value: /run/webhook
+            - name: PROBE_IMAGE
+              value: {{ .Values.probe.image | quote }}
+            {{- with .Values.probe.runAsUser }}
+            - name: PROBE_USER
+              value: {{ . | quote }}
+            {{- end }}
+            {{- with .Values.metrics.address }}
+            - name: METRICS_ADDRESS
+              value: {{ . | quote }}
+            {{- end }}
+          ports:
+            - name: metrics
+              containerPort: 8080
+              protocol: TCP
+            - name: webhook
+              containerPort: 9443
+              protocol: TCP
+          readinessProbe:
+            httpGet:
+              scheme: HTTPS
+              path: /readyz
+              port: webhook
+            periodSeconds: 2
+          volumeMounts:
+            - name: webhook
+              mountPath: /run/webhook
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop:
+                - ALL
+          {{- with .Values.resources }}
+          resources:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
+      volumes:
+        - name: webhook
+          emptyDir:
+            medium: Memory
+      {{- with .Values.nodeSelector }}
+      nodeSelector:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.tolerations }}
+      tolerations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}

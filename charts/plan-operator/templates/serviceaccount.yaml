@@ -1,0 +1,7 @@
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: plan-operator
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "plan.labels" . | nindent 4 }}

@@ -1,0 +1,302 @@
+//! `pgctl run`: starts, follows and steers the runs of a RecoveryPlan.
+
+mod report;
+
+use clap::{Subcommand, ValueEnum};
+use farshore_common::meta;
+use farshore_plan_api::plan::Mode;
+use farshore_plan_api::run::{Action, Phase, State};
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_plan_core::{checks, preview};
+use farshore_runtime::Clock;
+use serde_json::{Value, json};
+
+use super::options::WaitOptions;
+use super::plans;
+use super::session::{Hub, age};
+use crate::exit::Exit;
+use crate::output::{self, Confirmation};
+use crate::rest;
+use crate::table::cell;
+use crate::wait::{self, Progress};
+
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Show what a run of a plan would do, ask, and start it
+    Start(Start),
+    /// Show a run: its progress, or its record
+    Status {
+        /// The run, or a plan for its latest run
+        name: String,
+        #[command(flatten)]
+        waiting: WaitOptions,
+    },
+    /// List the runs
+    List,
+    /// Approve a step that waits
+    Approve {
+        /// The run, or a plan for its latest run
+        name: String,
+        /// The step [default: the only one that waits]
+        step: Option<String>,
+        #[command(flatten)]
+        waiting: WaitOptions,
+    },
+    /// Start no further step; stopped workloads stay stopped
+    Pause {
+        /// The run, or a plan for its latest run
+        name: String,
+    },
+    /// Continue a paused run
+    Resume {
+        /// The run, or a plan for its latest run
+        name: String,
+        #[command(flatten)]
+        waiting: WaitOptions,
+    },
+    /// End a run; workloads that have not begun to start on the target return
+    Abort {
+        /// The run, or a plan for its latest run
+        name: String,
+        #[command(flatten)]
+        waiting: WaitOptions,
+    },
+}
+
+#[derive(clap::Args)]
+pub struct Start {
+    /// The RecoveryPlan
+    plan: String,
+    /// The kind of run
+    #[arg(long, value_enum)]
+    mode: Kind,
+    /// The target [default: the plan's recovery site; its primary for a failback]
+    #[arg(long, value_name = "CLUSTER")]
+    to: Option<String>,
+    /// The reason, for the record
+    #[arg(long)]
+    reason: Option<String>,
+    /// Print the steps, the critical path, the data at risk and the predicted time, and change nothing
+    #[arg(long, conflicts_with = "wait")]
+    dry_run: bool,
+    #[command(flatten)]
+    confirmation: Confirmation,
+    #[command(flatten)]
+    waiting: WaitOptions,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Kind {
+    /// Stop the workloads, and start them on the target; no data is lost
+    Planned,
+    /// Start them on the target without the source
+    Unplanned,
+    /// A planned run to the primary site
+    Failback,
+    /// Start test copies, probe them, and remove them
+    Test,
+}
+
+impl Verb {
+    pub async fn run(self, hub: &Hub) -> anyhow::Result<()> {
+        match self {
+            Self::Start(start) => start.run(hub).await,
+            Self::List => list(hub).await,
+            Self::Status { name, waiting } => follow(hub, find(hub, &name).await?, waiting).await,
+            Self::Approve {
+                name,
+                step,
+                waiting,
+            } => {
+                let run = find(hub, &name).await?;
+                let step = step.map_or_else(|| waiting_step(&run), Ok)?;
+                let run = change(hub, &run, json!({ "approvals": [{ "step": step }] })).await?;
+                changed(hub, run, waiting, &format!("step {step} approved")).await
+            }
+            Self::Pause { name } => {
+                let run = change(hub, &find(hub, &name).await?, json!({ "paused": true })).await?;
+                hub.done(&run, "paused")
+            }
+            Self::Resume { name, waiting } => {
+                let run = change(hub, &find(hub, &name).await?, json!({ "paused": null })).await?;
+                changed(hub, run, waiting, "resumed").await
+            }
+            Self::Abort { name, waiting } => {
+                let run = change(hub, &find(hub, &name).await?, json!({ "abort": true })).await?;
+                changed(hub, run, waiting, "is being aborted").await
+            }
+        }
+    }
+}
+
+impl Start {
+    async fn run(self, hub: &Hub) -> anyhow::Result<()> {
+        let mut all: Vec<RecoveryPlan> = plans::list(hub).await?;
+        all.retain(|plan| meta::name(&plan.metadata) == self.plan);
+        let plan = plans::only(all, &self.plan, hub, "readiness")?;
+        let mode = match self.mode {
+            Kind::Planned => Mode::Planned,
+            Kind::Unplanned => Mode::Unplanned,
+            Kind::Failback => Mode::Failback,
+            Kind::Test => Mode::Test,
+        };
+        let (to, now) = (self.to.as_deref(), Clock::system().now());
+        let preview =
+            plans::decide(hub, |facts| preview::preview(&plan, mode, to, facts, now)).await;
+        let preview = preview.map_err(|why| Exit::Refused.because(why))?;
+        let text = report::preview(&plan, &preview);
+        match self.dry_run {
+            true => hub.print(&preview, &text)?,
+            false => output::note(&hub.in_context(&text)),
+        }
+        if mode != Mode::Unplanned && preview.checks.iter().any(checks::blocks) {
+            return Err(Exit::Refused
+                .because("the run would not start, because a check fails. Nothing was changed"));
+        }
+        if self.dry_run {
+            return Ok(());
+        }
+        let target = &preview.target_cluster;
+        match mode {
+            Mode::Test => {}
+            Mode::Unplanned => self.confirmation.ask(&format!(
+                "If the source is only disconnected, its workloads keep running, and both sites will write. Start them on {target}?"
+            ))?,
+            _ => self.confirmation.ask(&format!("Stop the workloads, and start them on {target}?"))?,
+        }
+        let prefix: String = self.plan.chars().take(40).collect();
+        let prefix = format!(
+            "{}-{}-",
+            prefix.trim_end_matches(['-', '.']),
+            mode.as_str().to_lowercase()
+        );
+        let spec = json!({
+            "planRef": { "name": self.plan }, "planGeneration": plan.metadata.generation, "mode": mode,
+            "targetCluster": target, "reason": self.reason,
+        });
+        let namespace = meta::namespace(&plan.metadata);
+        let run = hub
+            .create(namespace, json!({ "generateName": prefix }), spec)
+            .await?;
+        changed(hub, run, self.waiting, "created").await
+    }
+}
+
+async fn list(hub: &Hub) -> anyhow::Result<()> {
+    let mut runs: Vec<RecoveryRun> = plans::list(hub).await?;
+    runs.sort_by_key(|run| run.metadata.creation_timestamp.clone());
+    hub.print_table(
+        &runs,
+        "NAMESPACE NAME MODE TARGET PHASE RTO BY AGE",
+        |run| {
+            let status = run.status.clone().unwrap_or_default();
+            let (namespace, name) = meta::namespace_and_name(&run.metadata);
+            vec![
+                namespace.into(),
+                name.into(),
+                run.spec.mode.to_string(),
+                cell(status.target_cluster),
+                cell(status.phase),
+                cell(status.rto_seconds.map(|seconds| format!("{seconds}s"))),
+                cell(run.spec.requested_by.as_ref().map(|user| &user.username)),
+                age(run),
+            ]
+        },
+    )
+}
+
+/// The run of this name; else the plan's run that is at work, or its latest.
+async fn find(hub: &Hub, name: &str) -> anyhow::Result<RecoveryRun> {
+    let mut runs: Vec<RecoveryRun> = plans::list(hub).await?;
+    let is_named = |run: &RecoveryRun| meta::name(&run.metadata) == name;
+    if runs.iter().any(is_named) {
+        runs.retain(is_named);
+    } else {
+        runs.retain(|run| run.spec.plan_ref.name == name);
+    }
+    if runs.iter().any(|run| !run.has_ended()) {
+        runs.retain(|run| !run.has_ended());
+    }
+    // Creation times have whole seconds.
+    runs.sort_by_key(|run| run.status.as_ref().map(|s| s.start_time.clone()));
+    plans::only(runs, name, hub, "run list")
+}
+
+fn waiting_step(run: &RecoveryRun) -> anyhow::Result<String> {
+    let tasks = run.tasks().iter();
+    let waiting = tasks.filter(|t| t.action == Action::Approval && t.state == State::Running);
+    match &Vec::from_iter(waiting.map(|task| task.step.as_str()))[..] {
+        [step] => Ok((*step).into()),
+        [] => Err(Exit::Refused.because("no step of the run waits for an approval")),
+        steps => Err(Exit::Usage.because(format!(
+            "name one of the steps that wait: {}",
+            steps.join(", ")
+        ))),
+    }
+}
+
+fn path(run: &RecoveryRun) -> String {
+    let (namespace, name) = meta::namespace_and_name(&run.metadata);
+    rest::path::<RecoveryRun>(namespace, name)
+}
+
+async fn change(hub: &Hub, run: &RecoveryRun, spec: Value) -> anyhow::Result<RecoveryRun> {
+    let patch = json!({ "metadata": { "uid": run.metadata.uid }, "spec": spec });
+    Ok(rest::typed(
+        rest::patch(&hub.cluster.client, &path(run), &patch).await?,
+    )?)
+}
+
+async fn changed(
+    hub: &Hub,
+    run: RecoveryRun,
+    waiting: WaitOptions,
+    what: &str,
+) -> anyhow::Result<()> {
+    match waiting.wait {
+        true => follow(hub, run, waiting).await,
+        false => hub.done(&run, what),
+    }
+}
+
+async fn follow(hub: &Hub, mut run: RecoveryRun, waiting: WaitOptions) -> anyhow::Result<()> {
+    if waiting.wait {
+        let (own, again) = (
+            path(&run),
+            format!("run status {} --wait", meta::name(&run.metadata)),
+        );
+        let next = format!("Nothing was cancelled. Run: {}", hub.command(&again));
+        let poll = async || {
+            let run: RecoveryRun = rest::typed(rest::get(&hub.cluster.client, &own).await?)?;
+            let begun = run
+                .tasks()
+                .iter()
+                .rev()
+                .filter(|task| task.start_time.is_some());
+            let lines = begun.map(|task| {
+                let why = task
+                    .message
+                    .as_ref()
+                    .filter(|_| task.state == State::Running);
+                wait::line(
+                    &task.name,
+                    task.state.as_str(),
+                    why.map(|why| hub.in_context(why)),
+                )
+            });
+            Ok(Progress {
+                lines: lines.collect(),
+                end: run.has_ended().then_some(run),
+            })
+        };
+        run = wait::until(&hub.cluster, waiting.timeout, &next, poll).await?;
+    }
+    hub.print(&run, &report::run(&run))?;
+    match run.phase() {
+        Some(Phase::Aborted) if run.spec.abort => Ok(()),
+        Some(phase @ (Phase::Failed | Phase::Aborted)) if waiting.wait => {
+            Err(Exit::Error.because(format!("the run ended as {phase}")))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,136 @@
+//! A dry run and a run's record, as text.
+
+use farshore_common::text::line;
+use farshore_common::{meta, words};
+use farshore_plan_api::plan::{CheckResult, Mode, Prediction};
+use farshore_plan_api::run::{Action, Stage, State};
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_plan_core::preview::Preview;
+
+use crate::pgctl::readiness;
+use crate::table::{cell, table};
+
+fn time(milliseconds: Option<i64>) -> String {
+    cell(milliseconds.map(|time| format!("{}.{}s", time / 1000, time % 1000 / 100)))
+}
+
+fn predicted(prediction: &Prediction) -> String {
+    let seconds = prediction.rto_seconds;
+    let seconds = seconds.map_or("unknown".into(), |seconds| format!("{seconds} s"));
+    format!("Predicted RTO: {seconds}. {}", prediction.message)
+}
+
+pub fn preview(plan: &RecoveryPlan, preview: &Preview) -> String {
+    let rows = preview.steps.iter().map(|task| {
+        let after = match (task.stage, &task.depends_on[..]) {
+            (Stage::Finish, _) => "all others".into(),
+            (_, []) => "-".into(),
+            (_, names) => names.join(", "),
+        };
+        vec![task.name.clone(), after, time(task.predicted_milliseconds)]
+    });
+    let mut lines = vec![
+        format!(
+            "{} run of plan {} to {}.\n",
+            preview.mode,
+            meta::path(&plan.metadata),
+            preview.target_cluster
+        ),
+        table("STEP AFTER PREDICTED", rows) + "\n",
+        format!(
+            "Critical path: {}",
+            preview.prediction.critical_path.join(" -> ")
+        ),
+        predicted(&preview.prediction),
+    ];
+    if preview.mode != Mode::Unplanned {
+        lines.push("Data at risk: none.".into());
+    }
+    for (step, loss) in &preview.data_at_risk {
+        let age = loss
+            .seconds
+            .map_or(String::new(), |seconds| format!("up to {seconds} s. "));
+        lines.push(format!(
+            "Data at risk in {step}: {age}{}",
+            line(&loss.message)
+        ));
+    }
+    let open = Vec::from_iter(
+        preview
+            .checks
+            .iter()
+            .filter(|c| c.result != CheckResult::Passed),
+    );
+    match preview.mode {
+        _ if open.is_empty() => lines.push("All checks pass.".into()),
+        Mode::Unplanned => {
+            lines.push("\nThese checks do not pass. An unplanned run starts anyway.".into())
+        }
+        _ => lines.push(String::new()),
+    }
+    lines.extend(open.into_iter().map(readiness::line));
+    lines.join("\n")
+}
+
+pub fn run(run: &RecoveryRun) -> String {
+    let (spec, status) = (&run.spec, run.status.clone().unwrap_or_default());
+    let moment = |time: &Option<k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime>| {
+        cell(time.as_ref().map(|time| words::moment(time.0)))
+    };
+    let user = spec.requested_by.as_ref().map(|user| &user.username);
+    let mut lines = vec![
+        format!("Run {}: {}", meta::path(&run.metadata), cell(status.phase)),
+        format!(
+            "{} run of plan {} to {}, by {}",
+            spec.mode,
+            spec.plan_ref.name,
+            cell(status.target_cluster),
+            cell(user)
+        ),
+        format!(
+            "Started: {}  Ended: {}",
+            moment(&status.start_time),
+            moment(&status.completion_time)
+        ),
+    ];
+    lines.extend(spec.reason.iter().map(|reason| format!("Reason: {reason}")));
+    if let Some(rto) = status.rto_seconds {
+        let rpo = status
+            .rpo_seconds
+            .map_or("unknown".into(), |seconds| format!("{seconds} s"));
+        lines.push(format!("Measured RTO: {rto} s  RPO: {rpo}"));
+    }
+    lines.extend(status.prediction.as_ref().map(predicted));
+    let mut lines = Vec::from_iter(lines.iter().map(|text| line(text)));
+    let rows = run.tasks().iter().map(|task| {
+        vec![
+            task.name.clone(),
+            task.state.to_string(),
+            time(task.milliseconds),
+            time(task.predicted_milliseconds),
+        ]
+    });
+    lines.push(format!("\n{}\n", table("STEP STATE TIME PREDICTED", rows)));
+    let result = status.message.unwrap_or_default();
+    for task in run.tasks() {
+        let is_news = matches!(
+            task.state,
+            State::Running | State::Failed | State::NotTested
+        ) || (task.action == Action::Approval && task.state == State::Completed)
+            || (task.action == Action::Reprotect && task.state == State::Skipped);
+        let message = task
+            .message
+            .iter()
+            .filter(|m| is_news && !result.contains(*m));
+        lines.extend(message.map(|message| format!("{}: {}", task.name, line(message))));
+        let loss = task.data_loss.iter().filter(|loss| loss.seconds != Some(0));
+        let label = if spec.mode == Mode::Test {
+            "Not in the copy of"
+        } else {
+            "Data lost in"
+        };
+        lines.extend(loss.map(|loss| format!("{label} {}: {}", task.step, line(&loss.message))));
+    }
+    lines.push(line(&result));
+    lines.join("\n")
+}

@@ -1,0 +1,32 @@
+//! The kinds of `farshore.io/v1alpha1`: a RecoveryPlan, and the RecoveryRun that executes it.
+
+pub mod plan;
+pub mod run;
+
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::CustomResourceExt;
+pub use plan::RecoveryPlan;
+pub use run::RecoveryRun;
+
+/// The API group.
+pub const GROUP: &str = "farshore.io";
+/// The operator's image.
+pub const IMAGE: &str = "farshore/plan-operator";
+/// The operator's chart, and the name of its Deployment, ServiceAccount, Service and Lease.
+pub const OPERATOR: &str = "plan-operator";
+/// The operator's usual namespace.
+pub const NAMESPACE: &str = "farshore-system";
+
+/// Annotation on a plan: the user who last changed its spec, as JSON. Scheduled tests run with that user's permissions.
+pub const AUTHOR: &str = "farshore.io/author";
+/// Label on what a run creates, and annotation on a DRPC whose action it has set: the run's UID.
+pub const RUN: &str = "farshore.io/run";
+/// Label on a run that the schedule has started.
+pub const SCHEDULED: &str = "farshore.io/scheduled";
+/// Finalizer of a run that has not ended.
+pub const FINALIZER: &str = "farshore.io/run";
+
+/// Both CRDs. They are installed on the hub.
+pub fn crds() -> Vec<CustomResourceDefinition> {
+    farshore_common::crds::finished(vec![RecoveryPlan::crd(), RecoveryRun::crd()])
+}

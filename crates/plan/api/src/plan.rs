@@ -1,0 +1,336 @@
+//! RecoveryPlan: the steps that recover a service or a site, and their order.
+
+use std::collections::BTreeMap;
+
+use farshore_common::string_enum;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The steps that recover a service or a whole site, with their dependencies. A RecoveryRun executes them.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "farshore.io",
+    version = "v1alpha1",
+    kind = "RecoveryPlan",
+    shortname = "rplan",
+    namespaced,
+    status = "RecoveryPlanStatus",
+    derive = "PartialEq",
+    printcolumn(
+        name = "Ready",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"Ready\")].status"
+    ),
+    printcolumn(name = "Target", type_ = "string", json_path = ".status.targetCluster"),
+    printcolumn(
+        name = "Verified",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"Verified\")].reason"
+    ),
+    printcolumn(
+        name = "Last-Verified",
+        type_ = "date",
+        json_path = ".status.lastVerified.time"
+    ),
+    printcolumn(
+        name = "RTO(s)",
+        type_ = "integer",
+        json_path = ".status.prediction.rtoSeconds"
+    ),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+pub struct RecoveryPlanSpec {
+    /// The site that normally runs the workloads: the target of a failback.
+    pub primary: Site,
+    /// The other site: the target of a failover.
+    pub recovery: Site,
+    /// The steps, at most 200. Those that do not depend on each other run in parallel.
+    pub steps: Vec<Step>,
+    /// Tests the plan on a schedule, with the permissions of the user who last changed the spec.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub test: Option<TestSchedule>,
+}
+
+/// A cluster that runs workloads.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Site {
+    /// Its name, which must be the same in all engines.
+    pub name: String,
+    /// Its kubeconfig, in a Secret of the plan's namespace. Jobs and probes on the site need it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubeconfig_secret_ref: Option<SecretRef>,
+}
+
+/// A key of a Secret.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SecretRef {
+    /// Name of the Secret.
+    pub name: String,
+    /// The key.
+    #[serde(default = "kubeconfig")]
+    pub key: String,
+}
+
+fn kubeconfig() -> String {
+    "kubeconfig".into()
+}
+
+/// When a plan is tested.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TestSchedule {
+    /// Five cron fields, a descriptor such as `@weekly`, or `@every 12h`.
+    pub schedule: String,
+    /// An IANA time zone. The default is UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+}
+
+/// One step. Set exactly one of protectionGroup, disasterInstance, disasterGroup, drPlacementControls, job, probe and approval.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Step {
+    /// A DNS label that no other step has.
+    pub name: String,
+    /// The steps that must complete first. A planned run stops this step's workload before theirs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub depends_on: Vec<String>,
+    /// Timeout in seconds. In a planned run, a workload's stop and its start each have it.
+    #[serde(default = "fifteen_minutes")]
+    #[schemars(range(min = 10, max = 86400))]
+    pub timeout_seconds: i32,
+    /// What a failure does. Abort ends the run, SkipDependents leaves out the steps that depend on this one, and Continue runs
+    /// them too. The default is Abort in a planned run or failback, and SkipDependents otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_failure: Option<OnFailure>,
+    /// The runs that have this step. The default is all, except that tests leave out Jobs, approvals and probes from the hub.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub modes: Vec<Mode>,
+    /// Tests the workload without network isolation. A Testudo workload is tested only with this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub test_without_isolation: bool,
+    /// Fails over a group of VMs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protection_group: Option<ObjectRef>,
+    /// Fails over a Testudo application.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disaster_instance: Option<ObjectRef>,
+    /// Fails over each member of a Testudo group, in the order of its levels. The group's own policy does not apply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disaster_group: Option<ObjectRef>,
+    /// Fails over Ramen applications together. All members of a global group must be in one step.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dr_placement_controls: Vec<ObjectRef>,
+    /// Runs a Job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<Job>,
+    /// Waits until a server responds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probe: Option<Probe>,
+    /// Waits until a user approves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approval: Option<Approval>,
+}
+
+fn fifteen_minutes() -> i32 {
+    900
+}
+
+string_enum! {
+    /// The kind of a run.
+    pub enum Mode { Planned = "Planned", Unplanned = "Unplanned", Failback = "Failback", Test = "Test" }
+}
+
+impl Mode {
+    /// Whether it stops workloads that run, and so must lose nothing.
+    pub fn is_planned(self) -> bool {
+        matches!(self, Self::Planned | Self::Failback)
+    }
+}
+
+string_enum! {
+    /// What the failure of a step does to the run.
+    pub enum OnFailure { Abort = "Abort", SkipDependents = "SkipDependents", Continue = "Continue" }
+}
+
+/// An engine's object on the hub.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ObjectRef {
+    /// Its namespace.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+}
+
+/// A Job.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Job {
+    /// A namespace on the run's target; in a test, its test copy. Without this, the Job runs on the hub, in the plan's namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// A batch/v1 JobTemplateSpec. Its containers get FARSHORE_MODE and FARSHORE_TARGET_CLUSTER.
+    #[schemars(schema_with = "any_object")]
+    pub template: serde_json::Value,
+}
+
+fn any_object(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+    schemars::json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
+}
+
+/// A pod that tries a server until it responds. Set exactly one of host and vm.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Probe {
+    /// A namespace on the run's target; in a test, its test copy. Without this, the pod runs on the hub, in the plan's namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// A host name or address. Give a Service its short name, so that a test reaches the test copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// A VirtualMachine in the namespace, whose first address is probed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vm: Option<String>,
+    /// The TCP port.
+    #[schemars(range(min = 1, max = 65535))]
+    pub port: i32,
+    /// Sends an HTTP GET, which must succeed. Without this, a TCP connection is enough.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http: Option<Http>,
+}
+
+/// The request of an HTTP probe.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Http {
+    /// The path, from its first slash.
+    pub path: String,
+    /// Uses HTTPS. The certificate is not verified.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tls: bool,
+}
+
+/// An approval. Without users and groups, any user who may patch the run can give it.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Approval {
+    /// What the approver should check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// The users who may approve.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub users: Vec<String>,
+    /// The groups whose members may approve.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<String>,
+}
+
+/// Whether the plan would work now, and when that was last tested.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RecoveryPlanStatus {
+    /// The generation of the spec that was last observed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+    /// The site that the checks are for: the recovery site, unless all workloads are there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_cluster: Option<String>,
+    /// The checks of all steps.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<Check>,
+    /// The predicted time of an unplanned run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prediction: Option<Prediction>,
+    /// The last test that passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_verified: Option<Verification>,
+    /// The steps that were added, changed or removed since that test, or whose workload's spec has changed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changed_since_verified: Vec<String>,
+    /// The last time at which a test was due.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_schedule_time: Option<Time>,
+    /// The next one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_schedule_time: Option<Time>,
+    /// Conditions: Ready and Verified.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
+    pub conditions: Vec<Condition>,
+}
+
+/// One check of one step.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Check {
+    /// The step.
+    pub step: String,
+    /// What is checked, often a condition of the engine.
+    pub name: String,
+    /// Failed and Unknown keep a planned run or a test from starting; Warning does not.
+    pub result: CheckResult,
+    /// The problem, its cause and its fix.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub message: String,
+}
+
+string_enum! {
+    /// The result of a check, the worst first.
+    pub enum CheckResult { Failed = "Failed", Unknown = "Unknown", Warning = "Warning", Passed = "Passed" }
+}
+
+/// How long a run will take, by the measured steps of earlier ones.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Prediction {
+    /// The predicted RTO in seconds. Absent if no workload's step has been measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rto_seconds: Option<i64>,
+    /// The longest chain of steps.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub critical_path: Vec<String>,
+    /// What it rests on, and what it leaves out.
+    pub message: String,
+}
+
+/// A test that passed.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Verification {
+    /// The RecoveryRun.
+    pub run: String,
+    /// When it ended.
+    pub time: Time,
+    /// The steps that it could not test.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_tested: Vec<String>,
+    /// The number of probes and Jobs that passed.
+    pub probes: i32,
+    /// A hash of each step and its workload's spec at that time.
+    #[serde(default)]
+    pub fingerprints: BTreeMap<String, String>,
+}
+
+/// Types of a plan's conditions.
+pub mod condition {
+    /// Every check passes.
+    pub const READY: &str = "Ready";
+    /// The last test passed, and nothing has changed since.
+    pub const VERIFIED: &str = "Verified";
+}
+
+/// Reasons of a plan's conditions.
+pub mod reason {
+    pub const CHECKS_PASSED: &str = "ChecksPassed";
+    pub const CHECKS_FAILED: &str = "ChecksFailed";
+    pub const WARNINGS: &str = "Warnings";
+    pub const INVALID_SPEC: &str = "InvalidSpec";
+    pub const PASSED: &str = "Passed";
+    pub const PARTLY_TESTED: &str = "PartlyTested";
+    pub const NEVER_TESTED: &str = "NeverTested";
+    pub const TEST_FAILED: &str = "TestFailed";
+    pub const CHANGED: &str = "Changed";
+}

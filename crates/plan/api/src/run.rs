@@ -1,0 +1,261 @@
+//! RecoveryRun: one execution of a plan, and its record.
+
+use std::collections::BTreeMap;
+
+use farshore_common::{LocalRef, string_enum};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime};
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::plan::{Check, Mode, Prediction, RecoveryPlanSpec};
+
+/// Executes a RecoveryPlan once, with the permissions of the user who created the run. When it has ended, it is the record.
+/// Only paused, abort and approvals can change.
+#[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "farshore.io",
+    version = "v1alpha1",
+    kind = "RecoveryRun",
+    shortname = "rrun",
+    namespaced,
+    status = "RecoveryRunStatus",
+    derive = "PartialEq",
+    printcolumn(name = "Plan", type_ = "string", json_path = ".spec.planRef.name"),
+    printcolumn(name = "Mode", type_ = "string", json_path = ".spec.mode"),
+    printcolumn(name = "Target", type_ = "string", json_path = ".status.targetCluster"),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
+    printcolumn(name = "RTO(s)", type_ = "integer", json_path = ".status.rtoSeconds"),
+    printcolumn(
+        name = "By",
+        type_ = "string",
+        json_path = ".spec.requestedBy.username"
+    ),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+pub struct RecoveryRunSpec {
+    /// The plan, in the same namespace.
+    pub plan_ref: LocalRef,
+    /// Planned and Failback stop the workloads first and lose no data. Unplanned does not wait for the source. Test starts copies.
+    pub mode: Mode,
+    /// One of the plan's sites. The default is the primary for a failback, the standby for a test, and else the recovery site.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_cluster: Option<String>,
+    /// The run fails if the plan has another generation. The default is the plan's when the run is created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan_generation: Option<i64>,
+    /// The reason for this run, for the record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// Starts no further step. Steps that run continue, and stopped workloads stay stopped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
+    /// Ends the run. Workloads that have not begun to start on the target return to the source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub abort: bool,
+    /// The approvals that were given. Add an entry to approve a step that waits.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub approvals: Vec<GivenApproval>,
+    /// The user who created the run. The webhook sets it, and refuses a new run that has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requested_by: Option<User>,
+}
+
+/// An approval that was given.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct GivenApproval {
+    /// The plan's step.
+    pub step: String,
+    /// The user. The webhook sets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
+}
+
+/// A user, as the API server has authenticated it.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct User {
+    /// The name.
+    #[serde(default)]
+    pub username: String,
+    /// The UID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uid: Option<String>,
+    /// The groups.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<String>,
+    /// What else the authorizer needs, such as a token's scopes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub extra: BTreeMap<String, Vec<String>>,
+}
+
+string_enum! {
+    /// Phase of a run. Completed, Failed and Aborted end it.
+    pub enum Phase {
+        Running = "Running", Paused = "Paused", WaitingForApproval = "WaitingForApproval", Aborting = "Aborting",
+        Completed = "Completed", Failed = "Failed", Aborted = "Aborted",
+    }
+}
+
+/// Progress of a run, and then its record.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RecoveryRunStatus {
+    /// The phase.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub phase: Option<Phase>,
+    /// Progress, or the result with its cause.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// The site that the workloads go to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target_cluster: Option<String>,
+    /// The plan when the run began, with a step for each member of a DisasterGroup. Later changes of the plan do not apply.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub plan: Option<RecoveryPlanSpec>,
+    /// A hash of each step and its workload's spec when the run began.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fingerprints: Option<BTreeMap<String, String>>,
+    /// What the run does, in an order in which it can be done.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub steps: Option<Vec<Task>>,
+    /// The checks that did not pass.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checks: Option<Vec<Check>>,
+    /// The prediction when the run began.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prediction: Option<Prediction>,
+    /// Why no further step starts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub abort_reason: Option<String>,
+    /// When the run began.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start_time: Option<MicroTime>,
+    /// When it ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub completion_time: Option<MicroTime>,
+    /// Seconds from the first request to an engine until the last step of the stage Recover. Only a completed run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rto_seconds: Option<i64>,
+    /// The largest `dataLoss.seconds` of the steps. Absent if one is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rpo_seconds: Option<i64>,
+    /// Conditions: Complete, and Failed once the run has ended otherwise.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
+    pub conditions: Vec<Condition>,
+}
+
+/// One action of a run. A step of the plan may have several.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Task {
+    /// Such as `check` or `stop/db`.
+    pub name: String,
+    /// The plan's step. Checks have none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub step: String,
+    /// What it does.
+    pub action: Action,
+    /// Prepare comes before any workload is touched, and Finish after the recovery.
+    pub stage: Stage,
+    /// The names of the actions that it waits for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub depends_on: Vec<String>,
+    /// Its state.
+    pub state: State,
+    /// Progress, or the result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// When it began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_time: Option<MicroTime>,
+    /// When it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end_time: Option<MicroTime>,
+    /// Its duration in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub milliseconds: Option<i64>,
+    /// The median duration in earlier runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub predicted_milliseconds: Option<i64>,
+    /// Whether its request or Job was seen to exist. It is not created a second time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub requested: bool,
+    /// The writes that the target lacks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_loss: Option<DataLoss>,
+    /// In a test: the copy of each namespace of the workload.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub test_namespaces: BTreeMap<String, String>,
+}
+
+string_enum! {
+    /// What a run does.
+    pub enum Action {
+        Check = "Check", Stop = "Stop", Start = "Start", Failover = "Failover", Test = "Test", Job = "Job", Probe = "Probe",
+        Approval = "Approval", Resync = "Resync", Reprotect = "Reprotect", Rollback = "Rollback", Cleanup = "Cleanup",
+    }
+}
+
+string_enum! {
+    /// The part of a run that an action belongs to.
+    pub enum Stage { Prepare = "Prepare", Recover = "Recover", Finish = "Finish" }
+}
+
+string_enum! {
+    /// State of an action. Unchanged: there was nothing to do. NotTested: a test cannot cover it.
+    pub enum State {
+        Pending = "Pending", Running = "Running", Completed = "Completed", Unchanged = "Unchanged", NotTested = "NotTested",
+        Failed = "Failed", Skipped = "Skipped",
+    }
+}
+
+impl State {
+    /// Whether nothing more will happen.
+    pub fn has_ended(self) -> bool {
+        !matches!(self, Self::Pending | Self::Running)
+    }
+}
+
+/// The writes that a failover loses.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct DataLoss {
+    /// At most the writes of so many seconds. Absent if that is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seconds: Option<i64>,
+    /// What the engine knows.
+    pub message: String,
+}
+
+impl RecoveryRun {
+    /// Whether nothing more will happen.
+    pub fn has_ended(&self) -> bool {
+        self.status
+            .as_ref()
+            .is_some_and(|status| status.completion_time.is_some())
+    }
+
+    /// Its phase; None before the operator has seen it.
+    pub fn phase(&self) -> Option<Phase> {
+        self.status.as_ref()?.phase
+    }
+
+    /// Its actions.
+    pub fn tasks(&self) -> &[Task] {
+        let tasks = self.status.as_ref().and_then(|s| s.steps.as_deref());
+        tasks.unwrap_or_default()
+    }
+}
+
+/// Types of a run's conditions.
+pub mod condition {
+    /// Every step completed.
+    pub const COMPLETE: &str = "Complete";
+    /// The run has ended otherwise.
+    pub const FAILED: &str = "Failed";
+}

@@ -1,0 +1,96 @@
+//! What a user must be allowed to do, so that the operator does it in that user's name.
+
+use farshore_common::kind::{JOB, SECRET};
+use farshore_common::{Cause, Seen};
+use farshore_plan_api::plan::{Mode, Site, Step};
+use farshore_plan_api::run::User;
+use serde_json::{Value, json};
+
+use crate::facts::{
+    ACCESS_REVIEW, DRILL, DRPC, FAILOVER, Facts, GROUP, Key, OPERATION, Query, TEST,
+};
+use crate::validate::{site_namespace, workloads};
+
+/// A verb on an object; without a name, on all of its kind in the namespace.
+pub(crate) type Access = (&'static str, Key);
+
+/// Why a user may not.
+pub(crate) enum Refused {
+    Denied(String),
+    Unknown(Cause),
+}
+
+/// What a plan's status reveals of a step.
+pub(crate) fn to_read(step: &Step, namespace: &str, sites: &[&Site]) -> Vec<Access> {
+    let sites = sites.iter().filter(|_| site_namespace(step).is_some());
+    let secrets = sites.filter_map(|site| site.kubeconfig_secret_ref.as_ref());
+    let secrets = secrets.map(|secret| Key::new(SECRET, namespace, &secret.name));
+    let objects = workloads(step).into_iter().map(|(_, key)| key);
+    objects.chain(secrets).map(|key| ("get", key)).collect()
+}
+
+/// What a run does for a step. On a site it has the permissions of the kubeconfig, which the user must be able to read.
+pub(crate) fn to_run(step: &Step, namespace: &str, mode: Mode, target: &Site) -> Vec<Access> {
+    let mut needed = to_read(step, namespace, &[target]);
+    for (_, key) in workloads(step) {
+        let is_group = key.kind == GROUP;
+        let (kind, verbs): (_, &[_]) = match mode {
+            Mode::Test if key.kind == DRPC => continue,
+            _ if key.kind == DRPC => {
+                needed.push(("patch", key));
+                continue;
+            }
+            Mode::Test => (if is_group { TEST } else { DRILL }, &["create", "delete"]),
+            Mode::Unplanned => (if is_group { FAILOVER } else { OPERATION }, &["create"]),
+            _ => (
+                if is_group { FAILOVER } else { OPERATION },
+                &["create", "patch"],
+            ),
+        };
+        needed.extend(
+            verbs
+                .iter()
+                .map(|verb| (*verb, Key::new(kind, &key.namespace, ""))),
+        );
+    }
+    if (step.job.is_some() || step.probe.is_some()) && site_namespace(step).is_none() {
+        needed.push(("create", Key::new(JOB, namespace, "")));
+    }
+    needed
+}
+
+/// Asks the hub's authorizer. A denial counts before what could not be asked.
+pub(crate) fn authorize(user: &User, needed: &[Access], facts: &Facts) -> Result<(), Refused> {
+    let mut unknown = None;
+    for (verb, key) in needed {
+        let group = key
+            .kind
+            .api_version
+            .rsplit_once('/')
+            .map_or("", |(group, _)| group);
+        let review = json!({
+            "apiVersion": ACCESS_REVIEW.api_version, "kind": ACCESS_REVIEW.kind,
+            "spec": {
+                "user": user.username, "uid": user.uid, "groups": user.groups, "extra": user.extra,
+                "resourceAttributes": {
+                    "verb": verb, "group": group, "resource": key.kind.plural, "namespace": key.namespace, "name": key.name,
+                },
+            },
+        });
+        let query = Query::DryRun(Key::new(ACCESS_REVIEW, "", ""), review.to_string());
+        match facts.ask::<Value>(query) {
+            Seen::Present(review) if review["status"]["allowed"] == true => {}
+            Seen::Unknown(cause) => unknown = Some(cause),
+            _ => {
+                let what = format!("{} {}", key.kind.plural, key.name);
+                return Err(Refused::Denied(format!(
+                    "user {} may not {verb} {} in namespace {}",
+                    user.username,
+                    what.trim_end(),
+                    key.namespace
+                )));
+            }
+        }
+    }
+    unknown.map_or(Ok(()), |cause| Err(Refused::Unknown(cause)))
+}

@@ -1,0 +1,233 @@
+//! The webhooks. They record who asks, so they fail closed.
+
+use farshore_common::admission::{Change, Reason, Refusal};
+use farshore_common::{Seen, meta};
+use farshore_plan_api::plan::Mode;
+use farshore_plan_api::run::{Action, GivenApproval, RecoveryRunSpec, State, User};
+use farshore_plan_api::{AUTHOR, RecoveryPlan, RecoveryRun};
+use serde_json::{Value, json};
+
+use crate::access::{self, Refused};
+use crate::facts::{Facts, Key, PLAN};
+use crate::graph::{self, is_in};
+use crate::{run, validate};
+
+/// The operations of a JSON patch, or why the request is refused.
+pub type Admission = Result<Vec<Value>, Refusal>;
+
+fn refusal(reason: Reason, field: &str, why: impl AsRef<str>) -> Refusal {
+    Refusal {
+        reason,
+        message: format!("{field}: {}", why.as_ref()),
+        field: Some(field.into()),
+    }
+}
+
+fn add(path: &str, value: Value) -> Value {
+    json!({ "op": "add", "path": path, "value": value })
+}
+
+fn authorize(
+    user: &User,
+    needed: &[access::Access],
+    field: &str,
+    facts: &Facts,
+) -> Result<(), Refusal> {
+    access::authorize(user, needed, facts).map_err(|refused| match refused {
+        Refused::Denied(why) => refusal(Reason::Forbidden, field, why),
+        Refused::Unknown(cause) => refusal(
+            Reason::Unavailable,
+            field,
+            format!("cannot check the permissions: {cause}"),
+        ),
+    })
+}
+
+/// Validates a plan, and records who has changed its spec.
+pub fn plan(change: &Change<RecoveryPlan>, user: &User, facts: &Facts) -> Admission {
+    let (new, author) = match change {
+        Change::Delete { .. } => return Ok(Vec::new()),
+        Change::Update { old, new } if old.spec == new.spec => {
+            (new, meta::annotation(&old.metadata, AUTHOR).into())
+        }
+        Change::Create { new } | Change::Update { new, .. } => {
+            let spec = &new.spec;
+            validate::plan(spec).map_err(|why| refusal(Reason::Invalid, &why.field, why.why))?;
+            // Its status shows what the operator reads for it.
+            let (namespace, sites) = (
+                meta::namespace(&new.metadata),
+                [&spec.primary, &spec.recovery],
+            );
+            let needed = spec
+                .steps
+                .iter()
+                .flat_map(|step| access::to_read(step, namespace, &sites));
+            authorize(user, &Vec::from_iter(needed), "spec.steps", facts)?;
+            (new, json!(user).to_string())
+        }
+    };
+    let mut annotations = new.metadata.annotations.clone().unwrap_or_default();
+    let before = annotations.insert(AUTHOR.into(), author.clone());
+    let changed = before.unwrap_or_default() != author;
+    Ok(Vec::from_iter(
+        changed.then(|| add("/metadata/annotations", json!(annotations))),
+    ))
+}
+
+/// Records who creates or approves a run, and keeps the record from being changed. `operator` is the operator's user name.
+pub fn run(change: &Change<RecoveryRun>, user: &User, operator: &str, facts: &Facts) -> Admission {
+    match change {
+        Change::Delete { .. } => Ok(Vec::new()),
+        // A scheduled test: it names the plan's author, and its own check reports what that user lacks.
+        Change::Create { .. } if user.username == operator => Ok(Vec::new()),
+        Change::Create { new } => create(new, user, facts),
+        Change::Update { old, new } => update(old, new, user),
+    }
+}
+
+fn create(new: &RecoveryRun, user: &User, facts: &Facts) -> Admission {
+    let (spec, namespace) = (&new.spec, meta::namespace(&new.metadata));
+    if spec.requested_by.is_some() {
+        let why = "is set by the operator. A run from a backup does not run again; remove the field to start a new one";
+        return Err(refusal(Reason::Forbidden, "spec.requestedBy", why));
+    }
+    if !spec.approvals.is_empty() {
+        return Err(refusal(
+            Reason::Invalid,
+            "spec.approvals",
+            "approve a step when the run waits for it",
+        ));
+    }
+    let key = Key::new(PLAN, namespace, &spec.plan_ref.name);
+    let field = "spec.planRef.name";
+    let found = match farshore_common::text::is_name(&key.name) {
+        true => facts.get::<RecoveryPlan>(&key),
+        false => Seen::Absent,
+    };
+    let plan = match found {
+        Seen::Present(plan) => plan,
+        Seen::Absent => {
+            return Err(refusal(
+                Reason::Invalid,
+                field,
+                format!("{} does not exist", key.object()),
+            ));
+        }
+        Seen::Unknown(cause) => return Err(refusal(Reason::Unavailable, field, cause.to_string())),
+    };
+    let resolved = graph::resolve(&plan.spec, facts);
+    let resolved = resolved.map_err(|why| {
+        refusal(
+            Reason::Invalid,
+            field,
+            format!("the plan is invalid: {why}"),
+        )
+    })?;
+    let target = run::target(&resolved, spec.mode, spec.target_cluster.as_deref(), facts).map_err(
+        |message| Refusal {
+            message,
+            ..refusal(Reason::Invalid, "spec.targetCluster", "")
+        },
+    )?;
+    let steps = resolved.steps.iter().filter(|step| is_in(step, spec.mode));
+    let needed = steps.flat_map(|step| access::to_run(step, namespace, spec.mode, target));
+    authorize(user, &Vec::from_iter(needed), field, facts)?;
+    Ok(vec![
+        add("/spec/requestedBy", json!(user)),
+        add(
+            "/spec/planGeneration",
+            json!(spec.plan_generation.or(plan.metadata.generation)),
+        ),
+    ])
+}
+
+fn update(old: &RecoveryRun, new: &RecoveryRun, user: &User) -> Admission {
+    let fixed = |spec: &RecoveryRunSpec| RecoveryRunSpec {
+        paused: false,
+        abort: false,
+        approvals: Vec::new(),
+        ..spec.clone()
+    };
+    if fixed(&old.spec) != fixed(&new.spec) {
+        return Err(refusal(
+            Reason::Invalid,
+            "spec",
+            "only paused, abort and approvals can change",
+        ));
+    }
+    if old.spec.abort && !new.spec.abort {
+        return Err(refusal(
+            Reason::Invalid,
+            "spec.abort",
+            "cannot be taken back",
+        ));
+    }
+    if old.has_ended() && old.spec != new.spec {
+        let what = if old.spec.mode == Mode::Test {
+            "test"
+        } else {
+            "run"
+        };
+        return Err(refusal(
+            Reason::Invalid,
+            "spec",
+            format!("the {what} has ended"),
+        ));
+    }
+    // A merge patch replaces the list, so earlier approvals are put back.
+    let mut approvals = old.spec.approvals.clone();
+    for (index, given) in new.spec.approvals.iter().enumerate() {
+        if approvals.iter().all(|known| known.step != given.step) {
+            may_approve(
+                old,
+                &given.step,
+                user,
+                &format!("spec.approvals[{index}].step"),
+            )?;
+            approvals.push(GivenApproval {
+                step: given.step.clone(),
+                by: Some(user.username.clone()),
+            });
+        }
+    }
+    let changed = approvals != new.spec.approvals;
+    Ok(Vec::from_iter(
+        changed.then(|| add("/spec/approvals", json!(approvals))),
+    ))
+}
+
+fn may_approve(run: &RecoveryRun, step: &str, user: &User, field: &str) -> Result<(), Refusal> {
+    let name = graph::name(Action::Approval, step);
+    let waits = run
+        .tasks()
+        .iter()
+        .any(|task| task.name == name && task.state == State::Running);
+    let mut steps = run
+        .status
+        .iter()
+        .flat_map(|s| &s.plan)
+        .flat_map(|plan| &plan.steps);
+    let approval = steps
+        .find(|own| own.name == step)
+        .and_then(|own| own.approval.as_ref());
+    let Some(approval) = approval.filter(|_| waits) else {
+        return Err(refusal(
+            Reason::Invalid,
+            field,
+            format!("step {step:?} is not waiting for an approval"),
+        ));
+    };
+    let is_open = approval.users.is_empty() && approval.groups.is_empty();
+    if is_open
+        || approval.users.contains(&user.username)
+        || approval.groups.iter().any(|g| user.groups.contains(g))
+    {
+        return Ok(());
+    }
+    let approvers = [&approval.users[..], &approval.groups].concat().join(", ");
+    let why = format!(
+        "user {} may not approve step {step}; these may: {approvers}",
+        user.username
+    );
+    Err(refusal(Reason::Forbidden, field, why))
+}

@@ -1,0 +1,148 @@
+//! The checks of all steps, as one list.
+
+use std::collections::BTreeMap;
+
+use farshore_common::{object, words};
+use farshore_plan_api::plan::{Check, CheckResult, Mode, RecoveryPlanSpec, Site, Step};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use crate::facts::{DRPC, Facts, GROUP, INSTANCE, Key, LEVELS, Settings};
+use crate::graph::is_in;
+use crate::steps::{self, Scope};
+
+/// The checks of a resolved plan for a planned failover to its standby site, and that site. They need no dry run of a
+/// failover, so they can be repeated often.
+pub fn readiness<'a>(
+    plan: &'a RecoveryPlanSpec,
+    namespace: &'a str,
+    facts: &'a Facts,
+    settings: &'a Settings,
+    now: Timestamp,
+) -> (&'a Site, Vec<Check>) {
+    let target = standby(plan, facts);
+    let scope = Scope {
+        plan,
+        namespace,
+        mode: Mode::Planned,
+        target,
+        facts,
+        settings,
+        now,
+        is_last_check: false,
+    };
+    let mut checks = of_steps(&scope, |step| {
+        is_in(step, Mode::Planned) || is_in(step, Mode::Unplanned)
+    });
+    for step in &plan.steps {
+        if steps::location(step, facts).is_some_and(|site| site == target.name) {
+            checks.push(Check {
+                step: step.name.clone(),
+                name: "Location".into(),
+                result: CheckResult::Warning,
+                message: format!(
+                    "It runs on {}, and other workloads of the plan do not. Run a failover or a failback of the plan.",
+                    target.name
+                ),
+            });
+        }
+    }
+    (target, checks)
+}
+
+pub(crate) fn of_steps(scope: &Scope, include: impl Fn(&Step) -> bool) -> Vec<Check> {
+    let steps = scope.plan.steps.iter().filter(|step| include(step));
+    steps.flat_map(|step| steps::checks(scope, step)).collect()
+}
+
+/// The recovery site, unless all workloads are there.
+pub(crate) fn standby<'a>(plan: &'a RecoveryPlanSpec, facts: &Facts) -> &'a Site {
+    let sites = Vec::from_iter(plan.steps.iter().filter_map(|s| steps::location(s, facts)));
+    match !sites.is_empty() && sites.iter().all(|site| *site == plan.recovery.name) {
+        true => &plan.primary,
+        false => &plan.recovery,
+    }
+}
+
+/// Whether it keeps a planned run or a test from starting.
+pub fn blocks(check: &Check) -> bool {
+    check.result <= CheckResult::Unknown
+}
+
+/// The worst check, and how many others do not pass. None if all do.
+pub fn summary(checks: &[Check]) -> Option<String> {
+    let open = Vec::from_iter(checks.iter().filter(|c| c.result != CheckResult::Passed));
+    let worst = open.iter().min_by_key(|check| check.result)?;
+    let count = match open.len() {
+        1 => String::new(),
+        n => format!("{} do not pass. ", words::count(n, "check")),
+    };
+    let step = match worst.step.as_str() {
+        "" => String::new(),
+        step => format!("Step {step}: "),
+    };
+    Some(format!("{count}{step}{}", worst.message))
+}
+
+/// For each step, a hash of it and of its workload's spec.
+pub(crate) fn fingerprints(plan: &RecoveryPlanSpec, facts: &Facts) -> BTreeMap<String, String> {
+    let hashed = plan.steps.iter().map(|step| {
+        let all = json!([step, steps::configuration(step, facts)]).to_string();
+        (step.name.clone(), format!("{:.12x}", Sha256::digest(all)))
+    });
+    hashed.collect()
+}
+
+/// The checks of each group and application in a namespace, or in all, whether or not it is in a plan. A kind that cannot be
+/// listed is one entry without a name.
+pub fn of_workloads(namespace: &str, facts: &Facts, now: Timestamp) -> Vec<(Key, Vec<Check>)> {
+    let kinds = [
+        (GROUP, "protectionGroup"),
+        (LEVELS, "disasterGroup"),
+        (INSTANCE, "disasterInstance"),
+        (DRPC, "drPlacementControls"),
+    ];
+    let mut all = Vec::new();
+    for (kind, field) in kinds {
+        let listed = facts.list::<Value>(kind, namespace);
+        if let Some(cause) = listed.unknown() {
+            let check = Check {
+                step: String::new(),
+                name: "Exists".into(),
+                result: CheckResult::Unknown,
+                message: format!("Cannot list {}: {cause}.", kind.plural),
+            };
+            all.push((Key::new(kind, namespace, ""), vec![check]));
+        }
+        // A site that hosts the hub has mirrors too. Only the hub's groups have clusters.
+        let is_mirror = |o: &&Value| {
+            kind == GROUP && o["status"].is_object() && o["status"]["clusters"].is_null()
+        };
+        for found in listed
+            .present()
+            .into_iter()
+            .flatten()
+            .filter(|o| !is_mirror(o))
+        {
+            let key = Key::new(kind, object::namespace(found), object::name(found));
+            let at = json!({ "namespace": key.namespace, "name": key.name });
+            let step = json!({ "name": "it", field: if kind == DRPC { json!([at]) } else { at } });
+            all.push((key, of_one(step, facts, now)));
+        }
+    }
+    all
+}
+
+/// By a plan of this step alone, whose sites are no cluster's names.
+fn of_one(step: Value, facts: &Facts, now: Timestamp) -> Vec<Check> {
+    let plan = json!({ "primary": { "name": "a.invalid" }, "recovery": { "name": "b.invalid" }, "steps": [step] });
+    let plan = serde_json::from_value(plan).unwrap_or_default();
+    let plan = crate::graph::resolve(&plan, facts).unwrap_or(plan);
+    let mut checks = readiness(&plan, "", facts, &Settings::default(), now).1;
+    checks.retain(|check| !["Sites", "GlobalGroup"].contains(&check.name.as_str()));
+    for check in &mut checks {
+        check.step = check.step.strip_prefix("it.").unwrap_or_default().into();
+    }
+    checks
+}

@@ -1,0 +1,19 @@
+//! Every decision about recovery plans and their runs, as pure functions.
+//!
+//! A run only creates the engines' own requests. [`graph`] turns a plan into actions, `steps` carries each out, and [`run`]
+//! decides which may begin. All of them read through [`Facts`].
+
+mod access;
+pub mod admission;
+pub mod checks;
+mod facts;
+pub mod graph;
+pub mod predict;
+pub mod preview;
+pub mod readiness;
+pub mod run;
+mod steps;
+pub mod validate;
+
+pub use facts::{Command, Facts, Key, Query, Settings};
+pub use steps::job::PROBE;

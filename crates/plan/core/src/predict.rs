@@ -1,0 +1,93 @@
+//! Predicts a run's time from the measured actions of earlier runs.
+
+use std::collections::BTreeMap;
+
+use farshore_common::words;
+use farshore_plan_api::RecoveryRun;
+use farshore_plan_api::plan::Prediction;
+use farshore_plan_api::run::{Action, Stage, State, Task};
+
+/// The median of this many hides one outlier, and follows a workload that grows.
+const SAMPLES: usize = 3;
+
+/// Sets the predicted time of each action, and predicts the RTO. `history` is the runs of the plan.
+pub fn predict(tasks: &mut [Task], history: &[RecoveryRun]) -> Prediction {
+    let mut history = Vec::from_iter(history);
+    history.sort_by_key(|run| std::cmp::Reverse(run.status.as_ref().map(|s| s.start_time.clone())));
+    let (mut unmeasured, mut from_tests) = (Vec::new(), false);
+    // For each action: the time and the length of the longest chain that ends with it, and the action before it.
+    let mut chains = BTreeMap::<String, (i64, usize, Option<String>)>::new();
+    for task in tasks.iter_mut() {
+        let measured = alike(task.action)
+            .into_iter()
+            .find_map(|action| Some((action, median(&history, &task.step, action)?)));
+        task.predicted_milliseconds = measured.map(|(_, time)| time);
+        if task.stage != Stage::Recover {
+            continue;
+        }
+        match measured {
+            Some((action, _)) => from_tests |= action == Action::Test && task.action != action,
+            None => unmeasured.push(task.name.clone()),
+        }
+        let before = task.depends_on.iter().filter_map(|name| {
+            let (time, length, _) = chains.get(name)?;
+            Some((*time, *length, Some(name.clone())))
+        });
+        let (time, length, last) = before.max().unwrap_or_default();
+        let own = task.predicted_milliseconds.unwrap_or(0);
+        chains.insert(task.name.clone(), (time + own, length + 1, last));
+    }
+    let longest = chains
+        .iter()
+        .max_by_key(|(_, (time, length, _))| (*time, *length));
+    let before = |name: &String| chains[name].2.clone();
+    let last = longest.map(|(name, _)| name.clone());
+    let mut critical_path = Vec::from_iter(std::iter::successors(last, before));
+    critical_path.reverse();
+
+    let moves =
+        |task: &&Task| matches!(task.action, Action::Start | Action::Failover | Action::Test);
+    let is_known = (tasks.iter().filter(moves)).any(|task| task.predicted_milliseconds.is_some());
+    let mut message = String::from(match (is_known, from_tests) {
+        (false, _) => "No earlier run or test has measured these steps.",
+        (true, false) => "From earlier runs.",
+        (true, true) => {
+            "From earlier tests. A test copies data first and waits for no lost site, so a failover differs."
+        }
+    });
+    if is_known && !unmeasured.is_empty() {
+        message += &format!(" Not included: {}.", words::list(&unmeasured));
+    }
+    Prediction {
+        rto_seconds: longest
+            .filter(|_| is_known)
+            .map(|(_, (time, ..))| seconds(*time)),
+        critical_path,
+        message,
+    }
+}
+
+/// Rounded to the nearest.
+pub(crate) fn seconds(milliseconds: i64) -> i64 {
+    (milliseconds + 500) / 1000
+}
+
+/// The actions whose times stand for this one, the best first. A person's time predicts nothing.
+fn alike(action: Action) -> Vec<Action> {
+    match action {
+        Action::Failover => vec![Action::Failover, Action::Start, Action::Test],
+        Action::Start => vec![Action::Start, Action::Failover, Action::Test],
+        Action::Approval | Action::Check => Vec::new(),
+        other => vec![other],
+    }
+}
+
+fn median(history: &[&RecoveryRun], step: &str, action: Action) -> Option<i64> {
+    let tasks = history.iter().flat_map(|run| run.tasks());
+    let same =
+        tasks.filter(|t| t.step == step && t.action == action && t.state == State::Completed);
+    let mut times = Vec::from_iter(same.filter_map(|task| task.milliseconds).take(SAMPLES));
+    times.sort_unstable();
+    let (low, high) = (times.len().checked_sub(1)? / 2, times.len() / 2);
+    Some(times[low].midpoint(times[high]))
+}

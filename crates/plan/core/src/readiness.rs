@@ -1,0 +1,253 @@
+//! A plan's status: its checks, its last test, and the next one.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use farshore_common::conditions::{self, Truth};
+use farshore_common::schedule::{self, Schedule};
+use farshore_common::{Note, meta, words};
+use farshore_plan_api::plan::{
+    Mode, RecoveryPlanSpec, RecoveryPlanStatus, Verification, condition, reason,
+};
+use farshore_plan_api::run::{Action, Phase, State, User};
+use farshore_plan_api::{AUTHOR, RecoveryPlan, RecoveryRun, SCHEDULED};
+use jiff::Timestamp;
+use serde_json::json;
+
+use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
+use crate::{checks, graph, predict, run};
+
+/// The engines' objects are watched; this is for the sites.
+const POLL: Duration = Duration::from_secs(30);
+/// The number of scheduled tests that are kept when they have ended.
+const KEPT_TESTS: usize = 10;
+
+/// What to write: the commands first, then the status that counts them as done.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Decision {
+    pub status: RecoveryPlanStatus,
+    pub commands: Vec<Command>,
+    pub notes: Vec<Note>,
+    pub again: Duration,
+}
+
+/// Decides about a plan.
+pub fn decide(plan: &RecoveryPlan, facts: &Facts, settings: &Settings, now: Timestamp) -> Decision {
+    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
+    let mut out = Decision {
+        status: plan.status.clone().unwrap_or_default(),
+        commands: Vec::new(),
+        notes: Vec::new(),
+        again: POLL,
+    };
+    out.status.observed_generation = plan.metadata.generation;
+    let history = run::history(namespace, name, facts);
+    let (ready, verified) = match graph::resolve(&plan.spec, facts) {
+        Ok(resolved) => {
+            let (target, all) = checks::readiness(&resolved, namespace, facts, settings, now);
+            let ready = match checks::summary(&all) {
+                None => (
+                    true,
+                    reason::CHECKS_PASSED,
+                    format!("The plan can fail over to {}.", target.name),
+                ),
+                Some(problem) if all.iter().any(checks::blocks) => {
+                    (false, reason::CHECKS_FAILED, problem)
+                }
+                Some(problem) => (false, reason::WARNINGS, problem),
+            };
+            let mut tasks = graph::tasks(&resolved, Mode::Unplanned);
+            out.status.prediction = Some(predict::predict(&mut tasks, &history));
+            out.status.target_cluster = Some(target.name.clone());
+            out.status.checks = all;
+            (
+                ready,
+                verified(plan, &resolved, &history, facts, &mut out.status),
+            )
+        }
+        Err(why) => {
+            (out.status.checks, out.status.prediction) = (Vec::new(), None);
+            let invalid = (false, reason::INVALID_SPEC, why.to_string());
+            (invalid.clone(), invalid)
+        }
+    };
+    for (type_, (holds, reason, message)) in
+        [(condition::READY, ready), (condition::VERIFIED, verified)]
+    {
+        let all = &mut out.status.conditions;
+        if !holds && conditions::is_true(all, type_) {
+            out.notes.push(Note::warning(reason, &message));
+        }
+        conditions::set(
+            all,
+            type_,
+            Truth::from(holds),
+            reason,
+            message,
+            plan.metadata.generation,
+            now,
+        );
+    }
+    if facts
+        .list::<serde_json::Value>(RUN, namespace)
+        .present()
+        .is_some()
+    {
+        test_on_schedule(plan, &history, &mut out, now);
+    }
+    out
+}
+
+fn ended_at(run: &RecoveryRun) -> Option<Timestamp> {
+    Some(run.status.as_ref()?.completion_time.as_ref()?.0)
+}
+
+fn verification(run: &RecoveryRun) -> Option<Verification> {
+    let tasks = || run.tasks().iter();
+    let not_tested = tasks().filter(|task| task.state == State::NotTested);
+    let probes = tasks()
+        .filter(|t| matches!(t.action, Action::Probe | Action::Job) && t.state == State::Completed);
+    Some(Verification {
+        run: meta::name(&run.metadata).into(),
+        time: meta::time(ended_at(run)?),
+        not_tested: not_tested.map(|task| task.step.clone()).collect(),
+        probes: probes.count().try_into().ok()?,
+        fingerprints: run.status.as_ref()?.fingerprints.clone()?,
+    })
+}
+
+/// Updates the last verification, which outlives its run, and returns the condition.
+fn verified(
+    plan: &RecoveryPlan,
+    resolved: &RecoveryPlanSpec,
+    history: &[RecoveryRun],
+    facts: &Facts,
+    status: &mut RecoveryPlanStatus,
+) -> (bool, &'static str, String) {
+    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
+    let newest = |phase| {
+        let tests = history
+            .iter()
+            .filter(|r| r.spec.mode == Mode::Test && r.phase() == Some(phase));
+        tests.max_by_key(|run| ended_at(run))
+    };
+    let passed = newest(Phase::Completed).and_then(verification);
+    let all = [status.last_verified.take(), passed].into_iter().flatten();
+    status.last_verified = all.max_by_key(|last| last.time.clone());
+    let last = status.last_verified.as_ref();
+    if let Some(last) = last {
+        let (then, current) = (&last.fingerprints, checks::fingerprints(resolved, facts));
+        let steps = BTreeSet::from_iter(then.keys().chain(current.keys()));
+        let changed = steps
+            .into_iter()
+            .filter(|step| then.get(*step) != current.get(*step));
+        status.changed_since_verified = changed.cloned().collect();
+    }
+    let since = last.map(|last| last.time.0 + Duration::from_secs(1));
+    if let Some(failed) = newest(Phase::Failed).filter(|run| ended_at(run) >= since) {
+        let run = meta::name(&failed.metadata);
+        let message = format!("Test {run} failed. Run: pgctl -n {namespace} run status {run}");
+        return (false, reason::TEST_FAILED, message);
+    }
+    let test = format!("Run: pgctl -n {namespace} run start {name} --mode test");
+    let Some(last) = last else {
+        return (
+            false,
+            reason::NEVER_TESTED,
+            format!("No test has passed. {test}"),
+        );
+    };
+    if !status.changed_since_verified.is_empty() {
+        let changed = words::list(&status.changed_since_verified);
+        return (
+            false,
+            reason::CHANGED,
+            format!("Changed since test {}: {changed}. {test}", last.run),
+        );
+    }
+    let passed = match last.probes {
+        0 => format!(
+            "Test {} started the workloads. No probe checked them.",
+            last.run
+        ),
+        n => format!(
+            "Test {} passed {}.",
+            last.run,
+            words::count(n.unsigned_abs() as usize, "probe")
+        ),
+    };
+    match &last.not_tested[..] {
+        [] => (true, reason::PASSED, passed),
+        steps => (
+            true,
+            reason::PARTLY_TESTED,
+            format!("{passed} Not tested: {}.", words::list(steps)),
+        ),
+    }
+}
+
+fn test_on_schedule(
+    plan: &RecoveryPlan,
+    history: &[RecoveryRun],
+    out: &mut Decision,
+    now: Timestamp,
+) {
+    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
+    let is_scheduled = |run: &&RecoveryRun| !meta::label(&run.metadata, SCHEDULED).is_empty();
+    let mut ended = Vec::from_iter(
+        history
+            .iter()
+            .filter(is_scheduled)
+            .filter(|run| run.has_ended()),
+    );
+    ended.sort_by_key(|run| std::cmp::Reverse(ended_at(run)));
+    let old = ended.iter().skip(KEPT_TESTS);
+    out.commands.extend(
+        old.map(|run| Command::Delete(Key::new(RUN, namespace, meta::name(&run.metadata)))),
+    );
+
+    let test = plan.spec.test.as_ref();
+    let schedule =
+        test.and_then(|test| Schedule::parse(&test.schedule, test.time_zone.as_deref()).ok());
+    let next = schedule.as_ref().and_then(|schedule| schedule.next(now));
+    // Only a tick that the status has announced is due, so adding a schedule starts no test.
+    let announced = std::mem::replace(&mut out.status.next_schedule_time, next.map(meta::time));
+    out.again = next.map_or(POLL, |next| schedule::until(next, now).min(POLL));
+    let Some(tick) = announced.filter(|tick| tick.0 <= now && schedule.is_some()) else {
+        return;
+    };
+    let short: String = name.chars().take(40).collect();
+    let key = Key::new(
+        RUN,
+        namespace,
+        &format!(
+            "{}-test-{}",
+            short.trim_end_matches(['-', '.']),
+            tick.0.as_second()
+        ),
+    );
+    out.status.last_schedule_time = Some(tick);
+    let running = history
+        .iter()
+        .find(|run| !run.has_ended() && meta::name(&run.metadata) != key.name);
+    if let Some(running) = running {
+        let message = format!(
+            "Skipped the scheduled test: run {} has not ended.",
+            meta::name(&running.metadata)
+        );
+        return out.notes.push(Note::warning("TestSkipped", message));
+    }
+    // Without an author it runs as no user, and fails its check.
+    let author: User =
+        serde_json::from_str(meta::annotation(&plan.metadata, AUTHOR)).unwrap_or_default();
+    let owner = json!({ "apiVersion": PLAN.api_version, "kind": PLAN.kind, "name": name, "uid": plan.metadata.uid });
+    let run = json!({
+        "apiVersion": RUN.api_version, "kind": RUN.kind,
+        "metadata": { "name": key.name, "labels": { SCHEDULED: "true" }, "ownerReferences": [owner] },
+        "spec": {
+            "planRef": { "name": name }, "planGeneration": plan.metadata.generation, "mode": Mode::Test,
+            "reason": "Scheduled test", "requestedBy": author,
+        },
+    });
+    out.commands.push(Command::Create(key, run));
+}

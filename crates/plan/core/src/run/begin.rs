@@ -1,0 +1,103 @@
+//! The first decision: a run copies its plan, and lays out its actions.
+
+use farshore_common::{Note, Seen, meta};
+use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Site};
+use farshore_plan_api::run::Phase;
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+
+use super::{Decision, end};
+use crate::facts::{Facts, Key, PLAN, RUN};
+use crate::steps::request::unreadable;
+use crate::{checks, graph, predict};
+
+/// The site that a run goes to.
+pub(crate) fn target<'a>(
+    plan: &'a RecoveryPlanSpec,
+    mode: Mode,
+    named: Option<&str>,
+    facts: &Facts,
+) -> Result<&'a Site, String> {
+    let (primary, recovery) = (&plan.primary, &plan.recovery);
+    match (named, mode) {
+        (Some(name), _) => [primary, recovery]
+            .into_iter()
+            .find(|site| site.name == name)
+            .ok_or_else(|| {
+                format!(
+                    "spec.targetCluster: the plan's sites are {} and {}, not {name:?}",
+                    primary.name, recovery.name
+                )
+            }),
+        (None, Mode::Failback) => Ok(primary),
+        (None, Mode::Test) => Ok(checks::standby(plan, facts)),
+        (None, _) => Ok(recovery),
+    }
+}
+
+/// The runs of a plan. Without them there is only no prediction.
+pub(crate) fn history(namespace: &str, plan: &str, facts: &Facts) -> Vec<RecoveryRun> {
+    let all = facts.list::<RecoveryRun>(RUN, namespace);
+    let all = all.present().into_iter().flatten();
+    all.filter(|run| run.spec.plan_ref.name == plan)
+        .cloned()
+        .collect()
+}
+
+pub(super) fn begin(run: &RecoveryRun, facts: &Facts, out: &mut Decision, now: Timestamp) {
+    out.status.start_time.get_or_insert(MicroTime(now));
+    if run.spec.abort || run.metadata.deletion_timestamp.is_some() {
+        return end::end(
+            out,
+            run,
+            Phase::Aborted,
+            "Aborted before it began.".into(),
+            now,
+        );
+    }
+    if let Err(why) = lay_out(run, facts, out) {
+        end::end(
+            out,
+            run,
+            Phase::Failed,
+            format!("Nothing was changed: {why}."),
+            now,
+        );
+    }
+}
+
+fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), String> {
+    let (spec, namespace) = (&run.spec, meta::namespace(&run.metadata));
+    let key = Key::new(PLAN, namespace, &spec.plan_ref.name);
+    let plan: RecoveryPlan = match facts.get(&key) {
+        Seen::Present(plan) => plan,
+        Seen::Absent => return Err(format!("{} does not exist", key.object())),
+        Seen::Unknown(cause) => {
+            out.status.message = Some(unreadable(&key, cause));
+            return Ok(());
+        }
+    };
+    if spec.plan_generation.is_some() && spec.plan_generation != plan.metadata.generation {
+        return Err(
+            "the plan has changed since the run was requested. Review it, and create a new run"
+                .into(),
+        );
+    }
+    let plan = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
+    let target = target(&plan, spec.mode, spec.target_cluster.as_deref(), facts)?;
+    let mut tasks = graph::tasks(&plan, spec.mode);
+    let history = history(namespace, &spec.plan_ref.name, facts);
+    let user = spec.requested_by.clone().unwrap_or_default().username;
+    let message = format!("{} run to {}, requested by {user}.", spec.mode, target.name);
+    out.notes.push(Note::normal("Started", &message));
+    let status = &mut out.status;
+    status.phase = Some(Phase::Running);
+    status.message = Some(message);
+    status.target_cluster = Some(target.name.clone());
+    status.prediction = Some(predict::predict(&mut tasks, &history));
+    status.fingerprints = Some(checks::fingerprints(&plan, facts));
+    status.steps = Some(tasks);
+    status.plan = Some(plan);
+    Ok(())
+}

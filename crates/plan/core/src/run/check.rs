@@ -1,0 +1,96 @@
+//! The actions `check` and `recheck`: nothing is requested until every step has passed.
+
+use farshore_common::{Seen, meta, words};
+use farshore_plan_api::RecoveryRun;
+use farshore_plan_api::plan::{CheckResult, Mode};
+use farshore_plan_api::run::{Action, Task};
+
+use super::{Round, supersedes};
+use crate::graph::{is_in, is_workload};
+use crate::steps::{Halt, Outcome, Scope};
+use crate::{access, checks};
+
+/// Seconds for which a check that fails is repeated: the engines report a recent change with some delay.
+pub(super) const TIMEOUT: i32 = 60;
+
+impl Round<'_> {
+    pub(super) fn check(&mut self, task: &Task) -> Outcome {
+        let Scope { mode, plan, .. } = self.scope;
+        let steps = plan.steps.iter().filter(|step| is_in(step, mode));
+        let needed = steps
+            .flat_map(|step| access::to_run(step, self.scope.namespace, mode, self.scope.target));
+        self.allowed(&Vec::from_iter(needed))?;
+        self.wait_for_turn()?;
+        // In a disaster most checks fail because the source is lost, and one step must not keep the others down.
+        if mode == Mode::Unplanned {
+            return Ok("The user may run every step.".into());
+        }
+        let last = self
+            .tasks
+            .iter()
+            .rfind(|other| other.action == Action::Check);
+        let scope = Scope {
+            is_last_check: last.is_some_and(|last| last.name == task.name),
+            ..self.scope
+        };
+        let mut all = checks::of_steps(&scope, |step| is_in(step, mode));
+        let count = all.len();
+        let untestable = all.iter().filter(|check| check.name == "Testable").count();
+        all.retain(|check| check.result != CheckResult::Passed);
+        self.out.status.checks = Some(all.clone()).filter(|all| !all.is_empty());
+        let workloads = plan
+            .steps
+            .iter()
+            .filter(|step| is_in(step, mode) && is_workload(step));
+        if mode == Mode::Test && workloads.count() == untestable {
+            let why = checks::summary(&all).unwrap_or_default();
+            return Err(Halt::Fail(format!(
+                "No workload of the plan can be tested. {why}"
+            )));
+        }
+        let warnings = all.len();
+        all.retain(checks::blocks);
+        match checks::summary(&all) {
+            Some(problem) => Err(Halt::Wait(problem)),
+            None => Ok(format!(
+                "{}, {}.",
+                words::count(count, "check"),
+                words::count(warnings, "warning")
+            )),
+        }
+    }
+
+    /// Of two runs of a plan, the one that supersedes the other goes first, and else the older.
+    fn wait_for_turn(&self) -> Outcome<()> {
+        let others = match self.others() {
+            Seen::Unknown(cause) => {
+                return Err(Halt::Wait(format!("Cannot list the other runs: {cause}.")));
+            }
+            others => others.present().cloned().unwrap_or_default(),
+        };
+        let age = |run: &RecoveryRun| {
+            (
+                run.metadata.creation_timestamp.clone(),
+                run.metadata.name.clone(),
+            )
+        };
+        let has_begun =
+            |run: &RecoveryRun| run.tasks().first().is_some_and(|t| t.state.has_ended());
+        let is_ahead = |other: &&RecoveryRun| {
+            let (own, theirs) = (self.scope.mode, other.spec.mode);
+            let is_older = match (has_begun(other), has_begun(self.run)) {
+                (true, false) => true,
+                (false, true) => false,
+                _ => age(other) < age(self.run),
+            };
+            !supersedes(own, theirs) && (is_older || supersedes(theirs, own))
+        };
+        others.iter().find(is_ahead).map_or(Ok(()), |other| {
+            let name = meta::name(&other.metadata);
+            Err(Halt::Wait(format!(
+                "Run {name} of this plan has not ended. Wait for it, or abort it. Run: pgctl -n {} run status {name}",
+                self.scope.namespace
+            )))
+        })
+    }
+}

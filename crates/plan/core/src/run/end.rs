@@ -1,0 +1,211 @@
+//! A run's phase and message, and the record at its end.
+
+use farshore_common::conditions::{self, Truth};
+use farshore_common::{Cause, Note, words};
+use farshore_plan_api::RecoveryRun;
+use farshore_plan_api::plan::Mode;
+use farshore_plan_api::run::{Action, Phase, Stage, State, Task, condition};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+
+use super::{Decision, Round, SLOW_POLL};
+use crate::predict::seconds;
+
+pub(super) fn end(
+    out: &mut Decision,
+    run: &RecoveryRun,
+    phase: Phase,
+    message: String,
+    now: Timestamp,
+) {
+    let (status, generation) = (&mut out.status, run.metadata.generation);
+    let is_complete = phase == Phase::Completed;
+    let mut set = |type_, truth| {
+        conditions::set(
+            &mut status.conditions,
+            type_,
+            truth,
+            phase.as_str(),
+            &message,
+            generation,
+            now,
+        );
+    };
+    set(condition::COMPLETE, is_complete.into());
+    if !is_complete {
+        set(condition::FAILED, Truth::True);
+    }
+    out.notes.push(Note {
+        warning: !is_complete,
+        reason: phase.to_string(),
+        message: message.clone(),
+    });
+    (status.phase, status.message) = (Some(phase), Some(message));
+    status.completion_time = Some(MicroTime(now));
+    out.again = None;
+}
+
+fn is_move(task: &Task) -> bool {
+    matches!(task.action, Action::Start | Action::Failover | Action::Test)
+}
+
+impl Round<'_> {
+    pub(super) fn close(mut self, last_error: Option<&Cause>) -> Decision {
+        if self.tasks.iter().all(|task| task.state.has_ended()) {
+            self.record();
+        } else {
+            self.report_progress(last_error);
+        }
+        self.out.status.steps = Some(self.tasks);
+        self.out
+    }
+
+    fn names(&self, of: impl Fn(&Task) -> bool) -> Vec<&str> {
+        let tasks = self.tasks.iter().filter(|task| of(task));
+        tasks.map(|task| task.step.as_str()).collect()
+    }
+
+    fn report_progress(&mut self, last_error: Option<&Cause>) {
+        let running = Vec::from_iter(
+            self.tasks
+                .iter()
+                .filter(|task| task.state == State::Running),
+        );
+        let approval = running.iter().find(|task| task.action == Action::Approval);
+        let ended = self
+            .tasks
+            .iter()
+            .filter(|task| task.state.has_ended())
+            .count();
+        let mut message = format!(
+            "{ended} of {} done. Running: {}.",
+            self.tasks.len(),
+            words::list_by(&running, |task| task.name.clone())
+        );
+        let status = &mut self.out.status;
+        let phase = match (&status.abort_reason, approval) {
+            (Some(why), _) => {
+                message = format!("{why} {message}");
+                Phase::Aborting
+            }
+            _ if self.run.spec.paused => Phase::Paused,
+            (_, Some(approval)) => {
+                message = approval.message.clone().unwrap_or(message);
+                Phase::WaitingForApproval
+            }
+            _ => Phase::Running,
+        };
+        if let Some(cause) = last_error {
+            message = format!("Last error: {cause}. {message}");
+        }
+        if running.iter().all(|task| task.action == Action::Approval) {
+            self.out.again = Some(SLOW_POLL);
+        }
+        if status.phase != Some(phase) {
+            self.out.notes.push(Note::normal(phase.as_str(), &message));
+        }
+        let (generation, now) = (self.run.metadata.generation, self.scope.now);
+        let all = &mut status.conditions;
+        conditions::set(
+            all,
+            condition::COMPLETE,
+            Truth::False,
+            phase.as_str(),
+            "The run has not ended.",
+            generation,
+            now,
+        );
+        (status.phase, status.message) = (Some(phase), Some(message));
+    }
+
+    fn record(&mut self) {
+        let failed = self.tasks.iter().find(|task| task.state == State::Failed);
+        let was_cut_short = self
+            .tasks
+            .iter()
+            .any(|t| t.state == State::Skipped && t.stage != Stage::Finish);
+        let (phase, cause) = match (failed, &self.out.status.abort_reason) {
+            (Some(task), _) => {
+                let cause = task.message.as_deref().unwrap_or_default();
+                (Phase::Failed, format!(" {} failed: {cause}", task.name))
+            }
+            (_, Some(why)) if was_cut_short => (Phase::Aborted, format!(" {why}")),
+            _ => (Phase::Completed, String::new()),
+        };
+        let message = self.outcome() + &cause;
+        let moved = self
+            .tasks
+            .iter()
+            .filter(|t| is_move(t) && t.state == State::Completed);
+        let losses: Option<Vec<i64>> = moved.map(|task| task.data_loss.as_ref()?.seconds).collect();
+        self.out.status.rpo_seconds = losses.and_then(|all| all.into_iter().max());
+        let has_recovered = self.tasks.iter().all(|task| {
+            task.stage == Stage::Finish || !matches!(task.state, State::Failed | State::Skipped)
+        });
+        self.out.status.rto_seconds = self.rto().filter(|_| has_recovered);
+        end(&mut self.out, self.run, phase, message, self.scope.now);
+    }
+
+    fn rto(&self) -> Option<i64> {
+        let tasks = || {
+            self.tasks
+                .iter()
+                .filter(|t| t.stage == Stage::Recover && t.state == State::Completed)
+        };
+        tasks().find(|task| is_move(task))?;
+        let first = tasks()
+            .filter_map(|task| Some(task.start_time.as_ref()?.0))
+            .min()?;
+        let last = tasks()
+            .filter_map(|task| Some(task.end_time.as_ref()?.0))
+            .max()?;
+        Some(seconds(
+            last.duration_since(first).as_millis().try_into().ok()?,
+        ))
+    }
+
+    /// Where the workloads are.
+    fn outcome(&self) -> String {
+        let has_touched = |task: &Task| task.action != Action::Check && task.start_time.is_some();
+        if !self.tasks.iter().any(has_touched) {
+            return "Nothing was changed.".into();
+        }
+        let target = &self.scope.target.name;
+        let arrived =
+            self.names(|t| is_move(t) && matches!(t.state, State::Completed | State::Unchanged));
+        let behind =
+            self.names(|t| is_move(t) && matches!(t.state, State::Failed | State::Skipped));
+        let (there, not_there) = match self.scope.mode {
+            Mode::Test => (format!("Tested on {target}"), "Not started".into()),
+            _ => (format!("On {target}"), "Not failed over".to_owned()),
+        };
+        let unprotected = |t: &Task| match t.action {
+            Action::Reprotect => {
+                arrived.contains(&&*t.step) && matches!(t.state, State::Failed | State::Skipped)
+            }
+            _ => false,
+        };
+        let parts = [
+            (there, arrived.clone()),
+            (not_there, behind),
+            (
+                "Rolled back".into(),
+                self.names(|t| t.action == Action::Rollback && t.state == State::Completed),
+            ),
+            (
+                "Not tested".into(),
+                self.names(|t| t.state == State::NotTested),
+            ),
+            ("Without a standby".into(), self.names(unprotected)),
+        ];
+        let parts = parts.into_iter().filter(|(_, names)| !names.is_empty());
+        let parts = Vec::from_iter(
+            parts.map(|(label, names)| format!("{label}: {}.", words::list(&names))),
+        );
+        if parts.is_empty() {
+            "The plan has no workload.".into()
+        } else {
+            parts.join(" ")
+        }
+    }
+}

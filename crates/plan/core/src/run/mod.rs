@@ -1,0 +1,302 @@
+//! The state machine of a RecoveryRun.
+//!
+//! - An action acts only once the stored status shows it Running, and its request has a fixed name. So the operator may
+//!   die at any write.
+//! - The plan is copied into the status when the run begins.
+//! - Until `start/…` releases its hold, a workload can return. One whose start will not come gets a `rollback/…`.
+
+mod begin;
+mod check;
+mod end;
+mod order;
+
+use std::time::Duration;
+
+use farshore_common::{Cause, Note, meta};
+use farshore_plan_api::RecoveryRun;
+use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Step};
+use farshore_plan_api::run::{Action, RecoveryRunStatus, Stage, State, Task};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+
+pub(crate) use self::begin::{history, target};
+use crate::access::{self, Refused};
+use crate::facts::{Command, Facts, RUN, Settings};
+use crate::graph;
+use crate::steps::{self, Context, Halt, Scope};
+
+/// Sites are not watched, and timeouts wake no one.
+const POLL: Duration = Duration::from_secs(2);
+/// The same while a run waits only for a person.
+const SLOW_POLL: Duration = Duration::from_secs(15);
+/// A rollback or cleanup has at least this long, whatever the step's timeout.
+const UNDO_TIMEOUT: i32 = 600;
+
+/// What to write: the status first, then the commands.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Decision {
+    pub status: RecoveryRunStatus,
+    pub commands: Vec<Command>,
+    pub notes: Vec<Note>,
+    /// When to decide again. None once the run has ended.
+    pub again: Option<Duration>,
+}
+
+/// One decision about a run that has begun.
+struct Round<'a> {
+    run: &'a RecoveryRun,
+    scope: Scope<'a>,
+    tasks: Vec<Task>,
+    out: Decision,
+}
+
+/// Decides what a run does next. `last_error` is why the last decision's commands failed.
+pub fn decide(
+    run: &RecoveryRun,
+    facts: &Facts,
+    settings: &Settings,
+    last_error: Option<&Cause>,
+    now: Timestamp,
+) -> Decision {
+    let mut out = Decision {
+        status: run.status.clone().unwrap_or_default(),
+        commands: Vec::new(),
+        notes: Vec::new(),
+        again: None,
+    };
+    if run.has_ended() {
+        return out;
+    }
+    out.again = Some(POLL);
+    let stored = run.status.as_ref();
+    let Some((plan, target)) = stored.and_then(|s| s.plan.as_ref().zip(s.target_cluster.as_ref()))
+    else {
+        begin::begin(run, facts, &mut out, now);
+        return out;
+    };
+    let scope = Scope {
+        plan,
+        namespace: meta::namespace(&run.metadata),
+        mode: run.spec.mode,
+        target: if *target == plan.primary.name {
+            &plan.primary
+        } else {
+            &plan.recovery
+        },
+        facts,
+        settings,
+        now,
+        is_last_check: false,
+    };
+    let mut round = Round {
+        run,
+        scope,
+        tasks: run.tasks().to_vec(),
+        out,
+    };
+    if round.out.status.abort_reason.is_none() {
+        round.out.status.abort_reason = round.interruption();
+    }
+    for index in 0..round.tasks.len() {
+        round.advance(index, last_error);
+    }
+    round.settle();
+    round.close(last_error)
+}
+
+fn step_of<'a>(plan: &'a RecoveryPlanSpec, task: &Task) -> Option<&'a Step> {
+    plan.steps.iter().find(|step| step.name == task.step)
+}
+
+/// Whether a run of this mode ends a running one of the other.
+fn supersedes(new: Mode, old: Mode) -> bool {
+    (old == Mode::Test && new != Mode::Test) || (old.is_planned() && new == Mode::Unplanned)
+}
+
+impl<'a> Round<'a> {
+    /// The other runs of the plan that have not ended.
+    fn others(&self) -> farshore_common::Seen<Vec<RecoveryRun>> {
+        let all = self
+            .scope
+            .facts
+            .list::<RecoveryRun>(RUN, self.scope.namespace);
+        all.map_into(|mut all| {
+            all.retain(|other| {
+                other.spec.plan_ref == self.run.spec.plan_ref
+                    && other.metadata.uid != self.run.metadata.uid
+                    && !other.has_ended()
+            });
+            all
+        })
+    }
+
+    fn interruption(&self) -> Option<String> {
+        if self.run.metadata.deletion_timestamp.is_some() {
+            return Some("The run is being deleted.".into());
+        }
+        if self.run.spec.abort {
+            return Some("spec.abort is set.".into());
+        }
+        let others = self.others();
+        // Its check has passed, so its user may run this plan.
+        let is_authorized = |other: &RecoveryRun| {
+            other
+                .tasks()
+                .first()
+                .is_some_and(|t| t.state == State::Completed)
+        };
+        let mut others = others.present()?.iter();
+        let new = others
+            .find(|other| supersedes(other.spec.mode, self.scope.mode) && is_authorized(other))?;
+        Some(format!("Superseded by run {}.", meta::name(&new.metadata)))
+    }
+
+    fn find(&self, name: &str) -> Option<&Task> {
+        self.tasks.iter().find(|task| task.name == name)
+    }
+
+    fn context<'b>(&'b mut self, step: &'a Step) -> Context<'b> {
+        Context {
+            scope: self.scope,
+            run: self.run,
+            step,
+            commands: &mut self.out.commands,
+        }
+    }
+
+    /// Whether a running action is cancelled. What has gone too far to return runs to its end.
+    fn is_cancelled(&self, task: &Task) -> bool {
+        let goes_on = task.stage == Stage::Finish
+            || matches!(
+                task.action,
+                Action::Start | Action::Failover | Action::Resync
+            );
+        let start = self.find(&graph::name(Action::Start, &task.step));
+        let is_in_vain = task.action == Action::Stop && start.is_some_and(|s| s.state.has_ended());
+        !goes_on && (self.out.status.abort_reason.is_some() || is_in_vain)
+    }
+
+    fn advance(&mut self, index: usize, last_error: Option<&Cause>) {
+        let mut task = self.tasks[index].clone();
+        let step = step_of(self.scope.plan, &task);
+        if let Some(step) =
+            step.filter(|_| task.state == State::Pending && task.action == Action::Start)
+        {
+            return self.keep_hold(index, step);
+        }
+        if task.state != State::Running {
+            return;
+        }
+        let outcome = match step {
+            _ if self.is_cancelled(&task) => {
+                if let Some(step) =
+                    step.filter(|_| matches!(task.action, Action::Job | Action::Probe))
+                {
+                    steps::job::cancel(&mut self.context(step), &task);
+                }
+                Err(Halt::Skip("Cancelled.".into()))
+            }
+            Some(step) => self
+                .authorize(&task, step)
+                .and_then(|()| steps::advance(&mut self.context(step), &mut task)),
+            None => self.check(&task),
+        };
+        let timeout = match step {
+            Some(step) if task.stage == Stage::Finish => step.timeout_seconds.max(UNDO_TIMEOUT),
+            Some(step) => step.timeout_seconds,
+            None => check::TIMEOUT,
+        };
+        let began = task
+            .start_time
+            .as_ref()
+            .map_or(self.scope.now, |time| time.0);
+        let is_late = self.scope.now >= began + SignedDuration::from_secs(timeout.into());
+        let (state, message) = match outcome {
+            Ok(message) => (State::Completed, message),
+            Err(Halt::Wait(message)) if is_late => (
+                State::Failed,
+                timed_out(&task, timeout, &message, last_error),
+            ),
+            Err(Halt::Wait(message)) => (State::Running, message),
+            Err(Halt::Fail(message)) => (State::Failed, message),
+            Err(Halt::Unchanged(message)) => (State::Unchanged, message),
+            Err(Halt::NotTested(message)) => (State::NotTested, message),
+            Err(Halt::Skip(message)) => (State::Skipped, message),
+        };
+        self.tasks[index] = task;
+        self.set(index, state, message);
+    }
+
+    /// A permission that was withdrawn during the run stops what has not been requested yet. Undoing needs none.
+    fn authorize(&self, task: &Task, step: &Step) -> Result<(), Halt> {
+        if task.requested
+            || matches!(
+                task.action,
+                Action::Start | Action::Rollback | Action::Cleanup
+            )
+        {
+            return Ok(());
+        }
+        let scope = &self.scope;
+        self.allowed(&access::to_run(
+            step,
+            scope.namespace,
+            scope.mode,
+            scope.target,
+        ))
+    }
+
+    fn allowed(&self, needed: &[access::Access]) -> Result<(), Halt> {
+        let Some(user) = &self.run.spec.requested_by else {
+            return Err(Halt::Fail(
+                "The run has no spec.requestedBy: the operator's webhook is not installed.".into(),
+            ));
+        };
+        access::authorize(user, needed, self.scope.facts).map_err(|refused| match refused {
+            Refused::Denied(why) => Halt::Fail(format!("Forbidden: {why}.")),
+            Refused::Unknown(cause) => {
+                Halt::Wait(format!("Cannot check the permissions: {cause}."))
+            }
+        })
+    }
+
+    /// Renews the hold of a stopped workload whose start still waits, and notices if its engine has rolled back.
+    fn keep_hold(&mut self, start: usize, step: &'a Step) {
+        let stop = self.find(&graph::name(Action::Stop, &step.name));
+        let Some(mut stop) = stop.filter(|stop| stop.state == State::Completed).cloned() else {
+            return;
+        };
+        if let Err(Halt::Fail(message)) = steps::advance(&mut self.context(step), &mut stop) {
+            self.set(start, State::Failed, message);
+        }
+    }
+
+    fn set(&mut self, index: usize, state: State, message: String) {
+        let (task, now) = (&mut self.tasks[index], self.scope.now);
+        if state == State::Running && task.start_time.is_none() {
+            task.start_time = Some(MicroTime(now));
+        }
+        if let Some(start) = task.start_time.as_ref().filter(|_| state.has_ended()) {
+            task.milliseconds = i64::try_from(now.duration_since(start.0).as_millis()).ok();
+            task.end_time = Some(MicroTime(now));
+        }
+        if state == State::Failed {
+            let note = Note::warning("StepFailed", format!("{}: {message}", task.name));
+            self.out.notes.push(note);
+        }
+        (task.state, task.message) = (state, Some(message).filter(|m| !m.is_empty()));
+    }
+}
+
+fn timed_out(task: &Task, seconds: i32, waiting: &str, last_error: Option<&Cause>) -> String {
+    let continues = match task.action {
+        Action::Start
+        | Action::Failover
+        | Action::Resync
+        | Action::Reprotect
+        | Action::Rollback => " The engine's request is not cancelled.",
+        _ => "",
+    };
+    let error = last_error.map_or(String::new(), |cause| format!(" Last error: {cause}."));
+    format!("Timed out after {seconds} s.{continues}{error} {waiting}")
+}

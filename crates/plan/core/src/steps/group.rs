@@ -1,0 +1,229 @@
+//! A ProtectionGroup of Site Recovery.
+
+use farshore_common::hold::HELD;
+use farshore_common::{Seen, conditions, meta};
+use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef};
+use farshore_plan_api::run::{Action, DataLoss, Task};
+use farshore_site_recovery_api::conditions::{failover, group, test};
+use farshore_site_recovery_api::failover_request::{FailoverState, plan};
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_api::replication_group_status::RpoStatus;
+use farshore_site_recovery_api::test_failover::TestPhase;
+use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, TestFailover};
+use serde_json::{Value, json};
+
+use super::request::{
+    Context, Finding, Halt, Outcome, Scope, condition, no_loss, passed, quote, with_command,
+};
+use crate::facts::{FAILOVER, Facts, GROUP, Key, Query, TEST};
+
+/// The longest that a TestFailover may live.
+const LONGEST_TEST: i32 = 604_800;
+
+pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
+    let group = facts.get::<ProtectionGroup>(&Key::of(GROUP, at));
+    group.present()?.status.as_ref()?.active_cluster.clone()
+}
+
+pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
+    let key = Key::of(GROUP, at);
+    let status = match scope.find::<ProtectionGroup>(&key) {
+        Ok(group) => group.status.unwrap_or_default(),
+        Err(finding) => return vec![finding],
+    };
+    if status.active_cluster.as_ref() == Some(&scope.target.name) {
+        return vec![scope.arrived(&key)];
+    }
+    let clusters = Vec::from_iter(status.clusters.iter().map(|c| c.cluster.as_str()));
+    let replication = match status.rpo_status.unwrap_or(RpoStatus::Unknown) {
+        RpoStatus::Compliant => passed("Replication"),
+        other => {
+            let message = format!(
+                "The RPO of {} is {other}. Run: pgctl -n {} explain pg/{}",
+                key.object(),
+                at.namespace,
+                at.name
+            );
+            ("Replication", CheckResult::Warning, message)
+        }
+    };
+    let mut findings = vec![
+        scope.sites(&key, &clusters),
+        condition(&key, &status.conditions, group::READY, CheckResult::Failed),
+        condition(
+            &key,
+            &status.conditions,
+            group::RECOVERABLE,
+            CheckResult::Warning,
+        ),
+        replication,
+    ];
+    if scope.is_last_check && scope.mode.is_planned() {
+        findings.push(dry_run(scope, at));
+    }
+    findings
+}
+
+/// The engine's own preflight. Without its plan, the failover still makes those checks before it stops this group.
+fn dry_run(scope: &Scope, at: &ObjectRef) -> Finding {
+    let request = json!({
+        "apiVersion": FAILOVER.api_version, "kind": FAILOVER.kind, "metadata": { "generateName": "dry-run-" },
+        "spec": spec(scope, at),
+    });
+    let query = Query::Warnings(Key::new(FAILOVER, &at.namespace, ""), request.to_string());
+    let (result, message) = match scope.facts.ask::<Vec<String>>(query) {
+        Seen::Present(lines) => {
+            let obstacle =
+                |line: &String| line.starts_with(plan::ENDS) || line.starts_with(plan::WAITS);
+            match lines.iter().find(|line| obstacle(line)) {
+                Some(line) => (
+                    CheckResult::Failed,
+                    format!("The failover would not complete. {line}"),
+                ),
+                None if lines.iter().any(|line| line == plan::WHOLE) => return passed("DryRun"),
+                None => (
+                    CheckResult::Warning,
+                    "The zone manager returned no plan.".into(),
+                ),
+            }
+        }
+        other => {
+            let cause = other.unknown().cloned().unwrap_or_default();
+            (
+                CheckResult::Failed,
+                format!("A dry run of the failover was refused: {cause}."),
+            )
+        }
+    };
+    let command = format!(
+        "pgctl -n {} plan {} --to {}",
+        at.namespace, at.name, scope.target.name
+    );
+    ("DryRun", result, format!("{message} Run: {command}"))
+}
+
+fn spec(scope: &Scope, at: &ObjectRef) -> Value {
+    json!({
+        "protectionGroupRef": { "name": at.name }, "targetCluster": scope.target.name,
+        "failoverType": if scope.mode == Mode::Unplanned { "unplanned" } else { "planned" },
+    })
+}
+
+pub(super) fn data_at_risk(scope: &Scope, at: &ObjectRef) -> Option<DataLoss> {
+    let group: ProtectionGroup = scope.find(&Key::of(GROUP, at)).ok()?;
+    let message = match group.status?.rpo_status.unwrap_or(RpoStatus::Unknown) {
+        RpoStatus::Compliant => "None, while the sites stay connected.".into(),
+        _ => format!(
+            "The writes since the sites were last in sync. Run: pgctl -n {} plan {} --to {} --type unplanned",
+            at.namespace, at.name, scope.target.name
+        ),
+    };
+    Some(DataLoss {
+        seconds: None,
+        message,
+    })
+}
+
+pub(super) fn advance(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
+    match task.action {
+        Action::Test => run_test(cx, task, at),
+        Action::Cleanup => cx.clean_up(&cx.key(TEST, &at.namespace, task.action)),
+        Action::Rollback => roll_back(cx, at),
+        _ => fail_over(cx, task, at),
+    }
+}
+
+fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
+    let key = cx.key(FAILOVER, &at.namespace, task.action);
+    let request: FailoverRequest = cx.request(task, &key, |cx, task| {
+        let group: ProtectionGroup = cx.scope.workload(&Key::of(GROUP, at))?;
+        let status = group.status.unwrap_or_default();
+        // An unplanned failover to a group's own site starts it there without its peer.
+        let needs_start = cx.scope.mode == Mode::Unplanned
+            && group.spec.desired_state == DesiredState::Running
+            && status.current_state != Some(CurrentState::Running);
+        if status.active_cluster.as_ref() == Some(&cx.scope.target.name) && !needs_start {
+            return cx.scope.already_there();
+        }
+        let mut spec = spec(&cx.scope, at);
+        spec["timeoutSeconds"] = cx.step.timeout_seconds.clamp(60, 3600).into();
+        spec["reason"] = format!("RecoveryRun {}", meta::path(&cx.run.metadata)).into();
+        Ok(cx.manifest(&key, task, spec))
+    })?;
+    let status = request.status.unwrap_or_default();
+    let message = quote(&key, status.message.as_deref());
+    match status.state.unwrap_or(FailoverState::Pending) {
+        FailoverState::Failed | FailoverState::Blocked => {
+            Err(Halt::Fail(with_command(&key, &message)))
+        }
+        FailoverState::Completed => {
+            task.data_loss = Some(
+                match conditions::get(&status.conditions, failover::DATA_AT_RISK) {
+                    Some(risk) if risk.status != "False" => DataLoss {
+                        seconds: None,
+                        message: risk.message.clone(),
+                    },
+                    _ => no_loss(),
+                },
+            );
+            Ok(message)
+        }
+        _ => {
+            cx.steer_hold(&key, &request.metadata, task.action);
+            match task.action == Action::Stop && conditions::is_true(&status.conditions, HELD) {
+                true => Ok(format!("The VMs on {} have stopped.", cx.scope.source())),
+                false => Err(Halt::Wait(message)),
+            }
+        }
+    }
+}
+
+fn roll_back(cx: &mut Context, at: &ObjectRef) -> Outcome {
+    let key = cx.key(FAILOVER, &at.namespace, Action::Rollback);
+    let Some(request) = cx.earlier::<FailoverRequest>(&key)? else {
+        return Err(Halt::Unchanged(format!("There is no {}.", key.object())));
+    };
+    let status = request.status.unwrap_or_default();
+    let message = quote(&key, status.message.as_deref());
+    match status.state.unwrap_or(FailoverState::Pending) {
+        FailoverState::Completed => Err(Halt::Fail(message)),
+        FailoverState::Failed if status.rolled_back == Some(false) => Err(Halt::Fail(message)),
+        FailoverState::Failed | FailoverState::Blocked => {
+            Ok(format!("The group is on {}.", cx.scope.source()))
+        }
+        _ => {
+            cx.steer_hold(&key, &request.metadata, Action::Rollback);
+            Err(Halt::Wait(message))
+        }
+    }
+}
+
+fn run_test(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
+    let key = cx.key(TEST, &at.namespace, task.action);
+    let found: TestFailover = cx.request(task, &key, |cx, task| {
+        // It must outlast the run, and still ends by itself if the operator is gone.
+        let steps = cx.scope.plan.steps.iter();
+        let longest = steps.map(|step| step.timeout_seconds).sum::<i32>();
+        let spec = json!({
+            "protectionGroupRef": { "name": at.name }, "targetCluster": cx.scope.target.name,
+            "networkIsolation": if cx.step.test_without_isolation { "None" } else { "Isolated" },
+            "ttlSeconds": longest.clamp(3600, LONGEST_TEST),
+        });
+        Ok(cx.manifest(&key, task, spec))
+    })?;
+    let status = found.status.unwrap_or_default();
+    let said = |type_| conditions::get(&status.conditions, type_).map(|c| c.message.as_str());
+    let message = quote(&key, said(test::FAILED).or(said(test::STARTED)));
+    if matches!(status.phase, Some(TestPhase::Completed | TestPhase::Failed)) {
+        return Err(Halt::Fail(message));
+    }
+    let started = conditions::is_true(&status.conditions, test::STARTED);
+    let Some(copy) = status.test_namespace.as_ref().filter(|_| started) else {
+        return Err(Halt::Wait(message));
+    };
+    let group: ProtectionGroup = cx.scope.workload(&Key::of(GROUP, at))?;
+    let vms = group.status.unwrap_or_default().vms.into_iter();
+    task.test_namespaces = vms.map(|vm| (vm.namespace, copy.clone())).collect();
+    task.data_loss = Some(no_loss());
+    Ok(format!("The test VMs run in namespace {copy}."))
+}

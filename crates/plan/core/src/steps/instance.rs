@@ -1,0 +1,236 @@
+//! A DisasterInstance of Testudo.
+
+use std::collections::BTreeMap;
+
+use farshore_common::conditions;
+use farshore_common::hold::HELD;
+use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
+use farshore_plan_api::run::{Action, DataLoss, Task};
+use farshore_testudo_api::drill::DrillState;
+use farshore_testudo_api::instance::{self, FsmState, StandbyLock};
+use farshore_testudo_api::operation::{self, OperationState};
+use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
+use serde_json::{Value, json};
+
+use super::request::{
+    Context, Finding, Halt, Outcome, Scope, condition, no_loss, quote, with_command,
+};
+use crate::facts::{DRILL, Facts, INSTANCE, Key, OPERATION};
+
+const NOT_ISOLATED: &str = "Not tested: a Testudo drill has no network isolation. To accept that, set testWithoutIsolation on the step.";
+
+pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
+    let instance = facts.get::<DisasterInstance>(&Key::of(INSTANCE, at));
+    Some(instance.present()?.roles()?.0.into())
+}
+
+fn needs_reprotect(instance: &DisasterInstance) -> bool {
+    instance.standby_lock() == Some(StandbyLock::FormerPrimary)
+}
+
+pub(super) fn checks(scope: &Scope, step: &Step, at: &ObjectRef) -> Vec<Finding> {
+    let key = Key::of(INSTANCE, at);
+    let instance = match scope.find::<DisasterInstance>(&key) {
+        Ok(instance) => instance,
+        Err(finding) => return vec![finding],
+    };
+    if scope.mode == Mode::Test && !step.test_without_isolation {
+        return vec![("Testable", CheckResult::Warning, NOT_ISOLATED.into())];
+    }
+    let clusters = instance.roles().map_or(Vec::new(), |(a, b)| vec![a, b]);
+    if clusters.first() == Some(&scope.target.name.as_str()) {
+        return vec![scope.arrived(&key)];
+    }
+    let mut findings = vec![scope.sites(&key, &clusters)];
+    if scope.mode == Mode::Failback && needs_reprotect(&instance) && !scope.is_last_check {
+        let message = format!(
+            "The failback first overwrites the volumes of {} on {}. Copy what you need from them.",
+            key.object(),
+            scope.target.name
+        );
+        findings.push(("Resync", CheckResult::Warning, message));
+        return findings;
+    }
+    let all = instance.status.as_ref().map_or(&[][..], |s| &s.conditions);
+    // The engine's own check decides whether what Recoverable names keeps a failover from starting.
+    let is_incomplete = conditions::get(all, instance::condition::RECOVERABLE)
+        .is_some_and(|found| found.reason == instance::reason::STANDBY_INCOMPLETE);
+    let if_unrecoverable = match is_incomplete {
+        true => CheckResult::Failed,
+        false => CheckResult::Warning,
+    };
+    let if_unprotected = match instance.state() {
+        FsmState::Paused => CheckResult::Warning,
+        _ => CheckResult::Failed,
+    };
+    findings.extend([
+        condition(&key, all, instance::condition::PROTECTED, if_unprotected),
+        condition(
+            &key,
+            all,
+            instance::condition::RECOVERABLE,
+            if_unrecoverable,
+        ),
+    ]);
+    findings
+}
+
+pub(super) fn data_at_risk(scope: &Scope, at: &ObjectRef) -> Option<DataLoss> {
+    let instance: DisasterInstance = scope.find(&Key::of(INSTANCE, at)).ok()?;
+    Some(scope.loss_since(instance.status?.rpo.map(|rpo| rpo.recovery_point.0)))
+}
+
+pub(super) fn advance(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
+    match task.action {
+        Action::Test => drill(cx, task, at),
+        Action::Cleanup => cx.clean_up(&cx.key(DRILL, &at.namespace, task.action)),
+        Action::Rollback => roll_back(cx, at),
+        Action::Resync | Action::Reprotect => reprotect(cx, task, at),
+        _ => fail_over(cx, task, at),
+    }
+}
+
+fn spec(cx: &Context, at: &ObjectRef, operation: &str) -> Value {
+    let minutes = cx.step.timeout_seconds.unsigned_abs().div_ceil(60);
+    json!({ "instanceName": at.name, "operationType": operation, "timeoutMinutes": minutes })
+}
+
+fn outcome(key: &Key, operation: &DisasterOperation) -> Outcome {
+    let message = quote(
+        key,
+        operation.status.as_ref().and_then(|s| s.message.as_deref()),
+    );
+    match operation.state() {
+        OperationState::Completed => Ok(message),
+        OperationState::Failed => Err(Halt::Fail(with_command(key, &message))),
+        _ => Err(Halt::Wait(message)),
+    }
+}
+
+fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
+    let key = cx.key(OPERATION, &at.namespace, task.action);
+    let operation: DisasterOperation = cx.request(task, &key, |cx, task| {
+        let own = Key::of(INSTANCE, at);
+        let instance: DisasterInstance = cx.scope.workload(&own)?;
+        // A failover names no target: it goes to whichever cluster is the secondary.
+        match instance.roles() {
+            Some((primary, _)) if primary == cx.scope.target.name => {
+                return cx.scope.already_there();
+            }
+            Some((_, secondary)) if secondary == cx.scope.target.name => {}
+            Some((a, b)) => return Err(Halt::Fail(cx.scope.sites(&own, &[a, b]).2)),
+            None => {
+                return Err(Halt::Wait(with_command(
+                    &own,
+                    "The instance has no roles yet.",
+                )));
+            }
+        }
+        let mut spec = spec(cx, at, "failover");
+        spec[if task.action == Action::Stop {
+            "lossless"
+        } else {
+            "force"
+        }] = true.into();
+        Ok(cx.manifest(&key, task, spec))
+    })?;
+    let status = operation.status.clone().unwrap_or_default();
+    if !operation.has_ended() {
+        cx.steer_hold(&key, &operation.metadata, task.action);
+        if task.action == Action::Stop && conditions::is_true(&status.conditions, HELD) {
+            let source = cx.scope.source();
+            return Ok(format!(
+                "The application on {source} has stopped, and is synced."
+            ));
+        }
+    }
+    let message = outcome(&key, &operation)?;
+    let began = Scope {
+        now: status.start_time.map_or(cx.scope.now, |start| start.0),
+        ..cx.scope
+    };
+    task.data_loss = Some(match is_lossless(&operation) {
+        true => no_loss(),
+        false => began.loss_since(status.recovery_point.map(|point| point.0)),
+    });
+    Ok(message)
+}
+
+fn is_lossless(failover: &DisasterOperation) -> bool {
+    let all = failover.status.as_ref().map_or(&[][..], |s| &s.conditions);
+    conditions::is_true(all, operation::condition::LOSSLESS)
+        && conditions::get(all, operation::condition::VOLUMES_LEFT_BEHIND).is_none()
+}
+
+fn roll_back(cx: &mut Context, at: &ObjectRef) -> Outcome {
+    let key = cx.key(OPERATION, &at.namespace, Action::Rollback);
+    let Some(operation) = cx.earlier::<DisasterOperation>(&key)? else {
+        return Err(Halt::Unchanged(format!("There is no {}.", key.object())));
+    };
+    let status = operation.status.clone().unwrap_or_default();
+    let is_back = status.auto_cancel_status == Some(OperationState::Completed);
+    match outcome(&key, &operation) {
+        Err(Halt::Fail(_)) if is_back || status.steps.is_empty() => {
+            Ok(format!("The application is on {}.", cx.scope.source()))
+        }
+        Ok(message) => Err(Halt::Fail(message)),
+        other => {
+            if !operation.has_ended() {
+                cx.steer_hold(&key, &operation.metadata, Action::Rollback);
+            }
+            other
+        }
+    }
+}
+
+/// Makes the former primary the standby: before a failback, and after a failover that left nothing behind there.
+fn reprotect(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
+    let key = cx.key(OPERATION, &at.namespace, task.action);
+    let operation: DisasterOperation = cx.request(task, &key, |cx, task| {
+        let instance: DisasterInstance = cx.scope.workload(&Key::of(INSTANCE, at))?;
+        let is_there = instance.roles().is_some_and(|(on, _)| on == cx.scope.target.name);
+        if task.action == Action::Resync && is_there {
+            return cx.scope.already_there();
+        }
+        if !needs_reprotect(&instance) {
+            return Err(Halt::Unchanged("The instance has a standby.".into()));
+        }
+        let failover = cx.key(OPERATION, &at.namespace, Action::Failover);
+        if task.action == Action::Reprotect && !cx.earlier(&failover)?.as_ref().is_some_and(is_lossless) {
+            let message = "The instance has no standby: the source may hold data that the target lacks. Save it, then reprotect.";
+            return Err(Halt::Skip(with_command(&failover, message)));
+        }
+        Ok(cx.manifest(&key, task, spec(cx, at, "reprotect")))
+    })?;
+    outcome(&key, &operation)
+}
+
+fn drill(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
+    if !cx.step.test_without_isolation {
+        return Err(Halt::NotTested(NOT_ISOLATED.into()));
+    }
+    let key = cx.key(DRILL, &at.namespace, task.action);
+    let drill: DisasterDrill = cx.request(task, &key, |cx, task| {
+        let instance: DisasterInstance = cx.scope.workload(&Key::of(INSTANCE, at))?;
+        let copies = instance.spec.namespaces.iter();
+        let copies = BTreeMap::from_iter(copies.map(|name| (name, cx.unique(name, Action::Test))));
+        let spec = json!({
+            "instanceName": at.name, "targetCluster": cx.scope.target.name, "namespaceMapping": copies,
+            "confirmed": true, "waitUntilReady": true,
+        });
+        Ok(cx.manifest(&key, task, spec))
+    })?;
+    if task.data_loss.is_none() {
+        task.data_loss = data_at_risk(&cx.scope, at);
+    }
+    let status = drill.status.unwrap_or_default();
+    let message = quote(&key, status.message.as_deref());
+    match status.state.unwrap_or(DrillState::Pending) {
+        DrillState::Completed => {
+            task.test_namespaces = drill.spec.namespace_mapping;
+            Ok(message)
+        }
+        DrillState::Pending | DrillState::Ready | DrillState::Executing => Err(Halt::Wait(message)),
+        _ => Err(Halt::Fail(message)),
+    }
+}

@@ -1,0 +1,125 @@
+//! What each kind of step checks, requests and waits for.
+
+mod drpc;
+mod group;
+mod instance;
+pub(crate) mod job;
+pub(crate) mod request;
+
+use farshore_common::{Cause, Problem, Seen};
+use farshore_plan_api::plan::{Check, CheckResult, Step};
+use farshore_plan_api::run::{Action, DataLoss, Task};
+use farshore_testudo_api::DisasterGroup;
+pub(crate) use request::{Context, Halt, Outcome, Scope};
+use serde_json::Value;
+
+use crate::facts::{Facts, Key, LEVELS};
+
+/// The checks of one step.
+pub(crate) fn checks(scope: &Scope, step: &Step) -> Vec<Check> {
+    let findings = if let Some(group) = &step.protection_group {
+        group::checks(scope, group)
+    } else if let Some(instance) = &step.disaster_instance {
+        instance::checks(scope, step, instance)
+    } else if let Some(group) = &step.disaster_group {
+        let key = Key::of(LEVELS, group);
+        let (result, message) = match scope.facts.get::<DisasterGroup>(&key) {
+            Seen::Unknown(cause) => (CheckResult::Unknown, request::unreadable(&key, cause)),
+            _ => (CheckResult::Failed, no_members(&key)),
+        };
+        vec![("Members", result, message)]
+    } else if !step.dr_placement_controls.is_empty() {
+        drpc::checks(scope, &step.dr_placement_controls)
+    } else if step.approval.is_some() {
+        Vec::new()
+    } else {
+        job::checks(scope, step)
+    };
+    let check = |(name, result, message): request::Finding| Check {
+        step: step.name.clone(),
+        name: name.into(),
+        result,
+        message,
+    };
+    findings.into_iter().map(check).collect()
+}
+
+fn no_members(group: &Key) -> String {
+    let cause = Cause::of(group.object(), "does not exist or has no members");
+    Problem::new("There is nothing to recover", cause).into()
+}
+
+/// The site that a step's workload runs on, if that is known and it is one.
+pub(crate) fn location(step: &Step, facts: &Facts) -> Option<String> {
+    match (&step.protection_group, &step.disaster_instance) {
+        (Some(group), _) => group::location(group, facts),
+        (_, Some(instance)) => instance::location(instance, facts),
+        _ => drpc::location(&step.dr_placement_controls, facts),
+    }
+}
+
+/// The part of the workload's spec that neither a failover nor a start or stop changes.
+pub(crate) fn configuration(step: &Step, facts: &Facts) -> Vec<Value> {
+    let specs = crate::validate::workloads(step)
+        .into_iter()
+        .map(|(_, key)| {
+            let object = facts.get::<Value>(&key);
+            let spec = object
+                .present()
+                .and_then(|o| o["spec"].as_object().cloned());
+            let mut spec = spec.unwrap_or_default();
+            for field in [
+                "desiredState",
+                "action",
+                "preferredCluster",
+                "failoverCluster",
+            ] {
+                spec.remove(field);
+            }
+            spec.into()
+        });
+    specs.collect()
+}
+
+/// What an unplanned failover of the workload would lose now.
+pub(crate) fn data_at_risk(scope: &Scope, step: &Step) -> Option<DataLoss> {
+    match (&step.protection_group, &step.disaster_instance) {
+        (Some(group), _) => group::data_at_risk(scope, group),
+        (_, Some(instance)) => instance::data_at_risk(scope, instance),
+        _ => drpc::data_at_risk(scope, &step.dr_placement_controls),
+    }
+}
+
+/// Takes an action of a step one round further.
+pub(crate) fn advance(cx: &mut Context, task: &mut Task) -> Outcome {
+    let step = cx.step;
+    if let Some(group) = &step.protection_group {
+        group::advance(cx, task, group)
+    } else if let Some(instance) = &step.disaster_instance {
+        instance::advance(cx, task, instance)
+    } else if let Some(group) = &step.disaster_group {
+        Err(Halt::Fail(no_members(&Key::of(LEVELS, group))))
+    } else if !step.dr_placement_controls.is_empty() {
+        drpc::advance(cx, task, &step.dr_placement_controls)
+    } else if task.action == Action::Approval {
+        approval(cx)
+    } else {
+        job::advance(cx, task)
+    }
+}
+
+fn approval(cx: &Context) -> Outcome {
+    let (run, step) = (cx.run, cx.step);
+    let given = run.spec.approvals.iter().find(|a| a.step == step.name);
+    if let Some(by) = given.and_then(|given| given.by.as_ref()) {
+        return Ok(format!("Approved by {by}."));
+    }
+    let question = step.approval.as_ref().and_then(|a| a.message.as_deref());
+    Err(Halt::Wait(format!(
+        "Waiting for approval. {}Run: pgctl -n {} run approve {} {}",
+        question.map_or(String::new(), |text| format!("{} ", text.trim())),
+        cx.scope.namespace,
+        farshore_common::meta::name(&run.metadata),
+        step.name
+    )))
+}

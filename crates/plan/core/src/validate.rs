@@ -1,0 +1,232 @@
+//! What is wrong with a plan's spec.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use farshore_common::kind::Kind;
+use farshore_common::schedule::Schedule;
+use farshore_common::text::is_name;
+use farshore_plan_api::plan::{Mode, ObjectRef, Probe, RecoveryPlanSpec, Step};
+
+use crate::facts::{DRPC, GROUP, INSTANCE, Key, LEVELS};
+
+/// A run's status has up to four entries for each, and must fit into one object.
+pub const MAX_STEPS: usize = 200;
+
+/// A field and what is wrong with it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Invalid {
+    pub field: String,
+    pub why: String,
+}
+
+impl fmt::Display for Invalid {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.field, self.why)
+    }
+}
+
+fn require(holds: bool, field: impl Into<String>, why: impl Into<String>) -> Result<(), Invalid> {
+    holds.then_some(()).ok_or_else(|| Invalid {
+        field: field.into(),
+        why: why.into(),
+    })
+}
+
+fn name(text: &str, field: String) -> Result<(), Invalid> {
+    let why = format!("{text:?} is not a name of lower-case letters, digits, - and .");
+    require(is_name(text), field, why)
+}
+
+fn label(text: &str, field: String) -> Result<(), Invalid> {
+    let why = format!("{text:?} is not a DNS label of at most 63 lower-case letters, digits and -");
+    let is_label = is_name(text) && text.len() <= 63 && !text.contains('.');
+    require(is_label, field, why)
+}
+
+/// The engines' objects that a step names, each with its field.
+pub(crate) fn workloads(step: &Step) -> Vec<(&'static str, Key)> {
+    let of = |field, kind: Kind| move |object: &ObjectRef| (field, Key::of(kind, object));
+    let groups = step.protection_group.iter();
+    let (instances, levels) = (step.disaster_instance.iter(), step.disaster_group.iter());
+    let drpcs = step.dr_placement_controls.iter();
+    (groups.map(of("protectionGroup", GROUP)))
+        .chain(instances.map(of("disasterInstance", INSTANCE)))
+        .chain(levels.map(of("disasterGroup", LEVELS)))
+        .chain(drpcs.map(of("drPlacementControls", DRPC)))
+        .collect()
+}
+
+/// The namespace on the target in which a Job or probe runs.
+pub(crate) fn site_namespace(step: &Step) -> Option<&str> {
+    let of_job = step.job.as_ref().and_then(|job| job.namespace.as_deref());
+    of_job.or_else(|| step.probe.as_ref()?.namespace.as_deref())
+}
+
+/// The first mistake.
+pub fn plan(spec: &RecoveryPlanSpec) -> Result<(), Invalid> {
+    for (field, site) in [("primary", &spec.primary), ("recovery", &spec.recovery)] {
+        name(&site.name, format!("spec.{field}.name"))?;
+        if let Some(secret) = &site.kubeconfig_secret_ref {
+            name(
+                &secret.name,
+                format!("spec.{field}.kubeconfigSecretRef.name"),
+            )?;
+        }
+    }
+    let differ = spec.primary.name != spec.recovery.name;
+    require(
+        differ,
+        "spec.recovery.name",
+        "must differ from spec.primary.name",
+    )?;
+    let count = (1..=MAX_STEPS).contains(&spec.steps.len());
+    require(
+        count,
+        "spec.steps",
+        format!("must have 1 to {MAX_STEPS} steps"),
+    )?;
+    let mut names = BTreeSet::new();
+    for (index, step) in spec.steps.iter().enumerate() {
+        let at = format!("spec.steps[{index}]");
+        label(&step.name, format!("{at}.name"))?;
+        let why = format!("another step is named {}", step.name);
+        require(names.insert(&step.name), format!("{at}.name"), why)?;
+        one_step(spec, step, &at)?;
+    }
+    for (index, step) in spec.steps.iter().enumerate() {
+        for (nth, other) in step.depends_on.iter().enumerate() {
+            let field = format!("spec.steps[{index}].dependsOn[{nth}]");
+            require(
+                names.contains(other),
+                field,
+                format!("there is no step {other:?}"),
+            )?;
+        }
+    }
+    each_workload_once(&spec.steps)?;
+    in_order(&spec.steps)?;
+    let Some(test) = &spec.test else {
+        return Ok(());
+    };
+    let schedule = Schedule::parse(&test.schedule, test.time_zone.as_deref());
+    schedule
+        .map(drop)
+        .or_else(|why| require(false, "spec.test", why))
+}
+
+/// Two requests for one workload would get in each other's way.
+pub(crate) fn each_workload_once(steps: &[Step]) -> Result<(), Invalid> {
+    let mut owners = BTreeMap::new();
+    for step in steps {
+        for (_, key) in workloads(step) {
+            if let Some(first) = owners.insert(key.clone(), &step.name) {
+                let why = format!("{} is in steps {first} and {}", key.object(), step.name);
+                return require(false, "spec.steps", why);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn one_step(spec: &RecoveryPlanSpec, step: &Step, at: &str) -> Result<(), Invalid> {
+    let kinds = [
+        step.protection_group.is_some(),
+        step.disaster_instance.is_some(),
+        step.disaster_group.is_some(),
+        !step.dr_placement_controls.is_empty(),
+        step.job.is_some(),
+        step.probe.is_some(),
+        step.approval.is_some(),
+    ];
+    require(
+        kinds.iter().filter(|set| **set).count() == 1,
+        at,
+        "set exactly one of protectionGroup, disasterInstance, disasterGroup, drPlacementControls, job, probe and approval",
+    )?;
+    for (field, key) in workloads(step) {
+        label(&key.namespace, format!("{at}.{field}.namespace"))?;
+        name(&key.name, format!("{at}.{field}.name"))?;
+    }
+    if let Some(namespace) = site_namespace(step) {
+        let kind = if step.job.is_some() { "job" } else { "probe" };
+        label(namespace, format!("{at}.{kind}.namespace"))?;
+        let may_fail_back = step.modes.is_empty() || step.modes.contains(&Mode::Failback);
+        let sites = [("recovery", &spec.recovery), ("primary", &spec.primary)];
+        for (field, site) in &sites[..=usize::from(may_fail_back)] {
+            require(
+                site.kubeconfig_secret_ref.is_some(),
+                format!("spec.{field}.kubeconfigSecretRef"),
+                format!("is required, because step {} runs on that site", step.name),
+            )?;
+        }
+    }
+    if let Some(job) = &step.job {
+        let field = format!("{at}.job.template.spec.template.spec.containers");
+        let containers = job.template.pointer("/spec/template/spec/containers");
+        let first = containers.and_then(|all| all.get(0));
+        require(
+            first.is_some_and(|first| first.is_object()),
+            field,
+            "is required",
+        )?;
+    }
+    step.probe
+        .iter()
+        .try_for_each(|own| probe(own, &format!("{at}.probe")))
+}
+
+fn probe(probe: &Probe, at: &str) -> Result<(), Invalid> {
+    let one = probe.host.is_some() != probe.vm.is_some();
+    require(one, at, "set exactly one of host and vm")?;
+    if let Some(vm) = &probe.vm {
+        name(vm, format!("{at}.vm"))?;
+        let field = format!("{at}.namespace");
+        require(probe.namespace.is_some(), field, "is required with vm")?;
+    }
+    if let Some(host) = &probe.host {
+        let is_host = is_name(host.to_lowercase().trim_end_matches('.'))
+            || host.parse::<std::net::IpAddr>().is_ok();
+        let why = format!("{host:?} is not a host name or an IP address");
+        require(is_host, format!("{at}.host"), why)?;
+    }
+    let path = probe.http.as_ref().map_or("/", |http| &http.path);
+    let is_path = path.starts_with('/') && path.chars().all(|c| c.is_ascii_graphic());
+    let why = "must begin with / and have no spaces; percent-encode other characters";
+    require(is_path, format!("{at}.http.path"), why)
+}
+
+/// The steps, each after those that it depends on. The error prints a cycle.
+pub(crate) fn in_order(steps: &[Step]) -> Result<Vec<&Step>, Invalid> {
+    fn visit<'a>(
+        step: &'a Step,
+        all: &BTreeMap<&str, &'a Step>,
+        path: &mut Vec<&'a str>,
+        done: &mut Vec<&'a Step>,
+    ) -> Result<(), Invalid> {
+        if done.iter().any(|other| other.name == step.name) {
+            return Ok(());
+        }
+        let seen_at = path.iter().position(|name| *name == step.name);
+        path.push(&step.name);
+        if let Some(start) = seen_at {
+            let why = format!("dependsOn has a cycle: {}", path[start..].join(" -> "));
+            return require(false, "spec.steps", why);
+        }
+        for other in step.depends_on.iter().filter_map(|n| all.get(n.as_str())) {
+            visit(other, all, path, done)?;
+        }
+        path.pop();
+        done.push(step);
+        Ok(())
+    }
+    let all = steps
+        .iter()
+        .map(|step| (step.name.as_str(), step))
+        .collect();
+    let mut done = Vec::new();
+    for step in steps {
+        visit(step, &all, &mut Vec::new(), &mut done)?;
+    }
+    Ok(done)
+}

@@ -1,0 +1,126 @@
+//! Process `plan-operator`, on the hub: it checks RecoveryPlans, tests them on schedule, and executes RecoveryRuns.
+
+mod certificate;
+mod facts;
+mod metrics;
+mod webhooks;
+
+use std::time::Duration;
+
+pub use farshore_plan_api::IMAGE;
+use farshore_plan_api::{FINALIZER, GROUP, OPERATOR, RecoveryPlan, RecoveryRun};
+use farshore_plan_core::{Settings, readiness, run};
+use farshore_runtime::frame::{self, Controller, Engine, Frame, Watch};
+use farshore_runtime::metrics::Metrics;
+use farshore_runtime::reconcile::{ReconcileError, Requeue};
+use farshore_runtime::{Process, ProcessError, beside, leader, serve};
+use futures::future::BoxFuture;
+
+type Result<T, E = ReconcileError> = std::result::Result<T, E>;
+
+/// Each change of an engine's object wakes its plans, and a failover makes many.
+const PLAN_PACE: Duration = Duration::from_secs(2);
+
+#[derive(Clone)]
+struct Context {
+    frame: Frame,
+    settings: Settings,
+}
+
+impl AsMut<Frame> for Context {
+    fn as_mut(&mut self) -> &mut Frame {
+        &mut self.frame
+    }
+}
+
+fn settings(process: &Process) -> Result<Settings, ProcessError> {
+    let user = process.optional("PROBE_USER").map(str::parse).transpose();
+    Ok(Settings {
+        probe_image: process.required("PROBE_IMAGE")?.into(),
+        probe_user: user.map_err(|_| {
+            ProcessError::new("PROBE_USER must be a number; set the value probe.runAsUser")
+        })?,
+    })
+}
+
+/// Runs the process until it is shut down or loses its Lease.
+pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
+    Box::pin(async move {
+        let engine = Engine {
+            manager: OPERATOR,
+            group: GROUP,
+            all_namespaces: true,
+            // A hub may have many Jobs and Secrets that concern no plan, and a site's credential need not watch.
+            watch: Box::new(|site, read| {
+                let is_custom = read.api_version.contains('.');
+                (site.is_none() && is_custom).then(|| Watch::cache(read.everywhere()))
+            }),
+            kubeconfig: None,
+            remote_read_timeout: Duration::from_secs(5),
+            // Else a misspelled field of a Job would be dropped.
+            strict: true,
+        };
+        let cx = Context {
+            frame: Frame::new(&process, engine),
+            settings: settings(&process)?,
+        };
+        let cached = cx.frame.cached();
+        let metrics = serve::metrics(
+            &process,
+            Metrics::new(move || metrics::read(cached.clone())),
+        );
+        let admission = beside(
+            certificate::keep(&cx.frame),
+            serve::webhooks(&process, webhooks::all(&cx.frame)),
+        );
+        let led = Box::pin(leader::lead(&process, OPERATOR, async {
+            let plans = Controller::new(&cx, |cx, plan| Box::pin(reconcile_plan(cx, plan)));
+            let runs = Controller::new(&cx, |cx, run| Box::pin(reconcile_run(cx, run)));
+            frame::run(&cx.frame, vec![plans.paced(PLAN_PACE), runs]).await;
+            Ok(())
+        }));
+        frame::with_watches(&cx.frame, beside(metrics, beside(admission, led))).await
+    })
+}
+
+async fn reconcile_plan(cx: &Context, mut plan: RecoveryPlan) -> Result<Requeue> {
+    let Context { frame, settings } = cx;
+    let decide = |facts: &_| readiness::decide(&plan, facts, settings, frame.now());
+    let decision = facts::decide(frame, &plan.metadata, decide).await;
+    let done = facts::execute(frame, &plan.metadata, &decision.commands).await;
+    let mut status = decision.status;
+    if done.is_err() {
+        // The test stays due.
+        let stored = plan.status.as_ref();
+        status.next_schedule_time = stored.and_then(|s| s.next_schedule_time.clone());
+    }
+    frame.write_status(&mut plan, &status).await?;
+    frame.publish(&plan, &decision.notes).await;
+    done.map(|()| Requeue::After(decision.again))
+}
+
+async fn reconcile_run(cx: &Context, mut run: RecoveryRun) -> Result<Requeue> {
+    let Context { frame, settings } = cx;
+    if !run.has_ended() {
+        frame.add_finalizer(&mut run, FINALIZER).await?;
+    }
+    let last_error = frame.failed_steps();
+    let decide = |facts: &_| run::decide(&run, facts, settings, last_error.as_ref(), frame.now());
+    let decision = facts::decide(frame, &run.metadata, decide).await;
+    // A run that has ended decides nothing, so its last commands must not be lost with the process.
+    let ends = decision.again.is_none();
+    if ends {
+        facts::execute(frame, &run.metadata, &decision.commands)
+            .await
+            .ok();
+    }
+    // It is a conflict if the run was paused or aborted meanwhile, and then nothing is sent.
+    frame.write_status(&mut run, &decision.status).await?;
+    frame.publish(&run, &decision.notes).await;
+    if ends {
+        frame.remove_finalizer(&mut run, FINALIZER).await?;
+    } else {
+        frame.record_steps(&facts::execute(frame, &run.metadata, &decision.commands).await);
+    }
+    Ok(decision.again.into())
+}
