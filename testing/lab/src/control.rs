@@ -138,7 +138,7 @@ impl Lab {
                 format!("site {cluster} is {}", state(up))
             }
             Fault::Link { up } => {
-                self.plugin().set_link(*up);
+                self.plugins().for_each(|p| p.set_link(*up));
                 format!("the replication link is {}", state(up))
             }
             Fault::Node { cluster, node, up } => {
@@ -151,12 +151,12 @@ impl Lab {
                 loaded,
             } => {
                 self.require_node(cluster, node)?;
-                self.plugin().set_module(cluster, node, *loaded)?;
+                self.inject_into_plugins(|p| p.set_module(cluster, node, *loaded))?;
                 let state = if *loaded { "loaded" } else { "missing" };
                 format!("the DRBD module of {cluster}/{node} is {state}")
             }
             Fault::Store { up } => {
-                self.plugin().set_stores(*up)?;
+                self.inject_into_plugins(|p| p.set_stores(*up))?;
                 format!("the object store is {}", state(up))
             }
             Fault::Restart { process } => {
@@ -176,7 +176,7 @@ impl Lab {
     }
 
     fn restart(&self, process: &str) -> anyhow::Result<Vec<String>> {
-        if let Some(places) = self.plugin().restart(process) {
+        if let Some(places) = self.plugins().find_map(|p| p.restart(process)) {
             return Ok(places);
         }
         let registry = if process.contains('/') {

@@ -59,7 +59,8 @@ impl Wire {
         stores.insert(url.into(), store);
     }
 
-    fn store_at(&self, url: &str) -> Option<Client> {
+    /// A client of the object store at this URL, without network faults.
+    pub fn store_at(&self, url: &str) -> Option<Client> {
         let stores = self.2.lock().expect("no panic while held");
         stores.get(url.trim_end_matches('/')).cloned()
     }

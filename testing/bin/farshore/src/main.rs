@@ -3,9 +3,8 @@
 mod web_console;
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use anyhow::Context;
 use clap::builder::PossibleValuesParser;
@@ -15,12 +14,12 @@ use farshore_lab::lab::{Lab, LabOptions};
 use farshore_lab::processes::Program;
 use farshore_lab::servers::ServerKind;
 use farshore_lab::{bench, control, logs};
+use farshore_plan_lab::{self as plan, CombinedLab, Engines};
 use farshore_ramen_lab as ramen;
 use farshore_runtime::Clock;
-use farshore_site_recovery_lab::{self as site_recovery, SiteRecoveryLab};
+use farshore_site_recovery_lab as site_recovery;
 use farshore_testudo_lab as testudo;
 use futures::FutureExt;
-use futures::future::BoxFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -54,9 +53,12 @@ enum Command {
         /// Start a lab for Testudo instead of Site Recovery, with Velero and an object store.
         #[arg(long)]
         testudo: bool,
-        /// Start a lab for Ramen instead of Site Recovery, with a storage array, object stores and GitOps.
-        #[arg(long, conflicts_with = "testudo")]
+        /// Start a lab for Ramen instead of Site Recovery, with a storage array, object stores and GitOps. Can be combined with --testudo.
+        #[arg(long)]
         ramen: bool,
+        /// Start one lab with Site Recovery, Testudo and Ramen.
+        #[arg(long)]
+        all: bool,
         /// Do not install the operators, so that you can install them yourself (see docs/install).
         #[arg(long)]
         bare: bool,
@@ -219,25 +221,32 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             args,
             testudo,
             ramen,
+            all,
             bare,
             console,
         } => {
-            let story = match (testudo, ramen) {
-                (true, _) => Story::Testudo,
-                (_, true) => Story::Ramen,
-                _ => Story::SiteRecovery,
+            let engines = Engines {
+                site_recovery: all || !(testudo || ramen),
+                testudo: all || testudo,
+                ramen: all || ramen,
             };
-            up(args, story, bare, console).await
+            up(args, engines, bare, console).await
         }
         Command::Demo { args, story } => {
             let mut interrupts = Interrupts::listen()?;
-            let (lab, demo) = start(&args, story, false, &mut interrupts).await?;
+            let engines = Engines {
+                site_recovery: story == Story::SiteRecovery,
+                testudo: story == Story::Testudo,
+                ramen: story == Story::Ramen,
+            };
+            let begun = Instant::now();
+            let lab = start(&args, engines, false, &mut interrupts).await?;
             let passed = tokio::select! {
                 biased;
                 () = interrupts.any() => Err(anyhow::anyhow!("interrupted")),
-                passed = demo => passed,
+                passed = demo(&lab, &args.dir, begun).boxed() => passed,
             };
-            end(&args, &lab);
+            end(&args, &lab.lab);
             Ok(if passed? {
                 ExitCode::SUCCESS
             } else {
@@ -281,13 +290,13 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
 
 async fn up(
     args: LabArgs,
-    story: Story,
+    engines: Engines,
     bare: bool,
     console: Option<u16>,
 ) -> anyhow::Result<ExitCode> {
     let begun = Instant::now();
     let mut interrupts = Interrupts::listen()?;
-    let (lab, _) = start(&args, story, bare, &mut interrupts).await?;
+    let lab = start(&args, engines, bare, &mut interrupts).await?.lab;
     if let Some(port) = console {
         let url = web_console::install(&lab, port)
             .await
@@ -297,16 +306,22 @@ async fn up(
             lab.cluster("hub").token
         ));
     }
-    let next = match story {
-        Story::Testudo => format!(
-            "apply -f {}",
-            args.dir.join(testudo::REGISTRATION).display()
-        ),
-        Story::Ramen => "apply -f examples/ramen/1-policy.yaml".into(),
-        Story::SiteRecovery => "get pz,pr,pg,fr,rgs -A".into(),
-    };
+    let registration = format!(
+        "apply -f {}",
+        args.dir.join(testudo::REGISTRATION).display()
+    );
+    let mut next = String::new();
+    for (runs, command) in [
+        (engines.site_recovery, "get pz,pr,pg,fr,rgs -A"),
+        (engines.testudo, registration.as_str()),
+        (engines.ramen, "apply -f examples/ramen/1-policy.yaml"),
+    ] {
+        if runs {
+            next.extend(["\n  kubectl --context hub ", command]);
+        }
+    }
     print(&format!(
-        "lab is ready ({:.2} s)\n  export KUBECONFIG={}\n  kubectl --context hub {next}",
+        "lab is ready ({:.2} s)\n  export KUBECONFIG={}{next}",
         begun.elapsed().as_secs_f64(),
         args.dir.join("kubeconfig").display()
     ));
@@ -338,65 +353,23 @@ fn process_names() -> PossibleValuesParser {
     PossibleValuesParser::new(site_recovery::IMAGES.into_iter().chain(others).map(short))
 }
 
-/// A lab, and its demo, which runs only if it is awaited.
-type Started = (Arc<Lab>, BoxFuture<'static, anyhow::Result<bool>>);
-
-async fn start_engine(
-    args: &LabArgs,
-    story: Story,
-    bare: bool,
-    options: LabOptions,
-    shutdown: CancellationToken,
-) -> anyhow::Result<Started> {
-    let (dir, begun) = (args.dir.clone(), Instant::now());
-    Ok(match story {
-        Story::SiteRecovery => {
-            let start = if bare {
-                SiteRecoveryLab::bare
-            } else {
-                SiteRecoveryLab::start
-            };
-            let lab = start(options, shutdown).await?;
-            (
-                lab.base.clone(),
-                async move { site_recovery::demo::run(&lab, &dir, begun).await }.boxed(),
-            )
-        }
-        Story::Testudo => {
-            let own = testudo::Options {
-                operator: !bare,
-                ..Default::default()
-            };
-            let user = testudo::User::start(options, own, shutdown).await?;
-            (
-                user.lab.clone(),
-                async move { testudo::demo::run(&user, &dir, begun).await }.boxed(),
-            )
-        }
-        Story::Ramen => {
-            let own = ramen::Options {
-                transport: args.transport,
-                operators: !bare,
-                velero: true,
-                ..Default::default()
-            };
-            let user = ramen::User::start(options, own, shutdown).await?;
-            let interval = args.view_interval.map(std::time::Duration::from_secs);
-            user.ramen.set(|knobs| knobs.view_interval = interval);
-            (
-                user.lab.clone(),
-                async move { ramen::demo::run(&user, &dir, begun).await }.boxed(),
-            )
-        }
-    })
+/// Runs the demo of a lab that has one engine.
+async fn demo(lab: &CombinedLab, dir: &Path, begun: Instant) -> anyhow::Result<bool> {
+    if let Some(lab) = &lab.site_recovery {
+        site_recovery::demo::run(lab, dir, begun).await
+    } else if let Some(user) = &lab.testudo {
+        testudo::demo::run(user, dir, begun).await
+    } else {
+        ramen::demo::run(lab.ramen_user()?, dir, begun).await
+    }
 }
 
 async fn start(
     args: &LabArgs,
-    story: Story,
+    engines: Engines,
     bare: bool,
     interrupts: &mut Interrupts,
-) -> anyhow::Result<Started> {
+) -> anyhow::Result<CombinedLab> {
     if control::is_running(&args.dir).await {
         anyhow::bail!(
             "a lab is already running in {}; stop it, or choose another folder with --dir",
@@ -414,22 +387,31 @@ async fn start(
         clock,
         ..LabOptions::virtual_time(u64::from_str_radix(&drawn[..16], 16)?)
     };
+    let own = plan::Options {
+        transport: args.transport,
+        bare,
+    };
     let started = tokio::select! {
         biased;
         () = interrupts.any() => Err(anyhow::anyhow!("interrupted")),
-        started = start_engine(args, story, bare, options, shutdown.clone()) => started.context("the lab could not start"),
+        started = CombinedLab::start(options, engines, own, shutdown.clone()) => started.context("the lab could not start"),
     };
-    let (lab, demo) = started.inspect_err(|_| {
+    let combined = started.inspect_err(|_| {
         shutdown.cancel();
         clean(args);
     })?;
+    if let Some(user) = &combined.ramen {
+        let interval = args.view_interval.map(std::time::Duration::from_secs);
+        user.ramen.set(|knobs| knobs.view_interval = interval);
+    }
+    let lab = &combined.lab;
     lab.processes.add(programs());
     tokio::spawn(control::serve(
         lab.clone(),
         control::socket(&args.dir),
         shutdown,
     ));
-    Ok((lab, demo))
+    Ok(combined)
 }
 
 /// Ends the lab and removes what it wrote.

@@ -119,6 +119,13 @@ pub struct Route {
     pub to: String,
 }
 
+impl Route {
+    /// Whether the sender is one of Farshore's processes, but none of those with these images.
+    pub fn is_from_other_than(&self, images: &[&str]) -> bool {
+        self.process.starts_with("farshore/") && !images.contains(&self.process.as_str())
+    }
+}
+
 impl std::fmt::Display for Route {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}@{} -> {}", short(&self.process), self.on, self.to)

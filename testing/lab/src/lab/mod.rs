@@ -111,7 +111,7 @@ pub struct Lab {
     /// Cancelled when the lab ends.
     pub shutdown: CancellationToken,
     recording: Option<Recording>,
-    plugin: Arc<dyn Plugin>,
+    plugins: Vec<Arc<dyn Plugin>>,
     /// Name, bucket and server of each object store.
     stores: Vec<(String, &'static str, S3)>,
     dir: Option<PathBuf>,
@@ -202,7 +202,7 @@ impl Lab {
                 wire,
                 shutdown,
                 recording: options.recording,
-                plugin: Arc::new(()),
+                plugins: vec![Arc::new(())],
                 stores: Vec::new(),
                 dir: options.dir,
                 nodes: options.nodes,
@@ -219,12 +219,26 @@ impl Lab {
 
     /// Connects an engine's simulators.
     pub fn with_plugin(mut self, plugin: Arc<dyn Plugin>) -> Arc<Self> {
-        self.plugin = plugin;
+        self.add_plugin(plugin);
         Arc::new(self)
     }
 
-    pub(crate) fn plugin(&self) -> &dyn Plugin {
-        &*self.plugin
+    /// Connects an engine's simulators to a lab that may get further engines.
+    pub fn add_plugin(&mut self, plugin: Arc<dyn Plugin>) {
+        self.plugins.push(plugin);
+    }
+
+    pub(crate) fn plugins(&self) -> impl Iterator<Item = &Arc<dyn Plugin>> {
+        self.plugins.iter()
+    }
+
+    /// Injects a fault into every engine. Fails only if none of them supports it.
+    pub(crate) fn inject_into_plugins(
+        &self,
+        inject: impl Fn(&dyn Plugin) -> Result<()>,
+    ) -> Result<()> {
+        let outcomes = self.plugins().map(|plugin| inject(plugin.as_ref()));
+        outcomes.reduce(Result::or).unwrap_or(Ok(()))
     }
 
     /// Objects of a kind on a cluster; the namespace `""` is all.
@@ -274,7 +288,7 @@ impl Lab {
         if up {
             site.server.set_down(false);
         }
-        self.plugin.set_site(cluster, up);
+        self.plugins().for_each(|p| p.set_site(cluster, up));
         for node in node_names(cluster, nodes_of(cluster, self.nodes)) {
             // The node's object cannot be written while its API server is away: the heartbeat does it.
             let _ = self.set_node(cluster, &node, up).await;
@@ -288,7 +302,7 @@ impl Lab {
     /// Cuts or restores the power of one node.
     pub async fn set_node(&self, cluster: &str, node: &str, up: bool) -> Result<()> {
         self.require_node(cluster, node)?;
-        self.plugin.set_node(cluster, node, up);
+        self.plugins().for_each(|p| p.set_node(cluster, node, up));
         Ok(self.cluster(cluster).sim.set_node(node, up).await?)
     }
 

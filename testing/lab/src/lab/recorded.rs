@@ -54,7 +54,7 @@ impl Lab {
         for (name, bucket, store) in &self.stores {
             recording.record_bucket(name, store, bucket);
         }
-        self.plugin().record(&mut recording);
+        self.plugins().for_each(|p| p.record(&mut recording));
         Ok(recording)
     }
 

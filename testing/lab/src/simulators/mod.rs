@@ -30,7 +30,8 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::objects::{Objects, resource};
+use crate::faults::short;
+use crate::objects::{Objects, items, resource, text};
 use crate::pod_network::PodNetwork;
 use crate::processes::{Host, Processes};
 use crate::storage::Storage;
@@ -133,6 +134,32 @@ impl Sim {
         down.get(node).map(Instant::elapsed)
     }
 
+    /// Whether the cluster can run VMs, which use volumes without a pod.
+    fn runs_vms(&self) -> bool {
+        self.apps
+            .as_ref()
+            .is_none_or(|apps| !apps.vm_images.is_empty())
+    }
+
+    /// The simulator of applications, if it runs this pod. It cannot start a node agent: it has no host network,
+    /// readiness probes or block devices.
+    fn apps_of_pod(&self, pod: &DynamicObject) -> Option<&apps::Apps> {
+        let apps = self.apps.as_deref()?;
+        let serves_vms = items(&pod.data["spec"]["containers"]).any(|container| {
+            let name = short(text(&container["image"])).split([':', '@']).next();
+            apps.vm_images
+                .iter()
+                .any(|image| Some(short(image)) == name)
+        });
+        (!serves_vms).then_some(apps)
+    }
+
+    /// The simulator of applications, if this claim is for their files and not for the disk of a VM.
+    fn apps_of_claim(&self, claim: &Value) -> Option<&apps::Apps> {
+        let is_disk = self.runs_vms() && claim["spec"]["volumeMode"] == "Block";
+        self.apps.as_deref().filter(|_| !is_disk)
+    }
+
     /// Creates what a cluster has from the start: nodes and storage classes.
     pub(crate) async fn install(&self, nodes: usize) -> Result<(), SimError> {
         nodes::install(self, nodes).await?;
@@ -144,7 +171,11 @@ impl Sim {
         tokio::spawn(nodes::heartbeats(self.clone(), nodes));
         workloads::start(self);
         pods::start(self);
-        if self.apps.as_ref().is_none_or(|apps| apps.driver.is_none()) {
+        if self
+            .apps
+            .as_ref()
+            .is_none_or(|apps| apps.driver.is_none() || apps.is_shared())
+        {
             volumes::start(self);
         }
         if let Some(apps) = &self.apps {

@@ -114,14 +114,14 @@ async fn find(
             Ok(Err(NoNode::Claim(Refusal::new(detail, summary))))
         };
         let claim = claims.get(name).await?;
-        if sim.apps.is_none() && is_deleting(&claim) {
+        if sim.runs_vms() && is_deleting(&claim) {
             return wait(
                 "is being deleted",
                 format!("persistentvolumeclaim {name:?} is being deleted"),
             );
         }
         if let Some(volume) = volume_of(sim, &claim).await? {
-            if sim.apps.is_none() && access_modes::is_taken(sim, &volume, "") {
+            if sim.runs_vms() && access_modes::is_taken(sim, &volume, "") {
                 return wait("is in use", EXCLUSIVE.into());
             }
             topologies

@@ -66,7 +66,7 @@ async fn reconcile(sim: Arc<Sim>, pod: Arc<Pod>) -> Requeue {
     }
     match (
         pod.data["status"]["phase"].as_str().unwrap_or("Pending"),
-        &sim.apps,
+        sim.apps_of_pod(&pod),
     ) {
         ("Pending", Some(apps)) => {
             let address = sim.addresses.of(&pod);
@@ -80,7 +80,7 @@ async fn reconcile(sim: Arc<Sim>, pod: Arc<Pod>) -> Requeue {
 
 async fn terminate(sim: &Sim, pod: &Pod) -> Requeue {
     let mut at_once = DeleteParams::default().grace_period(0);
-    if sim.apps.is_some() {
+    if sim.apps_of_pod(pod).is_some() {
         if node_of(pod).is_some_and(|node| !sim.is_up(node)) {
             return Ok(Some(RETRY));
         }
@@ -108,7 +108,7 @@ async fn schedule(sim: &Sim, pod: &Pod) -> Requeue {
         spec: &pod.data["spec"],
         claims: &claims(pod),
     };
-    let (_turn, choice) = match &sim.apps {
+    let (_turn, choice) = match sim.apps_of_pod(pod) {
         Some(apps) => (
             Some(apps.scheduling.lock().await),
             Box::pin(scheduler::choose(sim, &json!(pod), constraints)).await?,
@@ -246,7 +246,9 @@ async fn attach(sim: &Sim, pod: &Pod, node: &str) -> Result<bool, SimError> {
         let Some(volume) = bound_volume(sim, &namespace, &claim).await? else {
             return Ok(false);
         };
-        if sim.apps.is_none() && access_modes::conflict(sim, &volume, node, &uid).is_some() {
+        if sim.apps_of_pod(pod).is_none()
+            && access_modes::conflict(sim, &volume, node, &uid).is_some()
+        {
             return Ok(false);
         }
         sim.storage
@@ -276,10 +278,10 @@ async fn continue_running(sim: &Sim, pod: &Pod, node: &str) -> Requeue {
             items(containers).all(|c| c["ready"] == true),
             passes_probe(sim, pod, node),
         );
-        if sim.apps.is_none() && was != is {
+        if sim.apps_of_pod(pod).is_none() && was != is {
             let probed = container_statuses(pod, containers[0]["state"].clone(), is, restarts);
             set_status(sim, pod, json!({ "containerStatuses": probed })).await?;
-        } else if is_ready(pod) != was && (was || sim.apps.is_none()) {
+        } else if is_ready(pod) != was && (was || sim.apps_of_pod(pod).is_none()) {
             set_ready(sim, pod, truth(was)).await?;
         }
         return Ok(Some(PROBE_PERIOD));

@@ -59,6 +59,9 @@ pub(super) fn start(sim: &Arc<Sim>) {
 
 async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>) -> Requeue {
     let claim = &json!(*claim);
+    if is_left_to_driver(&sim, claim).await? {
+        return Ok(None);
+    }
     if is_deleting(claim) {
         return Box::pin(claims::release(&sim, claim)).await;
     }
@@ -68,7 +71,7 @@ async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>) -> Requeue {
     let (namespace, spec, volumes) = (namespace_of(claim), &claim["spec"], sim.objects(PV, ""));
     let class = spec["storageClassName"].as_str().unwrap_or(CLASS);
     let source = match spec["volumeName"].as_str() {
-        _ if sim.apps.is_some() => Box::pin(claims::source(&sim, claim)).await?,
+        _ if sim.apps_of_claim(claim).is_some() => Box::pin(claims::source(&sim, claim)).await?,
         Some(name) => match volumes.get(name).await? {
             volume if volume.is_object() && claims::is_free_for(&volume, claim) => {
                 Source::Existing(name.into())
@@ -103,7 +106,7 @@ async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>) -> Requeue {
         Source::None => return Ok(Some(Duration::from_secs(1))),
     };
     let mut patch = json!({ "metadata": { "annotations": { "pv.kubernetes.io/bind-completed": "yes" } }, "spec": { "volumeName": name } });
-    if let Some(apps) = &sim.apps {
+    if let Some(apps) = sim.apps_of_claim(claim) {
         apps.bind(namespace, name_of(claim), &name);
     }
     patch["metadata"]["finalizers"] = claims::finalizers(claim, true);
@@ -118,7 +121,7 @@ async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>) -> Requeue {
         .await?;
     let claims = sim.objects(PVC, namespace);
     claims.patch(name_of(claim), patch).await?;
-    let capacity = match sim.apps {
+    let capacity = match sim.apps_of_claim(claim) {
         Some(_) => &spec["resources"]["requests"],
         None => &volume["spec"]["capacity"],
     };
@@ -126,6 +129,16 @@ async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>) -> Requeue {
         json!({ "phase": "Bound", "accessModes": spec["accessModes"], "capacity": capacity });
     claims.merge_status(name_of(claim), status).await?;
     Ok(None)
+}
+
+/// Whether the class of a claim is one of the cluster's CSI driver, which has a binder of its own.
+async fn is_left_to_driver(sim: &Sim, claim: &Value) -> Result<bool, SimError> {
+    let driver = sim.apps.as_ref().and_then(|apps| apps.driver.as_ref());
+    let class = text(&claim["spec"]["storageClassName"]);
+    let Some(driver) = driver.filter(|_| !class.is_empty()) else {
+        return Ok(false);
+    };
+    Ok(sim.objects("StorageClass", "").get(class).await?["provisioner"] == driver.name())
 }
 
 fn reference(claim: &Value) -> Value {
@@ -207,9 +220,9 @@ async fn provision(
     }
     let (size, device) = sizes(&class, request);
     let node = claim["metadata"]["annotations"][SELECTED_NODE].as_str();
-    let local =
-        waits_for_consumer(&class) && (sim.apps.is_none() || name_of(&class) == LOCAL_CLASS);
-    if local && sim.apps.is_none() && access_modes::has(claim, "ReadWriteMany") {
+    let local = waits_for_consumer(&class)
+        && (sim.apps_of_claim(claim).is_none() || name_of(&class) == LOCAL_CLASS);
+    if local && sim.apps_of_claim(claim).is_none() && access_modes::has(claim, "ReadWriteMany") {
         return refuse(
             sim,
             claim,

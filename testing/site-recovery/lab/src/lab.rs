@@ -46,6 +46,20 @@ pub fn programs() -> [Program; 3] {
     ]
 }
 
+/// The images of its pods on the sites.
+pub const SITE_IMAGES: [&str; 3] = [
+    images::WORKLOAD_MANAGER,
+    images::DRBD_NODE_AGENT,
+    images::ANCHOR,
+];
+
+/// Site Recovery's part of a lab that has not started yet.
+pub struct Prepared {
+    drbd: Drbd,
+    guests: Guests,
+    writes_files: bool,
+}
+
 /// A lab whose sites have KubeVirt and DRBD.
 pub struct SiteRecoveryLab {
     /// Its clusters.
@@ -84,13 +98,34 @@ impl SiteRecoveryLab {
         shutdown: CancellationToken,
     ) -> BoxFuture<'static, Result<Self>> {
         Box::pin(async move {
-            let (storage, guests) = (options.storage.clone(), Guests::default());
-            let drbd = Drbd::new(storage.clone(), drbd::Options::default(), shutdown.clone());
-            if let Some(recording) = &options.recording {
-                recorded::restore(recording, &storage, &drbd, &guests, &options.timings)?;
-            }
-            let writes_files = options.dir.is_some();
+            let prepared = Self::prepare(&options, &shutdown)?;
             let base = Lab::start(options, &|_| None, shutdown).await?;
+            Self::install(base, prepared).await
+        })
+    }
+
+    /// Creates the simulators that must exist before the lab starts.
+    pub fn prepare(options: &LabOptions, shutdown: &CancellationToken) -> Result<Prepared> {
+        let (storage, guests) = (options.storage.clone(), Guests::default());
+        let drbd = Drbd::new(storage.clone(), drbd::Options::default(), shutdown.clone());
+        if let Some(recording) = &options.recording {
+            recorded::restore(recording, &storage, &drbd, &guests, &options.timings)?;
+        }
+        Ok(Prepared {
+            drbd,
+            guests,
+            writes_files: options.dir.is_some(),
+        })
+    }
+
+    /// Installs KubeVirt and DRBD into a lab, without the zone controller.
+    pub fn install(base: Lab, prepared: Prepared) -> BoxFuture<'static, Result<Self>> {
+        Box::pin(async move {
+            let Prepared {
+                drbd,
+                guests,
+                writes_files,
+            } = prepared;
             let kernels = drbd.clone();
             let mut agent = Program::new(images::DRBD_NODE_AGENT, move |process, cluster| {
                 let kernel = kernels.kernel(cluster, process.node.as_deref().unwrap_or_default());
@@ -106,7 +141,7 @@ impl SiteRecoveryLab {
             }));
             base.processes.add(programs().into_iter().chain([agent]));
             let plugin = Simulators {
-                storage,
+                storage: base.storage.clone(),
                 drbd: drbd.clone(),
                 guests: guests.clone(),
             };
@@ -140,7 +175,8 @@ impl SiteRecoveryLab {
         self.wire.kubeconfig(&[(cluster, &token)])
     }
 
-    pub(crate) async fn install_zone_controller(&self, webhooks: bool) -> Result<()> {
+    /// Installs the zone controller, and waits until it is available.
+    pub async fn install_zone_controller(&self, webhooks: bool) -> Result<()> {
         // In a simulation every user is an administrator.
         let values = json!({ "webhooks": webhooks, "restrictForce": !self.clock.is_virtual() });
         let release = ("site-recovery", SYSTEM_NAMESPACE);

@@ -12,4 +12,4 @@ pub mod persistent_state;
 mod recorded;
 pub mod user;
 
-pub use lab::{IMAGES, SYSTEM_NAMESPACE, SiteRecoveryLab, programs};
+pub use lab::{IMAGES, Prepared, SITE_IMAGES, SYSTEM_NAMESPACE, SiteRecoveryLab, programs};

@@ -49,12 +49,17 @@ impl User {
     ) -> BoxFuture<'static, Result<Self>> {
         Box::pin(async move {
             let (lab, testudo) = Testudo::start(lab, options, shutdown).await?;
-            Ok(Self {
-                lab,
-                testudo,
-                operations: AtomicU32::new(1),
-            })
+            Ok(Self::new(lab, testudo))
         })
+    }
+
+    /// A user of a lab into which Testudo was [installed](Testudo::install).
+    pub fn new(lab: Arc<Lab>, testudo: Arc<Testudo>) -> Self {
+        Self {
+            lab,
+            testudo,
+            operations: AtomicU32::new(1),
+        }
     }
 
     /// Objects of a kind in Testudo's namespace on the hub.

@@ -94,7 +94,7 @@ pub(in crate::simulators) async fn release(
     let attached = sim
         .storage
         .consumers(&sim.cluster, text(&claim["spec"]["volumeName"]));
-    let attached = sim.apps.is_none() && !attached.is_empty();
+    let attached = sim.runs_vms() && !attached.is_empty();
     if attached || objects("Pod").list("").await?.iter().any(uses) {
         return Ok(Some(Duration::from_millis(500)));
     }

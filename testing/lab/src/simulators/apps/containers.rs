@@ -93,8 +93,11 @@ impl Starting<'_> {
                     return Ok(Some(format!("PersistentVolumeClaim {claim} is not bound")));
                 }
                 let pv = text(&live["spec"]["volumeName"]).to_owned();
-                if self.apps.driver.is_some() {
-                    driven.push(self.objects("PersistentVolume").get(&pv).await?);
+                if let Some(driver) = &self.apps.driver {
+                    let volume = self.objects("PersistentVolume").get(&pv).await?;
+                    if !self.apps.is_shared() || volume["spec"]["csi"]["driver"] == driver.name() {
+                        driven.push(volume);
+                    }
                 }
                 if !items(&live["spec"]["accessModes"]).any(|mode| text(mode).ends_with("Many")) {
                     exclusive.push(pv.clone());

@@ -80,8 +80,11 @@ pub fn last_write(volume: &Volume) -> Option<Timestamp> {
     volume.with(|tree| tree.values().map(|file| file.mtime).max())
 }
 
-/// A CSI driver's part on the nodes. Who brings one also binds the claims of its cluster.
+/// A CSI driver's part on the nodes. Who brings one also binds the claims of its cluster: all of them, or only those of its
+/// own classes if the cluster is [shared](Apps::shared).
 pub trait Driver: Send + Sync {
+    /// Its name in StorageClasses and PersistentVolumes.
+    fn name(&self) -> &'static str;
     /// Gives a pod all of these PersistentVolumes, or none and says why.
     fn mount(&self, pod: &Value, volumes: &[Value]) -> Result<(), String>;
     /// The pod has stopped.
@@ -95,6 +98,9 @@ pub trait Driver: Send + Sync {
 pub struct Apps {
     state: Mutex<State>,
     pub(super) driver: Option<Box<dyn Driver>>,
+    shared: bool,
+    /// The images of the VM engine's pods, if the cluster also runs VMs.
+    pub(super) vm_images: &'static [&'static str],
     /// Held from the choice of a node to the binding, so that two pods do not take the same host port.
     pub(super) scheduling: tokio::sync::Mutex<()>,
 }
@@ -162,6 +168,18 @@ impl Apps {
             driver: Some(driver),
             ..Self::default()
         }
+    }
+
+    /// Nodes that several engines share. Pods with one of `vm_images`, and Block claims, behave as in a cluster without
+    /// applications. A driver gets only its own volumes.
+    pub fn shared(mut self, vm_images: &'static [&'static str]) -> Self {
+        (self.shared, self.vm_images) = (true, vm_images);
+        self
+    }
+
+    /// Whether several engines share these nodes.
+    pub fn is_shared(&self) -> bool {
+        self.shared
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

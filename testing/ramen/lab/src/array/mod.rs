@@ -189,7 +189,7 @@ impl Array {
     }
 
     /// Its CSI driver on the nodes of a site.
-    pub(crate) fn driver(&self, site: &'static str) -> Box<dyn Driver> {
+    pub fn driver(&self, site: &'static str) -> Box<dyn Driver> {
         Box::new(Nodes(self.clone(), site))
     }
 
@@ -283,6 +283,10 @@ impl Array {
 struct Nodes(Array, &'static str);
 
 impl Driver for Nodes {
+    fn name(&self) -> &'static str {
+        crate::classes::PROVISIONER
+    }
+
     fn mount(&self, pod: &Value, volumes: &[Value]) -> Result<(), String> {
         let (site, state) = (self.1, &mut *self.0.state());
         let handles = Vec::from_iter(

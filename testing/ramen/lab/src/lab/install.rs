@@ -30,22 +30,40 @@ impl Ramen {
         options: Options,
         shutdown: CancellationToken,
     ) -> Result<(Arc<Lab>, Arc<Self>)> {
-        let array = match &lab.recording {
+        let array = Self::prepare(&lab)?;
+        let apps = |site| Some(Apps::with(array.driver(site)));
+        let mut lab = Lab::start(lab, &apps, shutdown).await?;
+        let ramen = Self::install(&mut lab, array, options).await?;
+        Ok((Arc::new(lab), ramen))
+    }
+
+    /// The array of a lab that is about to start. The [`Apps`] of each site need its [driver](Array::driver).
+    pub fn prepare(lab: &LabOptions) -> Result<Array> {
+        Ok(match &lab.recording {
             Some(recording) => Array::load(&recording.below("array"))?,
             None => Array::default(),
-        };
-        let apps = |site| Some(Apps::with(array.driver(site)));
-        let mut lab = Lab::start(lab, &apps, shutdown.clone()).await?;
+        })
+    }
+
+    /// Installs Ramen into a lab that was started with the drivers of this array.
+    pub async fn install(lab: &mut Lab, array: Array, options: Options) -> Result<Arc<Self>> {
+        let shutdown = lab.shutdown.clone();
         let kubelets = Kubelets::default();
         lab.processes.add(programs_with(kubelets.clone()));
         tokio::spawn(shutdown.run_until_cancelled_owned(array.clone().run()));
-        kinds(&lab, &options).await?;
+        kinds(lab, &options).await?;
         let setting = Arc::<Setting>::default();
         let site = |lab: &Lab, name| Site {
             name,
             client: lab.cluster(name).sim.client.clone(),
             hub: lab.cluster("hub").sim.client.clone(),
             array: array.clone(),
+            shared: lab
+                .cluster(name)
+                .sim
+                .apps
+                .as_deref()
+                .is_some_and(Apps::is_shared),
             setting: setting.clone(),
             clock: lab.clock.clone(),
             shutdown: lab.shutdown.clone(),
@@ -64,25 +82,25 @@ impl Ramen {
                     .flat_map(|class| classes::manifests(name, class)),
             );
             lab.apply_each(name, &manifests).await?;
-            site(&lab, name).start_storage_and_gitops();
-            let (store, profile) = store(&mut lab, name).await?;
+            site(lab, name).start_storage_and_gitops();
+            let (store, profile) = store(lab, name).await?;
             endpoints.insert(text(&profile["s3CompatibleEndpoint"]).into(), store.clone());
             stores.insert(name, store);
             profiles.push(profile);
         }
         if options.transport == Transport::Ocm {
             for name in SITES {
-                site(&lab, name).start_agents(join(&lab, name).await?);
+                site(lab, name).start_agents(join(lab, name).await?);
             }
-            site(&lab, "hub").start_registration();
+            site(lab, "hub").start_registration();
             lab.until_all("hub", "ManagedCluster", "ManagedClusterJoined")
                 .await?;
         }
-        let oracle = Oracle::start(&lab, array.clone(), stores.clone());
+        let oracle = Oracle::start(lab, array.clone(), stores.clone());
         if options.operators {
-            operators(&lab, &options, profiles).await?;
+            operators(lab, &options, profiles).await?;
         }
-        oracle.catch_up(&lab)?;
+        oracle.catch_up(lab)?;
         let ramen = Arc::new(Self {
             options,
             array,
@@ -94,9 +112,10 @@ impl Ramen {
             kubelets,
         });
         for site in SITES.iter().filter(|_| ramen.options.velero) {
-            ramen.install_velero(&lab, site).await?;
+            ramen.install_velero(lab, site).await?;
         }
-        Ok((lab.with_plugin(ramen.clone()), ramen))
+        lab.add_plugin(ramen.clone());
+        Ok(ramen)
     }
 }
 

@@ -29,9 +29,14 @@ impl Ramen {
             shutdown: lab.shutdown.clone(),
         });
         velero.start();
-        let mut all = self.veleros.lock().expect("no panic while held");
-        all.insert(site.into(), velero.clone());
+        self.use_velero(site, velero.clone());
         Ok(velero)
+    }
+
+    /// Uses the Velero that already runs on a site. It must reach Ramen's object stores.
+    pub fn use_velero(&self, site: &str, velero: Velero) {
+        let mut all = self.veleros.lock().expect("no panic while held");
+        all.insert(site.into(), velero);
     }
 
     /// The Velero of a site, if it has one.

@@ -15,6 +15,7 @@ use deadlines::History;
 use farshore_lab::lab::Lab;
 use farshore_lab::objects::{name_of, namespace_of};
 use farshore_lab::topology::CLUSTERS;
+use farshore_ramen_api::meta::{CLUSTER_IMAGE, HUB_IMAGE};
 use farshore_velero_sim::S3;
 use hub::Control;
 pub use ownership::marks;
@@ -97,7 +98,12 @@ impl Oracle {
         feed::start(lab, &oracle);
         let listener = oracle.clone();
         lab.faults().listen(move |traffic| {
-            if traffic.outcome == "403" && CLUSTERS.contains(&traffic.route.to.as_str()) {
+            if traffic.outcome == "403"
+                && !traffic
+                    .route
+                    .is_from_other_than(&[HUB_IMAGE, CLUSTER_IMAGE])
+                && CLUSTERS.contains(&traffic.route.to.as_str())
+            {
                 let path = traffic.target.split('?').next().unwrap_or_default();
                 let how = format!(
                     "{} was forbidden to {} {path}",

@@ -85,6 +85,9 @@ impl Simulator for Attacher {
             let Some(volume) = claim["spec"]["volumeName"].as_str() else {
                 return Ok(Some(super::RETRY));
             };
+            if self.site.is_left_to_lab(&claim).await? {
+                return Ok(None);
+            }
             let name = format!("csi-{volume}-{node}");
             used.attachments.insert(name.clone());
             let spec = json!({ "attacher": PROVISIONER, "nodeName": node, "source": { "persistentVolumeName": volume } });

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{
     Again, Change, Key, Queue, RETRY, Seen, Simulator, Site, claims_of, ensure, key, set_finalizer,
 };
-use crate::classes::STRETCHED;
+use crate::classes::{PROVISIONER, STRETCHED};
 use crate::{PV, PVC};
 
 const CLAIM_PROTECTION: &str = "kubernetes.io/pvc-protection";
@@ -66,7 +66,12 @@ impl Simulator for Binder {
             let object = self.site.objects(key.0, &key.1).get(&key.2).await?;
             match key.0 {
                 _ if object.is_null() => Ok(None),
+                PVC if self.site.is_left_to_lab(&object).await? => {
+                    // Its class may be created later.
+                    Ok((object["status"]["phase"] != "Bound").then_some(RETRY))
+                }
                 PVC => self.claim(key, &object).await,
+                _ if self.site.shared && object["spec"]["csi"]["driver"] != PROVISIONER => Ok(None),
                 _ => self.volume(&object).await.map(|()| None),
             }
         })

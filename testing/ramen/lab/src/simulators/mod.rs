@@ -47,6 +47,8 @@ pub(super) struct Site {
     pub client: Client,
     pub hub: Client,
     pub array: Array,
+    /// Whether other engines have volumes here too.
+    pub shared: bool,
     pub setting: Arc<Setting>,
     pub clock: Clock,
     pub shutdown: CancellationToken,
@@ -79,6 +81,16 @@ impl Site {
 
     fn on_hub(&self, kind: &str, namespace: &str) -> Objects {
         Objects::new(&self.hub, kind, namespace)
+    }
+
+    /// Whether a claim is left to the lab's own binder, because its class is not one of the array.
+    async fn is_left_to_lab(&self, claim: &Value) -> Result<bool> {
+        let class = text(&claim["spec"]["storageClassName"]);
+        if !self.shared || class.is_empty() {
+            return Ok(self.shared);
+        }
+        let class = self.objects("StorageClass", "").get(class).await?;
+        Ok(class["provisioner"] != crate::classes::PROVISIONER)
     }
 
     /// A condition of an object, with the time of its last transition.

@@ -23,10 +23,16 @@ impl Testudo {
     /// Starts a lab with Testudo in it.
     pub(crate) async fn start(
         lab: LabOptions,
-        mut options: Options,
+        options: Options,
         shutdown: CancellationToken,
     ) -> Result<(Arc<Lab>, Arc<Self>)> {
         let mut lab = Lab::start(lab, &|_| Some(Apps::default()), shutdown).await?;
+        let testudo = Self::install(&mut lab, options).await?;
+        Ok((Arc::new(lab), testudo))
+    }
+
+    /// Installs Testudo into a lab whose sites have [`Apps`].
+    pub async fn install(lab: &mut Lab, mut options: Options) -> Result<Arc<Self>> {
         lab.processes.add(programs());
         let clock = lab.clock.clone();
         let now: Now = Arc::new(move || clock.now());
@@ -53,14 +59,13 @@ impl Testudo {
                 install_crds(sim).await?;
                 velero::install_in(&sim.client, home, options.velero.version).await?;
             }
-            let (own, client) = (endpoint.clone(), store.client());
+            // Another engine may use this Velero with its own stores.
+            let wire = lab.wire.clone();
             let velero = Velero::new(velero::Options {
                 client: sim.client.clone(),
                 now: now.clone(),
                 nodes: apps.clone(),
-                object_store: Arc::new(move |url: &str| {
-                    (url.trim_end_matches('/') == own).then(|| client.clone())
-                }),
+                object_store: Arc::new(move |url: &str| wire.store_at(url)),
                 switches: options.velero.clone(),
                 shutdown: lab.shutdown.clone(),
             });
@@ -73,7 +78,7 @@ impl Testudo {
                     powered: true.into(),
                 },
             );
-            registration.extend(cluster(&lab, name, home).await?);
+            registration.extend(cluster(lab, name, home).await?);
         }
         let nodes = sites
             .iter()
@@ -100,19 +105,19 @@ impl Testudo {
                 testudo.on_response(traffic);
             }
         });
-        let lab = lab.with_plugin(testudo.clone());
+        lab.add_plugin(testudo.clone());
         if options.operator {
-            operator(&lab).await?;
+            operator(lab).await?;
         }
         observe(
-            &lab,
+            lab,
             &testudo.oracle,
             "hub",
             ["DataSync", "DisasterInstance"],
         );
         for name in SITES {
             observe(
-                &lab,
+                lab,
                 &testudo.oracle,
                 name,
                 ["PodVolumeBackup", "PodVolumeRestore"],
@@ -122,8 +127,8 @@ impl Testudo {
         }
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": testudo.registration });
         lab.write_file(REGISTRATION, &serde_saphyr::to_string(&list)?)?;
-        testudo.oracle.catch_up(&lab)?;
-        Ok((lab, testudo))
+        testudo.oracle.catch_up(lab)?;
+        Ok(testudo)
     }
 }
 

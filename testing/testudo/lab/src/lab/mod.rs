@@ -111,6 +111,9 @@ impl Testudo {
 
     /// A request of the operator was answered.
     fn on_response(&self, traffic: &Traffic<'_>) {
+        if traffic.route.is_from_other_than(&[OPERATOR]) {
+            return;
+        }
         let cluster = &traffic.route.to;
         let Some(server) = self.servers.get(cluster) else {
             return;

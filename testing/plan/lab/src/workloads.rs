@@ -1,0 +1,44 @@
+//! One protected workload on east for each engine, in namespaces of their own. Call each function once in a lab.
+
+use anyhow::Result;
+use farshore_ramen_lab as ramen;
+use farshore_site_recovery_lab::user::Vm;
+use farshore_testudo_lab as testudo;
+use serde_json::json;
+
+use crate::CombinedLab;
+
+/// The ProtectionGroup of [`protect_vm`], and the namespace of its VM.
+pub const GROUP: &str = "database";
+/// The DisasterInstance of [`protect_shop`], and its namespace.
+pub const SHOP: &str = "shop";
+
+/// Creates the zone, and protects the VM `db01` in the group [`GROUP`].
+pub async fn protect_vm(lab: &CombinedLab) -> Result<Vm> {
+    let (user, vm) = (lab.site_recovery_user()?, Vm::new(GROUP, "db01", 1, 32));
+    let members = std::slice::from_ref(&vm);
+    user.create_zone().await?;
+    user.protect("east", members, "Online").await?;
+    user.create_group(GROUP, members).await?;
+    user.vm_runs("east", &vm).await?;
+    Ok(vm)
+}
+
+/// Registers the sites with Testudo, and protects the namespace [`SHOP`] without a schedule.
+pub async fn protect_shop(lab: &CombinedLab) -> Result<()> {
+    let user = lab.testudo_user()?;
+    user.register().await?;
+    user.protect(&testudo::App::shop(), json!({})).await?;
+    Ok(())
+}
+
+/// Registers the sites with Ramen, and protects the application `billing` in the namespace `billing-ns`.
+pub async fn protect_application(lab: &CombinedLab) -> Result<ramen::App> {
+    let (user, app) = (
+        lab.ramen_user()?,
+        ramen::App::of("billing", ramen::classes::VOLUME),
+    );
+    user.register().await?;
+    user.protect(std::slice::from_ref(&app)).await?;
+    Ok(app)
+}

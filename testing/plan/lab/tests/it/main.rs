@@ -1,0 +1,3 @@
+//! The scenario tests of labs with several engines.
+
+mod combined;
