@@ -1,5 +1,8 @@
 //! The kinds of `farshore.io/v1alpha1`: a RecoveryPlan, and the RecoveryRun that executes it.
 
+// Clippy takes the printer columns for repeated attributes.
+#![allow(clippy::duplicated_attributes)]
+
 pub mod plan;
 pub mod run;
 

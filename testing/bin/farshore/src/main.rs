@@ -343,7 +343,7 @@ fn programs() -> impl Iterator<Item = Program> {
         .into_iter()
         .chain(testudo::programs())
         .chain(ramen::programs());
-    engines.chain([web_console::program()])
+    engines.chain([plan::plans::program(), web_console::program()])
 }
 
 fn process_names() -> PossibleValuesParser {
@@ -390,6 +390,7 @@ async fn start(
     let own = plan::Options {
         transport: args.transport,
         bare,
+        plans: engines == Engines::ALL && !bare,
     };
     let started = tokio::select! {
         biased;

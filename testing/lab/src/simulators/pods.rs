@@ -286,6 +286,9 @@ async fn continue_running(sim: &Sim, pod: &Pod, node: &str) -> Requeue {
         }
         return Ok(Some(PROBE_PERIOD));
     }
+    if Box::pin(super::probes::is_unanswered(sim, pod)).await? {
+        return Ok(Some(PROBE_PERIOD));
+    }
     let annotation = |key| pod.annotations().get(key).map_or("", String::as_str);
     let seconds: f64 = annotation(JOB_DURATION).parse().unwrap_or(0.2);
     let code: i32 = annotation(JOB_EXIT_CODE).parse().unwrap_or(0);

@@ -58,6 +58,8 @@ pub struct Options {
     pub transport: ramen::Transport,
     /// Whether the operators are left out.
     pub bare: bool,
+    /// Whether the plan operator is installed.
+    pub plans: bool,
 }
 
 /// A running lab, and each of its engines.
@@ -120,6 +122,9 @@ impl CombinedLab {
                 }
                 None => (Arc::new(lab), None),
             };
+            if options.plans {
+                Box::pin(crate::plans::install(&lab)).await?;
+            }
             Ok(Self {
                 site_recovery,
                 testudo: testudo.map(|testudo| testudo::User::new(lab.clone(), testudo)),

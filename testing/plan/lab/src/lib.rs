@@ -1,6 +1,7 @@
-//! One lab with several engines, and a protected workload for each of them.
+//! One lab with several engines, a protected workload for each of them, and recovery plans.
 
 mod lab;
+pub mod plans;
 pub mod workloads;
 
 pub use lab::{CombinedLab, Engines, Options, ZONE};

@@ -13,9 +13,19 @@ pub const GROUP: &str = "database";
 /// The DisasterInstance of [`protect_shop`], and its namespace.
 pub const SHOP: &str = "shop";
 
+/// The VM of [`protect_vm`].
+pub fn vm() -> Vm {
+    Vm::new(GROUP, "db01", 1, 32)
+}
+
+/// The application of [`protect_application`].
+pub fn application() -> ramen::App {
+    ramen::App::of("billing", ramen::classes::VOLUME)
+}
+
 /// Creates the zone, and protects the VM `db01` in the group [`GROUP`].
 pub async fn protect_vm(lab: &CombinedLab) -> Result<Vm> {
-    let (user, vm) = (lab.site_recovery_user()?, Vm::new(GROUP, "db01", 1, 32));
+    let (user, vm) = (lab.site_recovery_user()?, vm());
     let members = std::slice::from_ref(&vm);
     user.create_zone().await?;
     user.protect("east", members, "Online").await?;
@@ -28,16 +38,18 @@ pub async fn protect_vm(lab: &CombinedLab) -> Result<Vm> {
 pub async fn protect_shop(lab: &CombinedLab) -> Result<()> {
     let user = lab.testudo_user()?;
     user.register().await?;
-    user.protect(&testudo::App::shop(), json!({})).await?;
+    let service = json!({
+        "apiVersion": "v1", "kind": "Service", "metadata": { "name": "web" },
+        "spec": { "selector": { "app": "web" }, "ports": [{ "port": 80 }] },
+    });
+    user.protect(&testudo::App::shop().with(service), json!({}))
+        .await?;
     Ok(())
 }
 
 /// Registers the sites with Ramen, and protects the application `billing` in the namespace `billing-ns`.
 pub async fn protect_application(lab: &CombinedLab) -> Result<ramen::App> {
-    let (user, app) = (
-        lab.ramen_user()?,
-        ramen::App::of("billing", ramen::classes::VOLUME),
-    );
+    let (user, app) = (lab.ramen_user()?, application());
     user.register().await?;
     user.protect(std::slice::from_ref(&app)).await?;
     Ok(app)

@@ -325,7 +325,17 @@ impl Instance<'_> {
             devices["interfaces"].is_null() && devices["autoattachPodInterface"] != false;
         let reported = |interface: &Value| {
             let new = mac(&format!("{} {}", self.uid, interface["name"]));
-            json!({ "name": interface["name"], "mac": interface["macAddress"].as_str().unwrap_or(&new), "infoSource": "domain" })
+            let octets = new
+                .split(':')
+                .skip(3)
+                .map(|hex| u8::from_str_radix(hex, 16).unwrap_or(0));
+            let address = octets.fold("10".to_owned(), |address, octet| {
+                format!("{address}.{octet}")
+            });
+            json!({
+                "name": interface["name"], "mac": interface["macAddress"].as_str().unwrap_or(&new), "ipAddress": address,
+                "infoSource": "domain",
+            })
         };
         items(if automatic {
             &default

@@ -321,7 +321,7 @@ async fn a_hub_whose_claims_were_handed_over_writes_nothing_to_the_clusters() {
     let requests: Api<ProtectionRequest> = user(&lab).api();
     let status = json!(requests.get("db01").await.unwrap().status).to_string();
     assert!(
-        status.contains("in another namespace (UID new-hub)"),
+        status.contains("claimed by the hub whose namespace has the UID new-hub"),
         "{status}"
     );
     assert_no_data_loss(&lab, "east", &vms).await;

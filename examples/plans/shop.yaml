@@ -1,0 +1,41 @@
+# A service of three parts: a database VM, a Testudo namespace and a Ramen application.
+apiVersion: farshore.io/v1alpha1
+kind: RecoveryPlan
+metadata:
+  name: shop
+  namespace: farshore-system
+spec:
+  primary: { name: east, kubeconfigSecretRef: { name: east } }
+  recovery: { name: west, kubeconfigSecretRef: { name: west } }
+  test: { schedule: "0 3 * * 6" }
+  steps:
+    - name: db
+      protectionGroup: { namespace: dr-metro, name: database }
+    - name: db-answers
+      dependsOn: [db]
+      probe: { namespace: database, vm: db01, port: 5432 }
+    - name: billing
+      dependsOn: [db-answers]
+      drPlacementControls: [{ namespace: billing-ns, name: billing }]
+    - name: web
+      dependsOn: [db-answers]
+      disasterInstance: { namespace: disaster-system, name: shop }
+      testWithoutIsolation: true
+    - name: web-answers
+      dependsOn: [web]
+      probe: { namespace: shop, host: web, port: 80, http: { path: /healthz } }
+    - name: go-live
+      dependsOn: [web-answers, billing]
+      timeoutSeconds: 3600
+      approval: { message: "Check the shop. The next step sends customers to it." }
+    - name: dns
+      dependsOn: [go-live]
+      job:
+        template:
+          spec:
+            template:
+              spec:
+                containers:
+                  - name: dns
+                    image: busybox:1.36
+                    command: [sh, -c, 'echo "point the DNS record at $FARSHORE_TARGET_CLUSTER"']

@@ -1,0 +1,283 @@
+//! What is refused, and that a run can do no more than its user.
+
+use anyhow::Result;
+use farshore_lab::processes::account_token;
+use farshore_lab::scenario::pass;
+use farshore_plan_api::run::{Phase, State};
+use farshore_plan_lab::CombinedLab;
+use farshore_plan_lab::plans::Planner;
+use serde_json::{Value, json};
+
+use crate::*;
+
+const ALICE: &str = "system:serviceaccount:default:alice";
+
+fn refusal<T: std::fmt::Debug, E: Into<anyhow::Error>>(result: Result<T, E>, words: &str) {
+    let said = result.map_or_else(
+        |error| format!("{:#}", error.into()),
+        |ok| format!("accepted: {ok:?}"),
+    );
+    assert!(said.contains(words), "{said}");
+}
+
+/// A user who may do everything with plans and runs, and with Jobs only these verbs.
+async fn alice(lab: &CombinedLab, jobs: &str) -> Result<Planner> {
+    let rbac = "rbac.authorization.k8s.io";
+    let manifests = [
+        json!({ "apiVersion": "v1", "kind": "ServiceAccount", "metadata": { "name": "alice", "namespace": "default" } }),
+        json!({ "apiVersion": format!("{rbac}/v1"), "kind": "ClusterRole", "metadata": { "name": "alice" }, "rules": [
+            { "apiGroups": ["farshore.io"], "resources": ["recoveryplans", "recoveryruns"], "verbs": ["*"] },
+            { "apiGroups": ["batch"], "resources": ["jobs"], "verbs": [jobs] },
+        ] }),
+        json!({
+            "apiVersion": format!("{rbac}/v1"), "kind": "ClusterRoleBinding", "metadata": { "name": "alice" },
+            "roleRef": { "apiGroup": rbac, "kind": "ClusterRole", "name": "alice" },
+            "subjects": [{ "kind": "User", "apiGroup": rbac, "name": ALICE }],
+        }),
+    ];
+    lab.lab.apply_each("hub", &manifests).await?;
+    pass(1).await;
+    let token = account_token(&lab.lab.cluster("hub").admin, "default", "alice").await?;
+    Ok(Planner::with(
+        &lab.lab.wire.own_client("hub", &token).await?,
+    ))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wrong_plan_is_refused_with_its_field() -> Result<()> {
+    let (_lab, planner) = lab(NONE).await?;
+    let probe = |probe: Value| json!([step("a", &[], json!({ "probe": probe }))]);
+    let many = Value::from_iter((0..201).map(|n| step(&format!("s{n}"), &[], approval())));
+    for (steps, words) in [
+        (
+            json!([
+                step("x", &["a"], approval()),
+                step("a", &["b"], db()),
+                step("b", &["c"], web()),
+                step("c", &["a"], approval())
+            ]),
+            "spec.steps: dependsOn has a cycle: a -> b -> c -> a",
+        ),
+        (json!([step("a", &["a"], db())]), "cycle: a -> a"),
+        (
+            json!([step("a", &["z"], db())]),
+            "spec.steps[0].dependsOn[0]: there is no step \"z\"",
+        ),
+        (
+            json!([step("a", &[], db()), step("a", &[], web())]),
+            "spec.steps[1].name: another step",
+        ),
+        (
+            json!([step("a", &[], db()), step("b", &[], db())]),
+            "is in steps a and b",
+        ),
+        (json!([step("A b", &[], db())]), "spec.steps[0].name"),
+        (
+            json!([step("a", &[], json!({}))]),
+            "spec.steps[0]: set exactly one of",
+        ),
+        (
+            json!([step(
+                "a",
+                &[],
+                json!({ "protectionGroup": { "namespace": "n", "name": "../x" } })
+            )]),
+            "protectionGroup.name",
+        ),
+        (
+            json!([step("a", &[], json!({ "job": { "template": {} } }))]),
+            "job.template.spec.template.spec.containers",
+        ),
+        (
+            probe(json!({ "port": 1 })),
+            "set exactly one of host and vm",
+        ),
+        (probe(json!({ "port": 1, "host": "-e sh" })), "probe.host"),
+        (
+            probe(json!({ "port": 1, "vm": "db" })),
+            "probe.namespace: is required",
+        ),
+        (
+            probe(json!({ "port": 1, "host": "a", "http": { "path": "x" } })),
+            "probe.http.path",
+        ),
+        (json!([]), "1 to 200 steps"),
+        (many, "1 to 200 steps"),
+    ] {
+        refusal(planner.plan(steps).await, words);
+    }
+    refusal(
+        planner.start("Planned").await,
+        "RecoveryPlan farshore-system/shop does not exist",
+    );
+    planner
+        .plan(probe(json!({ "port": 1, "host": "a", "namespace": "n" })))
+        .await?;
+    for (spec, words) in [
+        (
+            json!({ "test": { "schedule": "often" } }),
+            "spec.test: schedule \"often\"",
+        ),
+        (
+            json!({ "recovery": { "name": "east" } }),
+            "spec.recovery.name",
+        ),
+        (
+            json!({ "primary": { "kubeconfigSecretRef": null } }),
+            "spec.primary.kubeconfigSecretRef: is required",
+        ),
+    ] {
+        refusal(
+            planner.plans.patch("shop", json!({ "spec": spec })).await,
+            words,
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_does_only_what_its_user_may() -> Result<()> {
+    let (lab, admin) = lab(NONE).await?;
+    let user = alice(&lab, "get").await?;
+    refusal(
+        user.plan(json!([step("db", &[], db())])).await,
+        "may not get protectiongroups database",
+    );
+    let mut on_site = job(0, 1);
+    on_site["job"]["namespace"] = "default".into();
+    refusal(
+        user.plan(json!([step("a", &[], on_site)])).await,
+        "may not get secrets east",
+    );
+
+    admin
+        .plan(json!([
+            step("ask", &[], approval()),
+            step("a", &["ask"], job(0, 1))
+        ]))
+        .await?;
+    refusal(
+        user.start("Unplanned").await,
+        "alice may not create jobs in namespace farshore-system",
+    );
+    let forged = json!({ "planRef": { "name": "shop" }, "mode": "Planned", "requestedBy": { "username": "admin" } });
+    refusal(
+        user.runs
+            .create(json!({ "metadata": { "name": "x" }, "spec": forged }))
+            .await,
+        "spec.requestedBy",
+    );
+
+    let name = alice(&lab, "create").await?.start("Unplanned").await?;
+    let run = admin.reaches(&name, "approval/ask", State::Running).await?;
+    assert_eq!(run.spec.requested_by.unwrap().username, ALICE);
+    refusal(
+        user.change(&name, json!({ "requestedBy": { "username": "admin" } }))
+            .await,
+        "only paused, abort",
+    );
+    alice(&lab, "get").await?;
+    admin.approve(&name, "ask").await?;
+    let run = admin.ends(&name, Phase::Failed).await?;
+    assert!(
+        message(&run).contains("may not create jobs"),
+        "{}",
+        message(&run)
+    );
+    assert!(lab.lab.objects("hub", "Job", "").list("").await?.is_empty());
+    refusal(
+        admin.change(&name, json!({ "paused": true })).await,
+        "has ended",
+    );
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_an_approver_approves_and_only_a_step_that_waits() -> Result<()> {
+    let (lab, admin) = lab(NONE).await?;
+    let user = alice(&lab, "get").await?;
+    let hers = json!({ "approval": { "users": [ALICE] } });
+    admin
+        .plan(json!([
+            step("first", &[], hers),
+            step("second", &["first"], approval())
+        ]))
+        .await?;
+    let name = admin.start("Unplanned").await?;
+    admin
+        .reaches(&name, "approval/first", State::Running)
+        .await?;
+    let approve = |step: &str| json!({ "approvals": [{ "step": step, "by": "the board" }] });
+    refusal(
+        admin.change(&name, approve("first")).await,
+        "may not approve step first",
+    );
+    refusal(
+        user.change(&name, approve("second")).await,
+        "is not waiting",
+    );
+    // The run follows the plan as it was.
+    admin.plans.delete("shop").await?;
+    user.change(&name, approve("first")).await?;
+    admin.approve(&name, "second").await?;
+    let approvals = admin.ends(&name, Phase::Completed).await?.spec.approvals;
+    assert_eq!(
+        (approvals.len(), approvals[0].by.as_deref()),
+        (2, Some(ALICE))
+    );
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_of_a_plan_that_has_changed_since_its_review_does_nothing() -> Result<()> {
+    let (_lab, planner) = lab(NONE).await?;
+    planner.plan(json!([step("a", &[], job(0, 1))])).await?;
+    planner
+        .plans
+        .patch(
+            "shop",
+            json!({ "spec": { "steps": [step("b", &[], job(0, 1))] } }),
+        )
+        .await?;
+    let spec = json!({ "planRef": { "name": "shop" }, "mode": "Planned", "planGeneration": 1 });
+    planner
+        .runs
+        .create(json!({ "metadata": { "name": "late" }, "spec": spec }))
+        .await?;
+    assert!(message(&planner.ends("late", Phase::Failed).await?).contains("the plan has changed"));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scheduled_test_has_the_permissions_of_the_plans_last_author() -> Result<()> {
+    let (lab, admin) = lab(NONE).await?;
+    let mut tested = job(0, 1);
+    tested["modes"] = json!(["Test"]);
+    admin.plan(json!([step("a", &[], tested)])).await?;
+    let user = alice(&lab, "get").await?;
+    user.plans
+        .patch(
+            "shop",
+            json!({ "spec": { "test": { "schedule": "@every 20s" } } }),
+        )
+        .await?;
+    let forged =
+        json!({ "farshore.io/author": r#"{"username":"admin","groups":["system:masters"]}"# });
+    user.plans
+        .patch("shop", json!({ "metadata": { "annotations": forged } }))
+        .await?;
+    admin
+        .plan_until("a failed test", |plan| {
+            plan.to_string().contains("TestFailed")
+        })
+        .await?;
+    let runs = admin.runs.list("").await?;
+    assert!(
+        runs[0]["status"]["message"]
+            .to_string()
+            .contains("alice may not create jobs"),
+        "{}",
+        runs[0]
+    );
+    Ok(())
+}

@@ -1,0 +1,196 @@
+//! Checks, tests and their schedule.
+
+use anyhow::Result;
+use farshore_lab::objects::{condition, name_of, text};
+use farshore_lab::scenario::pass;
+use farshore_plan_api::run::{Phase, State};
+use farshore_plan_lab::plans::{Planner, example, task};
+use farshore_plan_lab::{CombinedLab, Engines};
+use serde_json::{Value, json};
+
+use crate::*;
+
+async fn reports(planner: &Planner, type_: &str, reason: &str) -> Result<Value> {
+    let what = format!("{type_} to have the reason {reason}");
+    planner
+        .plan_until(&what, |plan| condition(plan, type_)["reason"] == reason)
+        .await
+}
+
+async fn namespaces(lab: &CombinedLab) -> Result<Vec<String>> {
+    let all = lab.lab.objects("west", "Namespace", "").list("").await?;
+    Ok(all
+        .iter()
+        .map(|namespace| name_of(namespace).into())
+        .collect())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scheduled_test_probes_the_copies_cleans_up_and_notes_what_changes_afterwards()
+-> Result<()> {
+    let (lab, planner) = lab(Engines::ALL).await?;
+    planner.plans.create(example()?).await?;
+    reports(&planner, "Verified", "NeverTested").await?;
+    let before = namespaces(&lab).await?;
+    let schedule = |test: Value| {
+        planner
+            .plans
+            .patch("shop", json!({ "spec": { "test": test } }))
+    };
+    schedule(json!({ "schedule": "@every 30s" })).await?;
+    planner
+        .plan_until("a test", |plan| {
+            plan["status"]["lastScheduleTime"].is_string()
+        })
+        .await?;
+    schedule(Value::Null).await?;
+    let status = reports(&planner, "Verified", "PartlyTested").await?;
+    let verified = &status["lastVerified"];
+    assert_eq!(
+        (&verified["notTested"], &verified["probes"]),
+        (&json!(["billing"]), &json!(2))
+    );
+    let run = planner
+        .ends(text(&verified["run"]), Phase::Completed)
+        .await?;
+    assert_eq!(
+        states(&run),
+        "test/db=Completed probe/db-answers=Completed test/billing=NotTested test/web=Completed probe/web-answers=Completed \
+         cleanup/db=Completed cleanup/billing=Unchanged cleanup/web=Completed"
+    );
+    assert_eq!(namespaces(&lab).await?, before);
+    assert_eq!(places(&lab).await?, ["east"; 3]);
+    assert!(status["prediction"]["rtoSeconds"].as_i64() > Some(0));
+    assert!(text(&status["prediction"]["message"]).starts_with("From earlier tests."));
+
+    let groups = lab.site_recovery_user()?.hub("ProtectionGroup");
+    groups
+        .patch(
+            "database",
+            json!({ "spec": { "sla": { "rpoTargetSeconds": 9 } } }),
+        )
+        .await?;
+    let status = reports(&planner, "Verified", "Changed").await?;
+    assert_eq!(status["changedSinceVerified"], json!(["db"]));
+    let pods = lab
+        .lab
+        .objects("hub", "Pod", "farshore-system")
+        .list("")
+        .await?;
+    let path = format!(
+        "/api/v1/namespaces/farshore-system/pods/{}:8080/proxy/metrics",
+        name_of(&pods[0])
+    );
+    let request = http::Request::get(path).body(Vec::new())?;
+    let metrics = lab.lab.cluster("hub").admin.request_text(request).await?;
+    for line in [
+        "verified{namespace=\"farshore-system\",plan=\"shop\"} 0",
+        "since_verified{namespace=\"farshore-system\",plan=\"shop\"} 1",
+    ] {
+        assert!(metrics.contains(line), "{metrics}");
+    }
+    lab.check_invariants()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_test_fails_by_its_probe_and_is_cleaned_up() -> Result<()> {
+    let (lab, planner) = lab(TESTUDO).await?;
+    let probe = json!({ "timeoutSeconds": 20, "probe": { "namespace": "shop", "host": "nobody", "port": 80 } });
+    planner
+        .plan(json!([
+            step("web", &[], web()),
+            step("up", &["web"], probe)
+        ]))
+        .await?;
+    let before = namespaces(&lab).await?;
+    let run = planner
+        .ends(&planner.start("Test").await?, Phase::Failed)
+        .await?;
+    assert_eq!(
+        states(&run),
+        "test/web=Completed probe/up=Failed cleanup/web=Completed"
+    );
+    assert!(reports(&planner, "Verified", "TestFailed").await?["lastVerified"].is_null());
+    assert_eq!(namespaces(&lab).await?, before);
+    lab.check_invariants()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drill_without_isolation_needs_consent() -> Result<()> {
+    let (lab, planner) = lab(TESTUDO).await?;
+    let mut isolated = web();
+    isolated["testWithoutIsolation"] = false.into();
+    planner.plan(json!([step("web", &[], isolated)])).await?;
+    let run = planner
+        .ends(&planner.start("Test").await?, Phase::Failed)
+        .await?;
+    assert!(
+        message(&run).contains("set testWithoutIsolation"),
+        "{}",
+        message(&run)
+    );
+    assert!(
+        lab.testudo_user()?
+            .hub("DisasterDrill")
+            .list("")
+            .await?
+            .is_empty()
+    );
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_test_gives_way_to_a_failover() -> Result<()> {
+    let (lab, planner) = lab(VMS).await?;
+    let mut ask = approval();
+    ask["modes"] = json!(["Test"]);
+    planner
+        .plan(json!([step("db", &[], db()), step("look", &["db"], ask)]))
+        .await?;
+    let test = planner.start("Test").await?;
+    planner
+        .reaches(&test, "approval/look", State::Running)
+        .await?;
+    lab.lab.fault("east down").await?;
+    planner.run("Unplanned").await?;
+    let test = planner.ends(&test, Phase::Aborted).await?;
+    assert_eq!(task(&test, "cleanup/db")?.state, State::Completed);
+    lab.check_invariants()
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_breaks_recovery_shows_within_a_minute_and_an_idle_plan_writes_nothing() -> Result<()>
+{
+    let (lab, planner) = lab(VMS).await?;
+    let probe = json!({ "probe": { "namespace": "database", "vm": "db01", "port": 1 } });
+    planner
+        .plan(json!([step("db", &[], db()), step("up", &["db"], probe)]))
+        .await?;
+    reports(&planner, "Ready", "ChecksPassed").await?;
+    let quiet = planner.plans.get("shop").await?;
+    pass(120).await;
+    assert_eq!(planner.plans.get("shop").await?, quiet);
+
+    let ready = async || anyhow::Ok(condition(&planner.plans.get("shop").await?, "Ready").clone());
+    lab.lab.fault("link cut").await?;
+    pass(60).await;
+    let said = ready().await?;
+    assert!(
+        said["status"] == "False" && text(&said["message"]).contains("Run: "),
+        "{said}"
+    );
+    lab.lab.fault("link heal").await?;
+    reports(&planner, "Ready", "ChecksPassed").await?;
+
+    lab.lab
+        .objects("west", "ClusterRoleBinding", "")
+        .delete("farshore-plans")
+        .await?;
+    pass(60).await;
+    let said = ready().await?;
+    assert!(
+        text(&said["message"]).starts_with("Step up: Cannot read Namespace database"),
+        "{said}"
+    );
+    Ok(())
+}
