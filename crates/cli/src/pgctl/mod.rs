@@ -21,6 +21,7 @@ mod session;
 mod status;
 mod take_over;
 mod test_failover;
+mod whatif;
 mod zone;
 
 use std::process::ExitCode;
@@ -98,6 +99,9 @@ pgctl run approve shop
 pgctl run pause shop
 pgctl run resume shop --wait
 pgctl run abort shop --wait
+pgctl whatif --lose site east
+pgctl whatif --lose node east/east-1
+pgctl whatif --lose hub --lose site=east -o json
 pgctl config set-hub prod --context hub --zone metro
 pgctl config use-hub prod
 pgctl config delete-hub prod
@@ -120,6 +124,8 @@ enum Command {
     Run(run::Verb),
     /// Show the checks of all plans, groups and applications, with the fix for each failure
     Readiness(readiness::Readiness),
+    /// Show what a loss would do to the workloads of all engines, without changing anything
+    Whatif(whatif::WhatIf),
     /// Save and select hubs
     #[command(subcommand)]
     Config(config::Verb),
@@ -228,6 +234,7 @@ async fn run(
             let hub = Hub::connect(globals).await?;
             readiness.run(&hub).await.map_err(|error| hub.failed(error))
         }
+        Command::Whatif(whatif) => whatif.run(globals).await,
         Command::InZone(mut command) => {
             if let InZone::Protect(protect) = &mut command {
                 protect.take_namespace(&mut globals)?;

@@ -12,3 +12,4 @@ mod terminal;
 mod testudo;
 mod tools;
 mod upgrade;
+mod whatif;
