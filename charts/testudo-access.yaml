@@ -175,7 +175,7 @@ rules:
   - apiGroups: ["apps"]
     resources: ["deployments", "daemonsets"]
     verbs: ["get"]
-  # Resource modifiers.
+  # Resource modifiers, and the copy of the hub's objects.
   - apiGroups: [""]
     resources: ["configmaps"]
     verbs: ["get", "create", "patch", "delete"]

@@ -37,6 +37,11 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            # For the sites' copies, from which `pgctl recover` installs the same image.
+            - name: IMAGE_REGISTRY
+              value: {{ .Values.image.registry | quote }}
+            - name: IMAGE_TAG
+              value: {{ .Values.image.tag | quote }}
             - name: RUST_LOG
               value: {{ .Values.logLevel | quote }}
             {{- with .Values.metrics.address }}

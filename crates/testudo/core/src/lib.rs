@@ -7,6 +7,7 @@ pub mod cluster;
 pub mod config;
 pub mod drill;
 pub mod group;
+pub mod hub_copy;
 pub mod instance;
 pub mod kinds;
 pub mod location;

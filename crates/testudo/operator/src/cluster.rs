@@ -9,6 +9,7 @@ use farshore_common::{Cause, CauseKind};
 use farshore_runtime::kubeconfig::Stored;
 use farshore_runtime::metrics::{Figures, labels};
 use farshore_testudo_api::cluster_settings::ClusterSettings;
+use farshore_testudo_api::hub_copy::SUPERSEDED;
 use farshore_testudo_api::meta::annotations::{ENSURE_STORAGE, ENSURE_STORAGE_SOURCE};
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{Cluster, StorageRepository, velero};
@@ -23,8 +24,8 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use crate::{
-    ClusterClient, Context, ReconcileError, Requeue, Result, Velero, in_use, probe, storage,
-    velero_install,
+    ClusterClient, Context, ReconcileError, Requeue, Result, Velero, hub_copy, in_use, probe,
+    storage, velero_install,
 };
 
 /// Longest time between probes while somebody waits for a change.
@@ -89,8 +90,11 @@ async fn withdraw(cx: &Context, cluster: &Cluster) -> Result<()> {
     for repository in cx.hub::<StorageRepository>().list("").await? {
         if let Err(why) = storage::withdraw_from(&remote, &repository.name_any()).await {
             cx.publish(cluster, &[storage::left_behind(&why)]).await;
-            break;
+            return Ok(());
         }
+    }
+    if let Err(error) = hub_copy::withdraw(&remote).await {
+        tracing::warn!(cluster = remote.name, %error, "cannot remove the hub's copy");
     }
     Ok(())
 }
@@ -113,8 +117,16 @@ async fn observe(cx: &Context, cluster: &Cluster, namespace: &str) -> Observed {
             .await
             .map_err(|why| Fault::new("ConfigError", why))?;
         remote.namespace = namespace.into();
-        let probed = probe::confirmed(cluster.is_ready(), || ask(&remote, cluster)).await;
-        probed.map_err(|why| probe_failed(&name, why.into()))
+        let probed = probe::confirmed(cluster.is_ready(), || async {
+            Ok::<_, Cause>(match cx.newer_hub(&remote).await? {
+                Some(why) => Err(Fault::new(
+                    SUPERSEDED,
+                    format!("This hub is superseded: {why}."),
+                )),
+                None => Ok(ask(&remote, cluster).await?),
+            })
+        });
+        probed.await.map_err(|why| probe_failed(&name, why))?
     };
     Observed {
         endpoint,

@@ -6,6 +6,7 @@ use farshore_common::{Seen, conditions};
 use farshore_runtime::metrics::{self, Figures};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::config::DisasterConfig;
+use farshore_testudo_api::hub_copy::RECOVERING;
 use farshore_testudo_api::instance::{DisasterInstance, FsmState, Rpo, Trend, condition};
 use farshore_testudo_api::meta::{finalizers, labels};
 use farshore_testudo_api::operation::{DisasterOperation, OperationState};
@@ -25,6 +26,12 @@ use crate::recoverable::{self, Refresh};
 use crate::{Context, Requeue, Result, in_use};
 
 pub(crate) async fn reconcile(cx: &Context, mut instance: DisasterInstance) -> Result<Requeue> {
+    // Its roles and its syncs are not back yet.
+    if instance.annotations().contains_key(RECOVERING)
+        && instance.metadata.deletion_timestamp.is_none()
+    {
+        return Ok(Requeue::Change);
+    }
     cx.add_finalizer(&mut instance, finalizers::INSTANCE)
         .await?;
     let operations = operations(cx, &instance).await?;

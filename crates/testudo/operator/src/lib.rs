@@ -11,6 +11,7 @@ mod config;
 mod context;
 mod drill;
 mod group;
+mod hub_copy;
 mod in_use;
 mod instance;
 mod location;
@@ -82,7 +83,11 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         );
         let led = Box::pin(leader::lead(&process, LEASE, async {
             runtime_config::load(&cx).await;
-            frame::run(&cx, controllers(&cx)).await;
+            tokio::select! {
+                biased;
+                () = frame::run(&cx, controllers(&cx)) => {}
+                () = Box::pin(hub_copy::run(&cx)) => {}
+            }
             Ok(())
         }));
         frame::with_watches(&cx, beside(told, led)).await

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use farshore_common::Note;
 use farshore_runtime::frame::Own;
 use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::hub_copy::RECOVERING;
 use farshore_testudo_api::meta::{finalizers, labels};
 use farshore_testudo_api::sync::SyncStatus;
 use farshore_testudo_api::{API_VERSION, AppBackup, AppRestore, names};
@@ -33,6 +34,10 @@ where
         if stop(cx, &sync).await? {
             cx.remove_finalizer(&mut object, finalizer).await?;
         }
+        return Ok(Requeue::Change);
+    }
+    // Its status is not back yet.
+    if object.annotations().contains_key(RECOVERING) {
         return Ok(Requeue::Change);
     }
     cx.add_finalizer(&mut object, finalizer).await?;

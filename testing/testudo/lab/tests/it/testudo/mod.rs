@@ -12,6 +12,7 @@ mod differences;
 mod failures;
 mod fencing;
 mod following;
+mod hub_loss;
 mod inputs;
 mod kubernetes;
 mod lossless;

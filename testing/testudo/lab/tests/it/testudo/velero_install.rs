@@ -30,13 +30,13 @@ async fn set_image(user: &User, kind: &str, name: &str, image: &str) -> Result<(
     Ok(())
 }
 
-/// What the operator writes to a site in the next two minutes.
+/// What the operator writes to a site in the next two minutes, but for the copy of a Cluster that was just edited.
 async fn writes(user: &User, site: &str) -> Vec<String> {
     let server = &user.lab.cluster(site).server;
     let mark = server.mark();
     pass(130).await;
     let all = server.writes_since(mark).into_iter();
-    all.filter(|write| write.user.ends_with(":testudo"))
+    all.filter(|write| write.user.ends_with(":testudo") && write.name != "testudo-hub-index")
         .map(|write| write.resource)
         .collect()
 }
