@@ -15,6 +15,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
+pub(crate) use self::kubeconfig::{Kubeconfig, endpoint_of};
 pub(crate) use self::probe::identity;
 pub(crate) use self::recovery::{Credential, store_credential};
 use crate::cluster::Access;

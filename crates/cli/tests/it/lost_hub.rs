@@ -107,3 +107,55 @@ fn a_failover_from_a_site_that_is_only_cut_off_ends_in_a_reported_split_brain() 
     );
     assert!(terminal.close());
 }
+
+#[needs(kubectl, script)]
+#[test]
+fn testudos_hub_and_east_are_lost_and_west_alone_starts_the_application() {
+    let terminal = Terminal::open_with(&["--testudo"]);
+    Reader::of(&terminal, &["docs/quickstart.md#Testudo"]).follow("1-config.yaml", &[]);
+    // Without schedules, so that the hub is lost at the same point in every run.
+    terminal.does(
+        "kubectl --context east apply -f examples/testudo/2-shop.yaml
+        kubectl --context east -n shop wait sts/db --for=jsonpath='{.status.readyReplicas}'=2
+        sed /SyncPolicy/d examples/testudo/3-instance.yaml | kubectl apply -f -
+        kubectl wait di/shop --for=condition=Protected --timeout=5m",
+    );
+    terminal.does(
+        "for second in $(seq 60); do
+          copy=$(kubectl --context west -n velero get configmap testudo-hub-instance-shop --ignore-not-found -o jsonpath='{.data.copy}')
+          case $copy in *lastSuccess*lastSuccess*) exit 0;; esac
+          sleep 1
+        done
+        exit 1",
+    );
+    terminal.fault("east down");
+    terminal.fault("hub down");
+
+    let mut page = Reader::of(&terminal, &["docs/operations/losing-the-hub.md#Testudo"]);
+    page.follow("--dry-run", &["1 instance", "Cluster east was not read"]);
+    let manifests = terminal.does("pgctl --context west recover --from west --dry-run -o yaml");
+    says(&manifests, &["kind: DisasterInstance", "kind: Cluster"]);
+    assert!(!manifests.contains("kind: Secret"), "{manifests}");
+    page.confirm("recover --from west", &["is rebuilt"]);
+    let replicas = |site: &str| {
+        terminal.does(&format!(
+            "kubectl --context {site} -n shop get sts db -o jsonpath='{{.spec.replicas}}'"
+        ))
+    };
+    assert_eq!(replicas("west"), "0");
+    page.follow("force: true", &["condition met"]);
+    assert_eq!(replicas("west"), "2");
+
+    terminal.fault("east up");
+    terminal.fault("hub up");
+    page.confirm("--from east west", &["is rebuilt"]);
+    page.follow("HubSuperseded", &[]);
+    says(
+        &terminal.exits(4, "pgctl recover --from west --yes"),
+        &["objects of an earlier hub"],
+    );
+    page.follow("reprotect", &["condition met"]);
+    page.finish();
+    assert_eq!([replicas("east"), replicas("west")], ["0", "2"]);
+    assert!(terminal.close());
+}

@@ -1,7 +1,8 @@
-//! `pgctl recover`: rebuilds a zone's hub from its sites. It changes no role, and can be repeated at any point.
+//! `pgctl recover`: rebuilds the hub of Site Recovery and of Testudo from its sites. It changes no role, and can be repeated at any point.
 
 mod hub;
 mod site;
+mod testudo;
 
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use serde_json::json;
 
 use self::hub::NewHub;
 use self::site::Site;
+use self::testudo::Plan;
 use super::session::Hub;
 use crate::exit::{Exit, advise};
 use crate::output::{self, Confirmation};
@@ -41,42 +43,97 @@ impl Recover {
             crate::wait::bounded(&hub.cluster, async { Ok(identity(&hub.cluster).await?) }),
             self.sites(hub)
         );
-        let (own, sites) = (own.map_err(|e| advise(&e, SELECT_HUB))?, sites?);
-        let found = Vec::from_iter(sites.iter().map(|site| site.found.clone()));
-        let mut rebuilt = recovery::rebuild(&found).map_err(|why| Exit::Refused.because(why))?;
-        let host = sites.iter().position(|site| site.uid == own);
-        hub::set_host(&mut rebuilt, host.is_some());
-        let summary = summary(hub, &rebuilt, host);
-        let groups = rebuilt.groups.iter().map(|group| &group.manifest);
-        let all = [&rebuilt.zone]
-            .into_iter()
-            .chain(&rebuilt.policies)
-            .chain(&rebuilt.requests)
-            .chain(groups);
-        let list = json!({ "apiVersion": "v1", "kind": "List", "items": Vec::from_iter(all) });
+        let (own, mut sites) = (own.map_err(|e| advise(&e, SELECT_HUB))?, sites?);
+        let copies = Vec::from_iter(sites.iter().filter_map(|site| site.testudo.as_ref()));
+        let testudo = Plan::of(copies);
+        // A site that has neither engine stays among the zone's, whose check names it.
+        let is_testudo_only = |site: &Site| {
+            site.testudo.is_some() && site.found.zone.is_empty() && site.found.resources.is_empty()
+        };
+        sites.sort_by_key(is_testudo_only);
+        let of_zone = &sites[..sites.partition_point(|site| !is_testudo_only(site))];
+        let host = of_zone.iter().position(|site| site.uid == own);
+        let mut zone = None;
+        if !of_zone.is_empty() {
+            let found = Vec::from_iter(of_zone.iter().map(|site| site.found.clone()));
+            let rebuilt = recovery::rebuild(&found).map_err(|why| {
+                match of_zone.iter().any(|site| site.found.zone.is_empty()) {
+                    true => Exit::Refused.because(format!("{why}. {OTHER_ENGINES}")),
+                    false => Exit::Refused.because(why),
+                }
+            })?;
+            hub::set_host(zone.insert(rebuilt), host.is_some());
+        }
+
+        let (mut names, mut summaries, mut all) = (Vec::new(), Vec::new(), Vec::new());
+        if let Some(rebuilt) = &zone {
+            names.push(format!("zone {}", rebuilt.name));
+            summaries.push(summary(hub, rebuilt, host));
+            all.push(&rebuilt.zone);
+            all.extend(rebuilt.policies.iter().chain(&rebuilt.requests));
+            all.extend(rebuilt.groups.iter().map(|group| &group.manifest));
+        }
+        if let Some(plan) = &testudo {
+            names.push("Testudo".into());
+            summaries.push(plan.summary());
+            all.extend(plan.manifests());
+        }
+        let list = json!({ "apiVersion": "v1", "kind": "List", "items": all });
+        let summary = summaries.join("\n\n");
         if self.dry_run {
             return hub.print(&list, &summary);
         }
         output::note(&summary);
         self.confirmation.ask(&format!(
-            "Rebuild zone {} on hub {}, and take its clusters over? The earlier hub can no longer manage them. No VM is started or stopped.",
-            rebuilt.name,
+            "Rebuild {} on hub {}, and take its clusters over? The earlier hub can no longer manage them. No workload is started or stopped.",
+            words::list(&names),
             hub.cluster.server()
         ))?;
-        let new = NewHub {
-            hub,
-            rebuilt: &rebuilt,
-            sites: &sites,
-            timeout: self.timeout,
-        };
-        let built = new.build(host.is_some()).await;
-        built.map_err(|error| {
-            advise(
+
+        // One engine that cannot be rebuilt must not keep the other from failing over.
+        let (timeout, mut built, mut next) = (self.timeout, Ok(()), Vec::new());
+        if let Some(rebuilt) = &zone {
+            let new = NewHub {
+                hub,
+                rebuilt,
+                sites: of_zone,
+                timeout,
+            };
+            built = new.build(host.is_some()).await;
+            next.extend(built.is_ok().then(|| next_steps(hub, rebuilt)));
+        }
+        if let Some(plan) = &testudo
+            && !built
+                .as_ref()
+                .is_err_and(|error| Exit::of(error) == Exit::Interrupted)
+        {
+            let sites = sites
+                .iter()
+                .filter_map(|site| Some((&site.cluster, site.testudo.as_ref()?)));
+            let new = testudo::NewHub {
+                hub,
+                plan,
+                sites: sites.collect(),
+                timeout,
+            };
+            let result = new.build().await;
+            next.extend(
+                result
+                    .is_ok()
+                    .then(|| plan.next_steps(|words| hub.command(words))),
+            );
+            built = built.and(result);
+        }
+        if let Err(error) = built {
+            for steps in &next {
+                output::note(steps);
+            }
+            return Err(advise(
                 &hub.failed(error),
                 "What was created is kept. Run this command again to continue.",
-            )
-        })?;
-        hub.print(&list, &next_steps(hub, &rebuilt))
+            ));
+        }
+        hub.print(&list, &next.join("\n\n"))
     }
 
     /// The sites that respond. They are read side by side, so one that is lost costs one timeout.
@@ -99,6 +156,7 @@ impl Recover {
     }
 }
 
+const OTHER_ENGINES: &str = "No copy of Testudo's hub is there either. Ramen's hub needs a backup (docs/operations/losing-the-hub.md#ramen)";
 const SELECT_HUB: &str =
     "Select the cluster that becomes the hub with --context. It may be a site that is left.";
 

@@ -12,6 +12,7 @@ use farshore_site_recovery_core::zone::hand_over::Record;
 use kube::Resource;
 use serde::de::DeserializeOwned;
 
+use super::testudo::{self, Found};
 use crate::cluster::{Access, Cluster};
 use crate::exit::Exit;
 use crate::pgctl::session::Hub;
@@ -30,6 +31,7 @@ pub struct Site {
     /// Annotations of the product's namespace.
     pub claim: BTreeMap<String, String>,
     pub found: recovery::Site,
+    pub testudo: Option<Found>,
 }
 
 /// A file's name may have a colon, and so may a context's.
@@ -70,9 +72,11 @@ impl Site {
                 rest::get_opt(&cluster.client, &namespace),
                 all::<DRBDResource>(&cluster, ""),
                 all::<ProtectionGroup>(&cluster, &mirrors),
+                testudo::read(&cluster),
             )
         };
-        let (namespace, resources, mirrors) = read.await.map_err(|error| cluster.failed(error))?;
+        let (namespace, resources, mirrors, testudo) =
+            read.await.map_err(|error| cluster.failed(error))?;
         let claim = namespace.unwrap_or_default()["metadata"]["annotations"].take();
         let claim: BTreeMap<String, String> = serde_json::from_value(claim).unwrap_or_default();
         Ok(Self {
@@ -89,6 +93,7 @@ impl Site {
             cluster,
             uid,
             claim,
+            testudo,
         })
     }
 }
