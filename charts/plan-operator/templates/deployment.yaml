@@ -41,6 +41,9 @@ spec:
               value: {{ .Values.logLevel | quote }}
             - name: WEBHOOK_CERT_DIR
               value: /run/webhook
+            # For the sites' copies, from which `pgctl recover` installs the same images.
+            - name: CHART_VALUES
+              value: {{ printf "{\"image\":%s,\"imagePullSecrets\":%s,\"probe\":%s}" (toJson .Values.image) (toJson .Values.imagePullSecrets) (toJson .Values.probe) | quote }}
             - name: PROBE_IMAGE
               value: {{ .Values.probe.image | quote }}
             {{- with .Values.probe.runAsUser }}

@@ -7,7 +7,7 @@ metadata:
 rules:
   - apiGroups: ["farshore.io"]
     resources: ["recoveryplans"]
-    verbs: ["get", "list", "watch"]
+    verbs: ["get", "list", "watch", "patch"]
   - apiGroups: ["farshore.io"]
     resources: ["recoveryruns"]
     verbs: ["get", "list", "watch", "create", "patch", "delete"]

@@ -36,6 +36,10 @@ webhooks:
         apiVersions: ["v1alpha1"]
         resources: ["recoveryplans"]
         operations: ["CREATE", "UPDATE"]
+    # Its finalizer can be removed while the operator is down.
+    matchConditions:
+      - name: is-not-being-deleted
+        expression: "!has(object.metadata.deletionTimestamp)"
   - name: recoveryruns.farshore.io
     admissionReviewVersions: ["v1"]
     sideEffects: None

@@ -211,6 +211,11 @@ pub async fn main() -> ExitCode {
     command_line::finish(run(cli).await)
 }
 
+/// Runs a command line inside another program, such as a demo. The first argument is the program's name.
+pub async fn call(arguments: &[&str]) -> anyhow::Result<()> {
+    run(Cli::try_parse_from(arguments)?).await
+}
+
 async fn run(
     Cli {
         mut globals,

@@ -19,7 +19,11 @@ pub const IMAGE: &str = "farshore/plan-operator";
 pub const OPERATOR: &str = "plan-operator";
 /// The operator's usual namespace.
 pub const NAMESPACE: &str = "farshore-system";
+/// The namespace on a site that has the plans' ServiceAccount and their copies.
+pub const SITE_NAMESPACE: &str = "farshore-access";
 
+/// Label on a site's ConfigMap with the copy of a plan, and finalizer of that plan.
+pub const COPY: &str = "farshore.io/plan-copy";
 /// Annotation on a plan: the user who last changed its spec, as JSON. Scheduled tests run with that user's permissions.
 pub const AUTHOR: &str = "farshore.io/author";
 /// Label on what a run creates, and annotation on a DRPC whose action it has set: the run's UID.

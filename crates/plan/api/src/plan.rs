@@ -64,7 +64,7 @@ pub struct RecoveryPlanSpec {
 pub struct Site {
     /// Its name, which must be the same in all engines.
     pub name: String,
-    /// Its kubeconfig, in a Secret of the plan's namespace. Jobs and probes on the site need it.
+    /// Its kubeconfig, in a Secret of the plan's namespace. Jobs and probes on the site need it, and so does the plan's copy there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubeconfig_secret_ref: Option<SecretRef>,
 }
@@ -257,7 +257,7 @@ pub struct RecoveryPlanStatus {
     /// The next one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_schedule_time: Option<Time>,
-    /// Conditions: Ready and Verified.
+    /// Conditions: Ready, Verified and Copied.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -320,6 +320,8 @@ pub mod condition {
     pub const READY: &str = "Ready";
     /// The last test passed, and nothing has changed since.
     pub const VERIFIED: &str = "Verified";
+    /// Both sites have a copy, from which a lost hub is rebuilt.
+    pub const COPIED: &str = "Copied";
 }
 
 /// Reasons of a plan's conditions.
@@ -333,4 +335,7 @@ pub mod reason {
     pub const NEVER_TESTED: &str = "NeverTested";
     pub const TEST_FAILED: &str = "TestFailed";
     pub const CHANGED: &str = "Changed";
+    pub const COPIED: &str = "Copied";
+    pub const NOT_COPIED: &str = "NotCopied";
+    pub const SUPERSEDED: &str = "Superseded";
 }

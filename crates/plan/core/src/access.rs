@@ -2,7 +2,7 @@
 
 use farshore_common::kind::{JOB, SECRET};
 use farshore_common::{Cause, Seen};
-use farshore_plan_api::plan::{Mode, Site, Step};
+use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Site, Step};
 use farshore_plan_api::run::User;
 use serde_json::{Value, json};
 
@@ -20,18 +20,26 @@ pub(crate) enum Refused {
     Unknown(Cause),
 }
 
-/// What a plan's status reveals of a step.
-pub(crate) fn to_read(step: &Step, namespace: &str, sites: &[&Site]) -> Vec<Access> {
-    let sites = sites.iter().filter(|_| site_namespace(step).is_some());
-    let secrets = sites.filter_map(|site| site.kubeconfig_secret_ref.as_ref());
-    let secrets = secrets.map(|secret| Key::new(SECRET, namespace, &secret.name));
-    let objects = workloads(step).into_iter().map(|(_, key)| key);
-    objects.chain(secrets).map(|key| ("get", key)).collect()
+fn to_get(step: &Step) -> impl Iterator<Item = Access> {
+    workloads(step).into_iter().map(|(_, key)| ("get", key))
+}
+
+fn to_use(site: &Site, namespace: &str) -> Option<Access> {
+    let secret = site.kubeconfig_secret_ref.as_ref()?;
+    Some(("get", Key::new(SECRET, namespace, &secret.name)))
+}
+
+/// What the operator reads for a plan, and shows in its status.
+pub(crate) fn to_plan(plan: &RecoveryPlanSpec, namespace: &str) -> Vec<Access> {
+    let sites = [&plan.primary, &plan.recovery].into_iter();
+    let secrets = sites.filter_map(|site| to_use(site, namespace));
+    plan.steps.iter().flat_map(to_get).chain(secrets).collect()
 }
 
 /// What a run does for a step. On a site it has the permissions of the kubeconfig, which the user must be able to read.
 pub(crate) fn to_run(step: &Step, namespace: &str, mode: Mode, target: &Site) -> Vec<Access> {
-    let mut needed = to_read(step, namespace, &[target]);
+    let mut needed = Vec::from_iter(to_get(step));
+    needed.extend(site_namespace(step).and(to_use(target, namespace)));
     for (_, key) in workloads(step) {
         let is_group = key.kind == GROUP;
         let (kind, verbs): (_, &[_]) = match mode {

@@ -53,16 +53,8 @@ pub fn plan(change: &Change<RecoveryPlan>, user: &User, facts: &Facts) -> Admiss
         Change::Create { new } | Change::Update { new, .. } => {
             let spec = &new.spec;
             validate::plan(spec).map_err(|why| refusal(Reason::Invalid, &why.field, why.why))?;
-            // Its status shows what the operator reads for it.
-            let (namespace, sites) = (
-                meta::namespace(&new.metadata),
-                [&spec.primary, &spec.recovery],
-            );
-            let needed = spec
-                .steps
-                .iter()
-                .flat_map(|step| access::to_read(step, namespace, &sites));
-            authorize(user, &Vec::from_iter(needed), "spec.steps", facts)?;
+            let needed = access::to_plan(spec, meta::namespace(&new.metadata));
+            authorize(user, &needed, "spec", facts)?;
             (new, json!(user).to_string())
         }
     };

@@ -31,6 +31,8 @@ pub struct Settings {
     pub probe_image: String,
     /// The user of a probe's pod. OpenShift assigns one itself.
     pub probe_user: Option<i64>,
+    /// The values of the chart that a rebuilt hub needs.
+    pub values: Value,
 }
 
 impl Default for Settings {
@@ -38,6 +40,7 @@ impl Default for Settings {
         Self {
             probe_image: "busybox:1.36".into(),
             probe_user: Some(65534),
+            values: Value::Null,
         }
     }
 }

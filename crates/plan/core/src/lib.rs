@@ -6,6 +6,7 @@
 mod access;
 pub mod admission;
 pub mod checks;
+pub mod copies;
 mod facts;
 pub mod graph;
 pub mod predict;

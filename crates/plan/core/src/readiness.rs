@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::schedule::{self, Schedule};
-use farshore_common::{Note, meta, words};
+use farshore_common::{Cause, Note, meta, words};
 use farshore_plan_api::plan::{
     Mode, RecoveryPlanSpec, RecoveryPlanStatus, Verification, condition, reason,
 };
@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
-use crate::{checks, graph, predict, run};
+use crate::{checks, copies, graph, predict, run};
 
 /// The engines' objects are watched; this is for the sites.
 const POLL: Duration = Duration::from_secs(30);
@@ -27,16 +27,26 @@ const KEPT_TESTS: usize = 10;
 pub struct Decision {
     pub status: RecoveryPlanStatus,
     pub commands: Vec<Command>,
+    /// Writes to the sites. Their failure holds nothing up.
+    pub copies: Vec<Command>,
     pub notes: Vec<Note>,
     pub again: Duration,
 }
 
-/// Decides about a plan.
-pub fn decide(plan: &RecoveryPlan, facts: &Facts, settings: &Settings, now: Timestamp) -> Decision {
+/// Decides about a plan. `last_error` is why its copies could not be written.
+pub fn decide(
+    plan: &RecoveryPlan,
+    facts: &Facts,
+    settings: &Settings,
+    last_error: Option<&Cause>,
+    now: Timestamp,
+) -> Decision {
+    let (copies, copied, about_copies) = copies::keep(plan, facts, settings, last_error);
     let (namespace, name) = meta::namespace_and_name(&plan.metadata);
     let mut out = Decision {
         status: plan.status.clone().unwrap_or_default(),
         commands: Vec::new(),
+        copies,
         notes: Vec::new(),
         again: POLL,
     };
@@ -71,11 +81,16 @@ pub fn decide(plan: &RecoveryPlan, facts: &Facts, settings: &Settings, now: Time
             (invalid.clone(), invalid)
         }
     };
-    for (type_, (holds, reason, message)) in
-        [(condition::READY, ready), (condition::VERIFIED, verified)]
-    {
+    for (type_, (holds, reason, message)) in [
+        (condition::READY, ready),
+        (condition::VERIFIED, verified),
+        (
+            condition::COPIED,
+            (copied == reason::COPIED, copied, about_copies),
+        ),
+    ] {
         let all = &mut out.status.conditions;
-        if !holds && conditions::is_true(all, type_) {
+        if !holds && type_ != condition::COPIED && conditions::is_true(all, type_) {
             out.notes.push(Note::warning(reason, &message));
         }
         conditions::set(
@@ -88,11 +103,11 @@ pub fn decide(plan: &RecoveryPlan, facts: &Facts, settings: &Settings, now: Time
             now,
         );
     }
-    if facts
+    let knows_runs = facts
         .list::<serde_json::Value>(RUN, namespace)
         .present()
-        .is_some()
-    {
+        .is_some();
+    if knows_runs && copied != reason::SUPERSEDED {
         test_on_schedule(plan, &history, &mut out, now);
     }
     out

@@ -8,8 +8,8 @@ mod webhooks;
 use std::time::Duration;
 
 pub use farshore_plan_api::IMAGE;
-use farshore_plan_api::{FINALIZER, GROUP, OPERATOR, RecoveryPlan, RecoveryRun};
-use farshore_plan_core::{Settings, readiness, run};
+use farshore_plan_api::{COPY, FINALIZER, GROUP, OPERATOR, RecoveryPlan, RecoveryRun};
+use farshore_plan_core::{Settings, copies, readiness, run};
 use farshore_runtime::frame::{self, Controller, Engine, Frame, Watch};
 use farshore_runtime::metrics::Metrics;
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
@@ -36,6 +36,7 @@ impl AsMut<Frame> for Context {
 fn settings(process: &Process) -> Result<Settings, ProcessError> {
     let user = process.optional("PROBE_USER").map(str::parse).transpose();
     Ok(Settings {
+        values: serde_json::from_str(process.required("CHART_VALUES")?).unwrap_or_default(),
         probe_image: process.required("PROBE_IMAGE")?.into(),
         probe_user: user.map_err(|_| {
             ProcessError::new("PROBE_USER must be a number; set the value probe.runAsUser")
@@ -85,8 +86,22 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
 
 async fn reconcile_plan(cx: &Context, mut plan: RecoveryPlan) -> Result<Requeue> {
     let Context { frame, settings } = cx;
-    let decide = |facts: &_| readiness::decide(&plan, facts, settings, frame.now());
+    if plan.metadata.deletion_timestamp.is_some() {
+        let copies =
+            facts::decide(frame, &plan.metadata, |facts| copies::remove(&plan, facts)).await;
+        if let Err(error) = facts::execute(frame, &plan.metadata, &copies).await {
+            tracing::warn!(%error, "the copy of a deleted plan stays on a site");
+        }
+        frame.remove_finalizer(&mut plan, COPY).await?;
+        return Ok(Requeue::Change);
+    }
+    frame.add_finalizer(&mut plan, COPY).await?;
+    let last_error = frame.failed_steps();
+    let decide =
+        |facts: &_| readiness::decide(&plan, facts, settings, last_error.as_ref(), frame.now());
     let decision = facts::decide(frame, &plan.metadata, decide).await;
+    let copied = facts::execute(frame, &plan.metadata, &decision.copies).await;
+    frame.record_steps(&copied);
     let done = facts::execute(frame, &plan.metadata, &decision.commands).await;
     let mut status = decision.status;
     if done.is_err() {

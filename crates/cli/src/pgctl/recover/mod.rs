@@ -1,6 +1,7 @@
 //! `pgctl recover`: rebuilds the hub of Site Recovery and of Testudo from its sites. It changes no role, and can be repeated at any point.
 
 mod hub;
+mod plans;
 mod site;
 mod testudo;
 
@@ -78,6 +79,10 @@ impl Recover {
             summaries.push(plan.summary());
             all.extend(plan.manifests());
         }
+        let plans = plans::Plans::of(&sites);
+        let manifests = Vec::from_iter(plans.iter().flat_map(plans::Plans::manifests));
+        summaries.extend(plans.iter().map(plans::Plans::summary));
+        all.extend(&manifests);
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": all });
         let summary = summaries.join("\n\n");
         if self.dry_run {
@@ -123,6 +128,10 @@ impl Recover {
                     .then(|| plan.next_steps(|words| hub.command(words))),
             );
             built = built.and(result);
+        }
+        if let Some(plans) = plans.filter(|_| built.is_ok()) {
+            built = plans.build(hub, timeout).await;
+            next.extend(built.is_ok().then(|| plans.next_steps(hub)));
         }
         if let Err(error) = built {
             for steps in &next {

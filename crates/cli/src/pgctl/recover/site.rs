@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use farshore_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_api::{DRBDResource, ProtectionGroup};
+use farshore_plan_core::copies::PlanCopy;
 use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::recovery;
 use farshore_site_recovery_core::zone::hand_over::Record;
@@ -32,6 +33,7 @@ pub struct Site {
     pub claim: BTreeMap<String, String>,
     pub found: recovery::Site,
     pub testudo: Option<Found>,
+    pub plans: Vec<PlanCopy>,
 }
 
 /// A file's name may have a colon, and so may a context's.
@@ -73,9 +75,10 @@ impl Site {
                 all::<DRBDResource>(&cluster, ""),
                 all::<ProtectionGroup>(&cluster, &mirrors),
                 testudo::read(&cluster),
+                super::plans::read(&cluster),
             )
         };
-        let (namespace, resources, mirrors, testudo) =
+        let (namespace, resources, mirrors, testudo, plans) =
             read.await.map_err(|error| cluster.failed(error))?;
         let claim = namespace.unwrap_or_default()["metadata"]["annotations"].take();
         let claim: BTreeMap<String, String> = serde_json::from_value(claim).unwrap_or_default();
@@ -94,6 +97,7 @@ impl Site {
             uid,
             claim,
             testudo,
+            plans,
         })
     }
 }

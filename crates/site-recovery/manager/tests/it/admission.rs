@@ -166,7 +166,7 @@ async fn a_request_is_judged_by_its_zone_and_by_the_requests_that_there_are() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_is_judged_by_its_vm_on_the_source_and_unknown_is_not_absent() {
+async fn a_request_is_judged_by_its_vm_on_the_source_if_that_can_be_read() {
     let world = asking().await;
     world.machine("big", 16).await;
     assert_eq!(
@@ -177,12 +177,10 @@ async fn a_request_is_judged_by_its_vm_on_the_source_and_unknown_is_not_absent()
         )
     );
     world.east.set_down(true);
-    let (code, said) = refused(create::<ProtectionRequest>(&world, request("big", "big")).await);
-    assert_eq!(code, 503);
-    assert!(
-        said.starts_with("cannot read VirtualMachine shop/big (cluster east) ("),
-        "{said}"
-    );
+    // A rebuilt hub restores the requests of a lost site.
+    create::<ProtectionRequest>(&world, request("big", "big"))
+        .await
+        .unwrap();
     world.east.set_down(false);
     // A VM that does not exist is a warning.
     create::<ProtectionRequest>(&world, request("none", "none"))

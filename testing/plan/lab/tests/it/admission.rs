@@ -255,11 +255,8 @@ async fn a_scheduled_test_has_the_permissions_of_the_plans_last_author() -> Resu
     tested["modes"] = json!(["Test"]);
     admin.plan(json!([step("a", &[], tested)])).await?;
     let user = alice(&lab, "get").await?;
-    user.plans
-        .patch(
-            "shop",
-            json!({ "spec": { "test": { "schedule": "@every 20s" } } }),
-        )
+    let local = json!({ "kubeconfigSecretRef": null });
+    user.plans.patch("shop", json!({ "spec": { "test": { "schedule": "@every 20s" }, "primary": local, "recovery": local } }))
         .await?;
     let forged =
         json!({ "farshore.io/author": r#"{"username":"admin","groups":["system:masters"]}"# });
