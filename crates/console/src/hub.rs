@@ -114,6 +114,14 @@ impl Console {
 impl Hub {
     /// Asks the hub whose token this is. Every user may.
     pub async fn who(&self) -> Result<String> {
+        let user = self.user_info().await?;
+        let name = user["username"].as_str();
+        name.map(Into::into)
+            .ok_or_else(|| ApiError::logged_out("The hub returned no user for this token."))
+    }
+
+    /// The token's user, with its groups.
+    pub async fn user_info(&self) -> Result<Value> {
         let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"});
         let asked = self.send(
             Method::POST,
@@ -129,9 +137,7 @@ impl Hub {
         let answer = tokio::time::timeout(REVIEW_TIMEOUT, asked)
             .await
             .map_err(late)??;
-        let name = answer["status"]["userInfo"]["username"].as_str();
-        name.map(Into::into)
-            .ok_or_else(|| ApiError::logged_out("The hub returned no user for this token."))
+        Ok(answer["status"]["userInfo"].clone())
     }
 
     /// One request. A PATCH is a merge patch.

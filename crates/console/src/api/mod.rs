@@ -9,6 +9,7 @@ mod plan;
 mod protection;
 mod ramen;
 mod read;
+mod recovery;
 mod report;
 mod testudo;
 
@@ -78,6 +79,18 @@ fn table() -> Endpoints {
     api.read("/ramen/groups", "List global groups with the action that each member requests", read::global_groups);
     api.ask("/ramen/applications/{namespace}/{name}/plan", "Plan the failover or relocation of an application and its group", ramen::plan);
     api.change(Method::POST, "/ramen/actions", "Fail applications over, or relocate them", ramen::start);
+
+    api.read("/plans", "List recovery plans with their steps and readiness", recovery::lists::plans);
+    api.ask("/plans/{namespace}/{name}/dry-run", "Show what a run of a recovery plan would do", recovery::dry_run::of);
+    api.change(Method::POST, "/plans/{namespace}/{name}/runs", "Start a run of a recovery plan", recovery::start::create);
+    api.read("/runs", "List the runs of recovery plans, newest first", recovery::lists::runs);
+    api.read("/runs/{namespace}/{name}", "Get a run with its steps", recovery::run::get);
+    api.remove("/runs/{namespace}/{name}", "Abort a run", recovery::run::abort);
+    api.change(Method::POST, "/runs/{namespace}/{name}/approvals", "Approve a step of a run", recovery::run::approve);
+    api.change(Method::POST, "/runs/{namespace}/{name}/pause", "Pause a run", recovery::run::pause);
+    api.remove("/runs/{namespace}/{name}/pause", "Resume a run", recovery::run::resume);
+    api.read("/runs/{namespace}/{name}/report", "Get the report of a run", report::run::as_json);
+    api.raw("/runs/{namespace}/{name}/report.html", "Get the report of a run as a printable page", "text/html", report::run::as_html);
     api
 }
 

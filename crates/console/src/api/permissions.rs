@@ -19,6 +19,8 @@ response_types! {
         operate: Option<String>,
         drill: Option<String>,
         place: Option<String>,
+        start_run: Option<String>,
+        change_run: Option<String>,
     }
 }
 
@@ -40,7 +42,7 @@ pub async fn of_namespace(call: Call) -> Result<Rights> {
             || format!("You lack the permission to {verb} {resource} in namespace {namespace}.");
         Result::<_>::Ok((answer["status"]["allowed"] != true).then(why))
     };
-    let (fail_over, force, test, protect, group, operate, drill, place) = futures::try_join!(
+    let (fail_over, force, test, protect, group, operate, drill, place, start_run, change_run) = futures::try_join!(
         lacks("create", GROUP, "failoverrequests"),
         lacks("force", GROUP, "failoverrequests"),
         lacks("create", GROUP, "testfailovers"),
@@ -49,6 +51,8 @@ pub async fn of_namespace(call: Call) -> Result<Rights> {
         lacks("create", testudo::GROUP, "disasteroperations"),
         lacks("create", testudo::GROUP, "disasterdrills"),
         lacks("patch", ramen::GROUP, "drplacementcontrols"),
+        lacks("create", farshore_plan_api::GROUP, "recoveryruns"),
+        lacks("patch", farshore_plan_api::GROUP, "recoveryruns"),
     )?;
     Ok(Rights {
         fail_over,
@@ -59,5 +63,7 @@ pub async fn of_namespace(call: Call) -> Result<Rights> {
         operate,
         drill,
         place,
+        start_run,
+        change_run,
     })
 }

@@ -3,9 +3,11 @@
 pub mod history;
 pub(crate) mod objects;
 pub mod operations;
+pub mod plans;
 mod processes;
 pub(crate) mod ramen;
 pub mod rows;
+pub mod runs;
 mod site_recovery;
 mod testudo;
 mod verdict;
@@ -15,12 +17,14 @@ use jiff::Timestamp;
 
 pub use objects::HubObjects;
 use operations::Operation;
+use plans::PlanRow;
 use processes::writer;
 pub(crate) use processes::{LEASES, components};
 use rows::{
     Application, Component, Engine, Event, Exposure, Gap, GapCause, GlobalGroup, Group, Instance,
     Pair, Subject, Vm, Zone,
 };
+use runs::Run;
 pub use verdict::{Health, Verdict};
 pub(crate) use verdict::{met, unmet};
 
@@ -44,6 +48,10 @@ response_types! {
         pub components: Vec<Component>,
         pub events: Vec<Event>,
         pub gaps: Vec<Gap>,
+        pub plans: Vec<PlanRow>,
+        pub runs: Vec<Run>,
+        /// What is missing of `plans` and `runs`. It does not concern the other collections.
+        pub plan_gaps: Vec<Gap>,
     }
 }
 
@@ -55,6 +63,9 @@ impl Board {
             components: components(objects, now),
             events: events(objects),
             gaps: objects.gaps.clone(),
+            plans: objects.all().map(plans::row).collect(),
+            runs: runs::all(objects),
+            plan_gaps: objects.plan_gaps.clone(),
             ..Self::default()
         };
         site_recovery::show(objects, &mut board);
@@ -124,6 +135,12 @@ impl Board {
         }
         for group in &mut self.global_groups {
             mark_stale(&mut group.verdict, writer(Engine::Ramen, ""));
+        }
+        let plans = self.plans.iter_mut();
+        let running = self.runs.iter_mut().filter(|run| !run.ended);
+        let verdicts = plans.flat_map(|plan| [&mut plan.verdict, &mut plan.verification]);
+        for verdict in verdicts.chain(running.map(|run| &mut run.verdict)) {
+            mark_stale(verdict, writer(Engine::Plans, ""));
         }
     }
 }

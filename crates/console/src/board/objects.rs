@@ -19,6 +19,8 @@ pub struct HubObjects {
     pub engines: Vec<Engine>,
     /// What is missing, or old.
     pub gaps: Vec<Gap>,
+    /// The same for recovery plans.
+    pub plan_gaps: Vec<Gap>,
 }
 
 impl HubObjects {

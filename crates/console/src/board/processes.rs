@@ -12,11 +12,12 @@ use super::rows::{Component, Engine, GapCause};
 use super::{Health, HubObjects};
 
 /// The Leases of the processes.
-pub(crate) const LEASES: [(&str, Engine); 4] = [
+pub(crate) const LEASES: [(&str, Engine); 5] = [
     (CONTROLLER_LEASE, Engine::SiteRecovery),
     (MANAGER_LEASE, Engine::SiteRecovery),
     (testudo::meta::LEASE, Engine::Testudo),
     (ramen::meta::HUB_LEASE, Engine::Ramen),
+    (farshore_plan_api::OPERATOR, Engine::Plans),
 ];
 
 pub(crate) fn components(objects: &HubObjects, now: Timestamp) -> Vec<Component> {
@@ -72,5 +73,6 @@ pub(super) fn writer(engine: Engine, namespace: &str) -> (&'static str, Option<&
         Engine::SiteRecovery => (MANAGER_LEASE, Some(namespace)),
         Engine::Testudo => (testudo::meta::LEASE, None),
         Engine::Ramen => (ramen::meta::HUB_LEASE, None),
+        Engine::Plans => (farshore_plan_api::OPERATOR, None),
     }
 }

@@ -9,13 +9,14 @@ use serde::Serialize;
 use super::Verdict;
 use crate::schema::response_types;
 
-/// The disaster recovery engine.
+/// The disaster recovery engine. `plans` is the plan operator, which works across the engines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Engine {
     SiteRecovery,
     Testudo,
     Ramen,
+    Plans,
 }
 
 /// The data that would be lost if the active cluster failed now.

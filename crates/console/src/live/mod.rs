@@ -79,7 +79,9 @@ impl Console {
             // Anybody with a token can open a view, and one that shows nothing must not keep out one that would.
             let shows_nothing = |entry: &Entry| {
                 entry.boards.borrow().as_ref().is_some_and(|last| {
-                    last.board.subjects().is_empty() && last.board.operations.is_empty()
+                    last.board.subjects().is_empty()
+                        && last.board.operations.is_empty()
+                        && last.board.plans.is_empty()
                 })
             };
             let idle = all.extract_if(.., |_, entry| {
@@ -154,10 +156,15 @@ async fn heartbeat(hub: &Hub) -> Result<Vec<Engine>> {
     let served = || items(&groups["groups"]).flat_map(|group| items(&group["versions"]));
     let is_served =
         |engine: &Engine| served().any(|version| version["groupVersion"] == engine.api_version());
-    Ok([Engine::SiteRecovery, Engine::Testudo, Engine::Ramen]
-        .into_iter()
-        .filter(is_served)
-        .collect())
+    Ok([
+        Engine::SiteRecovery,
+        Engine::Testudo,
+        Engine::Ramen,
+        Engine::Plans,
+    ]
+    .into_iter()
+    .filter(is_served)
+    .collect())
 }
 
 /// Publishes boards until the hub refuses the token.

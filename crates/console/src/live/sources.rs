@@ -11,10 +11,12 @@ use farshore_api::{
     TestFailover,
 };
 use farshore_common::object::{path, text};
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::{ClusterResourceScope, NamespaceResourceScope};
+use kube::Resource;
 use kube::api::ApiResource;
 use serde_json::Value;
 
@@ -39,6 +41,7 @@ impl Engine {
             Self::SiteRecovery => format!("{}/{}", farshore_api::GROUP, farshore_api::VERSION),
             Self::Testudo => testudo::API_VERSION.into(),
             Self::Ramen => ramen::API_VERSION.into(),
+            Self::Plans => RecoveryPlan::api_version(&()).into(),
         }
     }
 
@@ -67,6 +70,7 @@ impl Engine {
                 global::<DRPolicy>(),
                 global::<DRCluster>(),
             ],
+            Self::Plans => vec![namespaced::<RecoveryPlan>(), namespaced::<RecoveryRun>()],
         };
         all.push(Source {
             fields: format!("involvedObject.apiVersion={}", self.api_version()),

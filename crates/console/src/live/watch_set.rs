@@ -21,13 +21,15 @@ pub struct WatchSet {
     client: Client,
     namespaces: BTreeSet<String>,
     engines: Vec<Engine>,
-    sources: Vec<Source>,
+    sources: Vec<(Engine, Source)>,
     caches: BTreeMap<WatchKey, Cache>,
     events: SelectAll<BoxStream<'static, (WatchKey, WatchEvent)>>,
     /// Why the last heartbeat failed.
     pub outage: Option<String>,
-    /// When the hub was last reachable.
-    last_reachable: Option<Timestamp>,
+    /// When the engines' objects were last current.
+    last_read: Option<Timestamp>,
+    /// The same for recovery plans.
+    plans_last_read: Option<Timestamp>,
 }
 
 impl WatchSet {
@@ -41,7 +43,8 @@ impl WatchSet {
             caches,
             events,
             outage: None,
-            last_reachable: None,
+            last_read: None,
+            plans_last_read: None,
         }
     }
 
@@ -50,7 +53,7 @@ impl WatchSet {
         if !self.engines.contains(&engine) {
             self.engines.push(engine);
             for source in engine.sources() {
-                self.sources.push(source);
+                self.sources.push((engine, source));
                 self.open((self.sources.len() - 1, None));
             }
         }
@@ -59,7 +62,7 @@ impl WatchSet {
     fn open(&mut self, place: WatchKey) {
         if !self.caches.contains_key(&place) {
             self.caches.insert(place.clone(), Cache::default());
-            let events = follow(&self.client, &self.sources[place.0], place.1.as_deref());
+            let events = follow(&self.client, &self.sources[place.0].1, place.1.as_deref());
             self.events
                 .push(events.map(move |events| (place.clone(), events)).boxed());
         }
@@ -71,7 +74,7 @@ impl WatchSet {
             return std::future::pending().await;
         };
         let (source, cache) = (
-            &self.sources[place.0],
+            &self.sources[place.0].1,
             self.caches.entry(place.clone()).or_default(),
         );
         let changed = cache.take(source, events);
@@ -95,10 +98,21 @@ impl WatchSet {
     pub fn objects(&mut self, now: Timestamp) -> HubObjects {
         let mut objects = HubObjects::default();
         objects.engines.clone_from(&self.engines);
+        // Many users may read the engines' objects but no plans, so the gaps of plans are kept apart.
+        let engines = self.collect(|engine| engine != Engine::Plans, &mut objects);
+        let plans = self.collect(|engine| engine == Engine::Plans, &mut objects);
+        objects.gaps = engines.gaps(&mut self.last_read, now);
+        objects.plan_gaps = plans.gaps(&mut self.plans_last_read, now);
+        objects
+    }
+
+    /// Adds the objects of some engines, and returns what is missing of them.
+    fn collect(&self, include: fn(Engine) -> bool, objects: &mut HubObjects) -> Missing {
         let (mut forbidden, mut partial, mut unreadable) =
             (Vec::new(), BTreeSet::new(), Vec::new());
         let mut outage = self.outage.clone();
-        for (index, source) in self.sources.iter().enumerate() {
+        let sources = self.sources.iter().enumerate();
+        for (index, (_, source)) in sources.filter(|(_, (engine, _))| include(*engine)) {
             let mut caches = self.caches.range((index, None)..(index + 1, None));
             let Some(wide) = caches.next() else { continue };
             let shown: Vec<_> = match wide.1.access {
@@ -126,18 +140,44 @@ impl WatchSet {
                 }
             }
         }
-        if outage.is_none() {
-            self.last_reachable = Some(now);
+        Missing {
+            outage,
+            forbidden,
+            partial: partial.into_iter().cloned().collect(),
+            unreadable,
         }
-        let age = self
-            .last_reachable
-            .map_or("No data has been read yet".into(), |at| {
-                format!("The data shown is from {}", moment(at))
-            });
+    }
+}
+
+/// What some watches cannot show.
+struct Missing {
+    outage: Option<String>,
+    /// Kinds.
+    forbidden: Vec<String>,
+    /// The namespaces that are watched in place of all.
+    partial: Vec<String>,
+    /// Objects.
+    unreadable: Vec<String>,
+}
+
+impl Missing {
+    /// Moves `last_read` on unless there is an outage.
+    fn gaps(self, last_read: &mut Option<Timestamp>, now: Timestamp) -> Vec<Gap> {
+        let Self {
+            outage,
+            forbidden,
+            partial,
+            unreadable,
+        } = self;
+        if outage.is_none() {
+            *last_read = Some(now);
+        }
+        let age = last_read.map_or("No data has been read yet".into(), |at| {
+            format!("The data shown is from {}", moment(at))
+        });
         let some = |names: &[String], say: &dyn Fn(String) -> String| {
             (!names.is_empty()).then(|| say(list(names)))
         };
-        let partial: Vec<String> = partial.into_iter().cloned().collect();
         let gaps = [
             (
                 GapCause::Unreachable,
@@ -179,7 +219,6 @@ impl WatchSet {
                 cause,
             })
         };
-        objects.gaps = gaps.into_iter().filter_map(gap).collect();
-        objects
+        gaps.into_iter().filter_map(gap).collect()
     }
 }

@@ -6,5 +6,6 @@ mod board;
 mod live;
 mod login;
 mod operations;
+mod plans;
 mod security;
 mod support;

@@ -7,6 +7,7 @@ use farshore_api::testudo::{DisasterDrill, DisasterGroup, DisasterInstance, Disa
 use farshore_api::{FailoverRequest, ProtectionGroup, TestFailover};
 use farshore_common::object::{items, path, text};
 use http::StatusCode;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
 use crate::api::Call;
@@ -19,13 +20,23 @@ use crate::schema::response_types;
 const PRIVATE: [&str; 4] = ["hooks", "veleroHooks", "restorePolicy", "drillConfig"];
 
 response_types! {
+    /// When a report was generated, and from what.
+    pub struct Proof {
+        pub generated_at: Time,
+        pub generated_for: String,
+        /// The objects that the report is based on.
+        pub evidence: Vec<Evidence>,
+        /// The Ed25519 key that checks the signatures, in base64; absent if the console has none.
+        pub public_key: Option<String>,
+    }
+
     /// An object as it was when the report was generated.
     pub struct Evidence {
         /// `Kind namespace/name`.
         pub object: String,
         pub uid: String,
         pub resource_version: String,
-        /// The object without its managedFields, its hooks and its restore rules. Digest and signature are of this text in UTF-8.
+        /// The object without its managedFields, its hooks, its restore rules and its Job templates. Digest and signature are of this text in UTF-8.
         pub json: String,
         /// In hexadecimal.
         pub sha256: String,
@@ -34,8 +45,24 @@ response_types! {
     }
 }
 
+impl Proof {
+    pub fn of(call: &Call, objects: impl IntoIterator<Item = Value>) -> Self {
+        let (key, objects) = (
+            call.console.settings.report_key.as_ref(),
+            objects.into_iter(),
+        );
+        Self {
+            generated_at: call.console.clock.time(),
+            generated_for: call.hub().user.to_string(),
+            evidence: objects.map(|object| Evidence::of(object, key)).collect(),
+            public_key: key.map(public),
+        }
+    }
+}
+
 impl Evidence {
-    pub fn of(mut object: Value, key: Option<&Ed25519KeyPair>) -> Self {
+    fn of(mut object: Value, key: Option<&Ed25519KeyPair>) -> Self {
+        let steps = items(&object["status"]["plan"]["steps"]).count();
         let mut drop = |place: &str, keys: &[&str]| {
             if let Some(Value::Object(fields)) = object.pointer_mut(place) {
                 fields.retain(|field, _| !keys.contains(&field.as_str()));
@@ -43,6 +70,9 @@ impl Evidence {
         };
         drop("/spec", &PRIVATE);
         drop("/status/accepted", &PRIVATE);
+        for step in 0..steps {
+            drop(&format!("/status/plan/steps/{step}/job"), &["template"]);
+        }
         drop("/metadata", &["managedFields"]);
         drop(
             "/metadata/annotations",
@@ -63,7 +93,7 @@ impl Evidence {
     }
 }
 
-pub fn public(key: &Ed25519KeyPair) -> String {
+fn public(key: &Ed25519KeyPair) -> String {
     BASE64_STANDARD.encode(key.public_key())
 }
 

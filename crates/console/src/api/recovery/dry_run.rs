@@ -1,0 +1,185 @@
+//! What a run would do: the preview of `pgctl run start --dry-run`, and what would keep the run from starting.
+
+use farshore_common::words;
+use farshore_plan_api::plan::{Check, CheckResult, Mode, Prediction};
+use farshore_plan_api::run::Action;
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_plan_core::checks;
+use farshore_plan_core::preview::{Preview, preview};
+use kube::ResourceExt;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::facts;
+use super::refusal::sentence;
+use super::start::NewRun;
+use crate::api::Call;
+use crate::board::runs::RunStep;
+use crate::error::{ApiError, Result};
+use crate::hub;
+use crate::schema::response_types;
+
+/// The check of a workload that a test leaves out.
+const TESTABLE: &str = "Testable";
+/// The check of a workload whose volumes on the target a failback overwrites.
+const RESYNC: &str = "Resync";
+
+/// The run to preview.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct DryRunRequest {
+    mode: Mode,
+    /// One of the plan's sites. The default is the primary for a failback, the standby for a test, and else the recovery site.
+    #[serde(default)]
+    target_cluster: Option<String>,
+}
+
+response_types! {
+    /// What a run would do if it started now. The operator checks everything again when it starts.
+    pub struct DryRun {
+        mode: Mode,
+        target_cluster: String,
+        plan_generation: i64,
+        /// Why it cannot start; empty if it can.
+        blockers: Vec<String>,
+        /// What to know before it starts.
+        cautions: Vec<String>,
+        /// Whether it can lose data. The console then asks you to type the plan's name.
+        destructive: bool,
+        steps: Vec<RunStep>,
+        /// The checks that do not pass, the worst first.
+        checks: Vec<Check>,
+        /// Only an unplanned run has any.
+        data_at_risk: Vec<DataAtRisk>,
+        prediction: Prediction,
+    }
+
+    /// The writes of one step's workload that an unplanned run would lose.
+    pub struct DataAtRisk {
+        step: String,
+        /// At most the writes of so many seconds; null if that is unknown.
+        seconds: Option<i64>,
+        message: String,
+    }
+}
+
+pub async fn of(call: Call, asked: DryRunRequest) -> Result<DryRun> {
+    let (hub, namespace) = (call.hub(), call.namespace());
+    let plan: RecoveryPlan = hub.get(&namespace, call.name("name")).await?;
+    let (target, now) = (asked.target_cluster.as_deref(), call.console.clock.now());
+    let found = facts::decide(hub, |facts| preview(&plan, asked.mode, target, facts, now)).await;
+    let mut dry_run = DryRun::of(&plan, found.map_err(|why| ApiError::invalid(why + "."))?);
+    let runs: Vec<RecoveryRun> = hub.list(Some(&namespace), "").await?;
+    for other in &runs {
+        if other.spec.plan_ref.name == call.name("name") && !other.has_ended() {
+            dry_run.consider(other);
+        }
+    }
+    let refusal = refusal(&call, &dry_run).await?;
+    dry_run.blockers.extend(refusal);
+    Ok(dry_run)
+}
+
+/// Why the hub would not accept the run. Its webhook checks the user's permissions for every step.
+async fn refusal(call: &Call, dry_run: &DryRun) -> Result<Option<String>> {
+    let run = NewRun {
+        mode: dry_run.mode,
+        target_cluster: dry_run.target_cluster.clone(),
+        plan_generation: dry_run.plan_generation,
+        reason: None,
+    };
+    let run = hub::typed::<RecoveryRun>(run.manifest(call));
+    let path = hub::collection::<RecoveryRun>(Some(&call.namespace()))?;
+    let answer = farshore_runtime::dry_run::warnings(&call.hub().client, &path, &run).await;
+    Ok(answer
+        .err()
+        .map(|error| sentence(&ApiError::from(error).message)))
+}
+
+impl DryRun {
+    fn of(plan: &RecoveryPlan, preview: Preview) -> Self {
+        let (blockers, cautions) = (blockers(&preview), cautions(plan, &preview));
+        let mut checks = preview.checks;
+        checks.retain(|check| check.result != CheckResult::Passed);
+        checks.sort_by_key(|check| check.result);
+        let at_risk = preview.data_at_risk.into_iter();
+        let at_risk = at_risk.map(|(step, loss)| DataAtRisk {
+            step,
+            seconds: loss.seconds,
+            message: loss.message,
+        });
+        Self {
+            mode: preview.mode,
+            target_cluster: preview.target_cluster,
+            plan_generation: plan.metadata.generation.unwrap_or_default(),
+            blockers,
+            cautions,
+            destructive: preview.mode == Mode::Unplanned
+                || checks.iter().any(|check| check.name == RESYNC),
+            steps: preview.steps.iter().map(RunStep::of).collect(),
+            checks,
+            data_at_risk: at_risk.collect(),
+            prediction: preview.prediction,
+        }
+    }
+
+    /// A plan has one run at a time. Any other run ends a test, and an unplanned run ends a planned one.
+    fn consider(&mut self, other: &RecoveryRun) {
+        let (name, theirs) = (other.name_any(), other.spec.mode);
+        let supersedes = match theirs {
+            Mode::Test => self.mode != Mode::Test,
+            _ => theirs.is_planned() && self.mode == Mode::Unplanned,
+        };
+        match supersedes {
+            true => self
+                .cautions
+                .push(format!("This aborts run {name}, which has not ended.")),
+            false => self.blockers.push(format!(
+                "Run {name} of this plan has not ended. Wait for it, or abort it."
+            )),
+        }
+    }
+}
+
+fn blockers(preview: &Preview) -> Vec<String> {
+    let mut all = Vec::new();
+    if preview.mode != Mode::Unplanned && preview.checks.iter().any(checks::blocks) {
+        let otherwise = match preview.mode {
+            Mode::Test => "",
+            _ => " If the source is lost, choose an unplanned failover.",
+        };
+        all.push(format!(
+            "Fix the checks that are Failed or Unknown.{otherwise}"
+        ));
+    }
+    let is_left_out = |step: &str| {
+        let mut checks = preview.checks.iter();
+        checks.any(|check| check.step == step && check.name == TESTABLE)
+    };
+    let mut tests = preview.steps.iter().filter(|t| t.action == Action::Test);
+    if preview.mode == Mode::Test && tests.all(|task| is_left_out(&task.step)) {
+        all.push("No workload of the plan can be tested.".into());
+    }
+    all
+}
+
+fn cautions(plan: &RecoveryPlan, preview: &Preview) -> Vec<String> {
+    let (primary, recovery) = (&plan.spec.primary.name, &plan.spec.recovery.name);
+    let source = match *primary == preview.target_cluster {
+        true => recovery,
+        false => primary,
+    };
+    let steps = plan.spec.steps.iter();
+    let open = steps.filter(|step| step.test_without_isolation);
+    let open = Vec::from_iter(open.map(|step| step.name.as_str()));
+    match preview.mode {
+        Mode::Unplanned => vec![format!(
+            "The source may still be running. If {source} is only disconnected, its workloads keep running, and both sites will write. Make sure that {source} is down."
+        )],
+        Mode::Test if !open.is_empty() => vec![format!(
+            "Tested without network isolation, and so able to reach production: {}.",
+            words::list(&open)
+        )],
+        _ => Vec::new(),
+    }
+}

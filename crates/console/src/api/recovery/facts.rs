@@ -1,0 +1,73 @@
+//! Answers the queries of a plan's decision from the hub, as the user.
+
+use farshore_common::Seen;
+use farshore_common::text::is_name;
+use farshore_plan_core::{Facts, Key, Query};
+use farshore_runtime::{dry_run, failure};
+use futures::{StreamExt, stream};
+use http::Request;
+use serde_json::Value;
+
+use crate::hub::Hub;
+
+/// Requests at a time.
+const CONCURRENCY: usize = 16;
+
+/// Decides again until all that the decision asks for is read.
+pub async fn decide<T>(hub: &Hub, decide: impl Fn(&Facts) -> T) -> T {
+    let mut facts = Facts::default();
+    loop {
+        let missing = {
+            let decision = decide(&facts);
+            match facts.take_missing() {
+                missing if missing.is_empty() => return decision,
+                missing => missing,
+            }
+        };
+        let reads = Vec::from_iter(missing.iter().map(|query| answer(hub, query)));
+        let answers: Vec<_> = stream::iter(reads).buffered(CONCURRENCY).collect().await;
+        for (query, answer) in missing.into_iter().zip(answers) {
+            facts.answer(query, answer);
+        }
+    }
+}
+
+/// None if a name is invalid. Names come from users' objects, and must not lead to another resource.
+fn path(key: &Key) -> Option<String> {
+    let part = |prefix: &str, name: &str| match name {
+        "" => Some(String::new()),
+        name => is_name(name).then(|| format!("{prefix}/{name}")),
+    };
+    let (scope, name) = (part("/namespaces", &key.namespace)?, part("", &key.name)?);
+    let (api_version, plural) = (key.kind.api_version, key.kind.plural);
+    Some(format!("/apis/{api_version}{scope}/{plural}{name}"))
+}
+
+async fn get(hub: &Hub, path: &str) -> kube::Result<Value> {
+    let request = Request::get(path).body(Vec::new());
+    let request = request.map_err(kube::Error::HttpError)?;
+    hub.client.request(request).await
+}
+
+async fn answer(hub: &Hub, query: &Query) -> Seen<Value> {
+    let (Query::Get(key) | Query::List(key) | Query::Warnings(key, _) | Query::DryRun(key, _)) =
+        query;
+    let Some(path) = path(key) else {
+        return Seen::Absent;
+    };
+    let answer = match query {
+        Query::Get(_) => get(hub, &path).await,
+        Query::List(_) => get(hub, &path).await.map(|mut list| list["items"].take()),
+        Query::Warnings(_, manifest) => {
+            let manifest = serde_json::from_str(manifest).unwrap_or_default();
+            let warnings = dry_run::warnings(&hub.client, &path, &manifest).await;
+            warnings.map(Into::into)
+        }
+        Query::DryRun(..) => return Seen::Unknown("only the operator checks this".into()),
+    };
+    match answer {
+        Ok(found) => Seen::Present(found),
+        Err(kube::Error::Api(status)) if status.code == 404 => Seen::Absent,
+        Err(error) => Seen::Unknown(failure::cause_of(&error)),
+    }
+}

@@ -1,0 +1,8 @@
+//! Recovery plans and their runs. The plan operator's webhook decides who may start and approve a run.
+
+pub mod dry_run;
+mod facts;
+pub mod lists;
+mod refusal;
+pub mod run;
+pub mod start;

@@ -1,0 +1,207 @@
+//! The rows of recovery plans.
+
+use farshore_api::ProtectionGroup;
+use farshore_api::ramen::DRPlacementControl;
+use farshore_api::testudo::{DisasterGroup, DisasterInstance};
+use farshore_common::conditions;
+use farshore_plan_api::RecoveryPlan;
+use farshore_plan_api::plan::{
+    Check, CheckResult, Mode, ObjectRef, Prediction, RecoveryPlanStatus, Step, condition, reason,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::{Resource, ResourceExt};
+
+use super::objects::{id, id_of, namespace_of};
+use super::{Health, Verdict, unmet};
+use crate::schema::response_types;
+
+/// The check that a workload gets when it runs on the recovery site and others do not.
+const LOCATION: &str = "Location";
+
+response_types! {
+    /// A recovery plan, and whether it would work now.
+    #[schemars(rename = "RecoveryPlan")]
+    pub struct PlanRow {
+        /// `recoveryplans/<namespace>/<name>`.
+        pub id: String,
+        pub namespace: String,
+        pub name: String,
+        pub primary_cluster: String,
+        pub recovery_cluster: String,
+        /// The site that the checks are for.
+        pub target_cluster: Option<String>,
+        /// Its readiness.
+        pub verdict: Verdict,
+        /// The result of its last test, and whether that still applies.
+        pub verification: Verdict,
+        pub last_verified: Option<PassedTest>,
+        /// The steps that were added, changed or removed since that test, or whose workload has changed.
+        pub changed_since_verified: Vec<String>,
+        pub next_test_time: Option<Time>,
+        /// For an unplanned run.
+        pub prediction: Option<Prediction>,
+        pub steps: Vec<PlanStep>,
+        /// The worst first.
+        pub checks: Vec<Check>,
+        /// The runs that make sense where the workloads are now. A dry run shows whether one can start.
+        pub choices: Vec<RunChoice>,
+    }
+
+    /// The last test of a plan that passed.
+    pub struct PassedTest {
+        /// The id of its run, which may have been deleted since.
+        pub run: String,
+        pub time: Time,
+    }
+
+    /// A step of a recovery plan.
+    pub struct PlanStep {
+        pub name: String,
+        pub depends_on: Vec<String>,
+        /// What it is, such as `Protection group` or `TCP probe of db01:5432`.
+        pub description: String,
+        /// The ids of the workloads that it fails over.
+        pub workloads: Vec<String>,
+        /// The runs that have this step; empty for the default.
+        pub modes: Vec<Mode>,
+    }
+
+    /// A kind of run, and its target.
+    pub struct RunChoice {
+        pub mode: Mode,
+        pub target_cluster: String,
+    }
+}
+
+pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
+    let (namespace, status) = (namespace_of(plan), plan.status.clone().unwrap_or_default());
+    let is_current = status.observed_generation == plan.metadata.generation;
+    let verdict = |type_| {
+        let Some(found) = conditions::get(&status.conditions, type_).filter(|_| is_current) else {
+            let why = "The plan operator has not checked this spec yet.";
+            return Health::Unknown.is("Not checked").because(why.to_owned());
+        };
+        of_reason(&found.reason).because(found.message.clone())
+    };
+    PlanRow {
+        id: id_of(plan),
+        namespace: namespace.into(),
+        name: plan.name_any(),
+        primary_cluster: plan.spec.primary.name.clone(),
+        recovery_cluster: plan.spec.recovery.name.clone(),
+        verdict: verdict(condition::READY),
+        verification: verdict(condition::VERIFIED),
+        steps: plan.spec.steps.iter().map(step).collect(),
+        checks: checks(&status),
+        choices: choices(plan, &status),
+        last_verified: status.last_verified.map(|last| PassedTest {
+            run: id::<farshore_plan_api::RecoveryRun>(namespace, &last.run),
+            time: last.time,
+        }),
+        target_cluster: status.target_cluster,
+        changed_since_verified: status.changed_since_verified,
+        next_test_time: status.next_schedule_time,
+        prediction: status.prediction,
+    }
+}
+
+fn of_reason(given: &str) -> Verdict {
+    match given {
+        reason::CHECKS_PASSED => Health::Ok.is("Ready"),
+        reason::WARNINGS => Health::Warning.is("Warnings"),
+        reason::CHECKS_FAILED => Health::Critical.is("Not ready"),
+        reason::INVALID_SPEC => Health::Critical.is("Invalid"),
+        reason::PASSED => Health::Ok.is("Verified"),
+        reason::PARTLY_TESTED => Health::Warning.is("Partly tested"),
+        reason::CHANGED => Health::Warning.is("Changed"),
+        reason::NEVER_TESTED => Health::Warning.is("Never tested"),
+        reason::TEST_FAILED => Health::Critical.is("Test failed"),
+        other => Health::Unknown.is(other),
+    }
+}
+
+/// Without its copies on the sites, a plan is lost with the hub. So that is in the list too.
+fn checks(status: &RecoveryPlanStatus) -> Vec<Check> {
+    let copied = unmet(&status.conditions, &[condition::COPIED]).map(|found| Check {
+        step: String::new(),
+        name: condition::COPIED.into(),
+        result: CheckResult::Warning,
+        message: found.message.clone(),
+    });
+    let mut all = Vec::from_iter(status.checks.iter().cloned().chain(copied));
+    all.sort_by_key(|check| check.result);
+    all
+}
+
+fn choices(plan: &RecoveryPlan, status: &RecoveryPlanStatus) -> Vec<RunChoice> {
+    use Mode::{Failback, Planned, Test, Unplanned};
+    let (primary, recovery) = (&plan.spec.primary.name, &plan.spec.recovery.name);
+    let ready = conditions::get(&status.conditions, condition::READY);
+    let all = if ready.is_some_and(|ready| ready.reason == reason::INVALID_SPEC) {
+        Vec::new()
+    } else if status.target_cluster.as_ref() == Some(primary) {
+        vec![(Failback, primary), (Unplanned, primary), (Test, primary)]
+    } else if status.checks.iter().any(|check| check.name == LOCATION) {
+        // Both sites run workloads, so neither is free for a test.
+        vec![
+            (Planned, recovery),
+            (Unplanned, recovery),
+            (Failback, primary),
+            (Unplanned, primary),
+        ]
+    } else {
+        vec![(Planned, recovery), (Unplanned, recovery), (Test, recovery)]
+    };
+    let choice = |(mode, target): (Mode, &String)| RunChoice {
+        mode,
+        target_cluster: target.clone(),
+    };
+    all.into_iter().map(choice).collect()
+}
+
+fn ids<'a, K: Resource<DynamicType = ()>>(
+    all: impl IntoIterator<Item = &'a ObjectRef>,
+) -> Vec<String> {
+    let all = all.into_iter();
+    all.map(|at| id::<K>(&at.namespace, &at.name)).collect()
+}
+
+/// A Job's template is left out: it may hold a credential.
+fn step(step: &Step) -> PlanStep {
+    let description = if let Some(probe) = &step.probe {
+        let host = probe.host.as_ref().or(probe.vm.as_ref());
+        let address = format!("{}:{}", host.map_or("", String::as_str), probe.port);
+        match probe.http {
+            Some(_) => format!("HTTP probe of {address}"),
+            None => format!("TCP probe of {address}"),
+        }
+    } else if let Some(job) = &step.job {
+        match &job.namespace {
+            Some(namespace) => format!("Job on the target, in {namespace}"),
+            None => "Job on the hub".into(),
+        }
+    } else if step.approval.is_some() {
+        "Approval".into()
+    } else if step.protection_group.is_some() {
+        "Protection group".into()
+    } else if step.disaster_instance.is_some() {
+        "Testudo instance".into()
+    } else if step.disaster_group.is_some() {
+        "Testudo group".into()
+    } else {
+        "Ramen".into()
+    };
+    let workloads = [
+        ids::<ProtectionGroup>(&step.protection_group),
+        ids::<DisasterInstance>(&step.disaster_instance),
+        ids::<DisasterGroup>(&step.disaster_group),
+        ids::<DRPlacementControl>(&step.dr_placement_controls),
+    ];
+    PlanStep {
+        name: step.name.clone(),
+        depends_on: step.depends_on.clone(),
+        description,
+        workloads: workloads.concat(),
+        modes: step.modes.clone(),
+    }
+}
