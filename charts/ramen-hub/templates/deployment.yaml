@@ -39,6 +39,11 @@ spec:
                   fieldPath: metadata.namespace
             - name: RAMEN_TRANSPORT
               value: {{ .Values.transport | quote }}
+            # For the sites' copies, from which `pgctl recover` installs the same image.
+            - name: IMAGE_REGISTRY
+              value: {{ .Values.image.registry | quote }}
+            - name: IMAGE_TAG
+              value: {{ .Values.image.tag | quote }}
             - name: RUST_LOG
               value: {{ .Values.logLevel | quote }}
             {{- with .Values.metrics.address }}

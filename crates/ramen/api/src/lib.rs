@@ -15,6 +15,7 @@ pub mod config;
 pub mod crds;
 pub mod drpc;
 pub mod global_group;
+pub mod hub_copy;
 pub mod kube_objects;
 pub mod meta;
 pub mod policy;

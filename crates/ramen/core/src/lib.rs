@@ -13,6 +13,7 @@ pub mod crds;
 pub mod drpc;
 pub mod fence;
 pub mod group;
+pub mod hub_copy;
 pub mod kinds;
 pub mod lateness;
 pub mod peer_classes;
@@ -20,6 +21,7 @@ pub mod policy;
 pub mod recipe;
 mod report;
 pub mod stored;
+pub mod superseded;
 pub mod vrg;
 mod write;
 

@@ -5,29 +5,33 @@ use std::time::Duration;
 
 use farshore_common::conditions::get;
 use farshore_common::meta::{self, annotation, label};
-use farshore_common::{Cause, CauseKind};
+use farshore_common::{Cause, CauseKind, Seen};
 use farshore_ramen_api::cluster::{DRClusterConfigSpec, Fence, MaintenanceModeSpec, Mode};
 use farshore_ramen_api::conditions::CIDRS_VALIDATED;
+use farshore_ramen_api::hub_copy::{RECOVERING, SUPERSEDED_BY};
 use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::cluster::{self, Observed, ObservedMode, decide};
 use farshore_ramen_core::cluster_config::{Config, detected, offered};
 use farshore_ramen_core::fence::State;
-use farshore_ramen_core::{cidrs, kinds};
+use farshore_ramen_core::{cidrs, hub_copy, kinds};
 use farshore_runtime::frame::{Frame, Own};
 use farshore_runtime::metrics::{self, Figures};
 use farshore_runtime::reconcile::Requeue;
 use kube::ResourceExt;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::transport::{ClusterLink, RemoteObject, decoded};
-use super::{Context, fence};
+use super::{Context, copy, fence};
 use crate::Result;
 
 /// Time between two looks: no watch tells of a store, or of a kubeconfig.
 const EVERY: Duration = Duration::from_secs(60);
 
 pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Requeue> {
+    if !annotation(&object.metadata, RECOVERING).is_empty() {
+        return Ok(Requeue::Change);
+    }
     let (frame, name) = (&cx.frame, object.name_any());
     let link = cx.to(&name);
     let mut policies = frame.own::<DRPolicy>("").list("").await?;
@@ -35,6 +39,10 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
     frame
         .add_finalizer(&mut object, finalizers::CLUSTER)
         .await?;
+    // Its deletion goes on: nothing is withdrawn from a cluster that has a newer hub.
+    if !policies.is_empty() && is_superseded(cx, &mut object, &policies).await? {
+        return Ok(Requeue::After(EVERY));
+    }
     // First, because it must be heard while the cluster and its store are gone.
     let (fence, mut failed) = Box::pin(fence::reconcile(cx, &mut object, &policies)).await?;
     let unfences = object.spec.cluster_fence == Some(Fence::Unfenced)
@@ -62,7 +70,15 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
         });
     }
     let (identity, remote) = (link.identity().await, RemoteObject::config(&name));
-    let config = decoded::<Config>(link.view(&remote).await.seen);
+    let shown = link.view(&remote).await;
+    if shown.seen.present().is_some()
+        && link.read_claim().await.is_ok()
+        && is_superseded(cx, &mut object, &policies).await?
+    {
+        return Ok(Requeue::After(EVERY));
+    }
+    let sent = link.sent(&remote, &shown).await;
+    let config = decoded::<Config>(shown.seen);
     if let (Some(config), Ok(id)) = (config.present(), &identity)
         && config.status.is_some()
         && cluster::is_same(&object, id).is_ok()
@@ -94,7 +110,8 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
     };
     let spec = decide(&o, frame.now()).config;
     if let Some(spec) = &spec {
-        failed = Box::pin(send(&link, &mut o, spec)).await.or(failed);
+        let marks = Box::pin(annotations(cx, &name, &o.policies, &sent)).await?;
+        failed = Box::pin(send(&link, &mut o, spec, marks)).await.or(failed);
     }
     frame
         .write_status(&mut object, &decide(&o, frame.now()).status)
@@ -117,11 +134,54 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
     failed.map_or(Ok(Requeue::After(EVERY)), |why| Err(why.into()))
 }
 
+/// Whether the cluster or a peer is known to have a newer hub, which is then reported.
+async fn is_superseded(
+    cx: &Context,
+    object: &mut DRCluster,
+    policies: &[DRPolicy],
+) -> Result<bool> {
+    let (frame, name) = (&cx.frame, object.name_any());
+    let peers = policies.iter().flat_map(|it| it.spec.dr_clusters.clone());
+    let sites = Vec::from_iter([name.clone()].into_iter().chain(peers));
+    let Some(newer) = cx.state.claims.newer_hub(frame, &sites).await? else {
+        return Ok(false);
+    };
+    if newer.cluster == name {
+        fence::annotate(frame, object, SUPERSEDED_BY, &newer.claimed.to_string()).await?;
+    }
+    let status = newer.cluster_status(object, frame.now());
+    frame.write_status(object, &status).await?;
+    Ok(true)
+}
+
+/// The annotations of the DRClusterConfig, with the copy of the hub. A failover does not wait for a new one.
+async fn annotations(
+    cx: &Context,
+    cluster: &str,
+    policies: &[DRPolicy],
+    sent: &Seen<Value>,
+) -> Result<Value> {
+    let copy = copy::read(cx, cluster, policies).await;
+    let copy = copy.unwrap_or_else(|error| {
+        tracing::warn!(cluster, %error, "cannot update the hub's copy");
+        None
+    });
+    match sent {
+        // Sending none would remove the last one.
+        Seen::Unknown(why) if copy.is_none() => Err(why.clone().into()),
+        _ => {
+            let sent = sent.present().unwrap_or(&Value::Null);
+            Ok(hub_copy::annotations(copy, sent, cx.frame.now()))
+        }
+    }
+}
+
 /// Sends the DRClusterConfig and the MaintenanceModes, notes what is refused, and returns the last error.
 async fn send(
     link: &ClusterLink<'_>,
     o: &mut Observed,
     spec: &DRClusterConfigSpec,
+    annotations: Value,
 ) -> Option<Cause> {
     let config = RemoteObject::config(meta::name(&o.cluster.metadata));
     let modes = o.modes.iter_mut().map(|mode| {
@@ -132,18 +192,22 @@ async fn send(
         };
         (
             RemoteObject::mode(&spec.target_id),
-            json!(spec),
+            json!({"spec": spec}),
             &mut mode.refusal,
         )
     });
+    let mut manifest = json!({"spec": spec});
+    if annotations != json!({}) {
+        manifest["metadata"]["annotations"] = annotations;
+    }
     let all = Vec::from_iter(
-        [(config, json!(spec), &mut o.refusal)]
+        [(config, manifest, &mut o.refusal)]
             .into_iter()
             .chain(modes),
     );
     let mut failed = None;
-    for (object, spec, refusal) in all {
-        if let Err(error) = link.send(&object, json!({"spec": spec})).await {
+    for (object, manifest, refusal) in all {
+        if let Err(error) = link.send(&object, manifest).await {
             if matches!(error.0.kind, CauseKind::Forbidden | CauseKind::Other) {
                 *refusal = Some(error.0.clone());
             }

@@ -6,6 +6,7 @@ use farshore_common::meta::{self, path};
 use farshore_common::{CauseKind, Note};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::added::DrpcAdded;
+use farshore_ramen_api::hub_copy::RECOVERING;
 use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_core::drpc::{
     Observed, Step, decide, is_namespace, lacks_permission_to_label, unobserved,
@@ -19,12 +20,17 @@ use crate::{Result, crds, shared};
 
 /// Pause after a step failed. It does not grow: somebody is waiting for this application.
 const RETRY: Duration = Duration::from_secs(3);
+/// Time between two looks at a DRPC that a newer hub has taken over.
+const SUPERSEDED: Duration = Duration::from_mins(10);
 
 pub(super) async fn reconcile(
     cx: &Context,
     drpc: DRPlacementControl,
     added: DrpcAdded,
 ) -> Result<Requeue> {
+    if !meta::annotation(&drpc.metadata, RECOVERING).is_empty() {
+        return Ok(Requeue::Change);
+    }
     let own = path(&drpc.metadata);
     let done = Box::pin(once(cx, drpc, added)).await;
     match done {
@@ -50,6 +56,13 @@ async fn once(cx: &Context, mut drpc: DRPlacementControl, added: DrpcAdded) -> R
             return Err(error);
         }
     };
+    let sites = o.policy.as_ref().map_or(&[][..], |it| &it.spec.dr_clusters);
+    // One site is enough: the placement and the other site's VRG belong to the same application.
+    if let Some(newer) = cx.state.claims.newer_hub(frame, sites).await? {
+        let status = newer.drpc_status(&o.drpc, frame.now());
+        crds::write_status(frame, &mut o.drpc, &status, &added, &added).await?;
+        return Ok(SUPERSEDED);
+    }
     let decision = decide(&o, frame.now());
     let written = crds::write_status(
         frame,

@@ -1,6 +1,7 @@
 //! Process `ramen-hub`. It reaches the workload clusters through a `transport`.
 
 mod cluster;
+mod copy;
 mod drpc;
 mod fence;
 mod group;
@@ -21,7 +22,7 @@ use farshore_runtime::metrics::Metrics;
 use farshore_runtime::reconcile::Requeue;
 use farshore_runtime::{Process, ProcessError, beside, leader};
 use futures::future::BoxFuture;
-use transport::Transport;
+use transport::{Claims, Transport};
 
 use crate::Result;
 use crate::crds::{self, Crds};
@@ -44,6 +45,7 @@ struct Context {
 
 /// What outlasts a reconcile. Nothing in it is lost with the process.
 struct SharedState {
+    claims: Claims,
     peers: GroupMembers<DRPlacementControl, Peer>,
     buckets: Buckets,
     crds: Crds,
@@ -79,7 +81,7 @@ impl Context {
 
     /// The way to a cluster.
     fn to<'a>(&'a self, cluster: &'a str) -> transport::ClusterLink<'a> {
-        self.transport.to(&self.frame, cluster)
+        self.transport.to(&self.frame, &self.state.claims, cluster)
     }
 }
 
@@ -98,6 +100,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             transport,
             state: Arc::new(SharedState {
                 peers,
+                claims: Claims::default(),
                 buckets: Buckets::default(),
                 crds: Crds::default(),
             }),

@@ -96,7 +96,13 @@ pub(super) async fn drpc(
 async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Result<Site> {
     let (link, drpc) = (cx.to(cluster), &o.drpc.metadata);
     let object = RemoteObject::vrg(drpc, namespace);
-    let shown = link.view(&object).await;
+    let mut shown = link.view(&object).await;
+    // A cluster that may have a newer hub is not acted on.
+    if shown.seen.unknown().is_none()
+        && let Err(why) = Box::pin(link.read_claim()).await
+    {
+        shown.seen = Seen::Unknown(why);
+    }
     let sent = decoded(link.sent(&object, &shown).await);
     let mut delivery = link.delivery(&object).await;
     // The VRG's own error would only say that its namespace is missing.

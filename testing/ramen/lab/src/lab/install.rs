@@ -12,9 +12,10 @@ use farshore_lab::topology::CLUSTERS;
 use farshore_lab::wait::eventually;
 use farshore_velero_sim::S3;
 use serde_json::{Value, json};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{Kubelets, Options, Ramen, programs_with};
+use super::{Kubelets, Options, Ramen, hub, programs_with};
 use crate::knobs::Setting;
 use crate::simulators::Site;
 use crate::{Array, BUCKET, NAMESPACE, Oracle, SITES, Transport, classes, crds};
@@ -69,6 +70,7 @@ impl Ramen {
             shutdown: lab.shutdown.clone(),
         };
         let (mut stores, mut profiles) = (BTreeMap::new(), Vec::new());
+        let hub = watch::Sender::new("hub");
         let mut endpoints = BTreeMap::new();
         for name in SITES {
             let names = if options.metro {
@@ -82,7 +84,8 @@ impl Ramen {
                     .flat_map(|class| classes::manifests(name, class)),
             );
             lab.apply_each(name, &manifests).await?;
-            site(lab, name).start_storage_and_gitops();
+            site(lab, name).start_storage();
+            hub::start_gitops(lab, site(lab, name), hub.subscribe());
             let (store, profile) = store(lab, name).await?;
             endpoints.insert(text(&profile["s3CompatibleEndpoint"]).into(), store.clone());
             stores.insert(name, store);
@@ -105,6 +108,7 @@ impl Ramen {
             options,
             array,
             oracle,
+            hub,
             stores,
             setting,
             endpoints,
@@ -114,6 +118,7 @@ impl Ramen {
         for site in SITES.iter().filter(|_| ramen.options.velero) {
             ramen.install_velero(lab, site).await?;
         }
+        hub::follow_placements(lab, &ramen);
         lab.add_plugin(ramen.clone());
         Ok(ramen)
     }
@@ -126,7 +131,11 @@ async fn kinds(lab: &Lab, options: &Options) -> Result<()> {
                 crds::hub(options.transport),
                 json!(farshore_ramen_api::crds::hub()),
             ),
-            _ => (crds::site(), json!(farshore_ramen_api::crds::cluster())),
+            // A site can become the hub.
+            _ => (
+                [crds::site(), crds::hub(Transport::Direct)].concat(),
+                json!(farshore_ramen_api::crds::cluster()),
+            ),
         };
         let peers = peers.into_iter().map(farshore_lab::upstream::or_own);
         let mut all = peers.collect::<Result<Vec<_>>>()?;

@@ -1,5 +1,6 @@
 //! Ramen's part of a running lab.
 
+mod hub;
 mod install;
 mod kubelet;
 mod velero;
@@ -13,6 +14,7 @@ use farshore_lab::recording::Recording;
 use farshore_ramen_api::meta::{CLUSTER_IMAGE, HUB_IMAGE};
 use farshore_velero_sim::{S3, Velero};
 use kubelet::Kubelets;
+use tokio::sync::watch;
 
 use crate::knobs::Setting;
 use crate::{Array, Knobs, Oracle, SITES, Transport, Vendor};
@@ -67,6 +69,8 @@ pub struct Ramen {
     pub array: Array,
     /// Checks the invariants.
     pub oracle: Arc<Oracle>,
+    /// The cluster that has the hub.
+    pub(crate) hub: watch::Sender<&'static str>,
     stores: BTreeMap<&'static str, S3>,
     setting: Arc<Setting>,
     /// The URL of each store.

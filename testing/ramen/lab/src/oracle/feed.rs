@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 use super::{Oracle, WORK};
 use crate::{DRPC, PV, PVC, VGR, VR, VRG};
 
-const HUB: &[&str] = &[DRPC, "PlacementDecision", "PlacementRule"];
+pub(super) const HUB: &[&str] = &[DRPC, "PlacementDecision", "PlacementRule"];
 const SITE: &[&str] = &[
     VRG,
     VGR,
@@ -45,6 +45,8 @@ pub(super) fn start(lab: &Lab, oracle: &Arc<Oracle>) {
                 if let Some(kind) = kinds
                     .iter()
                     .chain(EMBEDDED)
+                    // A site can become the hub.
+                    .chain(HUB)
                     .find(|kind| commit.object["kind"] == **kind)
                 {
                     oracle.see(name, kind, commit.object, commit.deleted);

@@ -39,6 +39,8 @@ struct State {
     histories: BTreeMap<String, History>,
     /// Whether changes come in their true order across clusters. Watches of real servers keep it within one only.
     ordered: bool,
+    /// The cluster that has the hub. Its DRPCs and placements are kept under the name `hub`.
+    hub: &'static str,
     clusters: BTreeMap<&'static str, Seen>,
     /// Each DRPC, by the namespace and name of its VRGs.
     controls: BTreeMap<(String, String), Control>,
@@ -86,6 +88,7 @@ impl Oracle {
             foreign_keys: BTreeSet::new(),
             histories: BTreeMap::new(),
             ordered: lab.cluster("hub").server.embedded().is_some(),
+            hub: "hub",
             clusters: CLUSTERS.map(|name| (name, Seen::default())).into(),
             controls: BTreeMap::new(),
             placements: BTreeMap::new(),
@@ -161,14 +164,28 @@ impl Oracle {
             .collect()
     }
 
+    pub(crate) fn move_hub(&self, cluster: &'static str) {
+        self.state().move_hub(cluster);
+    }
+
     pub(crate) fn see(
         &self,
-        cluster: &'static str,
+        mut cluster: &'static str,
         kind: &'static str,
         object: &Value,
         gone: bool,
     ) {
         let state = &mut *self.state();
+        if feed::HUB.contains(&kind) {
+            // Earlier than the watch that makes GitOps follow.
+            if state.hub == "hub" {
+                state.move_hub(cluster);
+            }
+            if cluster != state.hub {
+                return;
+            }
+            cluster = "hub";
+        }
         let key = key(kind, namespace_of(object), name_of(object));
         let after = if gone { Value::Null } else { slim(object) };
         let before = state
@@ -207,6 +224,12 @@ impl Oracle {
 }
 
 impl State {
+    fn move_hub(&mut self, cluster: &'static str) {
+        if std::mem::replace(&mut self.hub, cluster) != cluster {
+            self.clusters.insert("hub", Seen::default());
+        }
+    }
+
     /// An application finds its own volume, with all that it wrote after a Relocate and all that was replicated after a Failover.
     fn check_starts(&mut self) {
         for start in self.array.starts(self.starts) {

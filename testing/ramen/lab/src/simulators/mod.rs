@@ -56,11 +56,15 @@ pub(super) struct Site {
 
 impl Site {
     /// Starts what east and west have with either transport.
-    pub fn start_storage_and_gitops(&self) {
+    pub fn start_storage(&self) {
         binder::start(self);
         attacher::start(self);
         vendor::start(self);
         fence::start(self);
+    }
+
+    /// Starts GitOps on east or west.
+    pub fn start_gitops(&self) {
         gitops::start(self);
     }
 

@@ -14,7 +14,7 @@ impl User {
     /// An application's DRPC.
     pub async fn drpc(&self, app: &App) -> Result<Value> {
         Ok(self
-            .objects("hub", DRPC, &app.namespace)
+            .objects(self.hub(), DRPC, &app.namespace)
             .get(&app.name)
             .await?)
     }
@@ -73,12 +73,12 @@ impl User {
     pub async fn decisions(&self, app: &App) -> Result<Vec<Value>> {
         let mut all = match app.rule {
             true => vec![
-                self.objects("hub", "PlacementRule", &app.namespace)
+                self.objects(self.hub(), "PlacementRule", &app.namespace)
                     .get(&app.name)
                     .await?,
             ],
             false => {
-                self.objects("hub", "PlacementDecision", &app.namespace)
+                self.objects(self.hub(), "PlacementDecision", &app.namespace)
                     .list("")
                     .await?
             }
@@ -120,7 +120,7 @@ impl User {
 
     /// The state of the first objects of each kind with their conditions that are not true, and what the oracle has seen.
     pub async fn describe(&self) -> String {
-        let hub = ["DRCluster", "DRPolicy", DRPC].map(|kind| ("hub", kind));
+        let hub = ["DRCluster", "DRPolicy", DRPC].map(|kind| (self.hub(), kind));
         let site = |name| [VRG, VGR, VR, PVC, PV, "Pod"].map(|kind| (name, kind));
         let mut lines = String::new();
         for (cluster, kind) in hub.into_iter().chain(site("east")).chain(site("west")) {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use farshore_lab::lab::{Lab, LabOptions, documents, namespace};
 use farshore_lab::objects::{Objects, condition};
+use farshore_lab::topology::CLUSTERS;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -49,6 +50,19 @@ impl User {
         })
     }
 
+    /// The cluster that has the hub.
+    pub fn hub(&self) -> &'static str {
+        *self.ramen.hub.borrow()
+    }
+
+    /// From now on GitOps, the oracle and this user follow the hub on this cluster. That also happens by itself when a
+    /// placement appears on a site. Open Cluster Management's agents stay with the first hub.
+    pub fn move_hub(&self, cluster: &str) {
+        let known = CLUSTERS.into_iter().find(|known| *known == cluster);
+        let cluster = known.unwrap_or_else(|| panic!("the lab has no cluster {cluster}"));
+        self.ramen.move_hub(cluster);
+    }
+
     /// Waits until an object (`null` while it is absent) is as wanted, and returns it. The error describes the lab.
     pub fn until<'a>(
         &'a self,
@@ -87,13 +101,13 @@ impl User {
                 "spec": { "drClusters": super::SITES, "schedulingInterval": "0m" },
             }));
         }
-        self.apply_each("hub", &manifests).await?;
+        self.apply_each(self.hub(), &manifests).await?;
         for policy in manifests
             .iter()
             .filter(|manifest| manifest["kind"] == "DRPolicy")
         {
             self.until(
-                self.objects("hub", "DRPolicy", ""),
+                self.objects(self.hub(), "DRPolicy", ""),
                 farshore_lab::objects::name_of(policy),
                 |policy| {
                     let peers = |sort: &str| policy["status"][sort]["peerClasses"][0].is_object();
@@ -108,8 +122,8 @@ impl User {
 
     /// Creates an application's placement. Unless `scheduled`, it runs nowhere before its DRPC decides.
     pub async fn declare(&self, app: &App, scheduled: bool) -> Result<()> {
-        self.apply("hub", &namespace(&app.namespace)).await?;
-        self.apply("hub", &app.placement(scheduled)).await
+        self.apply(self.hub(), &namespace(&app.namespace)).await?;
+        self.apply(self.hub(), &app.placement(scheduled)).await
     }
 
     /// Lets GitOps deploy an application without protection, and waits until it runs.
@@ -127,7 +141,7 @@ impl User {
             self.runs(app, &app.cluster).await?;
         }
         for app in apps {
-            self.apply("hub", &app.drpc()).await?;
+            self.apply(self.hub(), &app.drpc()).await?;
         }
         self.settled(apps, "Deployed").await
     }
@@ -135,7 +149,7 @@ impl User {
     /// Merges fields into the spec of a DRPC.
     pub async fn change(&self, app: &App, spec: Value) -> Result<Value> {
         Ok(self
-            .objects("hub", DRPC, &app.namespace)
+            .objects(self.hub(), DRPC, &app.namespace)
             .patch(&app.name, json!({ "spec": spec }))
             .await?)
     }
@@ -181,7 +195,7 @@ impl User {
 
     /// Deletes an application's DRPC and does not wait. With `leave` it does not stay for the rest of its global group.
     pub async fn begin_disable(&self, app: &App, leave: bool) -> Result<()> {
-        let controls = self.objects("hub", DRPC, &app.namespace);
+        let controls = self.objects(self.hub(), DRPC, &app.namespace);
         if leave {
             let annotations = json!({ "ramendr.openshift.io/leave-global-group": "true" });
             controls
@@ -207,7 +221,7 @@ impl User {
 
     /// Sets how GitOps removes an application from a cluster.
     pub async fn set_removal(&self, app: &App, removal: Removal) -> Result<()> {
-        let placements = self.objects("hub", app.placement_kind(), &app.namespace);
+        let placements = self.objects(self.hub(), app.placement_kind(), &app.namespace);
         Ok(placements
             .patch(&app.name, removal.patch())
             .await
@@ -220,7 +234,11 @@ impl User {
         app: &'a App,
         wanted: impl Fn(&Value) -> bool + Send + Sync + 'a,
     ) -> BoxFuture<'a, Result<Value>> {
-        self.until(self.objects("hub", DRPC, &app.namespace), &app.name, wanted)
+        self.until(
+            self.objects(self.hub(), DRPC, &app.namespace),
+            &app.name,
+            wanted,
+        )
     }
 
     /// Waits until an application's VRG on a site is as wanted, and returns it.

@@ -63,6 +63,7 @@ impl ClusterLink<'_> {
         if self.transport == Transport::Direct {
             return self.send(&object, fence.clone()).await.map(drop);
         }
+        self.may_write().await?;
         let (works, own) = (self.fence_works(), self.fence_work_name(fenced, fence)?);
         let spec = json!({"workload": {"manifests": [object.address(fence.clone())]}});
         let Some(work) = works.get(&own).await? else {
@@ -90,6 +91,7 @@ impl ClusterLink<'_> {
         self.forget(&object).await?;
         match self.transport {
             Transport::Ocm => {
+                self.may_write().await?;
                 let own = self.fence_work_name(fenced, fence)?;
                 self.fence_works().delete(&own).await
             }

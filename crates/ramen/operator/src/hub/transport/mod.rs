@@ -1,6 +1,7 @@
 //! How the hub reaches a workload cluster: through Open Cluster Management's agents, or by a kubeconfig. Nothing outside
 //! this folder can tell which.
 
+mod claim;
 mod classes;
 mod direct;
 mod fence;
@@ -8,6 +9,7 @@ mod ocm;
 
 use std::collections::BTreeSet;
 
+pub(super) use claim::Claims;
 pub(super) use direct::kubeconfig;
 use farshore_common::meta;
 use farshore_common::{Cause, Seen};
@@ -41,10 +43,11 @@ impl Transport {
         }
     }
 
-    pub fn to<'a>(self, frame: &'a Frame, cluster: &'a str) -> ClusterLink<'a> {
+    pub fn to<'a>(self, frame: &'a Frame, claims: &'a Claims, cluster: &'a str) -> ClusterLink<'a> {
         ClusterLink {
             transport: self,
             frame,
+            claims,
             cluster,
         }
     }
@@ -127,6 +130,7 @@ pub(super) struct View {
 pub(super) struct ClusterLink<'a> {
     transport: Transport,
     frame: &'a Frame,
+    claims: &'a Claims,
     cluster: &'a str,
 }
 
@@ -189,6 +193,7 @@ impl ClusterLink<'_> {
 
     /// Has the object made or changed. Labels and annotations of others stay.
     pub async fn send(&self, object: &RemoteObject, manifest: Value) -> Result<()> {
+        self.may_write().await?;
         match self.transport {
             Transport::Ocm => Box::pin(ocm::send(self, object, object.address(manifest))).await,
             Transport::Direct => {
@@ -199,6 +204,7 @@ impl ClusterLink<'_> {
 
     /// Has it deleted.
     pub async fn withdraw(&self, object: &RemoteObject) -> Result<()> {
+        self.may_write().await?;
         match self.transport {
             Transport::Ocm => ocm::withdraw(self, object).await,
             Transport::Direct => {
@@ -228,6 +234,10 @@ impl ClusterLink<'_> {
 
     /// Withdraws and forgets the objects of a cluster-scoped kind that the hub has sent or viewed, but for these.
     pub async fn retain(&self, kind: Kind, names: &BTreeSet<String>) -> Result<()> {
+        // Of the other kinds only views are removed.
+        if kind == kinds::MAINTENANCE_MODE {
+            self.may_write().await?;
+        }
         match self.transport {
             Transport::Ocm => Box::pin(ocm::retain(self, kind, names)).await,
             Transport::Direct => Box::pin(direct::retain(self, kind, names)).await,

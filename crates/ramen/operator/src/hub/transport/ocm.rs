@@ -87,6 +87,17 @@ async fn find_view(link: &ClusterLink<'_>, object: &RemoteObject) -> Result<Opti
     }
 }
 
+/// The last result of an object's view, of any age. Null without one; no view is created.
+pub(super) async fn last_shown(link: &ClusterLink<'_>, object: &RemoteObject) -> Result<Value> {
+    let frame = link.frame.unwatched();
+    let link = ClusterLink {
+        frame: &frame,
+        ..*link
+    };
+    let mut view = find_view(&link, object).await?.unwrap_or_default();
+    Ok(view["status"]["result"].take())
+}
+
 /// Seconds between two reads by the view agent, whose default is 30. It sends at most 50 requests a second, so only what
 /// an action waits for is read often.
 pub(super) fn interval(kind: Kind) -> u32 {
