@@ -1,5 +1,7 @@
 //! The connection to one cluster, and its errors with their exit codes.
 
+pub mod host;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -52,7 +54,7 @@ impl Access {
         };
         Ok(Cluster {
             name: name.into(),
-            client: farshore_runtime::client(config.clone(), "farshore-cli")
+            client: host::client(&config, "farshore-cli")
                 .map(retry_throttled)
                 .map_err(|why| Exit::Usage.because(format!("{name}: {why}")))?,
             config,
@@ -61,7 +63,8 @@ impl Access {
 
     /// The kubeconfig, with all its contexts.
     pub fn file(&self) -> Result<Kubeconfig, ConnectError> {
-        local::read(&local::files(self.kubeconfig.as_deref()))
+        let own = || local::read(&local::files(self.kubeconfig.as_deref()));
+        host::kubeconfig().map_or_else(own, Ok)
     }
 }
 

@@ -2,10 +2,9 @@
 
 use farshore_chart::record::Record;
 use farshore_chart::{Chart, Release};
-use farshore_runtime::Clock;
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, host};
 use crate::rest;
 
 /// Applies the chart's objects, and then Helm's record of them. It can be repeated after an interruption.
@@ -17,7 +16,7 @@ pub async fn chart(
 ) -> anyhow::Result<()> {
     let chart = Chart::embedded(chart)?;
     let manifests = chart.render(release, values)?;
-    let now = Clock::system().now().to_string();
+    let now = host::clock().now().to_string();
     let record = Record::first(&chart, release, values, &manifests, &now).secret();
     namespace(cluster, &release.namespace).await?;
     for manifest in manifests.iter().chain([&record]) {

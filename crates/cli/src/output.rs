@@ -7,10 +7,14 @@ use console::{Term, measure_text_width};
 use farshore_common::text::lines;
 use serde::Serialize;
 
+use crate::cluster::host;
 use crate::exit::Exit;
 
 /// Prints a result. A reader that has gone is no error: the exit code still tells the outcome.
 pub fn print(text: &str) -> anyhow::Result<()> {
+    if host::print(&lines(text)) {
+        return Ok(());
+    }
     match writeln!(std::io::stdout(), "{}", lines(text)) {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
             anyhow::bail!("cannot write the output: {error}")
@@ -21,6 +25,9 @@ pub fn print(text: &str) -> anyhow::Result<()> {
 
 /// Prints a warning, a question or progress.
 pub fn note(text: &str) {
+    if host::print(&lines(text)) {
+        return;
+    }
     // There is nowhere left to report that this failed.
     let _ = writeln!(std::io::stderr(), "{}", fitted(text, &Term::stderr()));
 }

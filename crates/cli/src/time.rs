@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use farshore_runtime::Clock;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 
+use crate::cluster::host;
 use crate::exit::Exit;
 
 /// Reads `90s`, `1h30m`, `365d` or `0`.
@@ -41,7 +41,7 @@ pub fn short(seconds: u64) -> String {
 
 /// Seconds since a moment; 0 for one that is yet to come.
 pub fn since(moment: Timestamp) -> u64 {
-    Clock::system()
+    host::clock()
         .now()
         .duration_since(moment)
         .as_secs()

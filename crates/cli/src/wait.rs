@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use console::{Term, measure_text_width};
 use farshore_common::{text, words};
-use farshore_runtime::Clock;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, host};
 use crate::exit::{Exit, advise, is_certificate};
 use crate::{output, time};
 
@@ -175,7 +174,7 @@ pub async fn until<T>(
     };
     tokio::select! {
         biased;
-        Ok(()) = tokio::signal::ctrl_c() => Err(Exit::Interrupted.because(format!("interrupted. {next}"))),
+        Ok(()) = tokio::signal::ctrl_c(), if !host::is_present() => Err(Exit::Interrupted.because(format!("interrupted. {next}"))),
         end = follow => end,
     }
 }
@@ -187,7 +186,7 @@ fn log(before: &[Line], lines: &[Line]) {
         .map(Line::to_string)
         .filter(|line| !before.contains(line))
     {
-        output::note(&format!("{} {line}", words::moment(Clock::system().now())));
+        output::note(&format!("{} {line}", words::moment(host::clock().now())));
     }
 }
 
@@ -201,7 +200,7 @@ impl Screen {
     /// `None` where the cursor cannot be moved.
     pub fn on(term: Term) -> Option<Self> {
         let dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
-        (term.is_term() && !dumb).then(|| Self {
+        (term.is_term() && !dumb && !host::is_present()).then(|| Self {
             term,
             shown: Vec::new(),
         })

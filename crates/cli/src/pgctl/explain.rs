@@ -1,20 +1,20 @@
 //! `pgctl explain`.
 
-use farshore_runtime::{Clock, Connector};
 use farshore_site_recovery_core::explain::{Explanation, explain};
 use serde_json::json;
 
 use super::object::Object;
 use super::session::Session;
+use crate::cluster::host;
 use crate::zone_state;
 
 pub async fn run(session: &Session<'_>, object: &Object) -> anyhow::Result<()> {
     let Session { hub, namespace, .. } = session;
     let objects = zone_state::read(
         &hub.cluster.client,
-        Connector::network(),
+        host::connector(),
         namespace,
-        Clock::system().now(),
+        host::clock().now(),
     )
     .await?;
     let mut found = explain(&objects, object.kind, &object.name);

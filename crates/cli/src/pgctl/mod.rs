@@ -32,6 +32,7 @@ use self::object::Object;
 use self::options::{GlobalOptions, WaitOptions, program};
 use self::session::{Hub, Session};
 
+pub use crate::cluster::host::Host;
 use crate::{command_line, exit, output};
 
 #[derive(Parser)]
@@ -212,8 +213,9 @@ pub async fn main() -> ExitCode {
 }
 
 /// Runs a command line inside another program, such as a demo. The first argument is the program's name.
-pub async fn call(arguments: &[&str]) -> anyhow::Result<()> {
-    run(Cli::try_parse_from(arguments)?).await
+pub async fn call(host: Host, arguments: &[&str]) -> anyhow::Result<()> {
+    let cli = Cli::try_parse_from(arguments)?;
+    host.run(Box::pin(run(cli))).await
 }
 
 async fn run(

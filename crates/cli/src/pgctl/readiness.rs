@@ -4,11 +4,11 @@ use farshore_common::{conditions, meta, words};
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{Check, CheckResult, condition, reason};
 use farshore_plan_core::checks;
-use farshore_runtime::Clock;
 use serde::Serialize;
 
 use super::plans;
 use super::session::Hub;
+use crate::cluster::host;
 use crate::exit::Exit;
 use crate::output::Format;
 use crate::table::table;
@@ -61,7 +61,7 @@ fn of_plan(plan: RecoveryPlan) -> Entry {
 impl Readiness {
     pub async fn run(self, hub: &Hub) -> anyhow::Result<()> {
         let plans = plans::list_if_served(hub).await?.unwrap_or_default();
-        let (namespace, now) = (hub.namespace().unwrap_or_default(), Clock::system().now());
+        let (namespace, now) = (hub.namespace().unwrap_or_default(), host::clock().now());
         let workloads =
             plans::decide(hub, |facts| checks::of_workloads(namespace, facts, now)).await;
         let workloads = workloads.into_iter().map(|(key, checks)| Entry {

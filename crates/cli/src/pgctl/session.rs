@@ -6,7 +6,6 @@ use std::time::Duration;
 use farshore_api::meta::ZONE_NAMESPACE_PREFIX;
 use farshore_api::{ProtectionZone, names};
 use farshore_common::{Cause, CauseKind, conditions, words};
-use farshore_runtime::Connector;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -17,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::config;
 use super::options::{GlobalOptions, WaitOptions, program};
-use crate::cluster::{Access, Cluster};
+use crate::cluster::{Access, Cluster, host};
 use crate::exit::Exit;
 use crate::output::{self, Confirmation, Format};
 use crate::table::{cell, table};
@@ -288,7 +287,7 @@ impl<'a> Session<'a> {
         let spec = spec.ok_or("it is not in the zone")?;
         zone_state::connect(
             &self.hub.cluster.client,
-            &Connector::network(),
+            &host::connector(),
             &self.zone,
             spec,
         )

@@ -14,7 +14,6 @@ use farshore_api::protection_request::ProtectionPhase;
 use farshore_api::replication_group_status::{ReplicationGroupStatusStatus, RpoStatus};
 use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus};
 use farshore_common::{conditions, lease, words};
-use farshore_runtime::Clock;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde::Serialize;
@@ -22,6 +21,7 @@ use serde::Serialize;
 use super::options::WaitOptions;
 use super::session::{Session, met, unmet};
 use super::{group, protect, zone};
+use crate::cluster::host;
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::output::{self, Format};
@@ -332,7 +332,7 @@ impl Status {
                     }
                     Err(error) => return Err(error),
                 };
-            let now = words::moment(Clock::system().now());
+            let now = words::moment(host::clock().now());
             match &mut screen {
                 Some(screen) => screen.draw(&format!("{now}\n{text}")),
                 None if text == shown => {}
@@ -366,7 +366,7 @@ impl Status {
                 problems.push("This status may be stale: you lack the permission to read the zone manager's Lease.".into());
                 None
             }
-            lease => lease?.and_then(|lease| lease::expired(&lease, Clock::system().now())),
+            lease => lease?.and_then(|lease| lease::expired(&lease, host::clock().now())),
         };
         problems.extend(silent.map(|since| {
             format!("The zone manager has been down since {}. Failover is unavailable and this status is stale. Run: kubectl -n {} get pods", words::moment(since), session.namespace)

@@ -5,7 +5,7 @@ use farshore_runtime::kubeconfig::Stored;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, host};
 
 /// Namespace of the ServiceAccount in `charts/zone-access.yaml`.
 pub const NAMESPACE: &str = "site-recovery-access";
@@ -45,7 +45,7 @@ pub fn endpoint_of(cluster: &Cluster) -> Value {
 fn open(cluster: &str, config: kube::Config) -> anyhow::Result<Cluster> {
     Ok(Cluster {
         name: format!("cluster {cluster}"),
-        client: farshore_runtime::client(config.clone(), "tsrctl")?,
+        client: host::client(&config, "tsrctl")?,
         config,
     })
 }

@@ -1,6 +1,7 @@
 //! One lab with several engines, a protected workload for each of them, and recovery plans.
 
 mod lab;
+pub mod pgctl;
 pub mod plans;
 pub mod workloads;
 

@@ -8,12 +8,12 @@ use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Action, Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::{checks, preview};
-use farshore_runtime::Clock;
 use serde_json::{Value, json};
 
 use super::options::WaitOptions;
 use super::plans;
 use super::session::{Hub, age};
+use crate::cluster::host;
 use crate::exit::Exit;
 use crate::output::{self, Confirmation};
 use crate::rest;
@@ -140,7 +140,7 @@ impl Start {
             Kind::Failback => Mode::Failback,
             Kind::Test => Mode::Test,
         };
-        let (to, now) = (self.to.as_deref(), Clock::system().now());
+        let (to, now) = (self.to.as_deref(), host::clock().now());
         let preview =
             plans::decide(hub, |facts| preview::preview(&plan, mode, to, facts, now)).await;
         let preview = preview.map_err(|why| Exit::Refused.because(why))?;

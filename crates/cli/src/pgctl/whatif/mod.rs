@@ -13,13 +13,13 @@ mod site_recovery;
 mod testudo;
 
 use farshore_common::words;
-use farshore_runtime::Clock;
 
 use self::loss::Lost;
 use self::outcome::Verdict;
 use self::report::Report;
 use super::options::GlobalOptions;
 use super::session::Hub;
+use crate::cluster::host;
 use crate::exit::Exit;
 
 #[derive(clap::Args)]
@@ -36,7 +36,7 @@ impl WhatIf {
         }
         let losses = loss::parse(&self.lose).map_err(|why| Exit::Usage.because(why))?;
         let hub = Hub::connect(globals).await?;
-        let now = Clock::system().now();
+        let now = host::clock().now();
         let seen = read::all(&hub.cluster, now).await?;
         let lost = Lost::of(&losses, &seen.places()).map_err(|why| Exit::Usage.because(why))?;
 
