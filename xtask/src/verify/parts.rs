@@ -39,14 +39,14 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part {
         name: "crash-points",
-        about: "the simulation of each engine, with a fault at every write and in every state",
+        about: "the simulation of each engine and of the worst night, with a fault at every write and in every state",
         tools: &[],
         peer: None,
         run: crash_points,
     },
     Part {
         name: "seeds",
-        about: "1,500 seeds of Site Recovery and 150 each of Testudo and Ramen, each run twice",
+        about: "1,500 seeds of Site Recovery, 150 each of Testudo and Ramen, and 64 of the worst night, each run twice",
         tools: &[],
         peer: None,
         run: seeds,
@@ -192,6 +192,7 @@ fn crash_points(shell: &mut Shell) -> Result<()> {
             "--every-moment --once",
             "--story testudo --every-moment --once",
             "--story ramen --every-moment --once",
+            "--story worst-night --every-moment --once",
         ],
     )
 }
@@ -203,6 +204,7 @@ fn seeds(shell: &mut Shell) -> Result<()> {
             "--seeds 0..1500",
             "--story testudo --seeds 0..150",
             "--story ramen --seeds 0..150",
+            "--story worst-night --seeds 0..64",
         ],
     )
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use clap::Parser;
 use farshore_lab::rng::Rng;
+use farshore_plan_sim::WorstNight;
 use farshore_ramen_sim::Ramen;
 use farshore_simulation::outcome::{Outcome, Violation};
 use farshore_simulation::runner::{self, Runner};
@@ -29,7 +30,7 @@ const TRIES: usize = 60;
     about = "Simulate disasters in virtual time and check the safety invariants. One seed gives one run"
 )]
 struct Cli {
-    /// The engine to simulate.
+    /// The engine to simulate, or the loss of the hub together with a site.
     #[arg(long, value_enum, default_value_t = Story::SiteRecovery)]
     story: Story,
     /// Seeds to run, as `A..B` (B is excluded). Default: 0..100. With --every-moment, the numbers of the crash points.
@@ -76,6 +77,7 @@ enum Story {
     SiteRecovery,
     Testudo,
     Ramen,
+    WorstNight,
 }
 
 fn seeds(text: &str) -> Result<Range<u64>, String> {
@@ -105,6 +107,7 @@ fn main() -> ExitCode {
         Story::SiteRecovery => run::<SiteRecovery>(&cli, SiteRecovery::generate),
         Story::Testudo => run::<Testudo>(&cli, Testudo::generate),
         Story::Ramen => run::<Ramen>(&cli, Ramen::generate),
+        Story::WorstNight => run::<WorstNight>(&cli, WorstNight::generate),
     };
     match passed {
         Ok(true) => ExitCode::SUCCESS,

@@ -24,6 +24,8 @@ pub struct Oracle {
 
 #[derive(Default)]
 struct Memory {
+    /// The hub whose statuses count, if it is no longer the cluster `hub`.
+    hub: Option<&'static str>,
     /// What each Velero Backup holds, by namespace and claim.
     backups: BTreeMap<String, BTreeMap<(String, String), Contents>>,
     /// The DataSync of each instance.
@@ -101,13 +103,18 @@ impl Oracle {
         self.memory().violations.insert(how);
     }
 
+    pub(crate) fn move_hub(&self, cluster: &'static str) {
+        self.memory().hub = Some(cluster);
+    }
+
     /// An object was written on a cluster.
     pub(crate) fn see(&self, cluster: &str, kind: &str, object: &Value) {
+        let is_hub = cluster == self.memory().hub.unwrap_or("hub");
         match (kind, text(&object["status"]["phase"])) {
             ("PodVolumeBackup", "Completed") => self.backed_up(object),
             ("PodVolumeRestore", "InProgress") => self.restoring(cluster, object),
-            ("DataSync", _) => self.data_sync(object),
-            ("DisasterInstance", _) => self.instance(object),
+            ("DataSync", _) if is_hub => self.data_sync(object),
+            ("DisasterInstance", _) if is_hub => self.instance(object),
             _ => {}
         }
     }

@@ -130,6 +130,12 @@ impl Testudo {
         testudo.oracle.catch_up(lab)?;
         Ok(testudo)
     }
+
+    /// From now on the oracle checks the statuses of a hub on this cluster, and no longer those of the old one.
+    pub fn move_hub(&self, lab: &Lab, cluster: &'static str) {
+        self.oracle.move_hub(cluster);
+        observe(lab, &self.oracle, cluster, ["DataSync", "DisasterInstance"]);
+    }
 }
 
 async fn install_crds(sim: &Sim) -> Result<()> {

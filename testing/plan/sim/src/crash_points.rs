@@ -1,0 +1,51 @@
+//! The crash points of the story: `pgctl recover` is interrupted, and the plan operator dies, after each of their writes.
+
+use farshore_plan_api::{IMAGE, OPERATOR};
+use farshore_plan_lab::pgctl::PGCTL;
+use farshore_simulation::trace::{split, writer};
+
+use crate::PHASE;
+use crate::network::Connection::{EastPower, HubPower};
+use crate::schedule::{Event, EventKind, Phase, Schedule};
+
+/// The story without further events.
+pub fn flows() -> Vec<(String, Schedule)> {
+    let flow = |lost| Schedule {
+        enumerated: true,
+        lost,
+        retires_first: true,
+        ..Schedule::default()
+    };
+    vec![
+        ("a loss of power".into(), flow(vec![HubPower, EastPower])),
+        ("a partition".into(), flow(Vec::new())),
+    ]
+}
+
+/// The flow again, once for each crash point in its log.
+pub fn crash_points(flow: &Schedule, log: &[String]) -> Vec<Schedule> {
+    let mut points = Vec::new();
+    let mut add = |during: Phase, process: &str, what: fn(u32) -> EventKind| {
+        let begin = format!("*** {PHASE}{during:?}");
+        let lines = log.iter().filter_map(|line| Some(split(line)?.1));
+        let lines = lines.skip_while(|line| *line != begin).skip(1);
+        let lines = lines.take_while(|line| !line.starts_with(&format!("*** {PHASE}")));
+        let writes = lines.filter_map(writer);
+        let writes = writes.filter(|(who, on)| who == process && on == "west");
+        for (n, _) in (1..).zip(writes) {
+            let mut one = flow.clone();
+            one.events.push(Event {
+                during,
+                after_ms: 0,
+                what: what(n),
+            });
+            points.push(one);
+        }
+    };
+    let kill = |n| EventKind::KillAtWrite(IMAGE.into(), n);
+    add(Phase::Recover, PGCTL, EventKind::Interrupt);
+    add(Phase::Rejoin, PGCTL, EventKind::Interrupt);
+    add(Phase::Failover, OPERATOR, kill);
+    add(Phase::Failback, OPERATOR, kill);
+    points
+}
