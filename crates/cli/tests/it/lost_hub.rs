@@ -159,3 +159,76 @@ fn testudos_hub_and_east_are_lost_and_west_alone_starts_the_application() {
     assert_eq!([replicas("east"), replicas("west")], ["0", "2"]);
     assert!(terminal.close());
 }
+
+/// A lab whose two applications are protected, and whose west has a copy of that.
+fn protected_ramen(transport: &str) -> Terminal {
+    let terminal = Terminal::open_with(&["--ramen", "--transport", transport]);
+    Reader::of(&terminal, &["docs/quickstart.md#Ramen"]).follow("1-policy.yaml", &[]);
+    terminal.does(
+        r#"for second in $(seq 60); do
+          copy=$(pgctl --context west recover --from west --dry-run -o json)
+          case $copy in *'"app-1-0"'*'"app-2-0"'*) exit 0;; esac
+          sleep 1
+        done
+        exit 1"#,
+    );
+    terminal
+}
+
+#[needs(kubectl, script)]
+#[test]
+fn ramens_hub_and_east_are_lost_and_west_alone_starts_the_applications() {
+    let terminal = protected_ramen("direct");
+    terminal.fault("east down");
+    terminal.fault("hub down");
+
+    let mut page = Reader::of(&terminal, &["docs/operations/losing-the-hub.md#Ramen"]);
+    page.follow("--dry-run", &["2 DRPCs", "Cluster east was not read"]);
+    page.confirm("recover --from west", &["is rebuilt", "patch drpc app-1"]);
+    terminal.does("pgctl --context west recover --from west --yes");
+    let roles = |site: &str| {
+        terminal.does(&format!(
+            "kubectl --context {site} get vrg -A -o jsonpath='{{.items[*].spec.replicationState}}'"
+        ))
+    };
+    assert_eq!(roles("west"), "secondary secondary");
+    let started = |site: &str| {
+        terminal.does(&format!(
+            "for app in app-1 app-2; do
+              kubectl --context {site} -n $app-ns wait deployment/$app --for=create --timeout=2m
+              kubectl --context {site} -n $app-ns wait deployment/$app --for=condition=Available --timeout=2m
+            done"
+        ))
+    };
+    page.follow("Failover", &["condition met"]);
+    started("west");
+
+    terminal.fault("east up");
+    terminal.fault("hub up");
+    page.confirm("--from east west", &["is rebuilt"]);
+    page.follow("PeerReady", &["condition met"]);
+    assert_eq!(roles("east"), "secondary secondary");
+    page.follow("HubSuperseded", &[]);
+    says(
+        &terminal.exits(4, "pgctl recover --from west --yes"),
+        &["objects of an earlier hub"],
+    );
+    page.follow("Relocate", &["condition met"]);
+    page.finish();
+    started("east");
+    assert_eq!(roles("east"), "primary primary");
+    assert!(terminal.close());
+}
+
+#[needs(kubectl)]
+#[test]
+fn ramens_hub_is_not_rebuilt_without_its_open_cluster_management() {
+    let terminal = protected_ramen("ocm");
+    says(
+        &terminal.exits(4, "pgctl --context west recover --from west --yes"),
+        &["Install Open Cluster Management first"],
+    );
+    let claim = "kubectl --context west get drclusterconfig west -o yaml";
+    assert!(!terminal.does(claim).contains("hub-epoch"));
+    assert!(terminal.close());
+}

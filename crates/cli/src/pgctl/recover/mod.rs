@@ -1,13 +1,16 @@
-//! `pgctl recover`: rebuilds the hub of Site Recovery and of Testudo from its sites. It changes no role, and can be repeated at any point.
+//! `pgctl recover`: rebuilds the hub of each engine from its sites. It changes no role, and can be repeated at any point.
 
 mod hub;
 mod plans;
+mod ramen;
+mod restore;
 mod site;
 mod testudo;
 
 use std::time::Duration;
 
 use farshore_common::object::{items, name};
+use farshore_common::text::shell;
 use farshore_common::words;
 use farshore_site_recovery_core::recovery::{self, Rebuilt};
 use futures::future::join_all;
@@ -47,12 +50,19 @@ impl Recover {
         let (own, mut sites) = (own.map_err(|e| advise(&e, SELECT_HUB))?, sites?);
         let copies = Vec::from_iter(sites.iter().filter_map(|site| site.testudo.as_ref()));
         let testudo = Plan::of(copies);
-        // A site that has neither engine stays among the zone's, whose check names it.
-        let is_testudo_only = |site: &Site| {
-            site.testudo.is_some() && site.found.zone.is_empty() && site.found.resources.is_empty()
+        let ramen = ramen::Plan::of(
+            sites
+                .iter()
+                .filter_map(|site| site.ramen.as_ref())
+                .collect(),
+        );
+        // A site that has no engine stays among the zone's, whose check names it.
+        let has_no_zone = |site: &Site| {
+            let has_other = site.testudo.is_some() || (ramen.is_some() && site.ramen.is_some());
+            has_other && site.found.zone.is_empty() && site.found.resources.is_empty()
         };
-        sites.sort_by_key(is_testudo_only);
-        let of_zone = &sites[..sites.partition_point(|site| !is_testudo_only(site))];
+        sites.sort_by_key(has_no_zone);
+        let of_zone = &sites[..sites.partition_point(|site| !has_no_zone(site))];
         let host = of_zone.iter().position(|site| site.uid == own);
         let mut zone = None;
         if !of_zone.is_empty() {
@@ -79,6 +89,11 @@ impl Recover {
             summaries.push(plan.summary());
             all.extend(plan.manifests());
         }
+        if let Some(plan) = &ramen {
+            names.push("Ramen".into());
+            summaries.push(plan.summary());
+            all.extend(plan.manifests());
+        }
         let plans = plans::Plans::of(&sites);
         let manifests = Vec::from_iter(plans.iter().flat_map(plans::Plans::manifests));
         summaries.extend(plans.iter().map(plans::Plans::summary));
@@ -95,7 +110,7 @@ impl Recover {
             hub.cluster.server()
         ))?;
 
-        // One engine that cannot be rebuilt must not keep the other from failing over.
+        // One engine that cannot be rebuilt must not keep the others from failing over.
         let (timeout, mut built, mut next) = (self.timeout, Ok(()), Vec::new());
         if let Some(rebuilt) = &zone {
             let new = NewHub {
@@ -108,9 +123,7 @@ impl Recover {
             next.extend(built.is_ok().then(|| next_steps(hub, rebuilt)));
         }
         if let Some(plan) = &testudo
-            && !built
-                .as_ref()
-                .is_err_and(|error| Exit::of(error) == Exit::Interrupted)
+            && !is_interrupted(&built)
         {
             let sites = sites
                 .iter()
@@ -127,6 +140,18 @@ impl Recover {
                     .is_ok()
                     .then(|| plan.next_steps(|words| hub.command(words))),
             );
+            built = built.and(result);
+        }
+        if let Some(plan) = &ramen
+            && !is_interrupted(&built)
+        {
+            let sites = sites
+                .iter()
+                .filter_map(|site| Some((&site.cluster, site.ramen.as_ref()?)));
+            let new = ramen::NewHub::new(&hub.cluster, plan, sites.collect(), timeout);
+            let result = Box::pin(new.build()).await;
+            let steps = || plan.next_steps(|words| hub.command(words), &kubectl(hub));
+            next.extend(result.is_ok().then(steps));
             built = built.and(result);
         }
         if let Some(plans) = plans.filter(|_| built.is_ok()) {
@@ -165,9 +190,23 @@ impl Recover {
     }
 }
 
-const OTHER_ENGINES: &str = "No copy of Testudo's hub is there either. Ramen's hub needs a backup (docs/operations/losing-the-hub.md#ramen)";
+const OTHER_ENGINES: &str =
+    "No copy of Testudo's or Ramen's hub is there either (docs/operations/losing-the-hub.md)";
 const SELECT_HUB: &str =
     "Select the cluster that becomes the hub with --context. It may be a site that is left.";
+
+fn is_interrupted(built: &anyhow::Result<()>) -> bool {
+    (built.as_ref()).is_err_and(|error| Exit::of(error) == Exit::Interrupted)
+}
+
+/// The beginning of a kubectl command for the new hub.
+fn kubectl(hub: &Hub) -> String {
+    let access = hub.access();
+    let file = access.kubeconfig.map(|file| file.display().to_string());
+    let flags = [("context", access.context), ("kubeconfig", file)].into_iter();
+    let flags = flags.filter_map(|(flag, value)| Some(format!(" --{flag} {}", shell(&value?))));
+    format!("kubectl{}", String::from_iter(flags))
+}
 
 fn summary(hub: &Hub, rebuilt: &Rebuilt, host: Option<usize>) -> String {
     let mut text = format!(

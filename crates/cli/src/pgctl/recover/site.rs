@@ -13,6 +13,7 @@ use farshore_site_recovery_core::zone::hand_over::Record;
 use kube::Resource;
 use serde::de::DeserializeOwned;
 
+use super::ramen;
 use super::testudo::{self, Found};
 use crate::cluster::{Access, Cluster};
 use crate::exit::Exit;
@@ -33,6 +34,7 @@ pub struct Site {
     pub claim: BTreeMap<String, String>,
     pub found: recovery::Site,
     pub testudo: Option<Found>,
+    pub ramen: Option<ramen::Found>,
     pub plans: Vec<PlanCopy>,
 }
 
@@ -75,10 +77,11 @@ impl Site {
                 all::<DRBDResource>(&cluster, ""),
                 all::<ProtectionGroup>(&cluster, &mirrors),
                 testudo::read(&cluster),
+                ramen::read(&cluster),
                 super::plans::read(&cluster),
             )
         };
-        let (namespace, resources, mirrors, testudo, plans) =
+        let (namespace, resources, mirrors, testudo, ramen, plans) =
             read.await.map_err(|error| cluster.failed(error))?;
         let claim = namespace.unwrap_or_default()["metadata"]["annotations"].take();
         let claim: BTreeMap<String, String> = serde_json::from_value(claim).unwrap_or_default();
@@ -97,6 +100,7 @@ impl Site {
             uid,
             claim,
             testudo,
+            ramen,
             plans,
         })
     }

@@ -10,6 +10,7 @@ mod discovered;
 mod enabling;
 mod fencing;
 mod group_content;
+mod hub_copy;
 mod hub_loss;
 mod mirroring;
 mod moving;
