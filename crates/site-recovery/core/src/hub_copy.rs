@@ -14,7 +14,7 @@ use serde_json::{Map, Value, json};
 /// The longest copy. All annotations of an object may take 256 KiB.
 const LIMIT: usize = 128 << 10;
 
-/// Set in the copy of a group whose hooks are longer than [`LIMIT`].
+/// Set in the copy of a group whose hooks are longer than `LIMIT`.
 pub const HOOKS_OMITTED: &str = "hooksOmitted";
 
 /// The zone, as it is kept with the claim on a cluster.
