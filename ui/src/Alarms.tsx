@@ -2,7 +2,7 @@
 
 import { Alert, type AlertProps, Button, Form } from "@patternfly/react-core";
 import { type ReactNode, useState } from "react";
-import { useLive } from "./api/board";
+import { useGaps, useLive } from "./api/board";
 import { answer, api, type Schema } from "./api/client";
 import { useSessionChange } from "./api/session";
 import { Field } from "./parts/Field";
@@ -21,7 +21,8 @@ export function Alarms({ namespaces }: { namespaces: string[] }) {
   const { board, lostAt } = useLive();
   const sites = board?.pairs.flatMap((pair) => pair.sites).filter((site) => site.verdict.health === "critical");
   const lost = new Map(sites?.map((site) => [site.name, site.verdict]));
-  const asking = board?.gaps.find((gap) => gap.cause === "forbidden" || gap.cause === "partial");
+  const gaps = useGaps();
+  const asking = gaps.find((gap) => gap.cause === "forbidden" || gap.cause === "partial");
   return (
     <div className={lostAt ? "alarms old" : "alarms"} role="alert">
       {lostAt && (
@@ -30,7 +31,7 @@ export function Alarms({ namespaces }: { namespaces: string[] }) {
           is not affected.
         </Alarm>
       )}
-      {board?.gaps.map((gap) => (
+      {gaps.map((gap) => (
         <Alarm key={gap.id} variant={GAPS[gap.cause][0]} title={GAPS[gap.cause][1]}>
           <Message text={gap.message} />
           {gap === asking && <Namespaces known={namespaces} />}

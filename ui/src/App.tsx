@@ -8,8 +8,10 @@ import { Health } from "./pages/Health";
 import { OperationPage } from "./pages/Operation";
 import { Operations, Tests } from "./pages/Operations";
 import { Overview } from "./pages/Overview";
+import { PlanPage, Plans } from "./pages/Plans";
 import { ApplicationPage, Ramen } from "./pages/Ramen";
 import { Replication } from "./pages/Replication";
+import { RunPage } from "./pages/Run";
 import { InstancePage, Testudo } from "./pages/Testudo";
 import { VmPage, Vms } from "./pages/Vms";
 import { ZonePage, Zones } from "./pages/Zones";
@@ -54,6 +56,9 @@ export function App() {
         <Route path="testudo/:namespace/:name" element={<InstancePage />} />
         <Route path="ramen" element={<Ramen />} />
         <Route path="ramen/:namespace/:name" element={<ApplicationPage />} />
+        <Route path="plans" element={<Plans />} />
+        <Route path="plans/:namespace/:name" element={<PlanPage />} />
+        <Route path="runs/:namespace/:name" element={<RunPage />} />
         <Route path="events" element={<Events />} />
         <Route path="health" element={<Health />} />
         <Route path="*" element={<Missing what="page" />} />

@@ -41,6 +41,7 @@ const SECTIONS: { title: string; engine?: Schema["Engine"]; pages: Record<string
       health: "Health",
     },
   },
+  { title: "Recovery plans", engine: "plans", pages: { plans: "Plans and runs" } },
   {
     title: "Site Recovery",
     engine: "siteRecovery",
@@ -56,7 +57,8 @@ const wide = matchMedia("(min-width: 75rem)");
 export function Shell({ session, children }: { session: Schema["Standing"]; children: ReactNode }) {
   useEffect(follow, []);
   const { board, engines } = useLive();
-  const here = useLocation().pathname.split("/")[1];
+  const section = useLocation().pathname.split("/")[1];
+  const here = section === "runs" ? "plans" : section;
   const [isOpen, setOpen] = useState(wide.matches);
   useEffect(() => {
     const fit = () => setOpen(wide.matches);

@@ -9,6 +9,7 @@ export const ENGINES: Record<Schema["Engine"], string> = {
   siteRecovery: "Site Recovery",
   testudo: "Testudo",
   ramen: "Ramen",
+  plans: "Recovery plans",
 };
 
 /** The worst first, as the back end has them. */
@@ -20,6 +21,8 @@ const PAGES: Record<string, string> = {
   protectionrequests: "vms",
   disasterinstances: "testudo",
   drplacementcontrols: "ramen",
+  recoveryplans: "plans",
+  recoveryruns: "runs",
 };
 
 /** The page of the row with this id, if it has one. */

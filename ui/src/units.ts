@@ -29,3 +29,9 @@ export const count = (n: number, one: string) => `${n} ${one}${n === 1 ? "" : "s
 /** Up to three names, then a count. */
 export const few = (names: string[]) =>
   names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
+
+/** A step's time; most take only seconds. */
+export function stepTime(milliseconds: number | null) {
+  if (milliseconds === null) return null;
+  return milliseconds < 10_000 ? `${Math.floor(milliseconds / 100) / 10}\u00a0s` : duration(milliseconds / 1000);
+}

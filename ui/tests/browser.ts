@@ -55,7 +55,7 @@ export async function confirm(page: Page, verb: string, name?: string) {
 /** Nothing that would change something can be clicked, and there are so many such buttons at least. */
 export async function isReadOnly(page: Page, buttons = 0) {
   const all = page.getByRole("button", {
-    name: /^(Fail|Test|Protect|Create|Edit|Delete|Stop|Clean|Abort|Drill|Pause|Sync|Relocate|Request)/,
+    name: /^(Fail|Test|Protect|Create|Edit|Delete|Stop|Clean|Abort|Drill|Pause|Sync|Relocate|Request|Start|Approve|Resume)/,
   });
   await expect.poll(() => all.count()).toBeGreaterThanOrEqual(buttons);
   for (const button of await all.all()) await expect(button).toBeDisabled();

@@ -1,6 +1,7 @@
 // The board, kept current by server-sent events.
 
 import { useSyncExternalStore } from "react";
+import { useLocation } from "react-router";
 import { queries, type Schema, SESSION } from "./client";
 import { visible } from "./text";
 
@@ -29,7 +30,7 @@ const SILENCE = 25_000;
 const RETRY = 2000;
 
 // biome-ignore format: a list
-const EMPTY: Board = { pairs: [], zones: [], vms: [], groups: [], instances: [], applications: [], globalGroups: [], operations: [], components: [], events: [], gaps: [] };
+const EMPTY: Board = { pairs: [], zones: [], vms: [], groups: [], instances: [], applications: [], globalGroups: [], operations: [], components: [], events: [], gaps: [], plans: [], runs: [], planGaps: [] };
 
 let live: Live = { engines: [] };
 let skew = 0;
@@ -108,3 +109,10 @@ function subscribe(listener: () => void) {
 export const useLive = () => useSyncExternalStore(subscribe, () => live);
 
 export const useBoard = () => useLive().board ?? EMPTY;
+
+/** What this page cannot show. What is missing of recovery plans concerns only their own pages. */
+export function useGaps() {
+  const { gaps, planGaps } = useBoard();
+  if (!/^\/(plans|runs)(\/|$)/.test(useLocation().pathname)) return gaps;
+  return [...planGaps, ...gaps.filter((gap) => planGaps.every((own) => own.cause !== gap.cause))];
+}

@@ -469,6 +469,155 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/plans": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List recovery plans with their steps and readiness */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path?: never;
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description List recovery plans with their steps and readiness */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["RecoveryPlan"][];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/plans/{namespace}/{name}/dry-run": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Show what a run of a recovery plan would do */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["DryRunRequest"];
+                };
+            };
+            responses: {
+                /** @description Show what a run of a recovery plan would do */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["DryRun"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/plans/{namespace}/{name}/runs": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Start a run of a recovery plan */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["NewRun"];
+                };
+            };
+            responses: {
+                /** @description Accepted by the hub */
+                201: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/ramen/actions": {
         parameters: {
             query?: never;
@@ -686,6 +835,363 @@ export interface paths {
                     };
                     content: {
                         "application/json": components["schemas"]["Rights"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/runs": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the runs of recovery plans, newest first */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path?: never;
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description List the runs of recovery plans, newest first */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Run"][];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/runs/{namespace}/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get a run with its steps */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description Get a run with its steps */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["RunProgress"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        /** Abort a run */
+        delete: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description Accepted by the hub */
+                202: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/runs/{namespace}/{name}/approvals": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Approve a step of a run */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["Approval"];
+                };
+            };
+            responses: {
+                /** @description Accepted by the hub */
+                201: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/runs/{namespace}/{name}/pause": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Pause a run */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["Pause"];
+                };
+            };
+            responses: {
+                /** @description Accepted by the hub */
+                201: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        /** Resume a run */
+        delete: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description Accepted by the hub */
+                202: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/runs/{namespace}/{name}/report": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the report of a run */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description Get the report of a run */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["RunReport"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/runs/{namespace}/{name}/report.html": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the report of a run as a printable page */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description Get the report of a run as a printable page */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "text/html": unknown;
                     };
                 };
                 /** @description Error */
@@ -2081,6 +2587,10 @@ export interface components {
             target: string;
             verdict: components["schemas"]["Verdict"];
         };
+        /** @description The approval of a step. */
+        Approval: {
+            step: string;
+        };
         /** @description Everything that one user can see. Each row has an `id`. */
         Board: {
             applications: components["schemas"]["Application"][];
@@ -2092,6 +2602,10 @@ export interface components {
             instances: components["schemas"]["Instance"][];
             operations: components["schemas"]["Operation"][];
             pairs: components["schemas"]["Pair"][];
+            /** @description What is missing of `plans` and `runs`. It does not concern the other collections. */
+            planGaps: components["schemas"]["Gap"][];
+            plans: components["schemas"]["RecoveryPlan"][];
+            runs: components["schemas"]["Run"][];
             vms: components["schemas"]["Vm"][];
             zones: components["schemas"]["Zone"][];
         };
@@ -2113,6 +2627,22 @@ export interface components {
         };
         /** @description Why data cannot be shown. */
         Cause: "unreachable" | "forbidden" | "partial" | "unreadable";
+        /** @description One check of one step. */
+        Check: {
+            /** @description The problem, its cause and its fix. */
+            message?: string;
+            /** @description What is checked, often a condition of the engine. */
+            name: string;
+            /** @description Failed and Unknown keep a planned run or a test from starting; Warning does not. */
+            result: components["schemas"]["CheckResult"];
+            /** @description The step. */
+            step: string;
+        };
+        /**
+         * @description The result of a check, the worst first.
+         * @enum {string}
+         */
+        CheckResult: "Failed" | "Unknown" | "Warning" | "Passed";
         /** @description An operator on the hub, as reported by its Lease. */
         Component: {
             engine: components["schemas"]["Engine"];
@@ -2125,6 +2655,26 @@ export interface components {
         Credentials: {
             /** @description A bearer token of the hub. */
             token: string;
+        };
+        /** @description The writes of one step's workload that an unplanned run would lose. */
+        DataAtRisk: {
+            message: string;
+            /**
+             * Format: int64
+             * @description At most the writes of so many seconds; null if that is unknown.
+             */
+            seconds: number | null;
+            step: string;
+        };
+        /** @description The writes that a failover loses. */
+        DataLoss: {
+            /** @description What the engine knows. */
+            message: string;
+            /**
+             * Format: int64
+             * @description At most the writes of so many seconds. Absent if that is unknown.
+             */
+            seconds?: number | null;
         };
         /** @description An operation with its steps and results. */
         Details: {
@@ -2178,11 +2728,39 @@ export interface components {
                 [key: string]: string;
             };
         };
+        /** @description What a run would do if it started now. The operator checks everything again when it starts. */
+        DryRun: {
+            /** @description Why it cannot start; empty if it can. */
+            blockers: string[];
+            /** @description What to know before it starts. */
+            cautions: string[];
+            /** @description The checks that do not pass, the worst first. */
+            checks: components["schemas"]["Check"][];
+            /** @description Only an unplanned run has any. */
+            dataAtRisk: components["schemas"]["DataAtRisk"][];
+            /** @description Whether it can lose data. The console then asks you to type the plan's name. */
+            destructive: boolean;
+            mode: components["schemas"]["Mode"];
+            /** Format: int64 */
+            planGeneration: number;
+            prediction: components["schemas"]["Prediction"];
+            steps: components["schemas"]["RunStep"][];
+            targetCluster: string;
+        };
+        /** @description The run to preview. */
+        DryRunRequest: {
+            mode: components["schemas"]["Mode"];
+            /**
+             * @description One of the plan's sites. The default is the primary for a failback, the standby for a test, and else the recovery site.
+             * @default null
+             */
+            targetCluster: string | null;
+        };
         /**
-         * @description The disaster recovery engine.
+         * @description The disaster recovery engine. `plans` is the plan operator, which works across the engines.
          * @enum {string}
          */
-        Engine: "siteRecovery" | "testudo" | "ramen";
+        Engine: "siteRecovery" | "testudo" | "ramen" | "plans";
         /** @description A Kubernetes Event about one of the engines' objects. */
         Event: {
             id: string;
@@ -2195,7 +2773,7 @@ export interface components {
         };
         /** @description An object as it was when the report was generated. */
         Evidence: {
-            /** @description The object without its managedFields, its hooks and its restore rules. Digest and signature are of this text in UTF-8. */
+            /** @description The object without its managedFields, its hooks, its restore rules and its Job templates. Digest and signature are of this text in UTF-8. */
             json: string;
             /** @description `Kind namespace/name`. */
             object: string;
@@ -2385,6 +2963,11 @@ export interface components {
             startOrder: number;
             vm: string;
         };
+        /**
+         * @description The kind of a run.
+         * @enum {string}
+         */
+        Mode: "Planned" | "Unplanned" | "Failback" | "Test";
         /** @description A failover or relocation of an application and its group. */
         Move: {
             action: components["schemas"]["Action"];
@@ -2412,6 +2995,30 @@ export interface components {
             name: string;
             /** Format: int64 */
             rpoTargetSeconds: number;
+        };
+        /** @description A run to start. */
+        NewRun: {
+            mode: components["schemas"]["Mode"];
+            /**
+             * Format: int64
+             * @description From the dry run. The request is refused if the plan has changed since.
+             */
+            planGeneration: number;
+            /**
+             * @description The reason, for the record.
+             * @default null
+             */
+            reason: string | null;
+            /** @description One of the plan's sites. */
+            targetCluster: string;
+        };
+        /** @description A step that waits for an approval. */
+        OpenApproval: {
+            /** @description What the approver should check. */
+            message: string | null;
+            /** @description Why you are not one of its approvers; null if you are. */
+            refusal: string | null;
+            step: string;
         };
         /** @description A failover, test or other one-time operation. */
         Operation: {
@@ -2453,6 +3060,14 @@ export interface components {
             name: string;
             sites: components["schemas"]["Site"][];
         };
+        /** @description The last test of a plan that passed. */
+        PassedTest: {
+            /** @description The id of its run, which may have been deleted since. */
+            run: string;
+            time: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
+        };
+        /** @description An empty object. */
+        Pause: Record<string, never>;
         /** @description A member of a group, with its start order. */
         Place: {
             /** @description Name of its ProtectionRequest. */
@@ -2477,11 +3092,34 @@ export interface components {
             /** @description What happens to each VM or application. */
             workloads: components["schemas"]["Planned"][];
         };
+        /** @description A step of a recovery plan. */
+        PlanStep: {
+            dependsOn: string[];
+            /** @description What it is, such as `Protection group` or `TCP probe of db01:5432`. */
+            description: string;
+            /** @description The runs that have this step; empty for the default. */
+            modes: components["schemas"]["Mode"][];
+            name: string;
+            /** @description The ids of the workloads that it fails over. */
+            workloads: string[];
+        };
         /** @description The steps of a plan for one VM or application. */
         Planned: {
             /** @description `namespace/name`. */
             name: string;
             steps: string[];
+        };
+        /** @description How long a run will take, by the measured steps of earlier ones. */
+        Prediction: {
+            /** @description The longest chain of steps. */
+            criticalPath?: string[];
+            /** @description What it rests on, and what it leaves out. */
+            message: string;
+            /**
+             * Format: int64
+             * @description The predicted RTO in seconds. Absent if no workload's step has been measured.
+             */
+            rtoSeconds?: number | null;
         };
         /** @description Why a request failed. */
         Problem: {
@@ -2505,6 +3143,32 @@ export interface components {
             syncMode: components["schemas"]["SyncMode"];
             vmName: string;
             vmNamespace: string;
+        };
+        /** @description A recovery plan, and whether it would work now. */
+        RecoveryPlan: {
+            /** @description The steps that were added, changed or removed since that test, or whose workload has changed. */
+            changedSinceVerified: string[];
+            /** @description The worst first. */
+            checks: components["schemas"]["Check"][];
+            /** @description The runs that make sense where the workloads are now. A dry run shows whether one can start. */
+            choices: components["schemas"]["RunChoice"][];
+            /** @description `recoveryplans/<namespace>/<name>`. */
+            id: string;
+            lastVerified: components["schemas"]["PassedTest"] | null;
+            name: string;
+            namespace: string;
+            nextTestTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /** @description For an unplanned run. */
+            prediction: components["schemas"]["Prediction"] | null;
+            primaryCluster: string;
+            recoveryCluster: string;
+            steps: components["schemas"]["PlanStep"][];
+            /** @description The site that the checks are for. */
+            targetCluster: string | null;
+            /** @description Its readiness. */
+            verdict: components["schemas"]["Verdict"];
+            /** @description The result of its last test, and whether that still applies. */
+            verification: components["schemas"]["Verdict"];
         };
         /** @description The audit report of an operation: what was done, by whom, when, and with what result. */
         Report: {
@@ -2557,6 +3221,7 @@ export interface components {
         };
         /** @description Your permissions in a namespace. Each is null if granted; otherwise it names the missing permission. */
         Rights: {
+            changeRun: string | null;
             drill: string | null;
             failOver: string | null;
             force: string | null;
@@ -2564,7 +3229,167 @@ export interface components {
             operate: string | null;
             place: string | null;
             protect: string | null;
+            startRun: string | null;
             test: string | null;
+        };
+        /** @description A run of a recovery plan. */
+        Run: {
+            /** @description What you can do to it now. */
+            controls: components["schemas"]["RunControl"][];
+            creationTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            endTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /** @description Whether it has ended. */
+            ended: boolean;
+            /** @description `recoveryruns/<namespace>/<name>`. */
+            id: string;
+            mode: components["schemas"]["Mode"];
+            name: string;
+            namespace: string;
+            /** @description The id of its plan. */
+            plan: string;
+            /** @description The user, as the hub has authenticated it. */
+            requestedBy: string | null;
+            /**
+             * Format: int64
+             * @description Seconds of lost writes, of the workload that lost the most; null if that is unknown for one.
+             */
+            rpoSeconds: number | null;
+            /**
+             * Format: int64
+             * @description Seconds from the first request to an engine until the last step of the recovery; null unless all recovered.
+             */
+            rtoSeconds: number | null;
+            startTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            targetCluster: string | null;
+            /** @description `Planned failover`, `Test`. */
+            title: string;
+            verdict: components["schemas"]["Verdict"];
+            /** @description Changes whenever its details do. */
+            version: string;
+        };
+        /** @description A kind of run, and its target. */
+        RunChoice: {
+            mode: components["schemas"]["Mode"];
+            targetCluster: string;
+        };
+        /**
+         * @description A change to a run that has not ended.
+         * @enum {string}
+         */
+        RunControl: "pause" | "resume" | "abort";
+        /** @description A run with its steps, and the approvals that it waits for. */
+        RunProgress: {
+            approvals: components["schemas"]["OpenApproval"][];
+            /** @description The checks that did not pass. */
+            checks: components["schemas"]["Check"][];
+            /** @description What you can do to it now. */
+            controls: components["schemas"]["RunControl"][];
+            creationTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            endTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /** @description Whether it has ended. */
+            ended: boolean;
+            /** @description `recoveryruns/<namespace>/<name>`. */
+            id: string;
+            mode: components["schemas"]["Mode"];
+            name: string;
+            namespace: string;
+            /** @description The id of its plan. */
+            plan: string;
+            /** @description The prediction when it began. */
+            prediction: components["schemas"]["Prediction"] | null;
+            reason: string | null;
+            /** @description The user, as the hub has authenticated it. */
+            requestedBy: string | null;
+            /**
+             * Format: int64
+             * @description Seconds of lost writes, of the workload that lost the most; null if that is unknown for one.
+             */
+            rpoSeconds: number | null;
+            /**
+             * Format: int64
+             * @description Seconds from the first request to an engine until the last step of the recovery; null unless all recovered.
+             */
+            rtoSeconds: number | null;
+            startTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /** @description Each is after those that it depends on. */
+            steps: components["schemas"]["RunStep"][];
+            targetCluster: string | null;
+            /** @description `Planned failover`, `Test`. */
+            title: string;
+            verdict: components["schemas"]["Verdict"];
+            /** @description Changes whenever its details do. */
+            version: string;
+        };
+        /** @description The audit report of a run: what was done, by whom, when, and with what result. */
+        RunReport: {
+            /** @description The checks that did not pass. */
+            checks: components["schemas"]["Check"][];
+            /** @description What you can do to it now. */
+            controls: components["schemas"]["RunControl"][];
+            creationTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /**
+             * Format: int64
+             * @description From its start to its end.
+             */
+            durationSeconds: number | null;
+            endTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /** @description Whether it has ended. */
+            ended: boolean;
+            /** @description The objects that the report is based on. */
+            evidence: components["schemas"]["Evidence"][];
+            generatedAt: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
+            generatedFor: string;
+            /** @description `recoveryruns/<namespace>/<name>`. */
+            id: string;
+            mode: components["schemas"]["Mode"];
+            name: string;
+            namespace: string;
+            /** @description The id of its plan. */
+            plan: string;
+            /** @description The prediction when it began. */
+            prediction: components["schemas"]["Prediction"] | null;
+            /** @description The Ed25519 key that checks the signatures, in base64; absent if the console has none. */
+            publicKey: string | null;
+            reason: string | null;
+            /** @description The user, as the hub has authenticated it. */
+            requestedBy: string | null;
+            /**
+             * Format: int64
+             * @description Seconds of lost writes, of the workload that lost the most; null if that is unknown for one.
+             */
+            rpoSeconds: number | null;
+            /**
+             * Format: int64
+             * @description Seconds from the first request to an engine until the last step of the recovery; null unless all recovered.
+             */
+            rtoSeconds: number | null;
+            startTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /** @description Each is after those that it depends on. */
+            steps: components["schemas"]["RunStep"][];
+            targetCluster: string | null;
+            /** @description `Planned failover`, `Test`. */
+            title: string;
+            verdict: components["schemas"]["Verdict"];
+            /** @description Changes whenever its details do. */
+            version: string;
+        };
+        /** @description One action of a run. A step of the plan may have several. */
+        RunStep: {
+            /** @description The writes that the target lacks. */
+            dataLoss: components["schemas"]["DataLoss"] | null;
+            dependsOn: string[];
+            endTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            message: string | null;
+            /** Format: int64 */
+            milliseconds: number | null;
+            /** @description Such as `check` or `stop/db`. */
+            name: string;
+            /** Format: int64 */
+            predictedMilliseconds: number | null;
+            /** @description The stage Finish also waits for the other stages, except for a rollback. */
+            stage: components["schemas"]["Stage"];
+            startTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            state: components["schemas"]["State"];
         };
         /** @description A workload cluster, as the hub sees it. */
         Site: {
@@ -2575,6 +3400,11 @@ export interface components {
         };
         /** @description What an operation is for. */
         Sort: "failover" | "test" | "other";
+        /**
+         * @description The part of a run that an action belongs to.
+         * @enum {string}
+         */
+        Stage: "Prepare" | "Recover" | "Finish";
         /** @description The current user, or how to log in. */
         Standing: {
             /** @description To be sent as `X-CSRF-Token` with every change. */
@@ -2585,6 +3415,11 @@ export interface components {
             /** @description The user's name on the hub; null if not logged in. */
             user: string | null;
         };
+        /**
+         * @description State of an action. Unchanged: there was nothing to do. NotTested: a test cannot cover it.
+         * @enum {string}
+         */
+        State: "Pending" | "Running" | "Completed" | "Unchanged" | "NotTested" | "Failed" | "Skipped";
         /** @description One step of an operation. */
         Step: {
             endTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;

@@ -38,18 +38,21 @@ interface OpenerProps extends Pick<ButtonProps, "variant" | "children" | "aria-l
   dialog: ReactNode;
   /** The required permission, and its namespace. */
   needs: [Permission, string];
+  /** Why it cannot work now. */
+  unavailable?: string;
   isSmall?: boolean;
 }
 
-/** Opens a dialog. It is disabled, with the reason, if the user lacks the permission. */
+/** Opens a dialog. It is disabled, with the reason, if the user lacks the permission or it is unavailable. */
 export function Opener({
   dialog,
   needs: [permission, namespace],
+  unavailable,
   isSmall,
   variant = "secondary",
   ...rest
 }: OpenerProps) {
-  const [show, lack] = [useContext(Show), useMissingPermission(namespace, permission)];
+  const [show, lack] = [useContext(Show), useMissingPermission(namespace, permission) ?? unavailable];
   const button = (
     <Button
       {...rest}
@@ -129,3 +132,5 @@ export function Dialog({ title, verb, submit, confirm, terms, isReady = true, is
 }
 
 export const toOperation = (accepted: { id: string }) => `/operations/${accepted.id}`;
+
+export const toRun = (accepted: { id: string }) => accepted.id.replace("recoveryruns", "/runs");

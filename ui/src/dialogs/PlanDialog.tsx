@@ -6,7 +6,7 @@ import { type ReactNode, useState } from "react";
 import { Problem, type Schema } from "../api/client";
 import { Tick } from "../parts/Field";
 import { byName, Listing } from "../parts/Listing";
-import { Failure, Message } from "../parts/Message";
+import { Failure, Sentences } from "../parts/Message";
 import { Facts } from "../parts/Screen";
 import { Dialog, type DialogProps } from "./Dialog";
 
@@ -66,14 +66,6 @@ export function PlanDialog({ name, terms, plan: ask, submit, children, after, ..
 
 /** The hub has answered, and would answer the same to the request itself. */
 const isRefusal = (error: Error | null) => error instanceof Problem && error.code >= 400 && error.code < 500;
-
-function Sentences({ of }: { of: string[] }) {
-  return [...new Set(of)].map((text) => (
-    <p key={text}>
-      <Message text={text} />
-    </p>
-  ));
-}
 
 /** Only for text whose label was removed. Other lines may begin with a name. */
 const capitalized = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);

@@ -1,21 +1,14 @@
 // One operation, live: its steps as a timeline, and each VM.
 
-import {
-  Button,
-  Progress,
-  ProgressStep,
-  type ProgressStepProps,
-  ProgressStepper,
-  Skeleton,
-} from "@patternfly/react-core";
-import { useQuery } from "@tanstack/react-query";
-import { useEffect, useRef } from "react";
+import { Progress, ProgressStep, type ProgressStepProps, ProgressStepper, Skeleton } from "@patternfly/react-core";
 import { useParams } from "react-router";
 import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
+import { useDetails } from "../api/details";
 import { StopButton } from "../dialogs/StopButton";
 import { byName, Listing } from "../parts/Listing";
 import { Failure, Message } from "../parts/Message";
+import { ReportLinks } from "../parts/ReportLinks";
 import { Conditions, Facts, Screen, Section } from "../parts/Screen";
 import { Verdict } from "../parts/Verdict";
 import { nameOf, rank } from "../subjects";
@@ -23,46 +16,23 @@ import { Took } from "../tables/OperationList";
 import { Named } from "../tables/Subjects";
 import { duration, moment } from "../units";
 
-/** Reads an operation again whenever the board says that it has changed, one request at a time. */
-function useDetails() {
+export function OperationPage() {
   const { kind = "", namespace = "", name = "" } = useParams();
   const id = `${kind}/${namespace}/${name}`;
   const version = useBoard().operations.find((row) => row.id === id)?.version;
-  const query = useQuery({
-    queryKey: ["operation", id],
-    queryFn: () =>
-      answer(api.GET("/operations/{kind}/{namespace}/{name}", { params: { path: { kind, namespace, name } } })),
-    gcTime: 0,
-    refetchInterval: ({ state }) => (state.error && state.data ? 5000 : false),
-  });
-  const { isFetching, refetch } = query;
-  const asked = useRef(version);
-  useEffect(() => {
-    if (isFetching || asked.current === version) return;
-    asked.current = version;
-    void refetch();
-  }, [isFetching, refetch, version]);
-  return { ...query, name };
-}
-
-export function OperationPage() {
-  const { data, error, name } = useDetails();
+  const { data, error } = useDetails(id, version, () =>
+    answer(api.GET("/operations/{kind}/{namespace}/{name}", { params: { path: { kind, namespace, name } } })),
+  );
   if (!data)
     return (
       <Screen title={name}>
         {error ? <Failure error={error} /> : <Skeleton height="12rem" screenreaderText="Loading" />}
       </Screen>
     );
-  const report = `/api/v1/operations/${data.id}/report`;
   const actions = (
     <>
       <StopButton operation={data} />
-      <Button variant="secondary" component="a" href={`${report}.html`} target="_blank">
-        Report
-      </Button>
-      <Button variant="link" component="a" href={report} download={`${data.name}.json`}>
-        Report as JSON
-      </Button>
+      <ReportLinks of={`operations/${data.id}`} name={data.name} />
     </>
   );
   return (

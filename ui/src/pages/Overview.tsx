@@ -5,6 +5,7 @@ import { Screen, Section } from "../parts/Screen";
 import { SiteMap } from "../parts/SiteMap";
 import { HEALTHS, subjects } from "../subjects";
 import { OperationList } from "../tables/OperationList";
+import { RunList } from "../tables/RunList";
 import { Subjects } from "../tables/Subjects";
 
 const TILES: Record<Schema["Health"], string> = {
@@ -20,6 +21,7 @@ export function Overview() {
   const [only, setOnly] = useState<Schema["Health"]>();
   const all = subjects(board);
   const failovers = board.operations.filter((operation) => operation.sort === "failover" && !operation.ended);
+  const runs = board.runs.filter((run) => !run.ended && run.mode !== "Test");
   return (
     <Screen title="Overview">
       {all.length > 0 && (
@@ -48,6 +50,11 @@ export function Overview() {
           hint={!only && "VM groups, Testudo instances and Ramen applications appear here, worst first."}
         />
       </div>
+      {runs.length > 0 && (
+        <Section title="Running recovery plans">
+          <RunList rows={runs} />
+        </Section>
+      )}
       {board.pairs.length > 0 && (
         <Section title="Sites">
           <SiteMap pairs={board.pairs} subjects={all} />

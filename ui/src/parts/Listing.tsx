@@ -3,7 +3,7 @@
 import { EmptyState, EmptyStateBody, Pagination, SearchInput } from "@patternfly/react-core";
 import { Table, Tbody, Td, Th, Thead, Tr } from "@patternfly/react-table";
 import { type ReactNode, useState } from "react";
-import { useBoard } from "../api/board";
+import { useGaps } from "../api/board";
 
 interface Props<T> {
   /** What the rows are, in the plural. */
@@ -86,7 +86,7 @@ export function Listing<T>({ of, rows, columns, id, text, hint, perPage = 20 }: 
 
 /** That nothing is shown means that there is nothing only if everything could be read. */
 function Nothing({ of, hint }: { of: string; hint?: ReactNode }) {
-  const blind = useBoard().gaps.length > 0;
+  const blind = useGaps().length > 0;
   return (
     <EmptyState variant="xs" headingLevel="h2" titleText={blind ? `No ${of} can be shown` : `No ${of}`}>
       <EmptyStateBody>

@@ -21,6 +21,14 @@ function Line({ text }: { text: string }) {
   );
 }
 
+export function Sentences({ of }: { of: string[] }) {
+  return [...new Set(of)].map((text) => (
+    <p key={text}>
+      <Message text={text} />
+    </p>
+  ));
+}
+
 /** The error of a request. */
 export function Failure({ error }: { error: Error | null }) {
   return (

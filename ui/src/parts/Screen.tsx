@@ -10,7 +10,7 @@ import {
 } from "@patternfly/react-core";
 import { type ReactNode, useEffect, useRef } from "react";
 import { Link, useLocation, useParams } from "react-router";
-import { useBoard } from "../api/board";
+import { useGaps } from "../api/board";
 import type { Schema } from "../api/client";
 import { Listing } from "./Listing";
 import { Message } from "./Message";
@@ -111,7 +111,7 @@ export function useNamed<T extends { namespace: string; name: string }>(rows: T[
 }
 
 export function Missing({ what }: { what: string }) {
-  const blind = useBoard().gaps.length > 0;
+  const blind = useGaps().length > 0;
   return (
     <Screen title={blind ? `This ${what} cannot be shown` : `No such ${what}`}>
       <Link to="/">Go to the overview</Link>

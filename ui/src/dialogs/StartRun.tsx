@@ -1,0 +1,157 @@
+// Starts the run of a recovery plan, after its dry run.
+
+import { Alert, Spinner, Title } from "@patternfly/react-core";
+import { useQuery } from "@tanstack/react-query";
+import { type ReactNode, useState } from "react";
+import { useBoard } from "../api/board";
+import { answer, api, type Schema } from "../api/client";
+import { Choice, Field } from "../parts/Field";
+import { byName, Listing } from "../parts/Listing";
+import { Failure, Message, Sentences } from "../parts/Message";
+import { Prediction } from "../parts/Prediction";
+import { Facts } from "../parts/Screen";
+import { Checks } from "../tables/Checks";
+import { duration, few, stepTime } from "../units";
+import { Dialog, Opener, toRun } from "./Dialog";
+
+type Plan = Schema["RecoveryPlan"];
+
+/** The words before the target, the effect, and the button. */
+const MODES: Record<Schema["Mode"], [string, string, string]> = {
+  Planned: ["Planned failover to", "Stops the workloads first. Needs both sites, and loses no data.", "Fail over"],
+  Unplanned: ["Unplanned failover to", "Does not wait for the source. Unreplicated writes are lost.", "Fail over"],
+  Failback: ["Failback to", "A planned failover to the primary site.", "Fail back"],
+  Test: ["Test on", "Starts copies, probes them and deletes them. Production keeps running.", "Start the test"],
+};
+
+const label = ({ mode, targetCluster }: Schema["RunChoice"]) => `${MODES[mode][0]} ${targetCluster}`;
+
+export function StartRunButton({ plan, isSmall }: { plan: Plan; isSmall?: boolean }) {
+  const sites = useBoard().pairs.flatMap((pair) => pair.sites);
+  const lost = sites.filter((site) => site.verdict.health === "critical").map((site) => site.name);
+  const isSiteLost = lost.includes(plan.primaryCluster) || lost.includes(plan.recoveryCluster);
+  const urgent = plan.choices.find((c) => isSiteLost && c.mode === "Unplanned" && !lost.includes(c.targetCluster));
+  const first = urgent ?? plan.choices.find((choice) => choice.mode === "Test") ?? plan.choices[0];
+  if (!first) return null;
+  return (
+    <Opener
+      isSmall={isSmall}
+      variant={urgent || !isSmall ? "primary" : "secondary"}
+      needs={["startRun", plan.namespace]}
+      dialog={<StartRun plan={plan} first={first} />}
+      aria-label={`Start a run: ${plan.name}`}
+    >
+      Start a run
+    </Opener>
+  );
+}
+
+function StartRun({ plan, first }: { plan: Plan; first: Schema["RunChoice"] }) {
+  const [choice, choose] = useState(first);
+  const [reason, setReason] = useState("");
+  const params = { path: { namespace: plan.namespace, name: plan.name } };
+  const { data, error, isPending } = useQuery({
+    queryKey: ["dry-run", plan.id, choice],
+    queryFn: () =>
+      answer(
+        api.POST("/plans/{namespace}/{name}/dry-run", { params, body: choice, signal: AbortSignal.timeout(60_000) }),
+      ),
+    gcTime: 0,
+    refetchInterval: 5000,
+  });
+  const dryRun = error ? undefined : data;
+  const start = () => {
+    const body = { ...choice, planGeneration: dryRun?.planGeneration ?? 0, reason: reason.trim() || null };
+    return answer(api.POST("/plans/{namespace}/{name}/runs", { params, body })).then(toRun);
+  };
+  const canStart = dryRun?.blockers.length === 0;
+  return (
+    <Dialog
+      isWide
+      title={`Start a run of ${plan.name}`}
+      verb={MODES[choice.mode][2]}
+      terms={JSON.stringify([choice, dryRun?.planGeneration])}
+      isReady={canStart}
+      confirm={canStart && dryRun.destructive ? plan.name : undefined}
+      submit={start}
+    >
+      <Choice
+        label="Type"
+        value={label(choice)}
+        onChange={(picked) => choose(plan.choices.find((other) => label(other) === picked) ?? choice)}
+        options={Object.fromEntries(plan.choices.map((other) => [label(other), [label(other), MODES[other.mode][1]]]))}
+      />
+      <div className="plan" aria-busy={isPending}>
+        {isPending && (
+          <p>
+            <Spinner size="md" aria-label="Dry run" /> Checking. This takes a few seconds if a site is unreachable.
+          </p>
+        )}
+        <Failure error={error} />
+        {dryRun && <DryRun of={dryRun} />}
+      </div>
+      <Field label="Reason" help="Optional. It appears in the report." value={reason} onChange={setReason} />
+    </Dialog>
+  );
+}
+
+function Part({ title, children }: { title: string; children: ReactNode }) {
+  return (
+    <div>
+      <Title headingLevel="h2" size="md">
+        {title}
+      </Title>
+      {children}
+    </div>
+  );
+}
+
+function DryRun({ of }: { of: Schema["DryRun"] }) {
+  const risks = of.dataAtRisk.map(({ step, seconds, message }) => (
+    <p key={step}>
+      <strong>{step}:</strong> {seconds !== null && `Up to ${duration(seconds)}. `}
+      <Message text={message} />
+    </p>
+  ));
+  const without = of.mode === "Unplanned" ? "No workload would move, or none could be read" : "None";
+  return (
+    <>
+      {of.blockers.length > 0 && (
+        <Alert isInline role="alert" variant="danger" component="h2" title="This run cannot start now">
+          <Sentences of={of.blockers} />
+        </Alert>
+      )}
+      {of.cautions.length > 0 && (
+        <Alert isInline role="alert" variant="warning" component="h2" title="Before you continue">
+          <Sentences of={of.cautions} />
+        </Alert>
+      )}
+      <Facts
+        of={{
+          "Predicted time": <Prediction of={of.prediction} />,
+          "Data at risk": risks.length ? risks : of.destructive && of.mode !== "Unplanned" ? "See the checks" : without,
+          "Critical path": of.prediction.criticalPath?.join(" → "),
+          Checks: of.checks.length ? null : "All pass",
+        }}
+      />
+      {of.checks.length > 0 && (
+        <Part title="Checks that do not pass">
+          {of.mode === "Unplanned" && <p className="subtle">An unplanned run starts anyway.</p>}
+          <Checks of={of.checks} />
+        </Part>
+      )}
+      <Part title="Steps">
+        <Listing
+          of="steps"
+          rows={of.steps}
+          id={byName}
+          columns={{
+            Step: byName,
+            After: (step) => (step.stage === "Finish" ? "all others" : few(step.dependsOn) || null),
+            Predicted: (step) => stepTime(step.predictedMilliseconds),
+          }}
+        />
+      </Part>
+    </>
+  );
+}

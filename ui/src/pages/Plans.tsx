@@ -1,0 +1,157 @@
+// Recovery plans: whether each would work now, and when that was last tested.
+
+import { Fragment } from "react";
+import { useBoard, useLive } from "../api/board";
+import type { Schema } from "../api/client";
+import { StartRunButton } from "../dialogs/StartRun";
+import { Graph } from "../parts/Graph";
+import { byId, Listing } from "../parts/Listing";
+import { Prediction, predicted } from "../parts/Prediction";
+import { Facts, Missing, Screen, Section, useNamed } from "../parts/Screen";
+import { Ago } from "../parts/Time";
+import { State, Verdict } from "../parts/Verdict";
+import { nameOf, worstFirst } from "../subjects";
+import { Checks, RESULTS } from "../tables/Checks";
+import { RunList } from "../tables/RunList";
+import { Named } from "../tables/Subjects";
+import { count, moment } from "../units";
+
+export function Plans() {
+  const { plans, runs } = useBoard();
+  const isInstalled = useLive().engines.includes("plans");
+  return (
+    <Screen title="Recovery plans" about="A plan recovers a service or a site in order, across the engines.">
+      <div>
+        <Listing
+          of="plans"
+          hint={isInstalled ? "Create a RecoveryPlan with kubectl." : "Install the chart plan-operator on the hub."}
+          rows={worstFirst(plans)}
+          id={byId}
+          text={(plan) => [plan.verdict.state, plan.verification.state]}
+          columns={{
+            Name: (plan) => (
+              <>
+                <Named id={plan.id} />
+                <div className="subtle">
+                  {count(plan.steps.length, "step")}
+                  <br />
+                  {plan.namespace}
+                </div>
+              </>
+            ),
+            Readiness: (plan) => <Verdict verdict={plan.verdict} brief />,
+            "Last verified": (plan) => (
+              <>
+                <State verdict={plan.verification} />
+                <div className="subtle">
+                  <Ago time={plan.lastVerified?.time ?? null} otherwise="" />
+                </div>
+              </>
+            ),
+            "Predicted time": (plan) => predicted(plan.prediction),
+            Action: (plan) => <StartRunButton plan={plan} isSmall />,
+          }}
+        />
+      </div>
+      {runs.length > 0 && (
+        <Section title="Runs">
+          <RunList rows={runs} />
+        </Section>
+      )}
+    </Screen>
+  );
+}
+
+export function PlanPage() {
+  const board = useBoard();
+  const plan = useNamed(board.plans);
+  if (!plan) return <Missing what="plan" />;
+  const runs = board.runs.filter((run) => run.plan === plan.id);
+  const running = runs.filter((run) => !run.ended);
+  return (
+    <Screen title={plan.name} about={`Recovery plan in ${plan.namespace}`} actions={<StartRunButton plan={plan} />}>
+      <div role="status">
+        <Verdict verdict={plan.verdict} />
+      </div>
+      <Facts
+        of={{
+          "Primary site": plan.primaryCluster,
+          "Recovery site": plan.recoveryCluster,
+          "Predicted time": <Prediction of={plan.prediction} />,
+          "In progress": running.length
+            ? running.map((run) => (
+                <div key={run.id}>
+                  <Named id={run.id} text={run.title} /> <State verdict={run.verdict} />
+                </div>
+              ))
+            : null,
+        }}
+      />
+      <div className="beside">
+        <Section title="Steps">
+          <Steps of={plan} />
+        </Section>
+        <div className="screen">
+          <Section title="Verification">
+            <Verification of={plan} runs={runs} />
+          </Section>
+          <Section title={plan.targetCluster ? `Readiness to fail over to ${plan.targetCluster}` : "Readiness"}>
+            <Checks of={plan.checks} hint="The plan operator has reported none." />
+          </Section>
+        </div>
+      </div>
+      <Section title="Runs">
+        <RunList rows={runs} hint="Start a test to verify the plan and to measure its time." />
+      </Section>
+    </Screen>
+  );
+}
+
+function Verification({ of: plan, runs }: { of: Schema["RecoveryPlan"]; runs: Schema["Run"][] }) {
+  const last = plan.lastVerified;
+  return (
+    <>
+      <Verdict verdict={plan.verification} />
+      <Facts
+        of={{
+          "Last verified": <Ago time={last?.time ?? null} otherwise="Never" />,
+          "By test": last && (runs.some((run) => run.id === last.run) ? <Named id={last.run} /> : nameOf(last.run)),
+          "Changed since": last && (plan.changedSinceVerified.join(", ") || "Nothing"),
+          "Next test": plan.nextTestTime ? moment(plan.nextTestTime) : "Not scheduled",
+        }}
+      />
+    </>
+  );
+}
+
+function Steps({ of: plan }: { of: Schema["RecoveryPlan"] }) {
+  // The members of a Testudo group are checked as `<step>.<member>`.
+  const worst = (step: Schema["PlanStep"]) =>
+    plan.checks.find((check) => check.step.split(".")[0] === step.name && check.result !== "Passed")?.result;
+  return (
+    <Graph
+      label="Steps"
+      steps={plan.steps}
+      tone={(step) => {
+        const result = worst(step);
+        return result && RESULTS[result];
+      }}
+      state={(step) => {
+        const result = worst(step);
+        return result && <State verdict={{ health: RESULTS[result], state: result }} />;
+      }}
+      details={(step) => (
+        <div>
+          {step.description}
+          {step.workloads.map((id, index) => (
+            <Fragment key={id}>
+              {index > 0 ? ", " : " "}
+              <Named id={id} />
+            </Fragment>
+          ))}
+          {step.modes.length > 0 && <div>Only in: {step.modes.join(", ")}</div>}
+        </div>
+      )}
+    />
+  );
+}

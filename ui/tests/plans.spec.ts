@@ -1,0 +1,225 @@
+import { expect, type Page } from "@playwright/test";
+import { confirm, go, isReadOnly, logIn, look, row, state, test } from "./browser";
+import { Lab } from "./lab";
+
+const lab = new Lab();
+const ON_CALL = "system:serviceaccount:default:on-call";
+let token: string;
+
+const apply = (object: object, flags = "") => `echo '${JSON.stringify(object)}' | kubectl ${flags} apply -f -`;
+const vmRunsOn = async (site: string) =>
+  (await lab.run(`kubectl --context ${site} -n database get vmi -o name`)).includes("db01");
+const patchPlan = (op: string, path: string, value?: unknown) =>
+  lab.run(`kubectl -n farshore-system patch rplan shop --type json -p '${JSON.stringify([{ op, path, value }])}'`);
+
+const step = (page: Page, name: string) =>
+  page.getByRole("listitem").filter({ has: page.locator("strong").getByText(name, { exact: true }) });
+
+async function openPlan(page: Page, as = token) {
+  await logIn(page, lab, as);
+  await go(page, "Plans and runs");
+  await page.getByRole("link", { name: "shop", exact: true }).click();
+}
+
+async function choose(page: Page, type: string) {
+  await page.getByRole("button", { name: "Start a run: shop" }).click();
+  await page.getByRole("radio", { name: type, exact: true }).check();
+  await expect(page.getByRole("dialog")).toContainText("Critical path");
+}
+
+async function steer(page: Page, verb: string) {
+  await page.getByRole("button", { name: new RegExp(`^${verb}`) }).click();
+  await confirm(page, verb);
+}
+
+test.describe.configure({ mode: "serial" });
+test.beforeAll(async () => {
+  test.setTimeout(600_000);
+  await lab.start("--all");
+  const settings = {
+    apiVersion: "testudo.softcdata.com/v1",
+    kind: "OperatorRuntimeConfig",
+    metadata: { name: "default", namespace: "disaster-system" },
+    spec: { cluster: { reconcileInterval: "5s" } },
+  };
+  // The workloads of examples/plans/shop.yaml, from the examples of the engines.
+  await lab.run(`
+    kubectl create namespace dr-metro
+    for site in east west; do
+      kubectl -n dr-metro create secret generic $site-kubeconfig --from-file=kubeconfig=$LAB/zone-$site.kubeconfig
+    done
+    kubectl apply -f examples/site-recovery/1-zone.yaml
+    sed s/shop/database/ examples/site-recovery/2-vms.yaml | kubectl --context east apply -f -
+    ${apply(settings)}
+    kubectl apply -f $LAB/testudo.yaml -f examples/testudo/1-config.yaml -f examples/ramen/1-policy.yaml
+    kubectl --context east apply -f examples/testudo/2-shop.yaml
+    kubectl --context east -n shop expose deployment web --port 80
+    sed 's/app-3/billing/; s/sc-global/sc-volume/; s/policy-0m/policy-5m/' examples/ramen/4-third-app.yaml | kubectl apply -f -
+    kubectl -n dr-metro wait --for=condition=Ready protectionzone/metro --timeout=180s
+    for file in 3-protection 4-group; do sed s/shop/database/ examples/site-recovery/$file.yaml | kubectl apply -f -; done
+    kubectl --context east -n shop wait sts/db --for=jsonpath='{.status.readyReplicas}'=2 --timeout=3m
+    kubectl apply -f examples/testudo/3-instance.yaml -f examples/plans/shop.yaml`);
+  token = await lab.user("on-call", "farshore-console-operator");
+});
+test.afterAll(() => lab.stop());
+
+test("a plan shows its graph, and a check that fails with its fix", async ({ page }) => {
+  await openPlan(page);
+  await expect(state(page)).toHaveText("Ready");
+  await expect(page.getByRole("list", { name: "Steps" }).getByRole("listitem")).toHaveCount(7);
+  await expect(step(page, "go-live")).toContainText("After web-answers, billing");
+  await step(page, "go-live").getByRole("button", { name: "billing" }).press("Enter");
+  await expect(step(page, "billing")).toBeFocused();
+  await expect(page.getByRole("main")).toContainText("Never tested");
+
+  await patchPlan("replace", "/spec/steps/0/protectionGroup/name", "typo");
+  await expect(state(page)).toHaveText("Not ready");
+  await expect(row(page, "checks", "Failed")).toContainText("Create it, or remove it from the plan.");
+  await expect(step(page, "db")).toContainText("Failed");
+  await look(page, "plan-not-ready");
+  await patchPlan("replace", "/spec/steps/0/protectionGroup/name", "database");
+  await expect(state(page)).toHaveText("Ready");
+});
+
+test("a run is not offered to a user who may not do all of its steps", async ({ page }) => {
+  await openPlan(page);
+  await choose(page, "Planned failover to west");
+  await expect(page.getByRole("dialog")).toContainText(`User ${ON_CALL} may not get secrets west`);
+  await expect(page.getByRole("button", { name: "Fail over", exact: true })).toBeDisabled();
+  await look(page, "dry-run-blocked");
+  // As in docs/install/console.md.
+  await lab.run(`
+    kubectl -n farshore-system create role plan-sites --verb=get --resource=secrets --resource-name=east --resource-name=west
+    kubectl -n farshore-system create role plan-jobs --verb=create --resource=jobs
+    kubectl create clusterrole plan-tests --verb=delete --resource=testfailovers,disasterdrills
+    kubectl -n farshore-system create rolebinding plan-sites --role=plan-sites --user=${ON_CALL}
+    kubectl -n farshore-system create rolebinding plan-jobs --role=plan-jobs --user=${ON_CALL}
+    kubectl create clusterrolebinding plan-tests --clusterrole=plan-tests --user=${ON_CALL}`);
+  await expect(page.getByRole("button", { name: "Fail over", exact: true })).toBeEnabled();
+});
+
+test("a test verifies the plan and predicts its time, until the plan changes", async ({ page }) => {
+  await openPlan(page);
+  await choose(page, "Test on west");
+  await expect(page.getByRole("dialog")).toContainText("Not tested: Ramen has no test failover.");
+  await confirm(page, "Start the test");
+  await expect(state(page)).toHaveText("Completed");
+  await expect(step(page, "test/billing")).toContainText("Not tested");
+  await look(page, "run-test");
+  await go(page, "Plans and runs");
+  await expect(row(page, "plans", "shop")).toContainText(/Ready.*Partly tested.*ago\d+.(s|min)/);
+  await look(page, "plans");
+  await page.getByRole("link", { name: "shop", exact: true }).click();
+  await expect(page.getByRole("main")).toContainText("Changed sinceNothing");
+  await look(page, "recovery-plan");
+  await patchPlan("add", "/spec/steps/5/approval/users", [ON_CALL]);
+  await expect(page.getByRole("main")).toContainText("Changed sincego-live");
+});
+
+test("a planned run is paused, approved by an approver only, resumed and reported", async ({ page, browser }) => {
+  await openPlan(page);
+  await choose(page, "Planned failover to west");
+  await expect(page.getByRole("radio", { name: /Failback/ })).toHaveCount(0);
+  await expect(row(page, "steps", "start/db").first()).toContainText("stop/db");
+  await page.getByLabel("Reason").fill("Power work <east>");
+  await confirm(page, "Fail over");
+  await expect(state(page)).toHaveText("Waiting for approval");
+  await expect(step(page, "start/db")).toContainText("Completed");
+  await expect(step(page, "job/dns")).toContainText("Pending");
+  await look(page, "run-waiting");
+
+  const other = await browser.newPage();
+  await logIn(other, lab);
+  await row(other, "runs", "Waiting for approval").getByRole("link").click();
+  await expect(other.getByRole("main")).toContainText(`may not approve step go-live; these may: ${ON_CALL}`);
+  await expect(other.getByRole("button", { name: "Approve: go-live" })).toBeDisabled();
+  await other.close();
+
+  await steer(page, "Pause");
+  await expect(state(page)).toHaveText("Paused");
+  await steer(page, "Approve");
+  await expect(step(page, "approval/go-live")).toContainText(`Approved by ${ON_CALL}`);
+  await expect(step(page, "job/dns")).toContainText("Pending");
+  await steer(page, "Resume");
+  await expect(state(page)).toHaveText("Completed");
+  await expect(page.getByRole("button", { name: /Pause|Abort/ })).toHaveCount(0);
+  expect([await vmRunsOn("east"), await vmRunsOn("west")]).toEqual([false, true]);
+
+  const link = await page.getByRole("link", { name: "Report as JSON" }).getAttribute("href");
+  expect(await (await page.request.get(lab.url + link)).json()).toMatchObject({
+    requestedBy: ON_CALL,
+    rtoSeconds: expect.any(Number),
+    rpoSeconds: 0,
+  });
+  const opened = page.waitForEvent("popup");
+  await page.getByRole("link", { name: "Report", exact: true }).click();
+  const report = await opened;
+  await expect(report.getByRole("main")).toContainText(/ReasonPower work <east>.*Measured RTO\d+ s.*Measured RPO0 s/);
+  await look(report, "run-report");
+});
+
+test("a failback is aborted before its last step", async ({ page }) => {
+  await openPlan(page);
+  await expect(page.getByRole("heading", { name: "Readiness to fail over to east" })).toBeVisible();
+  await expect(state(page)).toHaveText("Ready");
+  await choose(page, "Failback to east");
+  await expect(page.getByRole("radio", { name: /^Planned/ })).toHaveCount(0);
+  await confirm(page, "Fail back");
+  await expect(state(page)).toHaveText("Waiting for approval");
+  await steer(page, "Abort");
+  await expect(state(page)).toHaveText("Aborted");
+  await expect(step(page, "job/dns")).toContainText("Skipped");
+  expect([await vmRunsOn("east"), await vmRunsOn("west")]).toEqual([true, false]);
+});
+
+test("after the loss of a site, only the unplanned run can start, with a warning", async ({ page }) => {
+  await openPlan(page);
+  // The aborted failback has left the Testudo instance without a standby.
+  await lab.run(
+    apply({
+      apiVersion: "testudo.softcdata.com/v1",
+      kind: "DisasterOperation",
+      metadata: { name: "reprotect", namespace: "disaster-system" },
+      spec: { instanceName: "shop", operationType: "reprotect" },
+    }),
+  );
+  await expect(page.getByRole("heading", { name: "Readiness to fail over to west" })).toBeVisible();
+  await expect(state(page)).toHaveText("Ready");
+  await lab.fault("east down");
+  await page.getByText("Cluster east is unreachable").first().waitFor({ timeout: 180_000 });
+  await page.getByRole("button", { name: "Start a run: shop" }).click();
+  const [dialog, unplanned] = [page.getByRole("dialog"), page.getByRole("radio", { name: /^Unplanned/ })];
+  await expect(unplanned).toBeChecked();
+  await page.getByRole("radio", { name: /^Planned/ }).check();
+  await expect(dialog).toContainText("If the source is lost, choose an unplanned failover.");
+  await expect(dialog.getByRole("button", { name: "Fail over" })).toBeDisabled();
+  await unplanned.check();
+  await expect(dialog).toContainText("The source may still be running.");
+  await expect(dialog).toContainText(/web: Up to .* The writes after/);
+  await look(page, "dry-run-unplanned");
+  await confirm(page, "Fail over", "shop");
+  await expect(step(page, "failover/db")).toContainText("Running");
+  await look(page, "run-running");
+  await steer(page, "Approve");
+  await expect(state(page)).toHaveText("Completed");
+  await expect(step(page, "failover/web")).toContainText("Data lost: The writes after");
+  expect(await vmRunsOn("west")).toBe(true);
+});
+
+test("a viewer cannot start a run, and a user without plans is told so on their pages only", async ({ page }) => {
+  await lab.fault("east up");
+  await openPlan(page, await lab.user("auditor", "farshore-console-viewer"));
+  await expect(page.getByRole("table", { name: "runs" }).getByRole("link")).toHaveCount(4);
+  await isReadOnly(page, 1);
+  await page.getByRole("button", { name: "Log out" }).click();
+
+  await lab.run(`
+    kubectl get clusterrole farshore-console-viewer -o json |
+      sed 's/"farshore-console-viewer"/"no-plans"/; s/"farshore.io"/"none.example"/; /"resourceVersion"/d' | kubectl create -f -`);
+  await logIn(page, lab, await lab.user("no-plans", "no-plans"));
+  await expect(row(page, "protected workloads", "database")).toBeVisible();
+  await expect(page.getByRole("alert")).toBeEmpty();
+  await go(page, "Plans and runs");
+  await expect(page.getByRole("alert")).toContainText("You lack the permission to list and watch recoveryplans");
+  await expect(page.getByRole("heading", { name: "No plans can be shown" })).toBeVisible();
+});
