@@ -156,14 +156,13 @@ impl<'a> NewHub<'a> {
             needed.extend(OCM.map(String::from));
         }
         for path in needed {
-            if rest::get_opt(self.client(), &format!("{path}?limit=1"))
-                .await?
-                .is_none()
-            {
+            let listed = rest::get(self.client(), &format!("{path}?limit=1")).await;
+            if matches!(&listed, Err(kube::Error::Api(status)) if status.code == 404) {
                 return Err(Exit::Refused.because(format!(
                     "Ramen's hub needs {path}, which this cluster does not serve. Install Open Cluster Management first (docs/operations/losing-the-hub.md#ramen)"
                 )));
             }
+            listed?;
         }
         Ok(())
     }
