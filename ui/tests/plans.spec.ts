@@ -18,7 +18,8 @@ const step = (page: Page, name: string) =>
 async function openPlan(page: Page, as = token) {
   await logIn(page, lab, as);
   await go(page, "Plans and runs");
-  await page.getByRole("link", { name: "shop", exact: true }).click();
+  // The overview, which may still be shown, has a Testudo instance of the same name.
+  await row(page, "plans", "shop").getByRole("link", { name: "shop", exact: true }).click();
 }
 
 async function choose(page: Page, type: string) {
@@ -184,7 +185,9 @@ test("after the loss of a site, only the unplanned run can start, with a warning
     }),
   );
   await expect(page.getByRole("heading", { name: "Readiness to fail over to west" })).toBeVisible();
-  await expect(state(page)).toHaveText("Ready");
+  await lab.run(
+    "kubectl -n disaster-system wait disasteroperation/reprotect --for=jsonpath='{.status.state}'=Completed --timeout=3m",
+  );
   await lab.fault("east down");
   await page.getByText("Cluster east is unreachable").first().waitFor({ timeout: 180_000 });
   await page.getByRole("button", { name: "Start a run: shop" }).click();
