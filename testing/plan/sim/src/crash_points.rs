@@ -30,9 +30,10 @@ pub fn crash_points(flow: &Schedule, log: &[String]) -> Vec<Schedule> {
         let lines = log.iter().filter_map(|line| Some(split(line)?.1));
         let lines = lines.skip_while(|line| *line != begin).skip(1);
         let lines = lines.take_while(|line| !line.starts_with(&format!("*** {PHASE}")));
-        let writes = lines.filter_map(writer);
-        let writes = writes.filter(|(who, on)| who == process && on == "west");
-        for (n, _) in (1..).zip(writes) {
+        let own = Some((process.to_owned(), "west".to_owned()));
+        let writes = (1..).zip(lines.filter(|line| writer(line) == own));
+        // A review of permissions counts as a write, but changes nothing.
+        for (n, _) in writes.filter(|(_, line)| !line.contains("accessreviews")) {
             let mut one = flow.clone();
             one.events.push(Event {
                 during,

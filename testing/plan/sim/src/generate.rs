@@ -23,7 +23,7 @@ pub fn schedule(seed: u64) -> Schedule {
     let lost = Vec::from_iter(lost.filter_map(|(one, odds)| rng.chance(odds).then_some(one)));
     let mut events = returns(&mut rng, &lost);
     for _ in 0..rng.between(0, 2) {
-        let (during, writes) = *rng.one_of(&[(Recover, 90), (Recover, 90), (Rejoin, 30)]);
+        let (during, writes) = *rng.one_of(&[(Recover, 260), (Recover, 260), (Rejoin, 160)]);
         let what = EventKind::Interrupt(rng.between(1, writes) as u32);
         events.push(event(&mut rng, &[during], 20, what));
     }

@@ -1,5 +1,6 @@
 //! One seed gives one log, in any process.
 
+use farshore_plan_sim::WorstNight;
 use farshore_ramen_sim::Ramen;
 use farshore_simulation::outcome::{self, Outcome};
 use farshore_simulation::runner::{Runner, compare};
@@ -79,4 +80,15 @@ fn a_seed_of_each_transport_of_ramen_has_no_violation_and_repeats_itself() {
             None
         );
     }
+}
+
+#[test]
+fn a_seed_of_the_worst_night_has_no_violation_and_repeats_itself() {
+    let schedule = WorstNight::generate(0);
+    let outcome = worker::<WorstNight>(&schedule).run(&schedule);
+    assert_eq!(outcome.violations, []);
+    assert_eq!(
+        compare::<WorstNight>(program(), &schedule, &outcome).unwrap(),
+        None
+    );
 }
