@@ -4,6 +4,7 @@
 
 mod helm;
 mod lost_hub;
+mod plans;
 mod quickstart;
 mod ramen;
 mod reader;

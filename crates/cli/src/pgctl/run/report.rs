@@ -43,8 +43,15 @@ pub fn preview(plan: &RecoveryPlan, preview: &Preview) -> String {
         ),
         predicted(&preview.prediction),
     ];
-    if preview.mode != Mode::Unplanned {
+    if preview.checks.iter().any(|check| check.name == "Resync") {
+        lines.push("Data at risk: what the resync overwrites on the target.".into());
+    } else if preview.mode != Mode::Unplanned {
         lines.push("Data at risk: none.".into());
+    }
+    let standby = plan.status.as_ref().and_then(|s| s.target_cluster.as_ref());
+    if let Some(standby) = standby.filter(|site| **site != preview.target_cluster) {
+        let warning = format!("Warning: the plan's standby is {standby}. To go there, pass --to.");
+        lines.push(line(&warning));
     }
     for (step, loss) in &preview.data_at_risk {
         let age = loss

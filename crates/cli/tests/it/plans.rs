@@ -1,0 +1,75 @@
+//! `pgctl run` and `pgctl readiness`, with the commands of docs/plans.md.
+
+use farshore_needs::needs;
+use serde_json::{Value, json};
+
+use crate::reader::Reader;
+use crate::terminal::{Terminal, says};
+
+fn parsed(terminal: &Terminal, command: &str) -> Value {
+    serde_json::from_str(&terminal.does(&format!("{command} -o json 2>/dev/null"))).unwrap()
+}
+
+fn until_it_asks(terminal: &Terminal) {
+    let run = parsed(terminal, "pgctl run status shop");
+    terminal.does(&format!(
+        "kubectl -n farshore-system wait recoveryrun/{} --for=jsonpath='{{.status.phase}}'=WaitingForApproval --timeout=8m",
+        run["metadata"]["name"].as_str().unwrap()
+    ));
+}
+
+fn until_ready_for(terminal: &Terminal, site: &str) {
+    terminal.does(&format!(
+        "kubectl -n farshore-system wait recoveryplan/shop --for=jsonpath='{{.status.targetCluster}}'={site} --timeout=5m
+        kubectl -n farshore-system wait recoveryplan/shop --for=condition=Ready --timeout=5m"
+    ));
+}
+
+#[needs(kubectl, script)]
+#[test]
+fn the_commands_of_the_plans_page_work_as_they_stand() {
+    let terminal = Terminal::open_with(&["--all"]);
+    let mut page = Reader::of(&terminal, &["docs/plans.md"]);
+    page.follow("workloads-hub.yaml", &[]);
+    page.follow("plans/shop.yaml", &[]);
+    page.follow("pgctl readiness", &["No test has passed"]);
+    page.follow("--dry-run", &["Critical path", "Data at risk in web"]);
+    let preview = parsed(&terminal, "pgctl run start shop --mode unplanned --dry-run");
+    assert_eq!(preview["prediction"]["criticalPath"][0], "failover/db");
+    terminal.exits(1, "pgctl run status shop");
+    terminal.exits(2, "pgctl run start shop --mode planned");
+    terminal.exits(4, "pgctl run start shop --mode planned --to north");
+
+    page.follow(
+        "--mode test",
+        &["Tested on west: db, web. Not tested: billing."],
+    );
+    terminal.exits(4, "pgctl run approve shop");
+
+    page.confirm("--mode planned", &["created"]);
+    page.follow("run pause", &["paused", "resumed"]);
+    until_it_asks(&terminal);
+    terminal.exits(5, "pgctl run status shop --wait --timeout 1s");
+    page.follow("run approve", &["On west: db, billing, web."]);
+    let listed = page.follow("run list", &["Planned", "Test"]);
+    let record: Value = serde_json::from_str(&listed[listed.find('{').unwrap()..]).unwrap();
+    assert_eq!(record["spec"]["reason"], "maintenance of east");
+    assert_eq!(record["status"]["rpoSeconds"], json!(0));
+
+    until_ready_for(&terminal, "east");
+    page.confirm("--mode failback", &["created"]);
+    until_it_asks(&terminal);
+    terminal.does("pgctl run approve shop --wait");
+
+    until_ready_for(&terminal, "west");
+    terminal.fault("east down");
+    terminal.does("kubectl -n dr-metro wait pg/database --for=condition=Ready=False --timeout=3m");
+    terminal.exits(1, "pgctl readiness");
+    terminal.exits(4, "pgctl run start shop --mode planned --dry-run");
+    page.confirm("--to west", &["only disconnected", "created"]);
+    until_it_asks(&terminal);
+    says(&terminal.does("pgctl run list"), &["WaitingForApproval"]);
+    page.follow("run abort", &["Aborted", "On west: db, billing, web."]);
+    page.finish();
+    assert!(terminal.close());
+}
