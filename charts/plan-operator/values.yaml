@@ -11,7 +11,7 @@ replicas: 1
 probe:
   image: busybox:1.36
   runAsUser: "65534"
-# A PrometheusRule. It needs the Prometheus Operator's CRDs.
+# A PodMonitor and a PrometheusRule. They need the Prometheus Operator's CRDs.
 alerts:
   enabled: false
   maxTestAgeDays: 8

@@ -1,5 +1,20 @@
 {{- if .Values.alerts.enabled }}
 apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: plan-operator
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "plan.labels" . | nindent 4 }}
+spec:
+  selector:
+    matchLabels:
+      {{- include "plan.selector" . | nindent 6 }}
+  podMetricsEndpoints:
+    - port: metrics
+      honorLabels: true
+---
+apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: plan-operator
@@ -10,6 +25,13 @@ spec:
   groups:
     - name: farshore-plans
       rules:
+        - alert: RecoveryPlanOperatorDown
+          expr: absent(up{job="{{ .Release.Namespace }}/plan-operator"} == 1)
+          for: 5m
+          labels:
+            severity: critical
+          annotations:
+            summary: "No recovery plan can be run or tested. Run: kubectl -n {{ .Release.Namespace }} describe deployment plan-operator"
         - alert: RecoveryPlanNotReady
           expr: farshore_plan_ready == 0
           for: 10m

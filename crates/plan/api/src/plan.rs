@@ -245,6 +245,9 @@ pub struct RecoveryPlanStatus {
     /// The predicted time of an unplanned run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prediction: Option<Prediction>,
+    /// The median time of each action, such as `start/db`, in earlier runs. It outlives the runs, and the hub.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub measured_milliseconds: BTreeMap<String, i64>,
     /// The last test that passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_verified: Option<Verification>,
@@ -304,6 +307,8 @@ pub struct Verification {
     pub run: String,
     /// When it ended.
     pub time: Time,
+    /// The site that it ran on.
+    pub target_cluster: String,
     /// The steps that it could not test.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_tested: Vec<String>,

@@ -49,6 +49,9 @@ pub struct RecoveryRunSpec {
     /// The run fails if the plan has another generation. The default is the plan's when the run is created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan_generation: Option<i64>,
+    /// The run fails if the plan has another UID. The default is the plan's when the run is created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan_uid: Option<String>,
     /// The reason for this run, for the record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,

@@ -130,6 +130,10 @@ fn create(new: &RecoveryRun, user: &User, facts: &Facts) -> Admission {
             "/spec/planGeneration",
             json!(spec.plan_generation.or(plan.metadata.generation)),
         ),
+        add(
+            "/spec/planUid",
+            json!(spec.plan_uid.clone().or(plan.metadata.uid)),
+        ),
     ])
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::{object, words};
+use farshore_common::{Cause, Seen, object, words};
 use farshore_plan_api::plan::{Check, CheckResult, Mode, RecoveryPlanSpec, Site, Step};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -83,6 +83,18 @@ pub fn summary(checks: &[Check]) -> Option<String> {
         step => format!("Step {step}: "),
     };
     Some(format!("{count}{step}{}", worst.message))
+}
+
+/// The workloads that cannot be read now.
+pub(crate) fn unreadable<'a>(
+    plan: &'a RecoveryPlanSpec,
+    facts: &'a Facts,
+) -> impl Iterator<Item = (Key, Cause)> + 'a {
+    let all = plan.steps.iter().flat_map(crate::validate::workloads);
+    all.filter_map(|(_, key)| match facts.get::<Value>(&key) {
+        Seen::Unknown(cause) => Some((key, cause)),
+        _ => None,
+    })
 }
 
 /// For each step, a hash of it and of its workload's spec.

@@ -1,9 +1,13 @@
 //! The copy of a plan on each site, from which `pgctl recover` restores it.
 
+use std::collections::BTreeMap;
+
 use farshore_common::kind::CONFIG_MAP;
 use farshore_common::object::text;
-use farshore_common::{Cause, Seen, meta};
-use farshore_plan_api::plan::{RecoveryPlanSpec, reason};
+use farshore_common::{Cause, Seen, conditions, meta};
+use farshore_plan_api::plan::{
+    RecoveryPlanSpec, RecoveryPlanStatus, Verification, condition, reason,
+};
 use farshore_plan_api::{COPY, RecoveryPlan, SITE_NAMESPACE};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -29,6 +33,25 @@ pub struct PlanCopy {
     pub spec: RecoveryPlanSpec,
     /// The values of the operator's chart that select its images.
     pub values: Value,
+    #[serde(flatten)]
+    pub record: Record,
+}
+
+/// What the plan's runs have shown. A rebuilt hub has none of the runs.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Record {
+    pub last_verified: Option<Verification>,
+    pub measured_milliseconds: BTreeMap<String, i64>,
+}
+
+impl Record {
+    fn of(status: &RecoveryPlanStatus) -> Self {
+        Self {
+            last_verified: status.last_verified.clone(),
+            measured_milliseconds: status.measured_milliseconds.clone(),
+        }
+    }
 }
 
 impl PlanCopy {
@@ -56,9 +79,35 @@ fn keys(plan: &RecoveryPlan) -> impl Iterator<Item = (&str, Option<Key>)> {
         })
 }
 
+/// Gives a plan without a record that of a site's copy.
+pub(crate) fn with_record(plan: &RecoveryPlan, facts: &Facts) -> RecoveryPlan {
+    let mut status = plan.status.clone().unwrap_or_default();
+    if Record::of(&status) == Record::default() {
+        let stored =
+            keys(plan).filter_map(|(_, key)| PlanCopy::of(facts.get::<Value>(&key?).present()?));
+        let mut records = stored.map(|copy| copy.record);
+        let record = records
+            .find(|record| *record != Record::default())
+            .unwrap_or_default();
+        status.last_verified = record.last_verified;
+        status.measured_milliseconds = record.measured_milliseconds;
+    }
+    RecoveryPlan {
+        status: Some(status),
+        ..plan.clone()
+    }
+}
+
+/// The message of a plan that a newer hub has taken over.
+pub(crate) fn superseded(plan: &RecoveryPlan) -> Option<&str> {
+    let copied = conditions::get(&plan.status.as_ref()?.conditions, condition::COPIED)?;
+    (copied.reason == reason::SUPERSEDED).then_some(&copied.message)
+}
+
 /// The writes that bring the copies up to date, and the condition `Copied`: its reason and message.
 pub(crate) fn keep(
     plan: &RecoveryPlan,
+    status: &RecoveryPlanStatus,
     facts: &Facts,
     settings: &Settings,
     last_error: Option<&Cause>,
@@ -78,6 +127,7 @@ pub(crate) fn keep(
             generation: plan.metadata.generation,
             spec: plan.spec.clone(),
             values: settings.values.clone(),
+            record: Record::of(status),
         };
         let mut map = json!({
             "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": key.name, "labels": { COPY: "true" } },
@@ -92,10 +142,14 @@ pub(crate) fn keep(
                     );
                     return (Vec::new(), reason::SUPERSEDED, message);
                 }
-                _ => {
+                copy => {
                     map["metadata"]["resourceVersion"] =
                         stored["metadata"]["resourceVersion"].clone();
                     commands.push(Command::Patch(key, map));
+                    // The plan can be restored without its latest record.
+                    if copy.is_some_and(|copy| copy.age() == own.age() && copy.spec == own.spec) {
+                        continue;
+                    }
                     last_error.cloned()
                 }
             },
@@ -103,7 +157,11 @@ pub(crate) fn keep(
                 commands.push(Command::Create(key, map));
                 last_error.cloned()
             }
-            Seen::Unknown(cause) => Some(cause),
+            Seen::Unknown(cause) => match superseded(plan) {
+                // This may be the site that has the newer copy.
+                Some(message) => return (Vec::new(), reason::SUPERSEDED, message.into()),
+                None => Some(cause),
+            },
         };
         let cause = cause.map_or(String::new(), |cause| format!(": {cause}"));
         problem.get_or_insert(format!("The copy on {site} is not confirmed{cause}."));

@@ -9,7 +9,7 @@ pub mod checks;
 pub mod copies;
 mod facts;
 pub mod graph;
-pub mod predict;
+mod predict;
 pub mod preview;
 pub mod readiness;
 pub mod run;

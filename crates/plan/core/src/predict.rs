@@ -2,25 +2,69 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::words;
-use farshore_plan_api::RecoveryRun;
+use farshore_common::{meta, words};
 use farshore_plan_api::plan::Prediction;
 use farshore_plan_api::run::{Action, Stage, State, Task};
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+
+use crate::facts::{Facts, RUN};
+use crate::graph;
 
 /// The median of this many hides one outlier, and follows a workload that grows.
 const SAMPLES: usize = 3;
 
-/// Sets the predicted time of each action, and predicts the RTO. `history` is the runs of the plan.
-pub fn predict(tasks: &mut [Task], history: &[RecoveryRun]) -> Prediction {
-    let mut history = Vec::from_iter(history);
+/// The runs of a plan. Without them there is only no prediction.
+pub(crate) fn history(plan: &RecoveryPlan, facts: &Facts) -> Vec<RecoveryRun> {
+    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
+    let all = facts.list::<RecoveryRun>(RUN, namespace);
+    let all = all.present().into_iter().flatten();
+    all.filter(|run| run.spec.plan_ref.name == name)
+        .cloned()
+        .collect()
+}
+
+/// The median milliseconds of each action in the plan's runs. For one that no run has any more, the status has it.
+pub(crate) fn measured(plan: &RecoveryPlan, facts: &Facts) -> BTreeMap<String, i64> {
+    let mut history = history(plan, facts);
     history.sort_by_key(|run| std::cmp::Reverse(run.status.as_ref().map(|s| s.start_time.clone())));
+    let mut times = BTreeMap::<String, Vec<i64>>::new();
+    let tasks = history.iter().flat_map(RecoveryRun::tasks);
+    for task in tasks.filter(|t| t.state == State::Completed && !alike(t.action).is_empty()) {
+        times
+            .entry(task.name.clone())
+            .or_default()
+            .extend(task.milliseconds);
+    }
+    let stored = plan
+        .status
+        .as_ref()
+        .map(|s| s.measured_milliseconds.clone());
+    let mut all = stored.unwrap_or_default();
+    all.extend(
+        times
+            .into_iter()
+            .filter_map(|(name, times)| Some((name, median(times)?))),
+    );
+    // Such as `start/store.cart`, for a member of the DisasterGroup in step `store`.
+    all.retain(|name, _| {
+        let step = name.split(['/', '.']).nth(1);
+        plan.spec
+            .steps
+            .iter()
+            .any(|known| Some(&*known.name) == step)
+    });
+    all
+}
+
+/// Sets the predicted time of each action from the [measured] ones, and predicts the RTO.
+pub(crate) fn predict(tasks: &mut [Task], times: &BTreeMap<String, i64>) -> Prediction {
     let (mut unmeasured, mut from_tests) = (Vec::new(), false);
     // For each action: the time and the length of the longest chain that ends with it, and the action before it.
     let mut chains = BTreeMap::<String, (i64, usize, Option<String>)>::new();
     for task in tasks.iter_mut() {
         let measured = alike(task.action)
             .into_iter()
-            .find_map(|action| Some((action, median(&history, &task.step, action)?)));
+            .find_map(|action| Some((action, *times.get(&graph::name(action, &task.step))?)));
         task.predicted_milliseconds = measured.map(|(_, time)| time);
         if task.stage != Stage::Recover {
             continue;
@@ -82,11 +126,9 @@ fn alike(action: Action) -> Vec<Action> {
     }
 }
 
-fn median(history: &[&RecoveryRun], step: &str, action: Action) -> Option<i64> {
-    let tasks = history.iter().flat_map(|run| run.tasks());
-    let same =
-        tasks.filter(|t| t.step == step && t.action == action && t.state == State::Completed);
-    let mut times = Vec::from_iter(same.filter_map(|task| task.milliseconds).take(SAMPLES));
+/// Of the first few times.
+fn median(mut times: Vec<i64>) -> Option<i64> {
+    times.truncate(SAMPLES);
     times.sort_unstable();
     let (low, high) = (times.len().checked_sub(1)? / 2, times.len() / 2);
     Some(times[low].midpoint(times[high]))

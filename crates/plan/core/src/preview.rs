@@ -37,7 +37,7 @@ pub fn preview(
     facts: &Facts,
     now: Timestamp,
 ) -> Result<Preview, String> {
-    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
+    let namespace = meta::namespace(&plan.metadata);
     let resolved = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
     let target = run::target(&resolved, mode, target, facts)?;
     let mut tasks = graph::tasks(&resolved, mode);
@@ -76,7 +76,7 @@ pub fn preview(
     Ok(Preview {
         mode,
         target_cluster: target.name.clone(),
-        prediction: predict::predict(&mut tasks, &run::history(namespace, name, facts)),
+        prediction: predict::predict(&mut tasks, &predict::measured(plan, facts)),
         steps: tasks,
         checks,
         data_at_risk: at_risk.collect(),

@@ -13,9 +13,10 @@ use farshore_plan_api::run::{Action, Phase, State, User};
 use farshore_plan_api::{AUTHOR, RecoveryPlan, RecoveryRun, SCHEDULED};
 use jiff::Timestamp;
 use serde_json::json;
+use sha2::{Digest, Sha256};
 
 use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
-use crate::{checks, copies, graph, predict, run};
+use crate::{checks, copies, graph, predict};
 
 /// The engines' objects are watched; this is for the sites.
 const POLL: Duration = Duration::from_secs(30);
@@ -41,17 +42,18 @@ pub fn decide(
     last_error: Option<&Cause>,
     now: Timestamp,
 ) -> Decision {
-    let (copies, copied, about_copies) = copies::keep(plan, facts, settings, last_error);
-    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
+    let plan = &copies::with_record(plan, facts);
+    let namespace = meta::namespace(&plan.metadata);
     let mut out = Decision {
         status: plan.status.clone().unwrap_or_default(),
         commands: Vec::new(),
-        copies,
+        copies: Vec::new(),
         notes: Vec::new(),
         again: POLL,
     };
     out.status.observed_generation = plan.metadata.generation;
-    let history = run::history(namespace, name, facts);
+    out.status.measured_milliseconds = predict::measured(plan, facts);
+    let history = predict::history(plan, facts);
     let (ready, verified) = match graph::resolve(&plan.spec, facts) {
         Ok(resolved) => {
             let (target, all) = checks::readiness(&resolved, namespace, facts, settings, now);
@@ -67,7 +69,10 @@ pub fn decide(
                 Some(problem) => (false, reason::WARNINGS, problem),
             };
             let mut tasks = graph::tasks(&resolved, Mode::Unplanned);
-            out.status.prediction = Some(predict::predict(&mut tasks, &history));
+            out.status.prediction = Some(predict::predict(
+                &mut tasks,
+                &out.status.measured_milliseconds,
+            ));
             out.status.target_cluster = Some(target.name.clone());
             out.status.checks = all;
             (
@@ -81,6 +86,9 @@ pub fn decide(
             (invalid.clone(), invalid)
         }
     };
+    let (copied, about_copies);
+    (out.copies, copied, about_copies) =
+        copies::keep(plan, &out.status, facts, settings, last_error);
     for (type_, (holds, reason, message)) in [
         (condition::READY, ready),
         (condition::VERIFIED, verified),
@@ -119,15 +127,20 @@ fn ended_at(run: &RecoveryRun) -> Option<Timestamp> {
 
 fn verification(run: &RecoveryRun) -> Option<Verification> {
     let tasks = || run.tasks().iter();
-    let not_tested = tasks().filter(|task| task.state == State::NotTested);
+    let status = run.status.as_ref()?;
+    let not_tested = status.plan.as_ref()?.steps.iter().filter(|step| {
+        let is_left_out = graph::is_workload(step) && !graph::is_in(step, Mode::Test);
+        is_left_out || tasks().any(|t| t.step == step.name && t.state == State::NotTested)
+    });
     let probes = tasks()
         .filter(|t| matches!(t.action, Action::Probe | Action::Job) && t.state == State::Completed);
     Some(Verification {
         run: meta::name(&run.metadata).into(),
         time: meta::time(ended_at(run)?),
-        not_tested: not_tested.map(|task| task.step.clone()).collect(),
+        target_cluster: status.target_cluster.clone()?,
+        not_tested: not_tested.map(|step| step.name.clone()).collect(),
         probes: probes.count().try_into().ok()?,
-        fingerprints: run.status.as_ref()?.fingerprints.clone()?,
+        fingerprints: status.fingerprints.clone()?,
     })
 }
 
@@ -150,7 +163,7 @@ fn verified(
     let all = [status.last_verified.take(), passed].into_iter().flatten();
     status.last_verified = all.max_by_key(|last| last.time.clone());
     let last = status.last_verified.as_ref();
-    if let Some(last) = last {
+    if let Some(last) = last.filter(|_| checks::unreadable(resolved, facts).next().is_none()) {
         let (then, current) = (&last.fingerprints, checks::fingerprints(resolved, facts));
         let steps = BTreeSet::from_iter(then.keys().chain(current.keys()));
         let changed = steps
@@ -180,6 +193,16 @@ fn verified(
             format!("Changed since test {}: {changed}. {test}", last.run),
         );
     }
+    if let Some(target) = status
+        .target_cluster
+        .as_ref()
+        .filter(|t| **t != last.target_cluster)
+    {
+        let (run, tested) = (&last.run, &last.target_cluster);
+        let message =
+            format!("Test {run} ran on {tested}, and a recovery now goes to {target}. {test}");
+        return (false, reason::CHANGED, message);
+    }
     let passed = match last.probes {
         0 => format!(
             "Test {} started the workloads. No probe checked them.",
@@ -208,7 +231,9 @@ fn test_on_schedule(
     now: Timestamp,
 ) {
     let (namespace, name) = meta::namespace_and_name(&plan.metadata);
-    let is_scheduled = |run: &&RecoveryRun| !meta::label(&run.metadata, SCHEDULED).is_empty();
+    let is_scheduled = |run: &&RecoveryRun| {
+        run.spec.mode == Mode::Test && !meta::label(&run.metadata, SCHEDULED).is_empty()
+    };
     let mut ended = Vec::from_iter(
         history
             .iter()
@@ -231,15 +256,18 @@ fn test_on_schedule(
     let Some(tick) = announced.filter(|tick| tick.0 <= now && schedule.is_some()) else {
         return;
     };
-    let short: String = name.chars().take(40).collect();
+    let short = match name.len() {
+        ..=40 => name.into(),
+        _ => format!(
+            "{}{:.8x}",
+            format!("{name:.32}").replace('.', "-"),
+            Sha256::digest(name)
+        ),
+    };
     let key = Key::new(
         RUN,
         namespace,
-        &format!(
-            "{}-test-{}",
-            short.trim_end_matches(['-', '.']),
-            tick.0.as_second()
-        ),
+        &format!("{short}-test-{}", tick.0.as_second()),
     );
     out.status.last_schedule_time = Some(tick);
     let running = history
@@ -261,7 +289,7 @@ fn test_on_schedule(
         "metadata": { "name": key.name, "labels": { SCHEDULED: "true" }, "ownerReferences": [owner] },
         "spec": {
             "planRef": { "name": name }, "planGeneration": plan.metadata.generation, "mode": Mode::Test,
-            "reason": "Scheduled test", "requestedBy": author,
+            "planUid": plan.metadata.uid, "reason": "Scheduled test", "requestedBy": author,
         },
     });
     out.commands.push(Command::Create(key, run));

@@ -7,12 +7,11 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_chart::Release;
 use farshore_common::object::text;
 use farshore_common::words;
-use farshore_plan_api::{COPY, NAMESPACE, OPERATOR, RecoveryPlan, SITE_NAMESPACE, crds};
+use farshore_plan_api::{NAMESPACE, OPERATOR, RecoveryPlan, SITE_NAMESPACE, crds};
 use farshore_plan_core::copies::PlanCopy;
 use serde_json::{Value, json};
 
 use super::site::Site;
-use crate::cluster::Cluster;
 use crate::pgctl::session::Hub;
 use crate::table::{cell, table};
 use crate::tsrctl::{Kubeconfig, endpoint_of};
@@ -21,18 +20,6 @@ use crate::{install, rest};
 
 /// A year, as in the installation guide.
 const LIFETIME: u64 = 365 * 24 * 60 * 60;
-
-/// The copies on a site. A credential that is only enough for one engine sees none.
-pub async fn read(site: &Cluster) -> kube::Result<Vec<PlanCopy>> {
-    let path = format!(
-        "{}/{SITE_NAMESPACE}/configmaps?labelSelector={COPY}",
-        rest::NAMESPACES
-    );
-    match rest::list(&site.client, &path).await {
-        Err(kube::Error::Api(status)) if status.code == 403 => Ok(Vec::new()),
-        listed => Ok(listed?.iter().filter_map(PlanCopy::of).collect()),
-    }
-}
 
 /// The newest copy of each plan.
 pub struct Plans<'a> {
@@ -61,6 +48,12 @@ impl<'a> Plans<'a> {
         self.newest.iter().map(manifest).collect()
     }
 
+    /// The values of the operator's chart.
+    fn values(&self) -> &Value {
+        let latest = self.newest.iter().max_by_key(|copy| copy.age());
+        latest.map_or(&Value::Null, |copy| &copy.values)
+    }
+
     pub fn summary(&self) -> String {
         let rows = self.newest.iter().map(|copy| {
             let steps = &copy.spec.steps;
@@ -76,8 +69,10 @@ impl<'a> Plans<'a> {
             ]
         });
         format!(
-            "Found {}. Scheduled tests will run with your permissions.\n\n{}",
+            "Found {}. Scheduled tests will run with your permissions. The operator's image is from {}, and that of probes is {}.\n\n{}",
             words::count(self.newest.len(), "recovery plan"),
+            text(&self.values()["image"]["registry"]),
+            text(&self.values()["probe"]["image"]),
             table("PLAN STEPS JOBS TESTS", rows)
         )
     }
@@ -92,7 +87,7 @@ impl<'a> Plans<'a> {
                 name: "plans".into(),
                 namespace: NAMESPACE.into(),
             };
-            install::chart(&hub.cluster, OPERATOR, &release, &self.newest[0].values).await?;
+            install::chart(&hub.cluster, OPERATOR, &release, self.values()).await?;
         }
         for copy in &self.newest {
             install::namespace(&hub.cluster, &copy.namespace).await?;

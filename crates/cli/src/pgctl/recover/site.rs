@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use farshore_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_api::{DRBDResource, ProtectionGroup};
+use farshore_plan_api::{COPY, SITE_NAMESPACE};
 use farshore_plan_core::copies::PlanCopy;
 use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::recovery;
@@ -78,7 +79,7 @@ impl Site {
                 all::<ProtectionGroup>(&cluster, &mirrors),
                 testudo::read(&cluster),
                 ramen::read(&cluster),
-                super::plans::read(&cluster),
+                plans_of(&cluster),
             )
         };
         let (namespace, resources, mirrors, testudo, ramen, plans) =
@@ -114,6 +115,18 @@ where
     match rest::list(&cluster.client, &(K::url_path(&(), None) + query)).await {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(Vec::new()),
         listed => rest::all_typed(listed?),
+    }
+}
+
+/// The copies on a site. A credential that is only enough for one engine sees none.
+async fn plans_of(site: &Cluster) -> kube::Result<Vec<PlanCopy>> {
+    let path = format!(
+        "{}/{SITE_NAMESPACE}/configmaps?labelSelector={COPY}",
+        rest::NAMESPACES
+    );
+    match rest::list(&site.client, &path).await {
+        Err(kube::Error::Api(status)) if status.code == 403 => Ok(Vec::new()),
+        listed => Ok(listed?.iter().filter_map(PlanCopy::of).collect()),
     }
 }
 

@@ -171,7 +171,8 @@ impl Start {
             mode.as_str().to_lowercase()
         );
         let spec = json!({
-            "planRef": { "name": self.plan }, "planGeneration": plan.metadata.generation, "mode": mode,
+            "planRef": { "name": self.plan }, "planGeneration": plan.metadata.generation,
+            "planUid": plan.metadata.uid, "mode": mode,
             "targetCluster": target, "reason": self.reason,
         });
         let namespace = meta::namespace(&plan.metadata);

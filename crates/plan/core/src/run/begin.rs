@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
 use super::{Decision, end};
-use crate::facts::{Facts, Key, PLAN, RUN};
+use crate::facts::{Facts, Key, LEVELS, PLAN};
 use crate::steps::request::unreadable;
 use crate::{checks, graph, predict};
 
@@ -34,15 +34,6 @@ pub(crate) fn target<'a>(
         (None, Mode::Test) => Ok(checks::standby(plan, facts)),
         (None, _) => Ok(recovery),
     }
-}
-
-/// The runs of a plan. Without them there is only no prediction.
-pub(crate) fn history(namespace: &str, plan: &str, facts: &Facts) -> Vec<RecoveryRun> {
-    let all = facts.list::<RecoveryRun>(RUN, namespace);
-    let all = all.present().into_iter().flatten();
-    all.filter(|run| run.spec.plan_ref.name == plan)
-        .cloned()
-        .collect()
 }
 
 pub(super) fn begin(run: &RecoveryRun, facts: &Facts, out: &mut Decision, now: Timestamp) {
@@ -78,16 +69,25 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
             return Ok(());
         }
     };
-    if spec.plan_generation.is_some() && spec.plan_generation != plan.metadata.generation {
+    let is_edited =
+        spec.plan_generation.is_some() && spec.plan_generation != plan.metadata.generation;
+    let is_recreated = spec.plan_uid.is_some() && spec.plan_uid != plan.metadata.uid;
+    if is_edited || is_recreated {
         return Err(
             "the plan has changed since the run was requested. Review it, and create a new run"
                 .into(),
         );
     }
+    let measured = predict::measured(&plan, facts);
     let plan = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
+    // The members of a DisasterGroup, and what a test has tested, are fixed here for good.
+    let is_needed = |key: &Key| key.kind == LEVELS || spec.mode == Mode::Test;
+    if let Some((key, cause)) = checks::unreadable(&plan, facts).find(|(key, _)| is_needed(key)) {
+        out.status.message = Some(unreadable(&key, cause));
+        return Ok(());
+    }
     let target = target(&plan, spec.mode, spec.target_cluster.as_deref(), facts)?;
     let mut tasks = graph::tasks(&plan, spec.mode);
-    let history = history(namespace, &spec.plan_ref.name, facts);
     let user = spec.requested_by.clone().unwrap_or_default().username;
     let message = format!("{} run to {}, requested by {user}.", spec.mode, target.name);
     out.notes.push(Note::normal("Started", &message));
@@ -95,7 +95,7 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
     status.phase = Some(Phase::Running);
     status.message = Some(message);
     status.target_cluster = Some(target.name.clone());
-    status.prediction = Some(predict::predict(&mut tasks, &history));
+    status.prediction = Some(predict::predict(&mut tasks, &measured));
     status.fingerprints = Some(checks::fingerprints(&plan, facts));
     status.steps = Some(tasks);
     status.plan = Some(plan);

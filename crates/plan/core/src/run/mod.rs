@@ -13,17 +13,17 @@ mod order;
 use std::time::Duration;
 
 use farshore_common::{Cause, Note, meta};
-use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Step};
 use farshore_plan_api::run::{Action, RecoveryRunStatus, Stage, State, Task};
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
-pub(crate) use self::begin::{history, target};
+pub(crate) use self::begin::target;
 use crate::access::{self, Refused};
-use crate::facts::{Command, Facts, RUN, Settings};
-use crate::graph;
+use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
 use crate::steps::{self, Context, Halt, Scope};
+use crate::{copies, graph};
 
 /// Sites are not watched, and timeouts wake no one.
 const POLL: Duration = Duration::from_secs(2);
@@ -136,6 +136,12 @@ impl<'a> Round<'a> {
         }
         if self.run.spec.abort {
             return Some("spec.abort is set.".into());
+        }
+        let plan = Key::new(PLAN, self.scope.namespace, &self.run.spec.plan_ref.name);
+        let plan = self.scope.facts.get::<RecoveryPlan>(&plan);
+        // The engines refuse this hub too, but its Jobs would still run.
+        if let Some(why) = plan.present().and_then(copies::superseded) {
+            return Some(why.into());
         }
         let others = self.others();
         // Its check has passed, so its user may run this plan.

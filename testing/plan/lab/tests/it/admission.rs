@@ -245,6 +245,11 @@ async fn a_run_of_a_plan_that_has_changed_since_its_review_does_nothing() -> Res
         .create(json!({ "metadata": { "name": "late" }, "spec": spec }))
         .await?;
     assert!(message(&planner.ends("late", Phase::Failed).await?).contains("the plan has changed"));
+    let spec =
+        json!({ "planRef": { "name": "shop" }, "mode": "Planned", "planUid": "of-a-deleted-plan" });
+    let run = json!({ "metadata": { "name": "other" }, "spec": spec });
+    planner.runs.create(run).await?;
+    assert!(message(&planner.ends("other", Phase::Failed).await?).contains("the plan has changed"));
     Ok(())
 }
 

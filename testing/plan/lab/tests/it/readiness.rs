@@ -167,6 +167,7 @@ async fn what_breaks_recovery_shows_within_a_minute_and_an_idle_plan_writes_noth
         .plan(json!([step("db", &[], db()), step("up", &["db"], probe)]))
         .await?;
     reports(&planner, "Ready", "ChecksPassed").await?;
+    reports(&planner, "Copied", "Copied").await?;
     let quiet = planner.plans.get("shop").await?;
     pass(120).await;
     assert_eq!(planner.plans.get("shop").await?, quiet);
@@ -192,5 +193,25 @@ async fn what_breaks_recovery_shows_within_a_minute_and_an_idle_plan_writes_noth
         text(&said["message"]).starts_with("Step up: Cannot read Namespace database"),
         "{said}"
     );
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_test_verifies_neither_what_it_leaves_out_nor_the_other_direction() -> Result<()> {
+    let (_lab, planner) = lab(Engines { ramen: true, ..VMS }).await?;
+    let mut untested = billing();
+    untested["modes"] = json!(["Planned", "Unplanned", "Failback"]);
+    planner
+        .plan(json!([
+            step("db", &[], db()),
+            step("billing", &[], untested)
+        ]))
+        .await?;
+    planner.run("Test").await?;
+    let status = reports(&planner, "Verified", "PartlyTested").await?;
+    assert_eq!(status["lastVerified"]["notTested"], json!(["billing"]));
+    planner.run("Planned").await?;
+    let status = reports(&planner, "Verified", "Changed").await?;
+    assert_eq!(status["targetCluster"], "east");
     Ok(())
 }

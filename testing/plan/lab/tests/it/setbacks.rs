@@ -195,6 +195,8 @@ async fn each_failure_policy_decides_what_still_runs() -> Result<()> {
             .await?;
         assert_eq!(states(&run), format!("job/fails=Failed {expected}"));
         planner.plans.delete("shop").await?;
+        let is_gone = async || Ok(planner.plans.list("").await?.is_empty().then_some(()));
+        farshore_lab::wait::eventually("the plan's deletion", is_gone).await?;
     }
     Ok(())
 }
