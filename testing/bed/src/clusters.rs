@@ -18,6 +18,11 @@ pub async fn create() -> anyhow::Result<()> {
     if engine == Engine::Testudo {
         start_store()?;
     }
+    if engine == Engine::SiteRecovery {
+        daemons::start(Cluster::Hub, "ledger", "farshore-bed ledger")?;
+        // The ledger must survive the hub. It ends with the network namespace.
+        std::fs::remove_file(Cluster::Hub.folder().join("ledger.pid"))?;
+    }
     for node in Node::all() {
         nodes::create_disks(node).await?;
     }
@@ -122,9 +127,7 @@ pub async fn start_control_plane(cluster: Cluster) -> anyhow::Result<()> {
 }
 
 async fn start_the_rest(cluster: Cluster) -> anyhow::Result<()> {
-    if cluster == Cluster::Hub {
-        daemons::start(cluster, "ledger", "farshore-bed ledger")?;
-    } else {
+    if cluster != Cluster::Hub {
         if Engine::current() == Engine::SiteRecovery {
             kubevirt::start(cluster)?;
         }

@@ -18,7 +18,8 @@ pub const REGISTRY: &str = "registry.example:5000/dr";
 pub const LAUNCHER: &str = "localhost/launcher:latest";
 /// Not `latest`, which a kubelet would try to pull.
 pub const LOADER: &str = "localhost/loader:1";
-const PRODUCT: &str = "protectionzone tsr-manager workload-manager drbd-node-agent anchor";
+const PRODUCT: &str =
+    "protectionzone tsr-manager workload-manager drbd-node-agent anchor plan-operator";
 
 /// Builds the programs in release mode and returns their folder.
 pub async fn build_programs() -> anyhow::Result<PathBuf> {
@@ -79,14 +80,16 @@ pub fn link_programs(programs: &Path, packages: &Packages, peers: &Peers) -> any
     Ok(())
 }
 
-/// The lines of the image script that build the guests and the module loader.
-fn site_recovery_images() -> String {
+/// The lines of the image script that build the guests, the module loader and the probes of plans.
+async fn site_recovery_images() -> anyhow::Result<String> {
     let repository = quote(layout::repository());
-    format!(
+    let busybox = busybox_image(REGISTRY).await?;
+    Ok(format!(
         r#"(cd {repository} && rustc --edition 2024 -O -C strip=symbols -o "$OLDPWD/own/guest" testing/bed/src/guest.rs)
         own Containerfile launcher {LAUNCHER}
-        own Containerfile loader {LOADER}"#
-    )
+        own Containerfile loader {LOADER}
+        {busybox}"#
+    ))
 }
 
 /// The lines of the image script that build Velero and the application, and link MinIO and Velero's command.
@@ -110,10 +113,10 @@ async fn testudo_images() -> anyhow::Result<String> {
     ))
 }
 
-/// The lines of the image script for Ramen's one node, which runs only the application of an exec hook.
-async fn ramen_images() -> anyhow::Result<String> {
+/// The line of the image script that builds BusyBox.
+async fn busybox_image(registry: &str) -> anyhow::Result<String> {
     Ok(format!(
-        "cp {} own && own testudo.Containerfile busybox docker.io/library/busybox:1.36",
+        "cp {} own && own testudo.Containerfile busybox {registry}/busybox:1.36",
         quote(&packages::busybox().await?)
     ))
 }
@@ -131,9 +134,10 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
     let version = env!("CARGO_PKG_VERSION");
     let engine = Engine::current();
     let (product, others) = match engine {
-        Engine::SiteRecovery => (PRODUCT, site_recovery_images()),
+        Engine::SiteRecovery => (PRODUCT, site_recovery_images().await?),
         Engine::Testudo => ("testudo-operator", testudo_images().await?),
-        Engine::Ramen => ("", ramen_images().await?),
+        // Its one node runs only the application of an exec hook.
+        Engine::Ramen => ("", busybox_image("docker.io/library").await?),
     };
 
     progress("Building the images from the Containerfile");

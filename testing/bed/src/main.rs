@@ -33,6 +33,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use layout::{Cluster, Engine, Node};
 use peers::Peers;
 use shell::progress;
+use stories::Variant;
 
 /// Clusters with real control planes, and real nodes under QEMU.
 ///
@@ -53,6 +54,9 @@ enum Command {
         /// Run Site Recovery's story with late API answers and little CPU in place of the main one
         #[arg(long)]
         slow: bool,
+        /// Run Site Recovery's story of a lost hub in place of the main one
+        #[arg(long, conflicts_with_all = ["slow", "benchmark"])]
+        worst_night: bool,
         /// Measure Ramen beside the original operator in place of the story
         #[arg(long, conflicts_with = "slow")]
         benchmark: bool,
@@ -133,11 +137,18 @@ async fn run(command: Command) -> anyhow::Result<()> {
         Command::Test {
             build,
             slow,
+            worst_night,
             benchmark,
             keep,
             from,
         } => {
-            let steps = stories::steps(build.engine, slow, benchmark, from.as_deref())?;
+            let variant = match (slow, worst_night, benchmark) {
+                (true, ..) => Variant::Slow,
+                (_, true, _) => Variant::WorstNight,
+                (.., true) => Variant::Benchmark,
+                _ => Variant::Main,
+            };
+            let steps = stories::steps(build.engine, variant, from.as_deref())?;
             test(build, steps, keep, from).await
         }
         Command::Exec { command } => {

@@ -10,23 +10,27 @@ use clap::ValueEnum;
 use crate::layout::Engine;
 use crate::shell::progress;
 
+/// Which of an engine's stories.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Variant {
+    Main,
+    Slow,
+    WorstNight,
+    Benchmark,
+}
+
 /// The names of the steps to take.
-pub fn steps(
-    engine: Engine,
-    slow: bool,
-    benchmark: bool,
-    from: Option<&str>,
-) -> anyhow::Result<Vec<String>> {
-    let mut names = match engine {
-        Engine::SiteRecovery | Engine::Testudo if benchmark => {
+pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Result<Vec<String>> {
+    let mut names = match (engine, variant) {
+        (Engine::SiteRecovery | Engine::Testudo, Variant::Benchmark) => {
             bail!("--benchmark: only Ramen has one")
         }
-        Engine::Testudo | Engine::Ramen if slow => {
-            bail!("--slow: only Site Recovery has that story")
+        (Engine::Testudo | Engine::Ramen, Variant::Slow | Variant::WorstNight) => {
+            bail!("only Site Recovery has the stories --slow and --worst-night")
         }
-        Engine::SiteRecovery => names(site_recovery::steps(slow)),
-        Engine::Ramen => names(ramen::steps(benchmark)),
-        Engine::Testudo => names(testudo::Step::value_variants()),
+        (Engine::SiteRecovery, _) => names(site_recovery::steps(variant)),
+        (Engine::Ramen, _) => names(ramen::steps(variant == Variant::Benchmark)),
+        (Engine::Testudo, _) => names(testudo::Step::value_variants()),
     };
     let first = from.map_or(Some(0), |from| names.iter().position(|name| name == from));
     let first =
@@ -62,9 +66,9 @@ mod tests {
 
     #[test]
     fn a_story_continues_only_from_a_step_of_its_own() {
-        let rest = steps(Engine::SiteRecovery, true, false, Some("limit-cpu")).unwrap();
+        let rest = steps(Engine::SiteRecovery, Variant::Slow, Some("limit-cpu")).unwrap();
         assert_eq!(rest, ["limit-cpu", "slow-failover"]);
-        let error = steps(Engine::Testudo, false, false, Some("limit-cpu")).unwrap_err();
+        let error = steps(Engine::Testudo, Variant::Main, Some("limit-cpu")).unwrap_err();
         assert!(error.to_string().contains("start-app, install"), "{error}");
     }
 }

@@ -9,6 +9,22 @@ const PAGES: &str = concat!(
     include_str!("../../../../../docs/install/upgrade.md"),
 );
 
+const PLANS: &str = include_str!("../../../../../docs/install/plans.md");
+
+/// Runs the code block of the page on plans that begins with these words.
+pub async fn follow_plans(beginning: &str) -> anyhow::Result<()> {
+    command(plans_block(beginning)?).await
+}
+
+fn plans_block(beginning: &str) -> anyhow::Result<&'static str> {
+    let mut blocks = PLANS
+        .split("```")
+        .filter_map(|block| block.strip_prefix("sh\n"));
+    let block = blocks.find(|block| block.starts_with(beginning));
+    block
+        .with_context(|| format!("docs/install/plans.md has no block that begins with {beginning}"))
+}
+
 /// Runs the first code block below a heading, line by line.
 pub async fn follow(heading: &str) -> anyhow::Result<()> {
     for line in commands(PAGES, heading)? {
@@ -39,6 +55,7 @@ fn commands(page: &str, heading: &str) -> anyhow::Result<Vec<String>> {
 
 pub const CONTROLLER: &str = "2. Install the controller";
 pub const ZONE: &str = "3. Create a zone";
+pub const PLAN_OPERATOR: [&str; 2] = ["helm install", "for cluster"];
 pub const UNINSTALL: &str = "Uninstall Site Recovery";
 
 #[cfg(test)]
@@ -48,6 +65,7 @@ mod tests {
     #[test]
     fn the_installation_page_has_the_sections_that_the_bed_follows() {
         let page = PAGES;
+        assert!(PLAN_OPERATOR.iter().all(|words| plans_block(words).is_ok()));
         assert!(commands(page, CONTROLLER).unwrap()[0].starts_with("helm install"));
         assert!(commands(page, ZONE).unwrap()[0].starts_with("tsrctl"));
         assert!(

@@ -9,12 +9,14 @@ mod specs;
 mod standby;
 mod strict;
 mod user;
+mod worst_night;
 
 use std::time::Duration;
 
 use clap::ValueEnum;
 
 use self::user::{ZONE, command, output, reported};
+use super::Variant;
 use crate::api::Api;
 use crate::layout::Cluster::{self, East, West};
 use crate::shell::{progress, until};
@@ -42,14 +44,28 @@ pub enum Step {
     ProtectOne,
     LimitCpu,
     SlowFailover,
+    Plan,
+    LoseHub,
+    Recover,
+    HubReturns,
+    PlanFailback,
 }
 
-pub fn steps(slow: bool) -> &'static [Step] {
+pub fn steps(variant: Variant) -> &'static [Step] {
     use Step::*;
-    if slow {
-        &[Install, StartVms, ProtectOne, LimitCpu, SlowFailover]
-    } else {
-        &[
+    match variant {
+        Variant::Slow => &[Install, StartVms, ProtectOne, LimitCpu, SlowFailover],
+        Variant::WorstNight => &[
+            Install,
+            StartVms,
+            Protect,
+            Plan,
+            LoseHub,
+            Recover,
+            HubReturns,
+            PlanFailback,
+        ],
+        _ => &[
             Install,
             StartVms,
             NoModule,
@@ -64,7 +80,7 @@ pub fn steps(slow: bool) -> &'static [Step] {
             RebootStandby,
             Unprotect,
             Uninstall,
-        ]
+        ],
     }
 }
 
@@ -176,6 +192,11 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
             command("pgctl group create shop --vm db01").await?;
             command("pgctl status shop --wait").await
         }
+        Step::Plan => worst_night::plan().await,
+        Step::LoseHub => worst_night::lose_hub().await,
+        Step::Recover => worst_night::recover().await,
+        Step::HubReturns => worst_night::hub_returns().await,
+        Step::PlanFailback => worst_night::fail_back().await,
         Step::LimitCpu => limit_cpu().await,
         Step::SlowFailover => {
             progress("  Every API server answers 3 s late");
