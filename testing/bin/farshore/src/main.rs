@@ -70,7 +70,7 @@ enum Command {
     Demo {
         #[command(flatten)]
         args: LabArgs,
-        /// The engine to demonstrate.
+        /// The engine to demonstrate, or all of them.
         #[arg(long, value_enum, default_value_t = Story::SiteRecovery)]
         story: Story,
     },
@@ -140,6 +140,8 @@ enum Bench {
     Testudo,
     /// The failover of many applications in one global group.
     Ramen,
+    /// The predicted time of a recovery plan's runs beside the measured one.
+    Plans,
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -156,6 +158,8 @@ enum Story {
     Testudo,
     /// Applications that share one replication group of a storage array.
     Ramen,
+    /// All three in one recovery plan, after the hub and a site are lost. Ramen's transport is always direct.
+    WorstNight,
 }
 
 #[derive(clap::Args)]
@@ -232,19 +236,24 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             };
             up(args, engines, bare, console).await
         }
-        Command::Demo { args, story } => {
+        Command::Demo { mut args, story } => {
             let mut interrupts = Interrupts::listen()?;
+            let all = story == Story::WorstNight;
             let engines = Engines {
-                site_recovery: story == Story::SiteRecovery,
-                testudo: story == Story::Testudo,
-                ramen: story == Story::Ramen,
+                site_recovery: all || story == Story::SiteRecovery,
+                testudo: all || story == Story::Testudo,
+                ramen: all || story == Story::Ramen,
             };
+            if all {
+                // The lab's Open Cluster Management cannot move to another hub.
+                args.transport = ramen::Transport::Direct;
+            }
             let begun = Instant::now();
             let lab = start(&args, engines, false, &mut interrupts).await?;
             let passed = tokio::select! {
                 biased;
                 () = interrupts.any() => Err(anyhow::anyhow!("interrupted")),
-                passed = demo(&lab, &args.dir, begun).boxed() => passed,
+                passed = demo(&lab, story, &args.dir, begun).boxed_local() => passed,
             };
             end(&args, &lab.lab);
             Ok(if passed? {
@@ -282,6 +291,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 }
                 Some(Bench::Testudo) => testudo::bench::run(instances.into()).await?,
                 Some(Bench::Ramen) => ramen::bench::run(vrgs.into(), transport).await?,
+                Some(Bench::Plans) => Box::pin(plan::bench::run(transport)).await?,
             }
             Ok(ExitCode::SUCCESS)
         }
@@ -353,14 +363,14 @@ fn process_names() -> PossibleValuesParser {
     PossibleValuesParser::new(site_recovery::IMAGES.into_iter().chain(others).map(short))
 }
 
-/// Runs the demo of a lab that has one engine.
-async fn demo(lab: &CombinedLab, dir: &Path, begun: Instant) -> anyhow::Result<bool> {
-    if let Some(lab) = &lab.site_recovery {
-        site_recovery::demo::run(lab, dir, begun).await
-    } else if let Some(user) = &lab.testudo {
-        testudo::demo::run(user, dir, begun).await
-    } else {
-        ramen::demo::run(lab.ramen_user()?, dir, begun).await
+async fn demo(lab: &CombinedLab, story: Story, dir: &Path, begun: Instant) -> anyhow::Result<bool> {
+    match story {
+        Story::SiteRecovery => {
+            site_recovery::demo::run(lab.site_recovery_user()?.lab, dir, begun).await
+        }
+        Story::Testudo => testudo::demo::run(lab.testudo_user()?, dir, begun).await,
+        Story::Ramen => ramen::demo::run(lab.ramen_user()?, dir, begun).await,
+        Story::WorstNight => plan::demo::run(lab, dir, begun).await,
     }
 }
 

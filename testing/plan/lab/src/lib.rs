@@ -1,5 +1,7 @@
 //! One lab with several engines, a protected workload for each of them, and recovery plans.
 
+pub mod bench;
+pub mod demo;
 mod lab;
 pub mod pgctl;
 pub mod plans;

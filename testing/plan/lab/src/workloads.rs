@@ -54,3 +54,13 @@ pub async fn protect_application(lab: &CombinedLab) -> Result<ramen::App> {
     user.protect(std::slice::from_ref(&app)).await?;
     Ok(app)
 }
+
+/// The sites on which the three workloads run, in their order above.
+pub fn places(lab: &CombinedLab) -> Result<Vec<String>> {
+    let guests = lab.site_recovery_user()?.lab.guests.places(&vm().key());
+    let mut places = Vec::from_iter(guests.iter().map(ToString::to_string));
+    let others = lab.testudo_user()?.places(SHOP).into_iter();
+    let others = others.chain(lab.ramen_user()?.places(&application()));
+    places.extend(others.map(String::from));
+    Ok(places)
+}

@@ -2,9 +2,11 @@
 
 mod admission;
 mod combined;
+mod probe;
 mod readiness;
 mod runs;
 mod setbacks;
+mod worst_night;
 
 use anyhow::Result;
 use farshore_lab::scenario::options;
