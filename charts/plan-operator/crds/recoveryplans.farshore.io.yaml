@@ -436,6 +436,9 @@ spec:
                   run:
                     description: The RecoveryRun.
                     type: string
+                  targetCluster:
+                    description: The site that it ran on.
+                    type: string
                   time:
                     description: When it ended.
                     format: date-time
@@ -443,7 +446,16 @@ spec:
                 required:
                 - probes
                 - run
+                - targetCluster
                 - time
+                type: object
+              measuredMilliseconds:
+                additionalProperties:
+                  format: int64
+                  type: integer
+                description: >-
+                  The median time of each action, such as `start/db`, in earlier runs. It
+                  outlives the runs, and the hub.
                 type: object
               nextScheduleTime:
                 description: The next one.

@@ -102,6 +102,12 @@ spec:
                 required:
                 - name
                 type: object
+              planUid:
+                description: >-
+                  The run fails if the plan has another UID. The default is the plan's when the
+                  run is created.
+                nullable: true
+                type: string
               reason:
                 description: The reason for this run, for the record.
                 nullable: true

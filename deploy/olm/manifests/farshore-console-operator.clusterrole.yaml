@@ -48,12 +48,22 @@ rules:
   - list
   - watch
 - apiGroups:
+  - farshore.io
+  resources:
+  - recoveryplans
+  - recoveryruns
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - coordination.k8s.io
   resourceNames:
   - protectionzone-controller
   - tsr-manager
   - testudo-operator
   - ramen-hub
+  - plan-operator
   resources:
   - leases
   verbs:
@@ -78,11 +88,6 @@ rules:
   - testudo.softcdata.com
   resources:
   - disasteroperations
-  verbs:
-  - create
-- apiGroups:
-  - testudo.softcdata.com
-  resources:
   - disasterdrills
   verbs:
   - create
@@ -92,6 +97,13 @@ rules:
   resources:
   - drplacementcontrols
   verbs:
+  - patch
+- apiGroups:
+  - farshore.io
+  resources:
+  - recoveryruns
+  verbs:
+  - create
   - patch
 - apiGroups:
   - ""

@@ -48,12 +48,22 @@ rules:
   - list
   - watch
 - apiGroups:
+  - farshore.io
+  resources:
+  - recoveryplans
+  - recoveryruns
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - coordination.k8s.io
   resourceNames:
   - protectionzone-controller
   - tsr-manager
   - testudo-operator
   - ramen-hub
+  - plan-operator
   resources:
   - leases
   verbs:
