@@ -14,6 +14,7 @@ use crate::validate::site_namespace;
 
 /// A finished Job keeps its logs for a day.
 const TTL_SECONDS: i32 = 86_400;
+const NO_BACKUP: &str = "velero.io/exclude-from-backup";
 
 /// Tries until the Job's deadline. The address comes from variables, so that it is never read as shell code.
 pub const PROBE: &str = r#"try() {
@@ -120,7 +121,22 @@ fn manifest(scope: &Scope, step: &Step, key: &Key, address: &str) -> Value {
                 .collect();
         }
     }
-    let metadata = json!({ "namespace": key.namespace, "labels": own("labels"), "annotations": own("annotations") });
+    let mut labels = own("labels");
+    // Testudo and Ramen may protect the namespace. A Job that is restored on the other site would run again there.
+    labels.insert(NO_BACKUP.into(), "true".into());
+    if let Some(Value::Object(template)) = spec.get_mut("template") {
+        let mut metadata = template
+            .remove("metadata")
+            .filter(Value::is_object)
+            .unwrap_or_default();
+        if !metadata["labels"].is_object() {
+            metadata["labels"] = json!({});
+        }
+        metadata["labels"][NO_BACKUP] = "true".into();
+        template.insert("metadata".into(), metadata);
+    }
+    let metadata =
+        json!({ "namespace": key.namespace, "labels": labels, "annotations": own("annotations") });
     json!({ "apiVersion": JOB.api_version, "kind": JOB.kind, "metadata": metadata, "spec": spec })
 }
 

@@ -133,6 +133,13 @@ async fn a_lost_site_is_recovered_in_order_and_fails_back() -> Result<()> {
         &["check", "resync/web", "recheck", "stop/web", "stop/db"],
     )?;
     assert_eq!(places(&lab).await?, ["east"; 3]);
+    // No Job of one site has come to the other in a backup.
+    for site in ["east", "west"] {
+        assert_eq!(
+            lab.lab.objects(site, "Job", "shop").list("").await?.len(),
+            1
+        );
+    }
     lab.check_invariants()
 }
 
