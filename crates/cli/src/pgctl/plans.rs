@@ -1,7 +1,7 @@
 //! What `pgctl run` and `pgctl readiness` share: they make the operator's decisions, from what the user may read.
 
 use farshore_common::Seen;
-use farshore_plan_core::{Facts, Key, Query};
+use farshore_plan_core::{Facts, Query};
 use farshore_runtime::{dry_run, failure};
 use futures::future::join_all;
 use kube::ResourceExt;
@@ -27,22 +27,19 @@ pub async fn decide<T>(hub: &Hub, decide: impl Fn(&Facts) -> T) -> T {
     }
 }
 
-fn collection(key: &Key) -> String {
-    let scope = match key.namespace.as_str() {
-        "" => String::new(),
-        namespace => format!("/namespaces/{namespace}"),
-    };
-    format!("/apis/{}{scope}/{}", key.kind.api_version, key.kind.plural)
-}
-
 async fn answer(hub: &Hub, query: &Query) -> Seen<Value> {
     let client = &hub.cluster.client;
+    let (Query::Get(key) | Query::List(key) | Query::Warnings(key, _) | Query::DryRun(key, _)) =
+        query;
+    let Some(path) = key.path() else {
+        return Seen::Absent;
+    };
     let answer = match query {
-        Query::Get(key) => rest::get(client, &format!("{}/{}", collection(key), key.name)).await,
-        Query::List(key) => rest::list(client, &collection(key)).await.map(Into::into),
-        Query::Warnings(key, manifest) => {
+        Query::Get(_) => rest::get(client, &path).await,
+        Query::List(_) => rest::list(client, &path).await.map(Into::into),
+        Query::Warnings(_, manifest) => {
             let manifest = serde_json::from_str(manifest).unwrap_or_default();
-            let warnings = dry_run::warnings(client, &collection(key), &manifest).await;
+            let warnings = dry_run::warnings(client, &path, &manifest).await;
             warnings.map(Into::into)
         }
         Query::DryRun(..) => return Seen::Unknown("only the operator checks this".into()),

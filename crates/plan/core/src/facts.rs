@@ -71,6 +71,18 @@ impl Key {
         Self::new(kind, &object.namespace, &object.name)
     }
 
+    /// Its API path, or that of its collection if it has no name. None if a name is invalid: names come from users'
+    /// objects, and must not lead to another resource.
+    pub fn path(&self) -> Option<String> {
+        let part = |prefix: &str, name: &str| match name {
+            "" => Some(String::new()),
+            name => farshore_common::text::is_name(name).then(|| format!("{prefix}/{name}")),
+        };
+        let (scope, name) = (part("/namespaces", &self.namespace)?, part("", &self.name)?);
+        let (api_version, plural) = (self.kind.api_version, self.kind.plural);
+        Some(format!("/apis/{api_version}{scope}/{plural}{name}"))
+    }
+
     /// How messages name it.
     pub fn object(&self) -> ObjectRef {
         let object = ObjectRef::new(self.kind.kind, &self.namespace, &self.name);

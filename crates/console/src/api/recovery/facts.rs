@@ -1,8 +1,7 @@
 //! Answers the queries of a plan's decision from the hub, as the user.
 
 use farshore_common::Seen;
-use farshore_common::text::is_name;
-use farshore_plan_core::{Facts, Key, Query};
+use farshore_plan_core::{Facts, Query};
 use farshore_runtime::{dry_run, failure};
 use futures::{StreamExt, stream};
 use http::Request;
@@ -32,17 +31,6 @@ pub async fn decide<T>(hub: &Hub, decide: impl Fn(&Facts) -> T) -> T {
     }
 }
 
-/// None if a name is invalid. Names come from users' objects, and must not lead to another resource.
-fn path(key: &Key) -> Option<String> {
-    let part = |prefix: &str, name: &str| match name {
-        "" => Some(String::new()),
-        name => is_name(name).then(|| format!("{prefix}/{name}")),
-    };
-    let (scope, name) = (part("/namespaces", &key.namespace)?, part("", &key.name)?);
-    let (api_version, plural) = (key.kind.api_version, key.kind.plural);
-    Some(format!("/apis/{api_version}{scope}/{plural}{name}"))
-}
-
 async fn get(hub: &Hub, path: &str) -> kube::Result<Value> {
     let request = Request::get(path).body(Vec::new());
     let request = request.map_err(kube::Error::HttpError)?;
@@ -52,7 +40,7 @@ async fn get(hub: &Hub, path: &str) -> kube::Result<Value> {
 async fn answer(hub: &Hub, query: &Query) -> Seen<Value> {
     let (Query::Get(key) | Query::List(key) | Query::Warnings(key, _) | Query::DryRun(key, _)) =
         query;
-    let Some(path) = path(key) else {
+    let Some(path) = key.path() else {
         return Seen::Absent;
     };
     let answer = match query {
