@@ -102,6 +102,7 @@ impl Demo<'_> {
             .heading("The hub and east lose power together. Rebuild the hub on west");
         lab.lab.set_site("hub", false).await?;
         lab.lab.set_site("east", false).await?;
+        lab.testudo_user()?.testudo.move_hub(&lab.lab, "west");
         lab.ramen_user()?.move_hub("west");
         self.pgctl(&["recover", "--from", "west", "--yes"]).await?;
         let idle = workloads::places(lab)?.is_empty();
@@ -244,7 +245,7 @@ impl Demo<'_> {
     }
 
     fn report(mut self) -> bool {
-        let note = "The VM's disk is replicated synchronously. Testudo and Ramen lose what was not yet replicated, and the run reports that.";
+        let note = "The VM's disk is replicated synchronously. Testudo and Ramen lose what was not yet replicated.\nA rebuilt hub does not know when Ramen last synced, so the run reports that loss as unknown.";
         print_table(
             &Account::HEADER,
             self.accounts.iter().map(Account::row).collect(),
@@ -253,7 +254,7 @@ impl Demo<'_> {
         let violations = Vec::from_iter(self.lab.check_invariants().err().map(|e| e.to_string()));
         self.checks.extend([
             (
-                "Every acknowledged write arrived, or is within the loss that the run reported."
+                "Every replicated write arrived, and no run reported less loss than there was."
                     .into(),
                 self.accounts.iter().all(|account| account.is_settled),
             ),

@@ -117,7 +117,10 @@ pub async fn account(
     ensure!(start.site == target, "billing started on {}", start.site);
     // It writes a record every second.
     let lost = start.acknowledged.missing_in(&start.found);
-    let is_reported = reported("billing").is_some_and(|seconds| lost <= seconds.unsigned_abs());
+    let is_reported = match reported("billing") {
+        Some(seconds) => lost <= seconds.unsigned_abs(),
+        None => mode == Mode::Unplanned,
+    };
     accounts.push(Account {
         mode,
         volume: format!("{}: {}", application().name, start.claim),
