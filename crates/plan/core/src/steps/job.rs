@@ -17,8 +17,9 @@ const TTL_SECONDS: i32 = 86_400;
 const NO_BACKUP: &str = "velero.io/exclude-from-backup";
 
 /// Tries until the Job's deadline. The address comes from variables, so that it is never read as shell code.
+/// Debian's BusyBox 1.35 crashes on `wget -T`.
 pub const PROBE: &str = r#"try() {
-  if [ -n "$PROBE_URL" ]; then wget -q -T 5 -O /dev/null "$PROBE_URL"; else nc -w 5 "$PROBE_HOST" "$PROBE_PORT" -e true; fi
+  if [ -n "$PROBE_URL" ]; then timeout 5 wget -q -O /dev/null "$PROBE_URL"; else nc -w 5 "$PROBE_HOST" "$PROBE_PORT" -e true; fi
 }
 until try; do sleep 2; done"#;
 

@@ -1,16 +1,21 @@
 //! The probe's script in BusyBox, against a server on loopback.
 
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use anyhow::Result;
 use farshore_needs::needs;
 use farshore_plan_core::PROBE;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
+use tokio::time::timeout;
 
 fn probe(port: u16, url: &str) -> Result<Child> {
     let mut shell = Command::new("busybox");
-    shell.args(["sh", "-c", PROBE]).env_clear();
+    // The script never gives up: in a cluster, its Job has a deadline.
+    shell
+        .args(["timeout", "120", "busybox", "sh", "-c", PROBE])
+        .env_clear();
     shell.env("PATH", std::env::var("PATH")?);
     shell.envs([("PROBE_HOST", "127.0.0.1"), ("PROBE_URL", url)]);
     shell.env("PROBE_PORT", port.to_string());
@@ -34,7 +39,8 @@ async fn an_http_probe_tries_again_until_the_status_is_good() -> Result<()> {
     let address = server.local_addr()?;
     let mut probe = probe(address.port(), &format!("http://{address}/ok?a=$(b)"))?;
     for status in ["503 Unavailable", "200 OK"] {
-        let (mut stream, mut request) = (server.accept().await?.0, Vec::new());
+        let accepted = timeout(Duration::from_secs(120), server.accept()).await??;
+        let (mut stream, mut request) = (accepted.0, Vec::new());
         while !request.ends_with(b"\r\n\r\n") {
             request.push(stream.read_u8().await?);
         }
