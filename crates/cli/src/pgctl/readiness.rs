@@ -50,11 +50,19 @@ fn of_plan(plan: RecoveryPlan) -> Entry {
             "The plan operator has not checked this spec.",
         ),
     };
+    let copied = conditions::get(&status.conditions, condition::COPIED).map(|found| {
+        let result = match &*found.status {
+            "True" => CheckResult::Passed,
+            _ => CheckResult::Warning,
+        };
+        own(condition::COPIED, result, &found.message)
+    });
+    let checks = status.checks.into_iter().chain([verified]).chain(copied);
     Entry {
         kind: "RecoveryPlan",
         namespace: namespace.into(),
         name: name.into(),
-        checks: status.checks.into_iter().chain([verified]).collect(),
+        checks: checks.collect(),
     }
 }
 

@@ -7,7 +7,8 @@ use farshore_common::meta;
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Action, Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
-use farshore_plan_core::{checks, preview};
+use farshore_plan_core::preview;
+use farshore_runtime::dry_run;
 use serde_json::{Value, json};
 
 use super::options::WaitOptions;
@@ -149,21 +150,11 @@ impl Start {
             true => hub.print(&preview, &text)?,
             false => output::note(&hub.in_context(&text)),
         }
-        if mode != Mode::Unplanned && preview.checks.iter().any(checks::blocks) {
-            return Err(Exit::Refused
-                .because("the run would not start, because a check fails. Nothing was changed"));
-        }
-        if self.dry_run {
-            return Ok(());
+        if !preview.blockers.is_empty() {
+            let why = preview.blockers.join(" ");
+            return Err(Exit::Refused.because(format!("the run would not start. {why}")));
         }
         let target = &preview.target_cluster;
-        match mode {
-            Mode::Test => {}
-            Mode::Unplanned => self.confirmation.ask(&format!(
-                "If the source is only disconnected, its workloads keep running, and both sites will write. Start them on {target}?"
-            ))?,
-            _ => self.confirmation.ask(&format!("Stop the workloads, and start them on {target}?"))?,
-        }
         let prefix: String = self.plan.chars().take(40).collect();
         let prefix = format!(
             "{}-{}-",
@@ -176,9 +167,22 @@ impl Start {
             "targetCluster": target, "reason": self.reason,
         });
         let namespace = meta::namespace(&plan.metadata);
-        let run = hub
-            .create(namespace, json!({ "generateName": prefix }), spec)
-            .await?;
+        let metadata = json!({ "generateName": prefix });
+        // The hub's webhook checks the user's permissions for every step.
+        let trial: RecoveryRun = rest::typed(json!({ "metadata": metadata, "spec": spec }))?;
+        let path = rest::collection::<RecoveryRun>(namespace);
+        dry_run::warnings(&hub.cluster.client, &path, &json!(trial)).await?;
+        match mode {
+            _ if self.dry_run => return Ok(()),
+            Mode::Test => {}
+            Mode::Unplanned => self
+                .confirmation
+                .ask(&format!("Start the workloads on {target}?"))?,
+            _ => self
+                .confirmation
+                .ask(&format!("Stop the workloads, and start them on {target}?"))?,
+        }
+        let run = hub.create(namespace, metadata, spec).await?;
         changed(hub, run, self.waiting, "created").await
     }
 }

@@ -76,6 +76,8 @@ pub fn preview(plan: &RecoveryPlan, preview: &Preview) -> String {
         _ => lines.push(String::new()),
     }
     lines.extend(open.into_iter().map(readiness::line));
+    let cautions = preview.cautions.iter();
+    lines.extend(cautions.map(|caution| format!("Warning: {}", line(caution))));
     lines.join("\n")
 }
 

@@ -1,12 +1,8 @@
 //! What a run would do: the preview of `pgctl run start --dry-run`, and what would keep the run from starting.
 
-use farshore_common::words;
 use farshore_plan_api::plan::{Check, CheckResult, Mode, Prediction};
-use farshore_plan_api::run::Action;
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
-use farshore_plan_core::checks;
 use farshore_plan_core::preview::{Preview, preview};
-use kube::ResourceExt;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -19,8 +15,6 @@ use crate::error::{ApiError, Result};
 use crate::hub;
 use crate::schema::response_types;
 
-/// The check of a workload that a test leaves out.
-const TESTABLE: &str = "Testable";
 /// The check of a workload whose volumes on the target a failback overwrites.
 const RESYNC: &str = "Resync";
 
@@ -69,12 +63,6 @@ pub async fn of(call: Call, asked: DryRunRequest) -> Result<DryRun> {
     let (target, now) = (asked.target_cluster.as_deref(), call.console.clock.now());
     let found = facts::decide(hub, |facts| preview(&plan, asked.mode, target, facts, now)).await;
     let mut dry_run = DryRun::of(&plan, found.map_err(|why| ApiError::invalid(why + "."))?);
-    let runs: Vec<RecoveryRun> = hub.list(Some(&namespace), "").await?;
-    for other in &runs {
-        if other.spec.plan_ref.name == call.name("name") && !other.has_ended() {
-            dry_run.consider(other);
-        }
-    }
     let refusal = refusal(&call, &dry_run).await?;
     dry_run.blockers.extend(refusal);
     Ok(dry_run)
@@ -98,7 +86,6 @@ async fn refusal(call: &Call, dry_run: &DryRun) -> Result<Option<String>> {
 
 impl DryRun {
     fn of(plan: &RecoveryPlan, preview: Preview) -> Self {
-        let (blockers, cautions) = (blockers(&preview), cautions(plan, &preview));
         let mut checks = preview.checks;
         checks.retain(|check| check.result != CheckResult::Passed);
         checks.sort_by_key(|check| check.result);
@@ -112,8 +99,8 @@ impl DryRun {
             mode: preview.mode,
             target_cluster: preview.target_cluster,
             plan_generation: plan.metadata.generation.unwrap_or_default(),
-            blockers,
-            cautions,
+            blockers: preview.blockers,
+            cautions: preview.cautions,
             destructive: preview.mode == Mode::Unplanned
                 || checks.iter().any(|check| check.name == RESYNC),
             steps: preview.steps.iter().map(RunStep::of).collect(),
@@ -121,65 +108,5 @@ impl DryRun {
             data_at_risk: at_risk.collect(),
             prediction: preview.prediction,
         }
-    }
-
-    /// A plan has one run at a time. Any other run ends a test, and an unplanned run ends a planned one.
-    fn consider(&mut self, other: &RecoveryRun) {
-        let (name, theirs) = (other.name_any(), other.spec.mode);
-        let supersedes = match theirs {
-            Mode::Test => self.mode != Mode::Test,
-            _ => theirs.is_planned() && self.mode == Mode::Unplanned,
-        };
-        match supersedes {
-            true => self
-                .cautions
-                .push(format!("This aborts run {name}, which has not ended.")),
-            false => self.blockers.push(format!(
-                "Run {name} of this plan has not ended. Wait for it, or abort it."
-            )),
-        }
-    }
-}
-
-fn blockers(preview: &Preview) -> Vec<String> {
-    let mut all = Vec::new();
-    if preview.mode != Mode::Unplanned && preview.checks.iter().any(checks::blocks) {
-        let otherwise = match preview.mode {
-            Mode::Test => "",
-            _ => " If the source is lost, choose an unplanned failover.",
-        };
-        all.push(format!(
-            "Fix the checks that are Failed or Unknown.{otherwise}"
-        ));
-    }
-    let is_left_out = |step: &str| {
-        let mut checks = preview.checks.iter();
-        checks.any(|check| check.step == step && check.name == TESTABLE)
-    };
-    let mut tests = preview.steps.iter().filter(|t| t.action == Action::Test);
-    if preview.mode == Mode::Test && tests.all(|task| is_left_out(&task.step)) {
-        all.push("No workload of the plan can be tested.".into());
-    }
-    all
-}
-
-fn cautions(plan: &RecoveryPlan, preview: &Preview) -> Vec<String> {
-    let (primary, recovery) = (&plan.spec.primary.name, &plan.spec.recovery.name);
-    let source = match *primary == preview.target_cluster {
-        true => recovery,
-        false => primary,
-    };
-    let steps = plan.spec.steps.iter();
-    let open = steps.filter(|step| step.test_without_isolation);
-    let open = Vec::from_iter(open.map(|step| step.name.as_str()));
-    match preview.mode {
-        Mode::Unplanned => vec![format!(
-            "The source may still be running. If {source} is only disconnected, its workloads keep running, and both sites will write. Make sure that {source} is down."
-        )],
-        Mode::Test if !open.is_empty() => vec![format!(
-            "Tested without network isolation, and so able to reach production: {}.",
-            words::list(&open)
-        )],
-        _ => Vec::new(),
     }
 }

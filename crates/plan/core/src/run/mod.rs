@@ -109,7 +109,7 @@ fn step_of<'a>(plan: &'a RecoveryPlanSpec, task: &Task) -> Option<&'a Step> {
 }
 
 /// Whether a run of this mode ends a running one of the other.
-fn supersedes(new: Mode, old: Mode) -> bool {
+pub(crate) fn supersedes(new: Mode, old: Mode) -> bool {
     (old == Mode::Test && new != Mode::Test) || (old.is_planned() && new == Mode::Unplanned)
 }
 
