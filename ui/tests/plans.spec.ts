@@ -10,7 +10,7 @@ const apply = (object: object, flags = "") => `echo '${JSON.stringify(object)}' 
 const vmRunsOn = async (site: string) =>
   (await lab.run(`kubectl --context ${site} -n database get vmi -o name`)).includes("db01");
 const patchPlan = (op: string, path: string, value?: unknown) =>
-  lab.run(`kubectl -n farshore-system patch rplan shop --type json -p '${JSON.stringify([{ op, path, value }])}'`);
+  lab.run(`kubectl -n dr-plans patch rplan shop --type json -p '${JSON.stringify([{ op, path, value }])}'`);
 
 const step = (page: Page, name: string) =>
   page.getByRole("listitem").filter({ has: page.locator("strong").getByText(name, { exact: true }) });
@@ -90,11 +90,11 @@ test("a run is not offered to a user who may not do all of its steps", async ({ 
   await look(page, "dry-run-blocked");
   // As in docs/install/console.md.
   await lab.run(`
-    kubectl -n farshore-system create role plan-sites --verb=get --resource=secrets --resource-name=east --resource-name=west
-    kubectl -n farshore-system create role plan-jobs --verb=create --resource=jobs
+    kubectl -n dr-plans create role plan-sites --verb=get --resource=secrets --resource-name=east --resource-name=west
+    kubectl -n dr-plans create role plan-jobs --verb=create --resource=jobs
     kubectl create clusterrole plan-tests --verb=delete --resource=testfailovers,disasterdrills
-    kubectl -n farshore-system create rolebinding plan-sites --role=plan-sites --user=${ON_CALL}
-    kubectl -n farshore-system create rolebinding plan-jobs --role=plan-jobs --user=${ON_CALL}
+    kubectl -n dr-plans create rolebinding plan-sites --role=plan-sites --user=${ON_CALL}
+    kubectl -n dr-plans create rolebinding plan-jobs --role=plan-jobs --user=${ON_CALL}
     kubectl create clusterrolebinding plan-tests --clusterrole=plan-tests --user=${ON_CALL}`);
   await expect(page.getByRole("button", { name: "Fail over", exact: true })).toBeEnabled();
 });

@@ -3,7 +3,7 @@ apiVersion: farshore.io/v1alpha1
 kind: RecoveryPlan
 metadata:
   name: shop
-  namespace: farshore-system
+  namespace: dr-plans
 spec:
   primary: { name: east, kubeconfigSecretRef: { name: east } }
   recovery: { name: west, kubeconfigSecretRef: { name: west } }

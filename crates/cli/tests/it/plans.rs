@@ -13,15 +13,15 @@ fn parsed(terminal: &Terminal, command: &str) -> Value {
 fn until_it_asks(terminal: &Terminal) {
     let run = parsed(terminal, "pgctl run status shop");
     terminal.does(&format!(
-        "kubectl -n farshore-system wait recoveryrun/{} --for=jsonpath='{{.status.phase}}'=WaitingForApproval --timeout=8m",
+        "kubectl -n dr-plans wait recoveryrun/{} --for=jsonpath='{{.status.phase}}'=WaitingForApproval --timeout=8m",
         run["metadata"]["name"].as_str().unwrap()
     ));
 }
 
 fn until_ready_for(terminal: &Terminal, site: &str) {
     terminal.does(&format!(
-        "kubectl -n farshore-system wait recoveryplan/shop --for=jsonpath='{{.status.targetCluster}}'={site} --timeout=5m
-        kubectl -n farshore-system wait recoveryplan/shop --for=condition=Ready --timeout=5m"
+        "kubectl -n dr-plans wait recoveryplan/shop --for=jsonpath='{{.status.targetCluster}}'={site} --timeout=5m
+        kubectl -n dr-plans wait recoveryplan/shop --for=condition=Ready --timeout=5m"
     ));
 }
 
@@ -33,6 +33,7 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
     page.follow("workloads-hub.yaml", &[]);
     page.follow("plans/shop.yaml", &[]);
     page.follow("pgctl readiness", &["No test has passed"]);
+    says(&terminal.does("pgctl readiness shop -o wide"), &["Copied"]);
     page.follow("--dry-run", &["Critical path", "Data at risk in web"]);
     let preview = parsed(&terminal, "pgctl run start shop --mode unplanned --dry-run");
     assert_eq!(preview["prediction"]["criticalPath"][0], "failover/db");
@@ -49,6 +50,14 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
     page.confirm("--mode planned", &["created"]);
     page.follow("run pause", &["paused", "resumed"]);
     until_it_asks(&terminal);
+    says(
+        &terminal.exits(4, "pgctl run start shop --mode test --dry-run"),
+        &["of this plan has not ended"],
+    );
+    says(
+        &terminal.does("pgctl run start shop --mode unplanned --dry-run"),
+        &["This aborts run"],
+    );
     terminal.exits(5, "pgctl run status shop --wait --timeout 1s");
     page.follow("run approve", &["On west: db, billing, web."]);
     let listed = page.follow("run list", &["Planned", "Test"]);

@@ -13,6 +13,9 @@ use serde_json::{Value, json};
 const ACCESS: &str = include_str!("../../../../charts/plan-access.yaml");
 const EXAMPLE: &str = include_str!("../../../../examples/plans/shop.yaml");
 
+/// The namespace of the example's plan. Whoever runs it may create Jobs there, so it is not the operator's.
+pub const PLANS: &str = "dr-plans";
+
 /// The operator's program.
 pub fn program() -> Program {
     Program::new(IMAGE, |process, _| farshore_plan::run(process))
@@ -26,12 +29,14 @@ pub async fn install(lab: &Lab) -> Result<()> {
     }
     lab.until_all("hub", "CustomResourceDefinition", "Established")
         .await?;
-    lab.apply("hub", &namespace(NAMESPACE)).await?;
+    for name in [NAMESPACE, PLANS] {
+        lab.apply("hub", &namespace(name)).await?;
+    }
     for site in SITES {
         lab.apply_all(site, ACCESS).await?;
         let token = account_token(&lab.cluster(site).admin, "farshore-access", "plans").await?;
         let data = json!({ "kubeconfig": lab.wire.kubeconfig(&[(site, &token)])? });
-        lab.apply("hub", &secret(NAMESPACE, site, data)).await?;
+        lab.apply("hub", &secret(PLANS, site, data)).await?;
     }
     lab.install_chart("hub", OPERATOR, ("plans", NAMESPACE), &json!({}))
         .await?;
@@ -64,7 +69,7 @@ pub fn describe(run: &RecoveryRun) -> String {
     message.into_iter().chain(lines).collect()
 }
 
-/// A user who creates plans and runs in the operator's namespace.
+/// A user who creates plans and runs in the example's namespace.
 pub struct Planner {
     /// The RecoveryPlans.
     pub plans: Objects,
@@ -81,8 +86,8 @@ impl Planner {
     /// Whoever this client authenticates as.
     pub fn with(client: &kube::Client) -> Self {
         Self {
-            plans: Objects::new(client, "RecoveryPlan", NAMESPACE),
-            runs: Objects::new(client, "RecoveryRun", NAMESPACE),
+            plans: Objects::new(client, "RecoveryPlan", PLANS),
+            runs: Objects::new(client, "RecoveryRun", PLANS),
         }
     }
 

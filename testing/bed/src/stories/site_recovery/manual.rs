@@ -55,7 +55,7 @@ fn commands(page: &str, heading: &str) -> anyhow::Result<Vec<String>> {
 
 pub const CONTROLLER: &str = "2. Install the controller";
 pub const ZONE: &str = "3. Create a zone";
-pub const PLAN_OPERATOR: [&str; 2] = ["helm install", "for cluster"];
+pub const PLAN_OPERATOR: [&str; 2] = ["helm install", "kubectl create namespace"];
 pub const UNINSTALL: &str = "Uninstall Site Recovery";
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ pub async fn plan() -> anyhow::Result<()> {
     command("kubectl apply -f testing/bed/files/plan.yaml").await?;
     for condition in ["Ready", "Copied"] {
         command(&format!(
-            "kubectl -n farshore-system wait recoveryplan/shop --for=condition={condition} --timeout=5m"
+            "kubectl -n dr-plans wait recoveryplan/shop --for=condition={condition} --timeout=5m"
         ))
         .await?;
     }

@@ -108,7 +108,7 @@ async fn a_wrong_plan_is_refused_with_its_field() -> Result<()> {
     }
     refusal(
         planner.start("Planned").await,
-        "RecoveryPlan farshore-system/shop does not exist",
+        "RecoveryPlan dr-plans/shop does not exist",
     );
     planner
         .plan(probe(json!({ "port": 1, "host": "a", "namespace": "n" })))
@@ -158,7 +158,7 @@ async fn a_run_does_only_what_its_user_may() -> Result<()> {
         .await?;
     refusal(
         user.start("Unplanned").await,
-        "alice may not create jobs in namespace farshore-system",
+        "alice may not create jobs in namespace dr-plans",
     );
     let forged = json!({ "planRef": { "name": "shop" }, "mode": "Planned", "requestedBy": { "username": "admin" } });
     refusal(

@@ -84,8 +84,8 @@ async fn a_scheduled_test_probes_the_copies_cleans_up_and_notes_what_changes_aft
     let request = http::Request::get(path).body(Vec::new())?;
     let metrics = lab.lab.cluster("hub").admin.request_text(request).await?;
     for line in [
-        "verified{namespace=\"farshore-system\",plan=\"shop\"} 0",
-        "since_verified{namespace=\"farshore-system\",plan=\"shop\"} 1",
+        "verified{namespace=\"dr-plans\",plan=\"shop\"} 0",
+        "since_verified{namespace=\"dr-plans\",plan=\"shop\"} 1",
     ] {
         assert!(metrics.contains(line), "{metrics}");
     }

@@ -6,7 +6,7 @@ use farshore_lab::objects::{condition, name_of};
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::run::{Phase as RunPhase, State};
 use farshore_plan_lab::ZONE;
-use farshore_plan_lab::plans::{Planner, describe, task};
+use farshore_plan_lab::plans::{PLANS, Planner, describe, task};
 use farshore_plan_lab::workloads::{GROUP, SHOP};
 use farshore_simulation::invariant;
 use farshore_simulation::outcome::Broken;
@@ -87,7 +87,7 @@ impl Night {
         let manifest = json!({ "metadata": { "name": name }, "spec": spec });
         // The webhook is away while its process restarts.
         retry(|| planner.runs.create(manifest.clone())).await?;
-        let key = format!("{}/{name}", farshore_plan_api::NAMESPACE);
+        let key = format!("{PLANS}/{name}");
         let until = async |holds: fn(&RecoveryRun) -> bool| {
             let read = |seen: &Checker| {
                 serde_json::from_value::<RecoveryRun>(seen.get("west", "RecoveryRun", &key).clone())
