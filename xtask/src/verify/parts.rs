@@ -239,7 +239,7 @@ fn demos(shell: &mut Shell) -> Result<()> {
     let place = tempfile::tempdir()?;
     let mut demos = Vec::new();
     for engine in ["embedded", "kube"] {
-        for story in ["site-recovery", "testudo", "ramen"] {
+        for story in ["site-recovery", "testudo", "ramen", "worst-night"] {
             // As the README has it: the lab must build with its own features alone.
             let mut demo = shell.cargo("run --release --locked --");
             demo.args(["demo", "--story", story, "--engine", engine, "--dir"]);
@@ -266,5 +266,5 @@ fn bed(shell: &mut Shell) -> Result<()> {
         shell.set(UPSTREAM_CRDS, std::path::absolute(folder)?);
     }
     let test = "run --quiet -p farshore-bed -- test site-recovery";
-    run_each([shell.cargo(test), shell.cargo(&format!("{test} --slow"))])
+    run_each(["", " --slow", " --worst-night"].map(|flag| shell.cargo(&format!("{test}{flag}"))))
 }
