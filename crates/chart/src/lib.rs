@@ -25,13 +25,13 @@ pub const WORKLOAD_CONTROL_PLANE: &str = "site-recovery-workload-control-plane";
 pub const CONSOLE: &str = "site-recovery-console";
 
 #[derive(rust_embed::RustEmbed)]
-#[folder = "../../charts"]
+#[folder = "charts"]
 struct Embedded;
 
 /// What a zone needs on a workload cluster, for the administrator of that to apply: the ServiceAccount that
 /// the zone's kubeconfig authenticates as, and its rights.
 pub fn zone_access() -> Result<Vec<Value>, ChartError> {
-    let text = include_str!("../../../charts/zone-access.yaml");
+    let text = include_str!("../charts/zone-access.yaml");
     serde_saphyr::from_multiple(text).map_err(|error| ChartError::File {
         chart: "zone-access".into(),
         file: "zone-access.yaml".into(),

@@ -19,7 +19,7 @@ pub const BUILD_FRONT_END: &str = "this program was built without the console's 
 const INDEX: &str = "index.html";
 
 #[derive(rust_embed::RustEmbed)]
-#[folder = "../../ui/dist/site"]
+#[folder = "pages/site"]
 #[allow_missing = true]
 struct Site;
 

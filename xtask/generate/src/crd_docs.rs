@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use serde_json::Value;
-use xtask::repo::root;
+
+use crate::repo::root;
 
 /// Where the reference stands.
 pub fn path() -> PathBuf {

@@ -3,6 +3,7 @@
 mod crd_docs;
 mod manifests;
 mod openapi;
+mod repo;
 #[cfg(test)]
 mod tests;
 

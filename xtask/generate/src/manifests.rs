@@ -7,7 +7,8 @@ use std::fs;
 use anyhow::{Context, bail};
 use farshore_chart::{CONSOLE, Chart, PROTECTIONZONE_CONTROLLER, Release};
 use serde_json::{Value, json};
-use xtask::repo::root;
+
+use crate::repo::root;
 
 /// The folders that hold generated files and nothing else, in the order of their names.
 pub const FOLDERS: [&str; 6] = [

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 /// Where it is kept.
 pub fn path() -> PathBuf {
-    xtask::repo::root().join("docs/reference/openapi.json")
+    crate::repo::root().join("docs/reference/openapi.json")
 }
 
 /// Its text.

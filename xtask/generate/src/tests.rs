@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use farshore_chart::{Chart, Release};
 use serde_json::json;
-use xtask::repo::root;
+
+use crate::repo::root;
 
 use crate::manifests::{self, IMAGES};
 use crate::{crd_docs, openapi};

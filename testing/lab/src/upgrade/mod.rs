@@ -3,7 +3,6 @@
 
 pub mod metrics;
 #[allow(clippy::unwrap_used, reason = "only tests call it")]
-#[path = "../../../releases/recorded.rs"]
 pub mod recorded;
 
 use std::collections::BTreeSet;

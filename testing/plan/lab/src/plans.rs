@@ -10,8 +10,8 @@ use farshore_plan_api::run::{Phase, State, Task};
 use farshore_plan_api::{IMAGE, NAMESPACE, OPERATOR, RecoveryRun};
 use serde_json::{Value, json};
 
-const ACCESS: &str = include_str!("../../../../charts/plan-access.yaml");
-const EXAMPLE: &str = include_str!("../../../../examples/plans/shop.yaml");
+const ACCESS: &str = include_str!("../charts/plan-access.yaml");
+const EXAMPLE: &str = include_str!("../examples/plans/shop.yaml");
 
 /// The namespace of the example's plan. Whoever runs it may create Jobs there, so it is not the operator's.
 pub const PLANS: &str = "dr-plans";

@@ -14,9 +14,9 @@ use tokio::time::{Instant, sleep};
 
 use super::{App, DRPC, GLOBAL_VGR, GROUP, PVC, Removal, SITES, Start, User, VGR, VRG};
 
-const APPS: &str = include_str!("../../../../examples/ramen/2-apps.yaml");
-const PROTECTION: &str = include_str!("../../../../examples/ramen/3-protection.yaml");
-const THIRD: &str = include_str!("../../../../examples/ramen/4-third-app.yaml");
+const APPS: &str = include_str!("../examples/ramen/2-apps.yaml");
+const PROTECTION: &str = include_str!("../examples/ramen/3-protection.yaml");
+const THIRD: &str = include_str!("../examples/ramen/4-third-app.yaml");
 /// Time for records to be written, and for a step that must not be taken to show.
 const WHILE: Duration = Duration::from_secs(3);
 

@@ -15,11 +15,11 @@ use crate::lab::SiteRecoveryLab;
 use crate::measure::{FailoverResult, measure};
 use crate::user::{User, Vm};
 
-const ZONE: &str = include_str!("../../../../examples/site-recovery/1-zone.yaml");
-const VMS: &str = include_str!("../../../../examples/site-recovery/2-vms.yaml");
-const PROTECTION: &str = include_str!("../../../../examples/site-recovery/3-protection.yaml");
-const GROUP: &str = include_str!("../../../../examples/site-recovery/4-group.yaml");
-const TEST_FAILOVER: &str = include_str!("../../../../examples/site-recovery/8-rehearsal.yaml");
+const ZONE: &str = include_str!("../examples/site-recovery/1-zone.yaml");
+const VMS: &str = include_str!("../examples/site-recovery/2-vms.yaml");
+const PROTECTION: &str = include_str!("../examples/site-recovery/3-protection.yaml");
+const GROUP: &str = include_str!("../examples/site-recovery/4-group.yaml");
+const TEST_FAILOVER: &str = include_str!("../examples/site-recovery/8-rehearsal.yaml");
 
 /// The VMs of `examples/site-recovery`.
 fn example_vms() -> Vec<Vm> {

@@ -16,12 +16,12 @@ use tokio::time::Instant;
 
 use super::{NAMESPACE, User, state_of};
 
-const SHOP: &str = include_str!("../../../../examples/testudo/2-shop.yaml");
-const INSTANCE: &str = include_str!("../../../../examples/testudo/3-instance.yaml");
-const FAILOVER: &str = include_str!("../../../../examples/testudo/4-failover.yaml");
-const REPROTECT: &str = include_str!("../../../../examples/testudo/5-reprotect.yaml");
-const DRILL: &str = include_str!("../../../../examples/testudo/6-drill.yaml");
-const SOURCE_LOST: &str = include_str!("../../../../examples/testudo/7-source-lost.yaml");
+const SHOP: &str = include_str!("../examples/testudo/2-shop.yaml");
+const INSTANCE: &str = include_str!("../examples/testudo/3-instance.yaml");
+const FAILOVER: &str = include_str!("../examples/testudo/4-failover.yaml");
+const REPROTECT: &str = include_str!("../examples/testudo/5-reprotect.yaml");
+const DRILL: &str = include_str!("../examples/testudo/6-drill.yaml");
+const SOURCE_LOST: &str = include_str!("../examples/testudo/7-source-lost.yaml");
 
 /// One claim at one start of the application.
 struct Arrival {

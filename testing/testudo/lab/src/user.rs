@@ -133,11 +133,8 @@ impl User {
     /// policies `data-every-minute` and `resources-every-minute`, which no instance has unless it names them.
     pub async fn register(&self) -> Result<()> {
         self.apply_each("hub", &self.testudo.registration).await?;
-        self.apply_all(
-            "hub",
-            include_str!("../../../../examples/testudo/1-config.yaml"),
-        )
-        .await?;
+        self.apply_all("hub", include_str!("../examples/testudo/1-config.yaml"))
+            .await?;
         self.in_state("DisasterConfig", "east-west", "Ready")
             .await
             .map(drop)

@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn the_page_has_the_commands_that_the_bed_runs() {
-        let page = include_str!("../../../../../docs/install/ramen.md");
+        let page = include_str!("../../../docs/install/ramen.md");
         assert!(blocks(page, INSTALL).unwrap()[1].starts_with("helm"));
         assert!(
             blocks(page, TAKE_OVER)

@@ -5,11 +5,11 @@ use anyhow::{Context, ensure};
 use super::user::command;
 
 const PAGES: &str = concat!(
-    include_str!("../../../../../docs/install/site-recovery.md"),
-    include_str!("../../../../../docs/install/upgrade.md"),
+    include_str!("../../../docs/install/site-recovery.md"),
+    include_str!("../../../docs/install/upgrade.md"),
 );
 
-const PLANS: &str = include_str!("../../../../../docs/install/plans.md");
+const PLANS: &str = include_str!("../../../docs/install/plans.md");
 
 /// Runs the code block of the page on plans that begins with these words.
 pub async fn follow_plans(beginning: &str) -> anyhow::Result<()> {

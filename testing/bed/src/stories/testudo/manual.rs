@@ -6,7 +6,7 @@ use crate::images::REGISTRY;
 use crate::layout::{STORE, STORE_KEYS};
 use crate::shell::{progress, user};
 
-const PAGE: &str = include_str!("../../../../../docs/install/testudo.md");
+const PAGE: &str = include_str!("../../../docs/install/testudo.md");
 
 /// What the page's first section has a user set. That section also builds and copies images, which the nodes have already.
 fn variables() -> String {

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::{App, DRPC, Options, Ramen, Removal};
 
 /// The DRClusters, and the DRPolicies `policy-0m` and `policy-5m`.
-const POLICY: &str = include_str!("../../../../../examples/ramen/1-policy.yaml");
+const POLICY: &str = include_str!("../../examples/ramen/1-policy.yaml");
 /// How long a user waits for anything.
 const TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Options, Site, Testudo, programs};
 use crate::{BUCKET, NAMESPACE, Oracle, REGISTRATION, SITES};
 
-const ACCESS: &str = include_str!("../../../../../charts/testudo-access.yaml");
+const ACCESS: &str = include_str!("../../charts/testudo-access.yaml");
 
 impl Testudo {
     /// Starts a lab with Testudo in it.
