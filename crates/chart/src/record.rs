@@ -119,6 +119,21 @@ impl Record {
         self.0["info"]["status"] == Status::Deployed.as_str()
     }
 
+    /// Its status in Helm's words, which include `failed`, `uninstalled` and `pending-upgrade`.
+    pub fn status(&self) -> &str {
+        self.0["info"]["status"].as_str().unwrap_or_default()
+    }
+
+    /// Chart.yaml of its chart.
+    pub fn chart(&self) -> &Value {
+        &self.0["chart"]["metadata"]
+    }
+
+    /// The values that were laid over the chart's own. Null if Helm was given none.
+    pub fn values(&self) -> &Value {
+        &self.0["config"]
+    }
+
     /// Whether another revision would install the same: times, numbers and status aside.
     pub fn installs_the_same_as(&self, other: &Self) -> bool {
         ["chart", "config", "manifest"]

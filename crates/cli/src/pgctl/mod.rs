@@ -5,24 +5,25 @@ mod config;
 mod evacuate;
 mod events;
 mod explain;
-mod failover;
-mod failover_status;
-mod group;
-mod object;
-mod options;
+pub(crate) mod failover;
+pub(crate) mod failover_status;
+pub(crate) mod group;
+pub(crate) mod object;
+pub(crate) mod options;
 mod plans;
-mod protect;
+mod plugin;
+pub(crate) mod protect;
 mod protect_plan;
-mod readiness;
-mod recover;
+pub(crate) mod readiness;
+pub(crate) mod recover;
 mod repair;
-mod run;
-mod session;
+pub(crate) mod run;
+pub(crate) mod session;
 mod status;
 mod take_over;
-mod test_failover;
-mod whatif;
-mod zone;
+pub(crate) mod test_failover;
+pub(crate) mod whatif;
+pub(crate) mod zone;
 
 use std::process::ExitCode;
 
@@ -112,7 +113,7 @@ pgctl completion bash
 pgctl version";
 
 #[derive(Subcommand)]
-enum Command {
+pub(crate) enum Command {
     #[command(flatten)]
     InZone(InZone),
     /// List, create, take over or delete zones
@@ -140,7 +141,7 @@ enum Command {
 }
 
 #[derive(Subcommand)]
-enum InZone {
+pub(crate) enum InZone {
     /// Show where each group runs and how far its replicas lag
     Status(status::Status),
     /// Find the root cause of an object's problem
@@ -183,7 +184,7 @@ enum InZone {
 }
 
 #[derive(Subcommand)]
-enum Vm {
+pub(crate) enum Vm {
     /// List the protected VMs
     List,
     /// Rebuild a VM's standby on another node after its node was lost
@@ -191,13 +192,13 @@ enum Vm {
 }
 
 #[derive(Subcommand)]
-enum Node {
+pub(crate) enum Node {
     /// Fail over the groups with VMs on a node, and wait until it can be drained
     Evacuate(evacuate::Evacuate),
 }
 
 #[derive(Subcommand)]
-enum SplitBrain {
+pub(crate) enum SplitBrain {
     /// Keep one cluster's data and discard what the other wrote since the split
     Resolve(repair::Resolve),
 }
@@ -208,22 +209,18 @@ fn command() -> clap::Command {
 
 /// Runs the command line of this process.
 pub async fn main() -> ExitCode {
-    let cli = command_line::parse(command().bin_name(program()));
-    command_line::finish(run(cli).await)
+    let cli: Cli = command_line::parse(command().bin_name(program()));
+    command_line::finish(run(cli.globals, cli.command).await)
 }
 
 /// Runs a command line inside another program, such as a demo. The first argument is the program's name.
 pub async fn call(host: Host, arguments: &[&str]) -> anyhow::Result<()> {
     let cli = Cli::try_parse_from(arguments)?;
-    host.run(Box::pin(run(cli))).await
+    host.run(Box::pin(run(cli.globals, cli.command))).await
 }
 
-async fn run(
-    Cli {
-        mut globals,
-        command,
-    }: Cli,
-) -> anyhow::Result<()> {
+/// Runs a command, also for `kubectl dr`.
+pub(crate) async fn run(mut globals: GlobalOptions, command: Command) -> anyhow::Result<()> {
     match command {
         Command::Version => output::version("pgctl", globals.output),
         Command::Completion { shell } => output::completion(shell, Cli::command()),

@@ -1,11 +1,11 @@
 //! `tsrctl`: manages the credentials with which a zone reaches its clusters.
 
-mod account;
+pub(crate) mod account;
 mod create;
 mod delete;
 mod inspect;
 mod kubeconfig;
-mod probe;
+pub(crate) mod probe;
 mod recovery;
 mod rotate;
 mod source;

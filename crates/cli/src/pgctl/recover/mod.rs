@@ -3,7 +3,7 @@
 mod hub;
 mod plans;
 mod ramen;
-mod restore;
+pub(crate) mod restore;
 mod site;
 mod testudo;
 
