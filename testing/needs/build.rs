@@ -3,8 +3,16 @@
 use std::env;
 use std::path::PathBuf;
 
-const PROGRAMS: [&str; 7] = [
-    "busybox", "curl", "drbdadm", "helm", "kubectl", "openssl", "script",
+const PROGRAMS: [&str; 9] = [
+    "busybox",
+    "curl",
+    "drbdadm",
+    "helm",
+    "kubectl",
+    "openssl",
+    "prometheus",
+    "promtool",
+    "script",
 ];
 
 fn main() {

@@ -17,6 +17,7 @@ mod hub;
 
 mod live;
 mod login;
+mod metrics;
 mod rate_limit;
 mod request;
 mod schema;
@@ -27,9 +28,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::State;
 use axum::routing::get;
-use farshore_runtime::metrics::Figures;
 use farshore_runtime::{CancellationToken, Clock, Connector, ProcessError, listening};
 use futures::future::BoxFuture;
 use tower::ServiceExt;
@@ -50,6 +49,7 @@ struct Console {
     sessions: login::Sessions,
     live: live::Live,
     limit: rate_limit::RateLimit,
+    requests: metrics::Requests,
 }
 
 /// Serves the console until `shutdown`. Fails if the environment is not usable, or the address is taken.
@@ -93,33 +93,22 @@ pub fn router(
         sessions: Default::default(),
         live: Default::default(),
         limit: Default::default(),
+        requests: Default::default(),
     });
     Ok(api::routes()
         .merge(login::routes())
         // Ready also while the hub is away: that is when the page has most to say.
         .route("/healthz", get(async || "ok"))
         .route("/readyz", get(async || "ok"))
-        .route("/metrics", get(metrics))
+        .route("/metrics", get(metrics::serve))
         .fallback(assets::serve)
         .layer(axum::middleware::from_fn_with_state(
             console.clone(),
             headers::guard,
         ))
+        .layer(axum::middleware::from_fn_with_state(
+            console.clone(),
+            metrics::count,
+        ))
         .with_state(console))
-}
-
-async fn metrics(State(console): State<Arc<Console>>) -> String {
-    let mut figures = Figures::default();
-    let one = |count: usize| [(Vec::new(), count as i64)];
-    figures.gauge(
-        "siterecovery_console_sessions",
-        "Active login sessions",
-        one(console.sessions.count()),
-    );
-    figures.gauge(
-        "siterecovery_console_views",
-        "Sets of watches on the hub",
-        one(console.live.count()),
-    );
-    figures.text()
 }

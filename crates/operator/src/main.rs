@@ -3,12 +3,15 @@
 
 mod logs;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::ExitCode;
 
 use farshore_api::meta::images;
 use farshore_api::{ramen, testudo};
-use farshore_runtime::{CancellationToken, Clock, Connector, Process, ProcessError};
+use farshore_runtime::{
+    CancellationToken, Clock, Connector, Process, ProcessError, beside, health,
+};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::util::SubscriberInitExt;
 
@@ -62,7 +65,7 @@ fn main() -> ExitCode {
 
 #[tokio::main(flavor = "current_thread")]
 async fn serve(image: &str, args: Vec<String>) -> Result<(), ProcessError> {
-    let env: std::collections::BTreeMap<String, String> = std::env::vars().collect();
+    let env: BTreeMap<String, String> = std::env::vars().collect();
     let unable = |e| {
         ProcessError::new(format!(
             "{image} cannot start: cannot listen for signals: {e}"
@@ -79,6 +82,17 @@ async fn serve(image: &str, args: Vec<String>) -> Result<(), ProcessError> {
         }
         end.cancel();
     });
+    // From the start: a process may wait long for its API server, its Lease or the node's previous agent.
+    let probes = health::serve(image, &env, shutdown.clone(), None);
+    beside(probes, run(image, args, env.clone(), shutdown)).await
+}
+
+async fn run(
+    image: &str,
+    args: Vec<String>,
+    env: BTreeMap<String, String>,
+    shutdown: CancellationToken,
+) -> Result<(), ProcessError> {
     // It has no credential of its own.
     if image == images::CONSOLE {
         return farshore_console::run(env, Connector::network(), Clock::system(), shutdown).await;

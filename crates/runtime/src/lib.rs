@@ -1,5 +1,5 @@
 //! What every process shares: clients, the clock, the controller API, events, leader election, admission webhooks,
-//! metrics, S3. The only crate that builds clients or reads the clock.
+//! metrics, probes, S3. The only crate that builds clients or reads the clock.
 //!
 //! The body of an `async fn` is compiled in every crate that awaits it, with all that it awaits itself. So what is large
 //! and used from everywhere returns a boxed future here and in the other crates: it is compiled once.
@@ -14,6 +14,7 @@ mod error;
 pub mod events;
 pub mod failure;
 pub mod frame;
+pub mod health;
 pub mod kubeconfig;
 pub mod leader;
 pub mod listening;

@@ -5,10 +5,13 @@ use std::fmt::{self, Debug};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use farshore_common::meta;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::Full;
+use jiff::Timestamp;
+use kube::api::ObjectMeta;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -31,6 +34,18 @@ pub type Labels = Vec<(&'static str, String)>;
 /// The labels of one sample.
 pub fn labels<const N: usize>(pairs: [(&'static str, &str); N]) -> Labels {
     pairs.map(|(name, value)| (name, value.to_owned())).into()
+}
+
+/// What fails over as a unit: a ProtectionGroup, a DisasterInstance or a DRPlacementControl.
+pub struct Application<'a> {
+    /// Of that object.
+    pub metadata: &'a ObjectMeta,
+    /// Whether it is replicated, and nothing is known that a failover would miss.
+    pub is_protected: bool,
+    /// Seconds of data that a disaster would cost now, if that is known.
+    pub rpo_seconds: Option<i64>,
+    /// When its last test failover passed.
+    pub last_verified: Option<Timestamp>,
 }
 
 /// The figures of one answer, in the order in which they were added.
@@ -75,6 +90,39 @@ impl Figures {
         self.add(name, help, samples.into_iter().map(constant));
     }
 
+    /// The version of the process.
+    pub fn build_info(&mut self, process: &str) {
+        let build = labels([("process", process), ("version", env!("CARGO_PKG_VERSION"))]);
+        self.gauge("farshore_build_info", "Always 1", [(build, 1)]);
+    }
+
+    /// The metrics that have the same names for all engines.
+    pub fn applications(&mut self, engine: &str, applications: &[Application]) {
+        let mut gauge = |name, help, value: fn(&Application) -> Option<i64>| {
+            let samples = applications.iter().filter_map(|application| {
+                let (namespace, name) = meta::namespace_and_name(application.metadata);
+                let of = [("engine", engine), ("namespace", namespace), ("name", name)];
+                Some((labels(of), value(application)?))
+            });
+            self.gauge(name, help, samples);
+        };
+        gauge(
+            "farshore_application_protected",
+            "1 if the application is replicated and nothing is known that a failover would miss",
+            |application| Some(application.is_protected.into()),
+        );
+        gauge(
+            "farshore_application_rpo_seconds",
+            "Seconds of data that a disaster would cost now; absent while that is unknown",
+            |application| application.rpo_seconds,
+        );
+        gauge(
+            "farshore_application_last_verified_timestamp_seconds",
+            "When the last test failover passed; 0 if none is on record",
+            |application| Some(application.last_verified.map_or(0, Timestamp::as_second)),
+        );
+    }
+
     /// The OpenMetrics text.
     pub fn text(self) -> String {
         let mut registry = Registry::default();
@@ -114,6 +162,13 @@ type Look = dyn Fn() -> BoxFuture<'static, Result<Figures, ReconcileError>> + Se
 #[derive(Clone)]
 pub struct Metrics(Arc<Look>);
 
+/// No figures.
+impl Default for Metrics {
+    fn default() -> Self {
+        Self::new(|| async { Ok(Figures::default()) })
+    }
+}
+
 impl Metrics {
     /// What this look finds.
     pub fn new<F>(look: impl Fn() -> F + Send + Sync + 'static) -> Self
@@ -121,6 +176,18 @@ impl Metrics {
         F: Future<Output = Result<Figures, ReconcileError>> + Send + 'static,
     {
         Self(Arc::new(move || look().boxed()))
+    }
+
+    /// With more figures after these.
+    pub(crate) fn and(self, add: impl Fn(&mut Figures) + Clone + Send + Sync + 'static) -> Self {
+        Self::new(move || {
+            let (figures, add) = ((self.0)(), add.clone());
+            async move {
+                let mut figures = figures.await?;
+                add(&mut figures);
+                Ok(figures)
+            }
+        })
     }
 
     /// Answers one request. Figures that could not be read are not told: Prometheus sees that the question

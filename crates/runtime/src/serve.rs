@@ -1,5 +1,6 @@
 //! The listeners of a process's webhooks and metrics.
 
+use crate::frame::Frame;
 use crate::listening;
 use crate::metrics::Metrics;
 use crate::webhook::{CERT_DIR, Webhooks};
@@ -43,8 +44,10 @@ pub async fn webhooks(process: &Process, webhooks: Webhooks) -> Result<(), Proce
     Ok(())
 }
 
-/// Serves the metrics of a process until it is shut down. Every replica does.
-pub async fn metrics(process: &Process, metrics: Metrics) -> Result<(), ProcessError> {
+/// Serves these metrics, and those that every process has, until it is shut down. Every replica does.
+pub async fn metrics(frame: &Frame, metrics: Metrics) -> Result<(), ProcessError> {
+    let (process, own) = (frame.process(), frame.clone());
+    let metrics = metrics.and(move |figures| own.export_metrics(figures));
     let shutdown = process.shutdown.clone();
     let on_bind = match &process.metrics {
         Endpoint::InProcess(give) => {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use farshore_runtime::{CancellationToken, ProcessError};
+use farshore_runtime::{CancellationToken, ProcessError, health};
 use tokio::process::Command;
 
 use crate::servers::{private, temporary};
@@ -63,7 +63,9 @@ impl Subprocesses {
         let file = folder.0.join("kubeconfig");
         std::fs::write(&file, kubeconfig).map_err(|e| failed("writing its kubeconfig", &e))?;
         // All of them have one network here.
-        env.remove("METRICS_ADDRESS");
+        for variable in ["METRICS_ADDRESS", health::ADDRESS, health::FILE] {
+            env.remove(variable);
+        }
         let mut child = Command::new("setpriv")
             .args(["--pdeathsig", "KILL", "--"])
             .arg(&program)

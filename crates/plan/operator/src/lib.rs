@@ -67,7 +67,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         };
         let cached = cx.frame.cached();
         let metrics = serve::metrics(
-            &process,
+            &cx.frame,
             Metrics::new(move || metrics::read(cached.clone())),
         );
         let admission = beside(

@@ -21,8 +21,10 @@ use super::Result;
 use super::objects::Objects;
 use super::readers::Reader;
 use super::scope::{self, ChooseWatch, Pass, PassState, Reads, Scope};
+use super::statistics::Statistics;
 use crate::connection::{Connection, lock};
 use crate::events::Recorder;
+use crate::metrics::Figures;
 use crate::process::Process;
 
 mod clusters;
@@ -76,6 +78,7 @@ struct Shared {
     clusters: Mutex<clusters::Clusters>,
     due: Mutex<BTreeMap<Arc<Reader>, Timestamp>>,
     failed_steps: Mutex<BTreeMap<Arc<Reader>, Cause>>,
+    statistics: Statistics,
 }
 
 /// The clusters, for one reconcile. An object that is read through it, or found missing, wakes the reconciled object
@@ -118,6 +121,7 @@ impl Frame {
             clusters: Mutex::default(),
             due: Mutex::default(),
             failed_steps: Mutex::default(),
+            statistics: Statistics::default(),
         };
         let requests = scope::Shared {
             caches: Mutex::default(),
@@ -266,6 +270,18 @@ impl Frame {
     /// The process.
     pub fn process(&self) -> &Process {
         &self.shared.process
+    }
+
+    pub(super) fn statistics(&self) -> &Statistics {
+        &self.shared.statistics
+    }
+
+    /// Adds the metrics that every process has: its version and its reconciles.
+    pub fn export_metrics(&self, figures: &mut Figures) {
+        // In a cluster the name is that of the image.
+        let name = self.process().name.rsplit('/').next().unwrap_or_default();
+        figures.build_info(name);
+        self.statistics().export(name, figures);
     }
 
     /// The time.

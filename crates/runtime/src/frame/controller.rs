@@ -21,6 +21,7 @@ use super::queue::Queue;
 use super::readers::Reader;
 use super::requests::decode;
 use super::source::{Collection, Source, Watch};
+use super::statistics::KindStatistics;
 use crate::connection::lock;
 use crate::reconcile::{ReconcileError, Requeue};
 
@@ -250,9 +251,17 @@ impl Controller {
 
     /// A bug that one object triggers must not end the process, which serves all others. What a reconciler keeps between
     /// calls is a cache of the cluster, and every step is safe to repeat.
-    async fn guarded(&self, frame: &Frame, reader: Reader) -> (Reader, Result<Requeue>) {
+    async fn guarded(
+        &self,
+        frame: &Frame,
+        reader: Reader,
+        statistics: &KindStatistics,
+    ) -> (Reader, Result<Requeue>) {
         // Cached reads never wait. The Lease's renewal and the watches run in the same task.
         tokio::task::yield_now().await;
+        let began = Instant::now();
+        let rest = || lock(&self.rests).get(&reader).copied();
+        let rest_before = rest().filter(|until| *until > began);
         let reconcile =
             AssertUnwindSafe(self.reconcile(frame, &reader.namespace, &reader.name)).catch_unwind();
         let result = match timeout(RECONCILE_LIMIT, reconcile).await {
@@ -263,11 +272,16 @@ impl Controller {
             }
             Err(_) => Err(crate::failure::timed_out(RECONCILE_LIMIT).into()),
         };
+        // An object that was woken during its rest has only been put off.
+        if result.is_err() || rest_before.is_none() || rest() != rest_before {
+            statistics.record(&result, began.elapsed());
+        }
         (reader, result)
     }
 
     async fn serve(&self, frame: &Frame) {
         let collection = (self.collection)(frame.reconciled_namespace());
+        let statistics = frame.statistics().of(&collection.kind);
         let watch =
             (frame.scope.shared.watch)(None, &collection).unwrap_or(Watch::metadata(collection));
         let mut woken = lock(&frame.scope.shared.caches).reconcile(Source {
@@ -279,7 +293,7 @@ impl Controller {
             while running.len() < self.concurrency
                 && let Some(reader) = queue.take()
             {
-                running.push(self.guarded(frame, reader));
+                running.push(self.guarded(frame, reader, &statistics));
             }
             let timer = queue
                 .next_timer()

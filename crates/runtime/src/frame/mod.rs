@@ -17,6 +17,7 @@ mod readers;
 mod requests;
 mod scope;
 mod source;
+mod statistics;
 mod watcher;
 
 pub use context::{ClusterClient, Engine, FindKubeconfig, Frame, Own, kubeconfig};

@@ -4,6 +4,7 @@ use std::time::Duration;
 use farshore_apiserver::ApiServer;
 use farshore_common::kind::SERVICE;
 use farshore_runtime::frame::{Controller, Frame, Pace};
+use farshore_runtime::metrics::Figures;
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
@@ -179,5 +180,31 @@ async fn more_work_than_can_be_done_starves_no_object_and_none_begins_after_shut
     run.await.unwrap();
     for name in &names {
         assert_eq!(probe.seconds(name).len(), 3, "{name}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reconciles_are_counted_and_timed_but_not_those_that_are_put_off() {
+    let server = support::server();
+    let (probe, _) = Probe::start(&server, &["bad", "bug", "busy", "paced"]).await;
+    sleep(Duration::from_millis(1500)).await;
+    let change = json!({"data": {"n": "1"}});
+    support::maps(&server)
+        .merge("paced", &change)
+        .await
+        .unwrap();
+    sleep(Duration::from_secs(4)).await;
+    let calls = ["bad", "bug", "busy", "paced"].map(|name| probe.seconds(name).len());
+    assert_eq!(calls, [3, 3, 1, 2]);
+    let mut figures = Figures::default();
+    probe.frame.export_metrics(&mut figures);
+    let text = figures.text();
+    for sample in [
+        r#"farshore_reconciles_total{process="test",kind="ConfigMap"} 9"#,
+        r#"farshore_reconcile_errors_total{process="test",kind="ConfigMap"} 6"#,
+        r#"farshore_reconcile_duration_seconds_sum{process="test",kind="ConfigMap"} 1.0"#,
+        r#"farshore_build_info{process="test",version=""#,
+    ] {
+        assert!(text.contains(sample), "{sample} in {text}");
     }
 }

@@ -7,6 +7,7 @@ mod clusters;
 mod connect;
 mod controller;
 mod events;
+mod health;
 mod leader;
 mod listening;
 mod s3;

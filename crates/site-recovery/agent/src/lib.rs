@@ -21,7 +21,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_runtime::frame::{self, Collection, Engine, Frame, Watch};
-use farshore_runtime::{Process, ProcessError};
+use farshore_runtime::metrics::Metrics;
+use farshore_runtime::{Process, ProcessError, beside, serve};
 use farshore_site_recovery_api::GROUP;
 use farshore_site_recovery_api::meta::{components, labels, managers};
 use farshore_site_recovery_core::zone::READ_TIMEOUT;
@@ -127,7 +128,8 @@ async fn body(process: Process, kernel: SharedKernel) -> Result<(), ProcessError
         startup,
         report::run(&process, &agent.kernel),
     );
-    frame::with_watches(&agent, work).await;
+    let metrics = serve::metrics(&agent, Metrics::default());
+    frame::with_watches(&agent, beside(metrics, work)).await;
     Ok(())
 }
 

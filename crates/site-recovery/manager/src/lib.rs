@@ -48,7 +48,7 @@ async fn body(process: Process) -> Result<(), ProcessError> {
         Ok(())
     }));
     let webhooks = admission::webhooks(&hub);
-    let metrics = farshore_runtime::serve::metrics(&process, metrics::metrics(&hub, &webhooks));
+    let metrics = farshore_runtime::serve::metrics(&hub, metrics::metrics(&hub, &webhooks));
     frame::with_watches(
         &hub,
         beside(

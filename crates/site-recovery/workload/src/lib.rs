@@ -35,7 +35,7 @@ async fn body(process: Process) -> Result<(), ProcessError> {
         Ok(())
     }));
     let webhooks = admission::webhooks(&cx);
-    let metrics = farshore_runtime::serve::metrics(&process, metrics::metrics(&cx, &webhooks));
+    let metrics = farshore_runtime::serve::metrics(&cx, metrics::metrics(&cx, &webhooks));
     frame::with_watches(
         &cx,
         beside(

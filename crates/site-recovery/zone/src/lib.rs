@@ -43,7 +43,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
 
 async fn body(process: Process) -> Result<(), ProcessError> {
     let zones = Zones::new(&process)?;
-    let metrics = farshore_runtime::serve::metrics(&process, metrics::metrics(&zones));
+    let metrics = farshore_runtime::serve::metrics(&zones, metrics::metrics(&zones));
     // On the heap: it is large, and moved.
     let led = Box::pin(leader::lead(&process, CONTROLLER_LEASE, async {
         process

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use farshore_common::{Seen, conditions};
-use farshore_runtime::metrics::{self, Figures};
+use farshore_runtime::metrics::{self, Application, Figures};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::config::DisasterConfig;
 use farshore_testudo_api::hub_copy::RECOVERING;
@@ -11,7 +11,7 @@ use farshore_testudo_api::instance::{DisasterInstance, FsmState, Rpo, Trend, con
 use farshore_testudo_api::meta::{finalizers, labels};
 use farshore_testudo_api::operation::{DisasterOperation, OperationState};
 use farshore_testudo_api::sync::{DataSync, ResourceSync};
-use farshore_testudo_api::{API_VERSION, names};
+use farshore_testudo_api::{API_VERSION, DisasterDrill, names};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
 use farshore_testudo_core::instance::{Action, Observed, Syncs, decide, policy_name};
@@ -292,12 +292,35 @@ pub(crate) async fn patch_sync(
 /// The metrics of instances. The label is `name`, since Prometheus has its own `instance`.
 pub(crate) fn export_metrics(
     instances: &[DisasterInstance],
+    drills: &[DisasterDrill],
     now: Timestamp,
     figures: &mut Figures,
 ) {
     fn rpo(instance: &DisasterInstance) -> Option<&Rpo> {
         instance.status.as_ref()?.rpo.as_ref()
     }
+    fn recoverable(instance: &DisasterInstance) -> Option<bool> {
+        let all = &instance.status.as_ref()?.conditions;
+        let known = conditions::get(all, condition::RECOVERABLE)?;
+        (known.status != "Unknown").then(|| known.status == "True")
+    }
+    let rpo_seconds =
+        |i: &DisasterInstance| Some(now.duration_since(rpo(i)?.recovery_point.0).as_secs());
+    let applications = instances.iter().map(|i| {
+        // A drill that has failed keeps its reason.
+        let passed = drills.iter().filter_map(|drill| {
+            let status = drill.status.as_ref().filter(|s| s.reason.is_none())?;
+            let covers = status.instance_restore_modes.contains_key(&i.name_any());
+            covers.then_some(status.completion_time.as_ref()?.0)
+        });
+        Application {
+            metadata: &i.metadata,
+            is_protected: i.state() == FsmState::Protected && recoverable(i) != Some(false),
+            rpo_seconds: rpo_seconds(i),
+            last_verified: passed.max(),
+        }
+    });
+    figures.applications("testudo", &Vec::from_iter(applications));
     let states = instances.iter().map(|i| {
         (
             metrics::labels([("name", &i.name_any()), ("state", i.state().as_str())]),
@@ -323,10 +346,7 @@ pub(crate) fn export_metrics(
     gauge(
         "testudo_instance_recoverable",
         "1 if a failover would start the application, 0 if the condition Recoverable names a problem",
-        &|i| {
-            let known = conditions::get(&i.status.as_ref()?.conditions, condition::RECOVERABLE)?;
-            (known.status != "Unknown").then(|| (known.status == "True").into())
-        },
+        &|i| recoverable(i).map(i64::from),
     );
     gauge(
         "testudo_instance_role_drift",
@@ -338,7 +358,7 @@ pub(crate) fn export_metrics(
     gauge(
         "testudo_instance_rpo_seconds",
         "Age of the standby's recovery point",
-        &|i| Some(now.duration_since(rpo(i)?.recovery_point.0).as_secs()),
+        &rpo_seconds,
     );
     gauge(
         "testudo_instance_rpo_worst_seconds",

@@ -78,7 +78,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         let mut asked = cx.clone();
         *asked.as_mut() = cx.cached();
         let told = farshore_runtime::serve::metrics(
-            &process,
+            &cx,
             Metrics::new(move || read_metrics(asked.clone())),
         );
         let led = Box::pin(leader::lead(&process, LEASE, async {
@@ -99,6 +99,7 @@ async fn read_metrics(cx: Context) -> Result<Figures> {
     cluster::export_metrics(&cx.hub().list("").await?, &mut figures);
     storage::export_metrics(&cx.hub().list("").await?, &mut figures);
     statistics::export_metrics(&cx.hub().list("").await?, &mut figures);
-    instance::export_metrics(&cx.hub().list("").await?, cx.now(), &mut figures);
+    let (instances, drills) = (cx.hub().list("").await?, cx.hub().list("").await?);
+    instance::export_metrics(&instances, &drills, cx.now(), &mut figures);
     Ok(figures)
 }

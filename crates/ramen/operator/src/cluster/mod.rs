@@ -1,6 +1,7 @@
 //! Process `ramen-dr-cluster`, on each workload cluster. It calls its own API server and the object stores, never the hub.
 
 mod config;
+mod hub_copy;
 mod kube_objects;
 mod listing;
 mod observe;
@@ -13,8 +14,9 @@ use farshore_ramen_api::added::With;
 use farshore_ramen_api::config::{CLUSTER, RamenConfig};
 use farshore_ramen_core::vrg::Sibling;
 use farshore_runtime::frame::{self, Controller, Frame, Own};
+use farshore_runtime::metrics::Metrics;
 use farshore_runtime::reconcile::Requeue;
-use farshore_runtime::{Process, ProcessError, leader};
+use farshore_runtime::{Process, ProcessError, beside, leader, serve};
 use futures::future::BoxFuture;
 
 use crate::Result;
@@ -107,6 +109,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             }
             Ok(())
         }));
-        frame::with_watches(&cx.frame, led).await
+        let metrics = serve::metrics(&cx.frame, Metrics::default());
+        frame::with_watches(&cx.frame, beside(metrics, led)).await
     })
 }

@@ -9,8 +9,8 @@ use farshore_ramen_api::policy::DrType;
 use farshore_ramen_api::{DRPlacementControl, DRPolicy};
 use farshore_ramen_core::policy::interval_seconds;
 use farshore_runtime::frame::Frame;
-use farshore_runtime::metrics::{Figures, Labels, labels};
-use jiff::SignedDuration;
+use farshore_runtime::metrics::{Application, Figures, Labels, labels};
+use jiff::{SignedDuration, Timestamp};
 
 use crate::Result;
 
@@ -43,6 +43,25 @@ impl App<'_> {
         Some(policy.spec.scheduling_interval.as_str())
             .filter(|interval| !["", UNSCHEDULED].contains(interval))
     }
+
+    fn application(&self, now: Timestamp) -> Application<'_> {
+        let is_protected = is_true(&self.status.conditions, PROTECTED);
+        let synced = self.status.last_group_sync_time.as_ref();
+        let rpo_seconds = match self.policy.and_then(dr_type) {
+            Some(DrType::Metro) => is_protected.then_some(0),
+            _ => self
+                .interval()
+                .and(synced)
+                .map(|at| now.duration_since(at.0).as_secs().max(0)),
+        };
+        Application {
+            metadata: &self.drpc.metadata,
+            is_protected,
+            rpo_seconds,
+            // Ramen has no test failover.
+            last_verified: None,
+        }
+    }
 }
 
 fn dr_type(policy: &DRPolicy) -> Option<DrType> {
@@ -69,6 +88,8 @@ pub(super) async fn read(frame: Frame) -> Result<Figures> {
         .collect();
     let mut figures = Figures::default();
     of_applications(&apps, &mut figures);
+    let applications = apps.iter().map(|app| app.application(frame.now()));
+    figures.applications("ramen", &Vec::from_iter(applications));
     super::cluster::measure(&frame, &mut figures).await?;
 
     let regional = policies

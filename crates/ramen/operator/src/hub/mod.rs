@@ -125,7 +125,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         ];
         let asked = cx.frame.cached();
         let result = farshore_runtime::serve::metrics(
-            &process,
+            &cx.frame,
             Metrics::new(move || metrics::read(asked.clone())),
         );
         let led = Box::pin(leader::lead(&process, NAME, async {

@@ -3,10 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use farshore_runtime::metrics::{Figures, labels};
-use farshore_site_recovery_api::names;
+use farshore_common::conditions;
+use farshore_runtime::metrics::{Application, Figures, labels};
+use farshore_site_recovery_api::conditions::{group, test};
 use farshore_site_recovery_api::replication_group_status::RpoStatus;
 use farshore_site_recovery_api::test_failover::TestPhase;
+use farshore_site_recovery_api::{ProtectionGroup, ReplicationGroupStatus, TestFailover, names};
 use farshore_site_recovery_core::failover::lock;
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -18,6 +20,44 @@ pub(super) fn add(figures: &mut Figures, seen: &Seen, now: Timestamp) {
     protection(figures, seen);
     replication(figures, seen);
     failovers(figures, seen, now);
+    let groups = seen.groups.iter().map(|group| application(group, seen));
+    figures.applications("site-recovery", &Vec::from_iter(groups));
+}
+
+fn application<'a>(group: &'a ProtectionGroup, seen: &Seen) -> Application<'a> {
+    let name = group.name_any();
+    let all = group.status.as_ref().map_or(&[][..], |s| &s.conditions);
+    let mut replication = seen.replication.iter();
+    let replication = replication.find(|r| r.spec.protection_group_ref.name == name);
+    let rpo_status = replication.and_then(|r| r.status.as_ref()?.rpo_status);
+    let tests = seen.tests.iter();
+    let tests = tests.filter(|test| test.spec.protection_group_ref.name == name);
+    Application {
+        metadata: &group.metadata,
+        is_protected: conditions::is_true(all, group::MEMBERS_PROTECTED)
+            && conditions::get(all, group::RECOVERABLE).is_none_or(|c| c.status != "False")
+            && matches!(rpo_status, Some(RpoStatus::Compliant | RpoStatus::AtRisk)),
+        rpo_seconds: replication.and_then(rpo_seconds),
+        last_verified: tests.filter_map(passed_at).max(),
+    }
+}
+
+fn rpo_seconds(replication: &ReplicationGroupStatus) -> Option<i64> {
+    let status = replication.status.as_ref()?;
+    let known = status.rpo_status.is_some_and(|s| s != RpoStatus::Unknown);
+    status.current_rpo_seconds.filter(|_| known)
+}
+
+/// When all test VMs had started, and the hooks had verified them if there are any.
+fn passed_at(test: &TestFailover) -> Option<Timestamp> {
+    let has_hooks = (test.spec.hooks.as_ref()).is_some_and(|hooks| !hooks.verify.is_empty());
+    let last = if has_hooks {
+        test::VERIFIED
+    } else {
+        test::STARTED
+    };
+    let condition = conditions::get(&test.status.as_ref()?.conditions, last)?;
+    (condition.status == "True").then_some(condition.last_transition_time.0)
 }
 
 fn protection(figures: &mut Figures, seen: &Seen) {
@@ -53,25 +93,20 @@ fn protection(figures: &mut Figures, seen: &Seen) {
 
 fn replication(figures: &mut Figures, seen: &Seen) {
     let zone = seen.zone.name_any();
-    let each =
-        |value: &dyn Fn(&farshore_site_recovery_api::ReplicationGroupStatus) -> Option<i64>| {
-            let sample = |r: &farshore_site_recovery_api::ReplicationGroupStatus| {
-                let group = &r.spec.protection_group_ref.name;
-                Some((labels([("zone", &zone), ("group", group)]), value(r)?))
-            };
-            seen.replication
-                .iter()
-                .filter_map(sample)
-                .collect::<Vec<_>>()
+    let each = |value: &dyn Fn(&ReplicationGroupStatus) -> Option<i64>| {
+        let sample = |r: &ReplicationGroupStatus| {
+            let group = &r.spec.protection_group_ref.name;
+            Some((labels([("zone", &zone), ("group", group)]), value(r)?))
         };
+        seen.replication
+            .iter()
+            .filter_map(sample)
+            .collect::<Vec<_>>()
+    };
     figures.gauge(
         "siterecovery_rpo_seconds",
         "Seconds of data that a disaster would cost now; there is none while that is not known",
-        each(&|r| {
-            let status = r.status.as_ref()?;
-            let known = status.rpo_status.is_some_and(|s| s != RpoStatus::Unknown);
-            status.current_rpo_seconds.filter(|_| known)
-        }),
+        each(&rpo_seconds),
     );
     figures.gauge(
         "siterecovery_rpo_objective_seconds",
@@ -119,10 +154,8 @@ fn failovers(figures: &mut Figures, seen: &Seen, now: Timestamp) {
         running,
     );
     let active = |group: &str| {
-        let of_group = |t: &&farshore_site_recovery_api::TestFailover| {
-            t.spec.protection_group_ref.name == group
-        };
-        let active = |t: &&farshore_site_recovery_api::TestFailover| {
+        let of_group = |t: &&TestFailover| t.spec.protection_group_ref.name == group;
+        let active = |t: &&TestFailover| {
             let phase = t.status.as_ref().and_then(|s| s.phase);
             !matches!(phase, None | Some(TestPhase::Completed | TestPhase::Failed))
         };
