@@ -11,15 +11,29 @@ replicas: 1
 probe:
   image: busybox:1.36
   runAsUser: "65534"
-# A PodMonitor and a PrometheusRule. They need the Prometheus Operator's CRDs.
-alerts:
-  enabled: false
-  maxTestAgeDays: 8
 # Log filter, as in RUST_LOG.
 logLevel: info
 # Listen address for Prometheus metrics, over HTTP. The port must stay 8080. Empty disables metrics.
 metrics:
   address: 0.0.0.0:8080
+# For the Prometheus Operator, whose CRDs must be installed.
+monitoring:
+  # A PodMonitor and alerts.
+  enabled: false
+  # Added to these objects, for the selectors of your Prometheus.
+  labels: {}
+  # Where you keep the manual, the folder docs of the repository. Each alert's runbook_url begins with it.
+  runbookBaseURL: docs
+  # The age from which the last test of a plan counts as too old.
+  maxTestAgeDays: 8
+# A ConfigMap with a Grafana dashboard, and the labels by which Grafana's sidecar finds it.
+dashboard:
+  enabled: false
+  labels:
+    grafana_dashboard: "1"
+# Lets a drain evict one pod at a time. With one replica it never blocks a drain.
+podDisruptionBudget:
+  enabled: false
 resources:
   requests:
     cpu: 50m

@@ -24,6 +24,20 @@ config:
     veleroNamespaceName: velero
 # Log filter, as in RUST_LOG.
 logLevel: info
+# Listen address for Prometheus metrics, over HTTP. The port must stay 9289. Empty disables metrics.
+metrics:
+  address: 0.0.0.0:9289
+# For the Prometheus Operator, whose CRDs must be installed.
+monitoring:
+  # A PodMonitor and alerts.
+  enabled: false
+  # Added to these objects, for the selectors of your Prometheus.
+  labels: {}
+  # Where you keep the manual, the folder docs of the repository. Each alert's runbook_url begins with it.
+  runbookBaseURL: docs
+# Lets a drain evict one pod at a time. With one replica it never blocks a drain.
+podDisruptionBudget:
+  enabled: false
 resources:
   requests:
     cpu: 50m

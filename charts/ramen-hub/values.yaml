@@ -22,6 +22,22 @@ logLevel: info
 # Listen address for Prometheus metrics, over HTTP. The port must stay 9289. Empty disables metrics.
 metrics:
   address: 0.0.0.0:9289
+# For the Prometheus Operator, whose CRDs must be installed.
+monitoring:
+  # A ServiceMonitor and alerts.
+  enabled: false
+  # Added to these objects, for the selectors of your Prometheus.
+  labels: {}
+  # Where you keep the manual, the folder docs of the repository. Each alert's runbook_url begins with it.
+  runbookBaseURL: docs
+# A ConfigMap with a Grafana dashboard, and the labels by which Grafana's sidecar finds it.
+dashboard:
+  enabled: false
+  labels:
+    grafana_dashboard: "1"
+# Lets a drain evict one pod at a time. With one replica it never blocks a drain.
+podDisruptionBudget:
+  enabled: false
 resources:
   requests:
     cpu: 50m

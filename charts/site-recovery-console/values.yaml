@@ -35,6 +35,17 @@ hub:
 env: {}
 # Filter of the log, as in RUST_LOG. The audit trail has the target `audit`.
 logLevel: warn,audit=info
+# For the Prometheus Operator, whose CRDs must be installed.
+monitoring:
+  # A ServiceMonitor and an alert.
+  enabled: false
+  # Added to these objects, for the selectors of your Prometheus.
+  labels: {}
+  # Where you keep the manual, the folder docs of the repository. Each alert's runbook_url begins with it.
+  runbookBaseURL: docs
+# Lets a drain evict one pod at a time. With one replica it never blocks a drain.
+podDisruptionBudget:
+  enabled: false
 resources:
   requests:
     cpu: 20m

@@ -19,6 +19,22 @@ webhooks: true
 # Listen address for Prometheus metrics, over HTTP; the port stays 8080. Empty turns them off.
 metrics:
   address: 0.0.0.0:8080
+# For the Prometheus Operator, whose CRDs must be installed.
+monitoring:
+  # A PodMonitor and alerts for this controller and the zones' managers. For the sites, set workload.monitoring.
+  enabled: false
+  # Added to these objects, for the selectors of your Prometheus.
+  labels: {}
+  # Where you keep the manual, the folder docs of the repository. Each alert's runbook_url begins with it.
+  runbookBaseURL: docs
+# A ConfigMap with a Grafana dashboard, and the labels by which Grafana's sidecar finds it.
+dashboard:
+  enabled: false
+  labels:
+    grafana_dashboard: "1"
+# Lets a drain evict one pod at a time. With one replica it never blocks a drain.
+podDisruptionBudget:
+  enabled: false
 resources:
   requests:
     cpu: 50m

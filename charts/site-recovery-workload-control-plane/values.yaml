@@ -49,6 +49,19 @@ webhook:
 # Listen address for Prometheus metrics, over HTTP; the port stays 8080. Empty turns them off.
 metrics:
   address: 0.0.0.0:8080
+# For the Prometheus Operator, whose CRDs must be installed.
+monitoring:
+  # A PodMonitor and alerts. The site also needs charts/zone-monitoring-access.yaml.
+  enabled: false
+  # Added to these objects, for the selectors of your Prometheus.
+  labels: {}
+  # Where you keep the manual, the folder docs of the repository. Each alert's runbook_url begins with it.
+  runbookBaseURL: docs
+# A ConfigMap with a Grafana dashboard, and the labels by which Grafana's sidecar finds it.
+dashboard:
+  enabled: false
+  labels:
+    grafana_dashboard: "1"
 resources:
   requests:
     cpu: 50m
@@ -74,6 +87,8 @@ agent:
       memory: 32Mi
   # Turn it off where another pod loads DRBD 9: the agent might be first, with the 8.4 that comes with Linux.
   loadModule: true
+  # A port of each node on which its agent serves metrics, over HTTP. 0 turns them off. It must be free on all nodes.
+  metricsPort: 0
   # Agents that may be unready during a rollout. The zone controller adds the nodes without a module.
   maxUnavailable: 1
   nodeSelector: {}

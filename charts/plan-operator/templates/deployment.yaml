@@ -37,6 +37,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            - name: HEALTH_ADDRESS
+              value: "[::]:8081"
             - name: RUST_LOG
               value: {{ .Values.logLevel | quote }}
             - name: WEBHOOK_CERT_DIR
@@ -58,6 +60,9 @@ spec:
             - name: metrics
               containerPort: 8080
               protocol: TCP
+            - name: health
+              containerPort: 8081
+              protocol: TCP
             - name: webhook
               containerPort: 9443
               protocol: TCP
@@ -67,6 +72,17 @@ spec:
               path: /readyz
               port: webhook
             periodSeconds: 2
+            # A pod that is short of CPU must stay in the Service: without it the webhooks are unreachable.
+            timeoutSeconds: 10
+            failureThreshold: 6
+          # Restarts only a process that has not answered for five minutes, so that a starved node loses none.
+          livenessProbe:
+            httpGet:
+              port: health
+              path: /healthz
+            periodSeconds: 30
+            timeoutSeconds: 20
+            failureThreshold: 10
           volumeMounts:
             - name: webhook
               mountPath: /run/webhook

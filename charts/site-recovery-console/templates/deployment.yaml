@@ -38,6 +38,8 @@ spec:
                 name: site-recovery-console
                 optional: true
           env:
+            - name: HEALTH_ADDRESS
+              value: "[::]:8081"
             - name: RUST_LOG
               value: {{ .Values.logLevel | quote }}
             {{- if .Values.hub.server }}
@@ -60,9 +62,20 @@ spec:
             - name: console
               containerPort: 8443
               protocol: TCP
+            - name: health
+              containerPort: 8081
+              protocol: TCP
           readinessProbe:
             tcpSocket:
               port: console
+          # Restarts only a process that has not answered for five minutes, so that a starved node loses none.
+          livenessProbe:
+            httpGet:
+              port: health
+              path: /healthz
+            periodSeconds: 30
+            timeoutSeconds: 20
+            failureThreshold: 10
           volumeMounts:
             - name: certificate
               mountPath: /certificate

@@ -41,6 +41,8 @@ spec:
                   fieldPath: metadata.namespace
             - name: ZONE_NAME
               value: {{ .Values.zone.name | quote }}
+            - name: HEALTH_ADDRESS
+              value: "[::]:8081"
             - name: RUST_LOG
               value: {{ .Values.logLevel | quote }}
             {{- with .Values.metrics.address }}
@@ -59,6 +61,9 @@ spec:
           ports:
             - name: metrics
               containerPort: 8080
+              protocol: TCP
+            - name: health
+              containerPort: 8081
               protocol: TCP
             {{- if .Values.webhook.enabled }}
             - name: webhooks
@@ -79,7 +84,23 @@ spec:
             - name: webhook-certs
               mountPath: /etc/webhook-certs
               readOnly: true
+          {{- else }}
+          readinessProbe:
+            httpGet:
+              port: health
+              path: /readyz
+            periodSeconds: 5
+            timeoutSeconds: 10
+            failureThreshold: 6
           {{- end }}
+          # Restarts only a process that has not answered for five minutes, so that a starved node loses none.
+          livenessProbe:
+            httpGet:
+              port: health
+              path: /healthz
+            periodSeconds: 30
+            timeoutSeconds: 20
+            failureThreshold: 10
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -101,8 +101,19 @@ spec:
               {{- else }}
               value: {{ .Values.agent.loadModule | quote }}
               {{- end }}
+            - name: HEALTH_FILE
+              value: /run/liveness/live
             - name: RUST_LOG
               value: {{ .Values.logLevel | quote }}
+          {{- with .Values.agent.metricsPort }}
+            - name: METRICS_ADDRESS
+              value: "0.0.0.0:{{ . }}"
+          ports:
+            - name: metrics
+              containerPort: {{ . }}
+              hostPort: {{ . }}
+              protocol: TCP
+          {{- end }}
           securityContext:
             privileged: true
           # The file exists while a DRBD module is loaded. An HTTP probe would take a port of the node.
@@ -111,6 +122,14 @@ spec:
               command: ["test", "-e", "/run/drbd-node-agent/ready"]
             periodSeconds: 5
             timeoutSeconds: 5
+          # The agent creates the file every 5 s, and is restarted after five minutes without it. DRBD replicates meanwhile.
+          livenessProbe:
+            exec:
+              command: ["rm", "/run/liveness/live"]
+            initialDelaySeconds: 30
+            periodSeconds: 30
+            timeoutSeconds: 20
+            failureThreshold: 10
           {{- with .Values.agent.resources }}
           resources:
             {{- toYaml . | nindent 12 }}
@@ -131,6 +150,8 @@ spec:
               mountPropagation: HostToContainer
             - name: run
               mountPath: /run/drbd-node-agent
+            - name: liveness
+              mountPath: /run/liveness
       {{- with .Values.agent.nodeSelector }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}
@@ -168,6 +189,10 @@ spec:
             path: /var/lib/kubelet
         - name: run
           emptyDir: {}
+        # A full disk must not fail the probe.
+        - name: liveness
+          emptyDir:
+            medium: Memory
         {{- if .Values.moduleLoader.enabled }}
         - name: kernel-headers
           {{- if .Values.moduleLoader.driverToolkitImage }}

@@ -64,6 +64,8 @@ spec:
             - name: REPLICATION_CIDR
               value: {{ . | quote }}
             {{- end }}
+            - name: HEALTH_ADDRESS
+              value: "[::]:8081"
             - name: RUST_LOG
               value: {{ .Values.logLevel | quote }}
             {{- with .Values.metrics.address }}
@@ -89,6 +91,9 @@ spec:
             - name: metrics
               containerPort: 8080
               protocol: TCP
+            - name: health
+              containerPort: 8081
+              protocol: TCP
             {{- if .Values.webhook.enabled }}
             - name: webhooks
               containerPort: 9443
@@ -108,7 +113,23 @@ spec:
             - name: webhook-certs
               mountPath: /etc/webhook-certs
               readOnly: true
+          {{- else }}
+          readinessProbe:
+            httpGet:
+              port: health
+              path: /readyz
+            periodSeconds: 5
+            timeoutSeconds: 10
+            failureThreshold: 6
           {{- end }}
+          # Restarts only a process that has not answered for five minutes, so that a starved node loses none.
+          livenessProbe:
+            httpGet:
+              port: health
+              path: /healthz
+            periodSeconds: 30
+            timeoutSeconds: 20
+            failureThreshold: 10
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

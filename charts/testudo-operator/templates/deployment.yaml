@@ -42,6 +42,8 @@ spec:
               value: {{ .Values.image.registry | quote }}
             - name: IMAGE_TAG
               value: {{ .Values.image.tag | quote }}
+            - name: HEALTH_ADDRESS
+              value: "[::]:8081"
             - name: RUST_LOG
               value: {{ .Values.logLevel | quote }}
             {{- with .Values.metrics.address }}
@@ -52,6 +54,24 @@ spec:
             - name: metrics
               containerPort: 8080
               protocol: TCP
+            - name: health
+              containerPort: 8081
+              protocol: TCP
+          readinessProbe:
+            httpGet:
+              port: health
+              path: /readyz
+            periodSeconds: 5
+            timeoutSeconds: 10
+            failureThreshold: 6
+          # Restarts only a process that has not answered for five minutes, so that a starved node loses none.
+          livenessProbe:
+            httpGet:
+              port: health
+              path: /healthz
+            periodSeconds: 30
+            timeoutSeconds: 20
+            failureThreshold: 10
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

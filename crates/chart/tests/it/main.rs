@@ -4,5 +4,6 @@
 
 mod lint;
 mod loader;
+mod operations;
 mod records;
 mod renders;
