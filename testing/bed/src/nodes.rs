@@ -24,10 +24,11 @@ pub fn power_on(node: Node) -> anyhow::Result<()> {
         Engine::Testudo => 2_000_000,
         Engine::SiteRecovery | Engine::Ramen => 50_000,
     };
-    // With random addresses, QEMU would translate each program again whenever it starts.
+    // With random addresses, QEMU would translate each program again whenever it starts. On a busy machine, the kernel
+    // would replace the TSC with the emulated HPET, and an idle kubelet would then take a whole core.
     let kernel = format!(
         "console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps
-         apparmor=0 audit=0 ipv6.disable=1 init_on_alloc=0 nowatchdog
+         apparmor=0 audit=0 ipv6.disable=1 init_on_alloc=0 nowatchdog tsc=reliable
          NODE={} HOST={host} ADDRESS={} GATEWAY={GATEWAY} PODS={} SERVER={} TOKEN={host} SLACK={timer_slack_ns}",
         node.name(),
         node.address(),
