@@ -4,7 +4,7 @@
   resources: ["protectionzones", "protectionrequests", "protectiongroups", "failoverrequests", "testfailovers", "replicationgroupstatuses", "rpoevents"]
   verbs: ["get", "list", "watch"]
 - apiGroups: ["testudo.softcdata.com"]
-  resources: ["disasterconfigs", "disasterinstances", "disastergroups", "datasyncs", "disasteroperations", "disasterdrills"]
+  resources: ["disasterconfigs", "disasterinstances", "disastergroups", "disasterpolicies", "datasyncs", "disasteroperations", "disasterdrills"]
   verbs: ["get", "list", "watch"]
 - apiGroups: ["ramendr.openshift.io"]
   resources: ["drclusters", "drpolicies", "drplacementcontrols"]

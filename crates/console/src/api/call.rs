@@ -52,6 +52,16 @@ impl Call {
         }
     }
 
+    /// The same request with other names in its path, for a handler that works on a part of it.
+    pub(super) fn with(&self, names: [(&str, &str); 2]) -> Self {
+        Self {
+            console: self.console.clone(),
+            caller: self.caller.clone(),
+            request: self.request.clone(),
+            names: names.map(|(key, name)| (key.into(), name.into())).into(),
+        }
+    }
+
     pub fn hub(&self) -> &Hub {
         &self.caller.hub
     }

@@ -1,25 +1,19 @@
-//! The VMs that could be protected. This is the one place where the console calls a workload cluster, with the zone's kubeconfig,
-//! for a user who may read that Secret anyway.
-//!
-//! Whoever writes a kubeconfig chooses an address. So the console opens only the very version of the Secret that the zone
-//! controller has found to lead to the zone's cluster, asks for one fixed path, and repeats no error of the other end.
+//! The VMs that could be protected.
 
-use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_api::ProtectionZone;
-use farshore_api::conditions::zone::CLUSTERS_VALIDATED;
+use std::collections::{BTreeMap, BTreeSet};
+
 use farshore_api::meta::{annotations, labels};
-use farshore_common::conditions;
 use farshore_common::object::{annotation, items, label, name, namespace, text};
-
-use k8s_openapi::api::core::v1::Secret;
+use futures::future::join_all;
+use http::StatusCode;
 use serde_json::Value;
 
 use super::Call;
-use crate::NAME;
-use crate::error::{ApiError, Result};
+use super::workload_cluster::{self, Listed};
+use crate::board::Health;
+use crate::board::rows::{Engine, Pair, Site};
+use crate::error::Result;
 use crate::schema::response_types;
-
-const MACHINES: &str = "/apis/kubevirt.io/v1/virtualmachines";
 
 response_types! {
     /// A VirtualMachine of a workload cluster.
@@ -29,41 +23,78 @@ response_types! {
         /// KubeVirt's printable status.
         state: String,
     }
+
+    /// The VMs of all zones that have no ProtectionRequest.
+    pub struct Unprotected {
+        vms: Vec<UnprotectedVm>,
+        /// Why the list is incomplete; empty if it is complete.
+        unknown: Vec<String>,
+    }
+
+    /// A VM without a ProtectionRequest, and where it is.
+    pub struct UnprotectedVm {
+        zone: String,
+        cluster: String,
+        #[serde(flatten)]
+        vm: Candidate,
+    }
 }
 
 pub async fn list(call: Call) -> Result<Vec<Candidate>> {
-    let (hub, cluster) = (call.hub(), call.name("cluster"));
-    let zone: ProtectionZone = hub.get(&call.namespace(), call.name("zone")).await?;
-    let listed = zone
-        .spec
-        .clusters
-        .iter()
-        .find(|known| known.name == cluster);
-    let key = &listed
-        .ok_or_else(|| ApiError::not_found(format!("The zone has no cluster {cluster}.")))?
-        .kubeconfig_secret_ref;
-    let secret = hub
-        .read(&crate::hub::path::<Secret>(&call.namespace(), &key.name)?)
-        .await?;
-    let kubeconfig = secret["data"][&key.key]
-        .as_str()
-        .and_then(|data| BASE64_STANDARD.decode(data).ok());
-    let Some(kubeconfig) = kubeconfig.filter(|_| is_validated(&zone, cluster, &secret)) else {
-        return Err(ApiError::conflict(format!(
-            "The current kubeconfig of {cluster} is not validated yet. The console uses it only after the zone controller has validated it."
-        )));
+    of_cluster(&call, call.name("zone"), call.name("cluster")).await
+}
+
+pub async fn of_all_zones(call: Call) -> Result<Unprotected> {
+    let snapshot = call.snapshot().await?;
+    let (board, mut reads) = (&snapshot.board, Vec::new());
+    for zone in &board.pairs {
+        let sites = zone.sites.iter();
+        let sites = sites.filter(|_| zone.engine == Engine::SiteRecovery);
+        reads.extend(sites.map(|site| of_site(&call, zone, site)));
+    }
+    // A VM is marked on its cluster a moment after its request exists.
+    let requested = BTreeSet::from_iter(board.vms.iter().map(|vm| (&vm.zone, vm.vm.clone())));
+    let (mut vms, mut unknown) = (BTreeMap::new(), BTreeSet::new());
+    for found in join_all(reads).await {
+        match found {
+            Ok(found) => {
+                for one in found {
+                    let path = format!("{}/{}", one.vm.namespace, one.vm.name);
+                    if !requested.contains(&(&one.zone, path.clone())) {
+                        vms.entry((path, one.cluster.clone())).or_insert(one);
+                    }
+                }
+            }
+            Err(why) => drop(unknown.insert(why)),
+        }
+    }
+    Ok(Unprotected {
+        vms: vms.into_values().collect(),
+        unknown: unknown.into_iter().collect(),
+    })
+}
+
+async fn of_site(call: &Call, zone: &Pair, site: &Site) -> Result<Vec<UnprotectedVm>, String> {
+    if site.verdict.health == Health::Critical {
+        return Err(format!("Cluster {} is unreachable.", site.name));
+    }
+    let placed = |vm| UnprotectedVm {
+        zone: zone.name.clone(),
+        cluster: site.name.clone(),
+        vm,
     };
-    let failed = || ApiError::unavailable(format!("Cannot list the VMs of cluster {cluster}."));
-    let client = call
-        .console
-        .connector
-        .connect(&kubeconfig, NAME)
-        .await
-        .map_err(|_| failed())?;
-    let request = http::Request::get(MACHINES)
-        .body(Vec::new())
-        .map_err(|_| failed())?;
-    let machines: Value = client.request(request).await.map_err(|_| failed())?;
+    match of_cluster(call, &zone.name, &site.name).await {
+        Ok(found) => Ok(found.into_iter().map(placed).collect()),
+        Err(error) if error.is(StatusCode::FORBIDDEN) => Err(format!(
+            "You lack the permission to get the kubeconfig Secrets of zone {}.",
+            zone.name
+        )),
+        Err(error) => Err(error.message),
+    }
+}
+
+async fn of_cluster(call: &Call, zone: &str, cluster: &str) -> Result<Vec<Candidate>> {
+    let machines = workload_cluster::list(call, zone, cluster, Listed::VirtualMachines).await?;
     let is_ours = |vm: &&Value| {
         let marks = [
             annotation(vm, annotations::PROTECTED_BY),
@@ -79,19 +110,8 @@ pub async fn list(call: Call) -> Result<Vec<Candidate>> {
         name: name(vm).into(),
         state: text(&vm["status"]["printableStatus"]).into(),
     };
-    Ok(items(&machines["items"])
+    Ok(items(&machines)
         .filter(|vm| !is_ours(vm))
         .map(candidate)
         .collect())
-}
-
-fn is_validated(zone: &ProtectionZone, cluster: &str, secret: &Value) -> bool {
-    zone.status.as_ref().is_some_and(|status| {
-        let version = secret["metadata"]["resourceVersion"].as_str();
-        status.observed_generation == zone.metadata.generation
-            && conditions::is_true(&status.conditions, CLUSTERS_VALIDATED)
-            && status.credentials.iter().any(|used| {
-                used.cluster == cluster && used.secret_resource_version.as_deref() == version
-            })
-    })
 }

@@ -2,6 +2,7 @@
 //! the audit here.
 
 use std::any::TypeId;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::Router;
@@ -22,6 +23,7 @@ use tracing::Instrument;
 
 use super::Call;
 use crate::error::{ApiError, Result, json};
+use crate::hub::Hub;
 use crate::request::{body, typed_body};
 use crate::{Console, audit};
 
@@ -38,6 +40,31 @@ struct Accepted {
 
 /// The objects that a change has written, as the hub answered.
 pub type Written = Vec<Value>;
+
+/// A change of several things that succeed or fail one by one: each as the request names it, with its result.
+pub type Batch = Vec<(String, Result<Written>)>;
+
+/// The result for one entry of a request.
+#[derive(Serialize, JsonSchema)]
+struct Outcome {
+    /// The entry, as the request names it.
+    entry: String,
+    /// The id of the first object that was written; null if it failed.
+    id: Option<String>,
+    /// Why it failed.
+    error: Option<ApiError>,
+}
+
+/// Refuses a list in a request that is empty or repeats an entry.
+pub fn distinct(field: &str, entries: &[&str]) -> Result<()> {
+    let count = BTreeSet::from_iter(entries).len();
+    match count > 0 && count == entries.len() {
+        true => Ok(()),
+        false => Err(ApiError::invalid(format!(
+            "{field} must have at least one entry, and none twice."
+        ))),
+    }
+}
 
 type Handler = Arc<dyn Fn(Call, Body) -> BoxFuture<'static, Result<Response>> + Send + Sync>;
 
@@ -137,6 +164,38 @@ impl Endpoints {
         self.audited(method, path, action, Some(taken), Arc::new(write));
     }
 
+    /// A POST that changes several things. It counts once for the rate limit, and is audited for each.
+    pub fn batch<B, F>(&mut self, path: &str, action: &'static str, handler: fn(Call, B) -> F)
+    where
+        B: DeserializeOwned + JsonSchema + Send + 'static,
+        F: Future<Output = Result<Batch>> + Send + 'static,
+    {
+        let taken = self.taken.subschema_for::<B>().into();
+        let answers = json!({"200": self.answer::<Vec<Outcome>>("The result for each entry")});
+        self.describe(&Method::POST, path, action, Some(taken), answers);
+        let write: Write<Batch> = Arc::new(move |call, terms| {
+            async move { handler(call, typed_body(terms)?).await }.boxed()
+        });
+        self.detached(Method::POST, path, move |call, bytes| {
+            let write = write.clone();
+            async move {
+                let (attempt, batch) = Attempt::run(call, bytes, action, write).await?;
+                let outcome = |(entry, written): (String, Result<Written>)| {
+                    let (id, error) = match written {
+                        Ok(written) => (Some(attempt.accepted(written).id), None),
+                        Err(error) => {
+                            attempt.log(&entry, Err(&error));
+                            (None, Some(error))
+                        }
+                    };
+                    Outcome { entry, id, error }
+                };
+                let outcomes = Vec::from_iter(batch.into_iter().map(outcome));
+                Ok(json(StatusCode::OK, &outcomes))
+            }
+        });
+    }
+
     /// A DELETE.
     pub fn remove<F>(&mut self, path: &str, action: &'static str, handler: fn(Call) -> F)
     where
@@ -170,7 +229,7 @@ impl Endpoints {
         path: &str,
         action: &'static str,
         taken: Option<Value>,
-        write: Write,
+        write: Write<Written>,
     ) {
         let code = match method {
             Method::POST => StatusCode::CREATED,
@@ -178,18 +237,28 @@ impl Endpoints {
         };
         let answers = json!({code.as_str(): self.answer::<Accepted>("Accepted by the hub")});
         self.describe(&method, path, action, taken, answers);
-        let answer = move |call: Call, bytes| {
-            // On a task of its own: a browser that goes away must not leave a change half done, or unrecorded.
-            let done = tokio::spawn(record(call, bytes, action, write.clone()).in_current_span());
+        self.detached(method, path, move |call, bytes| {
+            let write = write.clone();
             async move {
-                Ok(json(
-                    code,
-                    &done
-                        .await
-                        .map_err(|why| ApiError::unavailable(why.to_string()))??,
-                ))
+                let (attempt, written) = Attempt::run(call, bytes, action, write).await?;
+                Ok(json(code, &attempt.accepted(written)))
             }
-            .boxed()
+        });
+    }
+
+    /// Answers on a task of its own: a browser that goes away must not leave a change half done, or unrecorded.
+    fn detached<F>(
+        &mut self,
+        method: Method,
+        path: &str,
+        handler: impl Fn(Call, Body) -> F + Send + Sync + 'static,
+    ) where
+        F: Future<Output = Result<Response>> + Send + 'static,
+    {
+        let answer = move |call: Call, bytes| {
+            let done = tokio::spawn(handler(call, bytes).in_current_span());
+            done.map(|done| done.map_err(|why| ApiError::unavailable(why.to_string()))?)
+                .boxed()
         };
         self.route(method, path, Arc::new(answer));
     }
@@ -264,42 +333,70 @@ impl Endpoints {
     }
 }
 
-type Write = Arc<dyn Fn(Call, Value) -> BoxFuture<'static, Result<Written>> + Send + Sync>;
+type Write<T> = Arc<dyn Fn(Call, Value) -> BoxFuture<'static, Result<T>> + Send + Sync>;
 
-async fn record(call: Call, bytes: Body, action: &str, write: Write) -> Result<Accepted> {
-    let (console, hub, uri) = (
-        call.console.clone(),
-        call.hub().clone(),
-        call.request.uri.clone(),
-    );
-    let mut terms = String::new();
-    let written = async {
-        console.limit.admit(&hub.user)?;
-        if call.request.method == Method::DELETE {
-            return write(call, Value::Null).await;
-        }
-        let asked: Value = body(&call.request, bytes).await?;
-        terms = asked.to_string();
-        write(call, asked).await
-    };
-    let written = written.await;
-    let written = written
-        .inspect_err(|error| audit::log(&hub.user, action, uri.path(), &terms, Err(error)))?;
-    // Every kind that is written has a regular plural.
-    let id = |object: &Value| format!("{}s/{}", text(&object["kind"]).to_lowercase(), path(object));
-    for object in &written {
-        audit::log(&hub.user, action, uri.path(), &terms, Ok(&id(object)));
+/// A change, as the audit records it.
+struct Attempt {
+    console: Arc<Console>,
+    hub: Hub,
+    action: &'static str,
+    path: String,
+    /// The body of the request.
+    terms: String,
+}
+
+impl Attempt {
+    /// Makes the change, and records its failure.
+    async fn run<T>(
+        call: Call,
+        bytes: Body,
+        action: &'static str,
+        write: Write<T>,
+    ) -> Result<(Self, T)> {
+        let mut attempt = Self {
+            console: call.console.clone(),
+            hub: call.hub().clone(),
+            action,
+            path: call.request.uri.path().into(),
+            terms: String::new(),
+        };
+        let written = async {
+            attempt.console.limit.admit(&attempt.hub.user)?;
+            if call.request.method == Method::DELETE {
+                return write(call, Value::Null).await;
+            }
+            let asked: Value = body(&call.request, bytes).await?;
+            attempt.terms = asked.to_string();
+            write(call, asked).await
+        };
+        let written = written.await;
+        let written = written.inspect_err(|error| attempt.log(&attempt.terms, Err(error)))?;
+        Ok((attempt, written))
     }
-    let first = written.first().unwrap_or(&Value::Null);
-    let accepted = Accepted {
-        name: name(first).into(),
-        id: id(first),
-    };
-    let action = action.to_owned();
-    tokio::spawn(async move {
+
+    fn log(&self, terms: &str, outcome: Result<&str, &ApiError>) {
+        audit::log(&self.hub.user, self.action, &self.path, terms, outcome);
+    }
+
+    /// Records what was written.
+    fn accepted(&self, written: Written) -> Accepted {
+        // Every kind that is written has a regular plural.
+        let id =
+            |object: &Value| format!("{}s/{}", text(&object["kind"]).to_lowercase(), path(object));
         for object in &written {
-            audit::event(&console, &hub, &action, object).await;
+            self.log(&self.terms, Ok(&id(object)));
         }
-    });
-    Ok(accepted)
+        let first = written.first().unwrap_or(&Value::Null);
+        let accepted = Accepted {
+            name: name(first).into(),
+            id: id(first),
+        };
+        let (console, hub, action) = (self.console.clone(), self.hub.clone(), self.action);
+        tokio::spawn(async move {
+            for object in &written {
+                audit::event(&console, &hub, action, object).await;
+            }
+        });
+        accepted
+    }
 }

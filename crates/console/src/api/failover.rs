@@ -50,6 +50,18 @@ pub struct Test {
 }
 
 impl Failover {
+    /// It queues, because the groups of a lost site are requested together and may block each other.
+    pub(super) fn unplanned(target_cluster: String, reason: Option<String>) -> Self {
+        Self {
+            target_cluster,
+            failover_type: FailoverType::Unplanned,
+            force: false,
+            queue: true,
+            failback: false,
+            reason,
+        }
+    }
+
     /// The name contains the time, so a double click creates one request.
     fn request(&self, call: &Call) -> Value {
         let group = call.name("group");

@@ -4,6 +4,7 @@ mod call;
 mod candidates;
 mod endpoints;
 mod failover;
+mod instances;
 mod permissions;
 mod plan;
 mod protection;
@@ -11,7 +12,10 @@ mod ramen;
 mod read;
 mod recovery;
 mod report;
+mod site_failover;
+mod split_brain;
 mod testudo;
+mod workload_cluster;
 
 use std::sync::Arc;
 
@@ -38,10 +42,14 @@ fn table() -> Endpoints {
     api.read("/board", "Get the board: everything that you may read", read::board);
     api.raw("/stream", "Stream the board as server-sent events: all rows first, then changes", "text/event-stream", read::stream);
     api.read("/overview", "List protected workloads, worst first", read::overview);
+    api.read("/unprotected", "List the unprotected VMs of all zones", candidates::of_all_zones);
     api.read("/events", "List recent Events", read::events);
     api.read("/health/clusters", "Get the health of clusters and their replication links", read::clusters);
     api.read("/health/replication", "List protected workloads with their data at risk, worst first", read::overview);
     api.read("/health/components", "Get the health of the operators on the hub", read::components);
+
+    api.read("/outages/{cluster}/plan", "Plan the failover of everything that was active on an unreachable cluster", site_failover::plan);
+    api.batch("/outages/{cluster}/failover", "Fail the workloads of an unreachable cluster over", site_failover::start);
 
     api.read("/operations?state&type", "List the operations of all engines, newest first", read::operations);
     api.read("/operations/{kind}/{namespace}/{name}", "Get an operation with its steps", read::operation);
@@ -54,10 +62,13 @@ fn table() -> Endpoints {
     api.read("/zones/{zone}/vms", "List protected VMs", read::vms);
     api.change(Method::POST, "/zones/{zone}/vms", "Protect a VM", protection::protect);
     api.remove("/zones/{zone}/vms/{name}", "Stop protecting a VM", protection::unprotect);
+    api.read("/zones/{zone}/split-brains", "List what each cluster wrote to the VMs that are in split brain", split_brain::writes);
+    api.batch("/zones/{zone}/split-brains", "Resolve a split brain", split_brain::resolve);
     api.read("/zones/{zone}/groups", "List groups", read::groups);
     api.change(Method::POST, "/zones/{zone}/groups", "Create a group", protection::create_group);
     api.read("/zones/{zone}/groups/{group}", "Get a group", read::group);
     api.change(Method::PUT, "/zones/{zone}/groups/{group}", "Change the members, order and SLA of a group", protection::change_group);
+    api.change(Method::PUT, "/zones/{zone}/groups/{group}/state", "Stop or start the VMs of a group", protection::set_state);
     api.remove("/zones/{zone}/groups/{group}", "Delete a group", protection::delete_group);
     api.read("/zones/{zone}/groups/{group}/rpo", "Get the RPO history of a group", read::rpo_of_group);
     api.ask("/zones/{zone}/groups/{group}/plan", "Plan a failover", failover::plan);
@@ -69,6 +80,8 @@ fn table() -> Endpoints {
     api.remove("/zones/{zone}/operations/{name}", "Abort a failover", failover::abort);
 
     api.read("/testudo/instances", "List DisasterInstances", read::instances);
+    api.read("/testudo/policies/{namespace}", "List the enabled DisasterPolicies of a namespace", instances::schedules);
+    api.change(Method::POST, "/testudo/instances/{namespace}", "Protect namespaces", instances::create);
     api.read("/testudo/instances/{namespace}/{name}/rpo", "Get the RPO history of an instance", read::rpo_of_instance);
     api.ask("/testudo/instances/{namespace}/{name}/plan", "Plan an operation", testudo::plan);
     api.change(Method::POST, "/testudo/instances/{namespace}/{name}/operations", "Start an operation", testudo::start);

@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::Call;
 use crate::error::Result;
+use crate::hub::Hub;
 use crate::schema::response_types;
 
 response_types! {
@@ -21,28 +22,43 @@ response_types! {
         place: Option<String>,
         start_run: Option<String>,
         change_run: Option<String>,
+        resolve: Option<String>,
+        protect_namespace: Option<String>,
     }
+}
+
+/// A sentence that names the permission, if the user lacks it.
+pub(super) async fn missing(
+    hub: &Hub,
+    namespace: &str,
+    (verb, group, resource): (&str, &str, &str),
+) -> Result<Option<String>> {
+    let attributes =
+        json!({"namespace": namespace, "verb": verb, "group": group, "resource": resource});
+    let review = json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": {"resourceAttributes": attributes}});
+    let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
+    let answer = hub.send(Method::POST, path, Some(&review)).await?;
+    let why = || format!("You lack the permission to {verb} {resource} in namespace {namespace}.");
+    Ok((answer["status"]["allowed"] != true).then(why))
 }
 
 pub async fn of_namespace(call: Call) -> Result<Rights> {
     let namespace = call.namespace();
-    let lacks = async |verb: &str, group: &str, resource: &str| {
-        let attributes =
-            json!({"namespace": namespace, "verb": verb, "group": group, "resource": resource});
-        let review = json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": {"resourceAttributes": attributes}});
-        let answer = call
-            .hub()
-            .send(
-                Method::POST,
-                "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews",
-                Some(&review),
-            )
-            .await?;
-        let why =
-            || format!("You lack the permission to {verb} {resource} in namespace {namespace}.");
-        Result::<_>::Ok((answer["status"]["allowed"] != true).then(why))
-    };
-    let (fail_over, force, test, protect, group, operate, drill, place, start_run, change_run) = futures::try_join!(
+    let lacks = |verb, group, resource| missing(call.hub(), &namespace, (verb, group, resource));
+    let (
+        fail_over,
+        force,
+        test,
+        protect,
+        group,
+        operate,
+        drill,
+        place,
+        start_run,
+        change_run,
+        resolve,
+        protect_namespace,
+    ) = futures::try_join!(
         lacks("create", GROUP, "failoverrequests"),
         lacks("force", GROUP, "failoverrequests"),
         lacks("create", GROUP, "testfailovers"),
@@ -53,6 +69,8 @@ pub async fn of_namespace(call: Call) -> Result<Rights> {
         lacks("patch", ramen::GROUP, "drplacementcontrols"),
         lacks("create", farshore_plan_api::GROUP, "recoveryruns"),
         lacks("patch", farshore_plan_api::GROUP, "recoveryruns"),
+        lacks("patch", GROUP, "protectionrequests"),
+        lacks("create", testudo::GROUP, "disasterinstances"),
     )?;
     Ok(Rights {
         fail_over,
@@ -65,5 +83,7 @@ pub async fn of_namespace(call: Call) -> Result<Rights> {
         place,
         start_run,
         change_run,
+        resolve,
+        protect_namespace,
     })
 }

@@ -1,5 +1,6 @@
 //! Protecting VMs, and managing groups.
 
+use farshore_api::protection_group::DesiredState;
 use farshore_api::protection_request::SyncMode;
 use farshore_api::{ProtectionGroup, ProtectionRequest, names};
 use http::StatusCode;
@@ -43,6 +44,13 @@ pub struct GroupChange {
     generation: i64,
     members: Vec<Place>,
     rpo_target_seconds: i64,
+}
+
+/// Whether the VMs of a group should run.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct GroupState {
+    desired_state: DesiredState,
 }
 
 /// A member of a group, with its start order.
@@ -151,6 +159,15 @@ pub async fn change_group(call: Call, asked: GroupChange) -> Result<Written> {
         }
     }
     Err(changed())
+}
+
+pub async fn set_state(call: Call, asked: GroupState) -> Result<Written> {
+    let patch = json!({"spec": {"desiredState": asked.desired_state}});
+    Ok(vec![
+        call.hub()
+            .patch::<ProtectionGroup>(&call.namespace(), call.name("group"), &patch)
+            .await?,
+    ])
 }
 
 pub async fn delete_group(call: Call) -> Result<Written> {

@@ -46,6 +46,25 @@ pub struct Moves {
     applications: Vec<String>,
 }
 
+impl Move {
+    pub(super) fn failover(target_cluster: String) -> Self {
+        Self {
+            action: Action::Failover,
+            target_cluster,
+        }
+    }
+}
+
+impl Moves {
+    pub(super) fn failover(target_cluster: String, applications: Vec<String>) -> Self {
+        Self {
+            action: Action::Failover,
+            target_cluster,
+            applications,
+        }
+    }
+}
+
 pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
     let drpc: DRPlacementControl = call.hub().get(&call.namespace(), call.name("name")).await?;
     named(&asked.target_cluster)?;

@@ -36,6 +36,18 @@ pub struct InstanceOperation {
     lossless: bool,
 }
 
+impl InstanceOperation {
+    /// The failover away from a lost cluster.
+    pub(super) fn forced(primary_cluster: &str) -> Self {
+        Self {
+            operation_type: OperationType::Failover,
+            primary_cluster: primary_cluster.into(),
+            force: true,
+            lossless: false,
+        }
+    }
+}
+
 /// A drill.
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

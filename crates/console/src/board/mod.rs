@@ -3,20 +3,24 @@
 pub mod history;
 pub(crate) mod objects;
 pub mod operations;
+pub mod outages;
 pub mod plans;
 mod processes;
 pub(crate) mod ramen;
 pub mod rows;
 pub mod runs;
 mod site_recovery;
+pub(crate) mod split_brain;
 mod testudo;
 mod verdict;
+mod verification;
 
 use farshore_api::meta::CONTROLLER_LEASE;
 use jiff::Timestamp;
 
 pub use objects::HubObjects;
 use operations::Operation;
+use outages::Outage;
 use plans::PlanRow;
 use processes::writer;
 pub(crate) use processes::{LEASES, components};
@@ -52,6 +56,7 @@ response_types! {
         pub runs: Vec<Run>,
         /// What is missing of `plans` and `runs`. It does not concern the other collections.
         pub plan_gaps: Vec<Gap>,
+        pub outages: Vec<Outage>,
     }
 }
 
@@ -72,6 +77,8 @@ impl Board {
         testudo::show(objects, &mut board);
         ramen::show(objects, &mut board);
         board.mark_stale();
+        verification::show(objects, &mut board);
+        board.outages = outages::all(objects, &board);
         board
     }
 

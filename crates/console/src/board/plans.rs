@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Resource, ResourceExt};
 
 use super::objects::{id, id_of, namespace_of};
-use super::{Health, Verdict, unmet};
+use super::{Health, HubObjects, Verdict, unmet};
 use crate::schema::response_types;
 
 /// The check that a workload gets when it runs on the recovery site and others do not.
@@ -166,6 +166,28 @@ fn ids<'a, K: Resource<DynamicType = ()>>(
     all.map(|at| id::<K>(&at.namespace, &at.name)).collect()
 }
 
+fn named(step: &Step) -> Vec<String> {
+    let all = [
+        ids::<ProtectionGroup>(&step.protection_group),
+        ids::<DisasterInstance>(&step.disaster_instance),
+        ids::<DisasterGroup>(&step.disaster_group),
+        ids::<DRPlacementControl>(&step.dr_placement_controls),
+    ];
+    all.concat()
+}
+
+/// The ids of what a step fails over, with the members of its DisasterGroup if that can be read.
+pub(super) fn workloads(objects: &HubObjects, step: &Step) -> Vec<String> {
+    let mut all = named(step);
+    if let Some(at) = &step.disaster_group
+        && let Some(group) = objects.find::<DisasterGroup>(&at.namespace, &at.name)
+    {
+        let members = group.spec.levels.iter().flatten();
+        all.extend(members.map(|name| id::<DisasterInstance>(&at.namespace, name)));
+    }
+    all
+}
+
 /// A Job's template is left out: it may hold a credential.
 fn step(step: &Step) -> PlanStep {
     let description = if let Some(probe) = &step.probe {
@@ -191,17 +213,11 @@ fn step(step: &Step) -> PlanStep {
     } else {
         "Ramen".into()
     };
-    let workloads = [
-        ids::<ProtectionGroup>(&step.protection_group),
-        ids::<DisasterInstance>(&step.disaster_instance),
-        ids::<DisasterGroup>(&step.disaster_group),
-        ids::<DRPlacementControl>(&step.dr_placement_controls),
-    ];
     PlanStep {
         name: step.name.clone(),
         depends_on: step.depends_on.clone(),
         description,
-        workloads: workloads.concat(),
+        workloads: named(step),
         modes: step.modes.clone(),
     }
 }

@@ -13,7 +13,9 @@ use farshore_ramen_core::drpc::describe_action;
 use kube::ResourceExt;
 
 use super::objects::{id, id_of, namespace_of};
-use super::rows::{Application, Camp, Engine, Exposure, GlobalGroup, Pair, Site, Subject};
+use super::rows::{
+    Application, Camp, Category, Engine, Exposure, GlobalGroup, Pair, Site, Subject,
+};
 use super::{Board, Health, HubObjects, Verdict, met, unmet};
 
 pub(super) fn show(objects: &HubObjects, board: &mut Board) {
@@ -84,6 +86,8 @@ fn application(objects: &HubObjects, drpc: &DRPlacementControl) -> Application {
             standby_cluster: standby.cloned(),
             active_cluster: active,
             contents: words::count(claims, "PVC"),
+            category: Category::NotVerified,
+            last_test: None,
         },
         group: group_of(drpc).map(Into::into),
         refused_by: Some(status.refused_by_group).filter(|name| !name.is_empty()),

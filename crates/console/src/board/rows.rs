@@ -53,6 +53,42 @@ response_types! {
         pub standby_cluster: Option<String>,
         /// What it contains, such as `2 VMs`.
         pub contents: String,
+        pub category: Category,
+        pub last_test: Option<LastTest>,
+    }
+
+    /// Where the overview counts a workload.
+    #[derive(Copy)]
+    pub enum Category {
+        /// Protected. Its last test passed, and still applies.
+        Verified,
+        /// Protected, but never tested, changed since, or its last test failed.
+        NotVerified,
+        /// It is down, its state is unknown, or a disaster would cost more data than it should.
+        AtRisk,
+        /// It has no usable replica, or is a VM without a group.
+        NotProtected,
+        InOperation,
+    }
+
+    /// The last test failover, drill or test of a recovery plan. For Ramen, the last completed failover or relocation.
+    pub struct LastTest {
+        /// The id of its operation or run.
+        pub id: String,
+        pub time: Time,
+        pub passed: bool,
+        /// Why it no longer applies; empty if it does.
+        pub changes: Vec<String>,
+    }
+
+    /// Both clusters wrote to a VM's disks while they were disconnected.
+    pub struct SplitBrain {
+        /// The clusters whose data can be kept.
+        pub choices: Vec<String>,
+        /// The cluster that was chosen.
+        pub kept: Option<String>,
+        /// The zone manager's report, with the amount that each side wrote.
+        pub message: String,
     }
 
     /// A primary and a standby cluster: a ProtectionZone, a DisasterConfig or a DRPolicy.
@@ -107,6 +143,7 @@ response_types! {
         pub standby_node: Option<String>,
         pub sync_percent: Option<i32>,
         pub disks: Vec<Disk>,
+        pub split_brain: Option<SplitBrain>,
     }
 
     /// One replicated disk.

@@ -24,9 +24,9 @@ use kube::ResourceExt;
 use super::objects::{id_of, namespace_of};
 use super::operations::{self, Sort};
 use super::rows::{
-    Disk, Engine, Expiry, Exposure, Group, Hook, Member, Pair, Site, Subject, Vm, Zone,
+    Category, Disk, Engine, Expiry, Exposure, Group, Hook, Member, Pair, Site, Subject, Vm, Zone,
 };
-use super::{Board, Health, HubObjects, Verdict, met, unmet};
+use super::{Board, Health, HubObjects, Verdict, met, split_brain, unmet};
 
 /// Conditions of a ProtectionRequest under which data is being damaged.
 const HARMS: [&str; 2] = [RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN];
@@ -279,6 +279,8 @@ impl<'a> ZoneView<'a> {
             active_cluster: active.map(Into::into),
             standby_cluster: other.map(|site| site.name.clone()),
             contents: String::new(),
+            category: Category::NotVerified,
+            last_test: None,
         }
     }
 
@@ -338,6 +340,7 @@ impl<'a> ZoneView<'a> {
             standby_node: status.and_then(|status| status.target_node.clone()),
             sync_percent: status.and_then(|status| status.sync_percent),
             disks,
+            split_brain: split_brain::of(request),
         }
     }
 

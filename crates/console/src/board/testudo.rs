@@ -11,7 +11,7 @@ use kube::ResourceExt;
 
 use super::objects::{id, id_of, namespace_of};
 use super::operations::{self, Sort};
-use super::rows::{Engine, Exposure, Instance, Pair, Site, Subject};
+use super::rows::{Category, Engine, Exposure, Instance, Pair, Site, Subject};
 use super::{Board, Health, HubObjects, Verdict, met, unmet};
 
 /// Reason of a Cluster whose API server is unreachable.
@@ -43,6 +43,8 @@ pub(super) fn show(objects: &HubObjects, board: &mut Board) {
                 active_cluster: status.primary_cluster,
                 standby_cluster: status.secondary_cluster,
                 contents: words::count(instance.spec.namespaces.len(), "namespace"),
+                category: Category::NotVerified,
+                last_test: None,
             },
             namespaces: instance.spec.namespaces.clone(),
             operations: status.available_operations,

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use farshore_api::ramen::{self, DRCluster, DRPlacementControl, DRPolicy};
 use farshore_api::testudo::{
-    self, Cluster, DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation,
+    self, Cluster, DisasterConfig, DisasterDrill, DisasterGroup, DisasterInstance,
+    DisasterOperation,
 };
 use farshore_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
@@ -59,6 +60,7 @@ impl Engine {
                 namespaced::<DisasterInstance>(),
                 namespaced::<DisasterOperation>(),
                 namespaced::<DisasterDrill>(),
+                namespaced::<DisasterGroup>(),
                 global::<DisasterConfig>(),
                 Source {
                     parse: without_spec,
@@ -142,6 +144,6 @@ impl Source {
 
     /// Whether the pages do without it, as they must for the many who may not read it.
     pub fn is_optional(&self) -> bool {
-        self.resource.kind == "Cluster"
+        matches!(&*self.resource.kind, "Cluster" | "DisasterGroup")
     }
 }

@@ -30,6 +30,7 @@ const RETRY: Duration = Duration::from_secs(30);
 /// How long a request waits for a new token before it goes with the old one: the provider may have been on the lost site.
 const RENEWAL_WAIT: Duration = Duration::from_secs(2);
 
+#[derive(Clone)]
 pub struct Caller {
     pub hub: Hub,
     /// Where to look if the user may not list across namespaces.

@@ -7,7 +7,7 @@ use farshore_api::testudo::{DisasterConfig, DisasterInstance};
 use farshore_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
 };
-use farshore_console::board::rows::Exposure;
+use farshore_console::board::rows::{Category, Exposure};
 use farshore_console::board::{Board, Health, HubObjects, history};
 use k8s_openapi::api::coordination::v1::Lease;
 use serde::de::DeserializeOwned;
@@ -454,4 +454,39 @@ fn the_rpo_rises_from_a_loss_until_the_recovery_and_has_a_hole_where_nothing_was
             (Some(0), false)
         ]
     );
+}
+
+#[test]
+fn a_group_is_verified_only_while_its_last_test_has_passed_and_still_applies() {
+    let category = |tests: &[(&str, &str, &str)]| {
+        let mut objects = zone(|_| {});
+        for (n, (vm, target, phase)) in tests.iter().enumerate() {
+            let time = format!("2026-01-01T00:0{n}:00Z");
+            let started =
+                json!({"vmNamespace": "shop", "vmName": vm, "phase": "Running", "endTime": time});
+            let test = json!({
+                "metadata": {"namespace": "dr-m", "name": format!("test-{n}"), "creationTimestamp": time},
+                "spec": {"protectionGroupRef": {"name": "shop"}},
+                "status": {"phase": phase, "targetCluster": target, "startTime": time, "vmStatuses": [started]},
+            });
+            objects.add(Arc::new(
+                serde_json::from_value::<farshore_api::TestFailover>(test).unwrap(),
+            ));
+        }
+        board(&objects).groups[0].subject.category
+    };
+    let passed = ("db", "west", "Completed");
+    assert_eq!(category(&[passed]), Category::Verified);
+    assert_eq!(
+        category(&[passed, ("db", "west", "Starting")]),
+        Category::Verified
+    );
+    for tests in [
+        &[][..],
+        &[passed, ("db", "west", "Failed")],
+        &[("other", "west", "Completed")],
+        &[("db", "east", "Completed")],
+    ] {
+        assert_eq!(category(tests), Category::NotVerified, "{tests:?}");
+    }
 }

@@ -6,6 +6,8 @@ mod board;
 mod live;
 mod login;
 mod operations;
+mod outage;
 mod plans;
+mod protection;
 mod security;
 mod support;

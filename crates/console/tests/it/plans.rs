@@ -30,7 +30,7 @@ fn reasoned(type_: &str, status: &str, reason: &str) -> Value {
     condition
 }
 
-async fn install(setting: &Setting) {
+pub async fn install(setting: &Setting) {
     for crd in farshore_plan_api::crds() {
         let crds = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
         setting.put(crds, json!(crd)).await;

@@ -354,7 +354,7 @@ async fn a_kubeconfig_is_opened_only_in_the_version_that_the_zone_controller_has
             .kube("PATCH", &format!("{SECRETS}/east"), json!({"data": data}))
             .await
     };
-    replace(data("http://169.254.169.254", json!({}))).await;
+    replace(data("https://elsewhere.test", json!({}))).await;
     assert_eq!(setting.get(&root, VMS).await.code, 409);
     // Even a forged status runs no program and reads no file.
     for user in [

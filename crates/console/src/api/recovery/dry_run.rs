@@ -10,6 +10,7 @@ use super::facts;
 use super::refusal::sentence;
 use super::start::NewRun;
 use crate::api::Call;
+use crate::api::plan::Plan;
 use crate::board::runs::RunStep;
 use crate::error::{ApiError, Result};
 use crate::hub;
@@ -26,6 +27,15 @@ pub struct DryRunRequest {
     /// One of the plan's sites. The default is the primary for a failback, the standby for a test, and else the recovery site.
     #[serde(default)]
     target_cluster: Option<String>,
+}
+
+impl DryRunRequest {
+    pub(in crate::api) fn unplanned(target_cluster: String) -> Self {
+        Self {
+            mode: Mode::Unplanned,
+            target_cluster: Some(target_cluster),
+        }
+    }
 }
 
 response_types! {
@@ -107,6 +117,34 @@ impl DryRun {
             checks,
             data_at_risk: at_risk.collect(),
             prediction: preview.prediction,
+        }
+    }
+}
+
+/// The dry run in the shape of the engines' plans. Its cautions are the checks that do not pass.
+impl From<DryRun> for Plan {
+    fn from(dry_run: DryRun) -> Self {
+        let step = |step: &RunStep| match step.depends_on.is_empty() {
+            true => step.name.clone(),
+            false => format!("{}, after {}", step.name, step.depends_on.join(", ")),
+        };
+        let checks = dry_run.checks.iter();
+        let risks = dry_run.data_at_risk.iter();
+        Self {
+            blockers: dry_run.blockers,
+            cautions: checks
+                .map(|c| format!("{}: {}", c.step, c.message))
+                .collect(),
+            downtime: Some(match dry_run.prediction.rto_seconds {
+                Some(seconds) => format!("About {seconds} s. {}", dry_run.prediction.message),
+                None => dry_run.prediction.message,
+            }),
+            data_at_risk: risks
+                .map(|r| format!("{}: {}", r.step, r.message))
+                .collect(),
+            destructive: dry_run.destructive,
+            steps: dry_run.steps.iter().map(step).collect(),
+            workloads: Vec::new(),
         }
     }
 }

@@ -14,14 +14,14 @@ use crate::error::{ApiError, Result};
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct NewRun {
-    pub(super) mode: Mode,
+    pub(in crate::api) mode: Mode,
     /// One of the plan's sites.
-    pub(super) target_cluster: String,
+    pub(in crate::api) target_cluster: String,
     /// From the dry run. The request is refused if the plan has changed since.
-    pub(super) plan_generation: i64,
+    pub(in crate::api) plan_generation: i64,
     /// The reason, for the record.
     #[serde(default)]
-    pub(super) reason: Option<String>,
+    pub(in crate::api) reason: Option<String>,
 }
 
 impl NewRun {

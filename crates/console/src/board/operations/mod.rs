@@ -51,6 +51,8 @@ response_types! {
         pub source_cluster: Option<String>,
         pub target_cluster: Option<String>,
         pub verdict: Verdict,
+        /// Whether it is a failover that does not wait for its source.
+        pub unplanned: bool,
         /// Whether it has ended.
         pub ended: bool,
         /// Whether it can be aborted, or cleaned up if it is a test.
@@ -160,6 +162,7 @@ impl Operation {
             source_cluster: None,
             target_cluster: None,
             verdict: Health::Busy.is("Pending"),
+            unplanned: false,
             ended: false,
             stoppable: false,
             requested_by: object.annotations().get(REQUESTED_BY).cloned(),

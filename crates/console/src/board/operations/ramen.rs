@@ -132,6 +132,7 @@ impl OperationRecord for DRPlacementControl {
             }],
             facts: facts([("Global group", group_of(self).map(Into::into))]),
             operation: Operation {
+                unplanned: action == Action::Failover,
                 target_cluster: Some(target.into()),
                 verdict,
                 ended,

@@ -114,6 +114,7 @@ impl OperationRecord for FailoverRequest {
                 ),
             ]),
             operation: Operation {
+                unplanned: !planned,
                 source_cluster: status.source_cluster,
                 target_cluster: Some(spec.target_cluster.clone()),
                 verdict: health.is(shown).because(status.message),

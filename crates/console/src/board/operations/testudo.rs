@@ -86,6 +86,7 @@ impl OperationRecord for DisasterOperation {
                 ("Rollback reason", status.auto_cancel_reason),
             ]),
             operation: Operation {
+                unplanned: sort == Sort::Failover && spec.force,
                 source_cluster: status.source_cluster,
                 target_cluster: status.target_cluster,
                 verdict: health.is(self.state()).because(status.message),

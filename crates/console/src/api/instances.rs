@@ -1,0 +1,99 @@
+//! Protecting namespaces with Testudo.
+
+use farshore_api::testudo::policy::{PolicyState, PolicyType};
+use farshore_api::testudo::{DisasterConfig, DisasterInstance, DisasterPolicy};
+use farshore_common::text::is_name;
+use kube::ResourceExt;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::Call;
+use super::endpoints::{Written, distinct};
+use crate::error::{ApiError, Result};
+use crate::schema::response_types;
+
+/// The longest name of a namespace.
+const LONGEST: usize = 63;
+
+/// A DisasterInstance to create.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct NewInstance {
+    name: String,
+    /// Name of the DisasterConfig. The application runs on its source cluster.
+    config: String,
+    /// The namespaces to protect.
+    namespaces: Vec<String>,
+    /// Name of a DisasterPolicy of the type DataSync.
+    data_sync_policy: String,
+    /// Name of a DisasterPolicy of the type ResourceSync.
+    resource_sync_policy: String,
+}
+
+response_types! {
+    /// An enabled DisasterPolicy.
+    pub struct Schedule {
+        name: String,
+        #[serde(rename = "type")]
+        type_: PolicyType,
+        schedule: String,
+    }
+}
+
+async fn enabled(call: &Call) -> Result<Vec<Schedule>> {
+    let all: Vec<DisasterPolicy> = call.hub().list(Some(&call.namespace()), "").await?;
+    let enabled = all.iter().filter(|p| p.spec.state == PolicyState::Enabled);
+    let row = |policy: &DisasterPolicy| Schedule {
+        name: policy.name_any(),
+        type_: policy.spec.type_,
+        schedule: policy.spec.schedule.clone(),
+    };
+    Ok(enabled.map(row).collect())
+}
+
+pub async fn schedules(call: Call) -> Result<Vec<Schedule>> {
+    enabled(&call).await
+}
+
+/// The hub would accept each of these mistakes, and the instance would never sync.
+pub async fn create(call: Call, asked: NewInstance) -> Result<Written> {
+    let (hub, place) = (call.hub(), call.namespace());
+    let namespaces = Vec::from_iter(asked.namespaces.iter().map(String::as_str));
+    distinct("namespaces", &namespaces)?;
+    let is_valid = |name: &&str| is_name(name) && name.len() <= LONGEST && !name.contains('.');
+    if !namespaces.iter().all(is_valid) {
+        return Err(ApiError::invalid(
+            "A namespace's name has up to 63 lower-case letters, digits and '-'.",
+        ));
+    }
+    hub.get_global::<DisasterConfig>(&asked.config).await?;
+    let schedules = enabled(&call).await?;
+    for (name, type_) in [
+        (&asked.data_sync_policy, PolicyType::DataSync),
+        (&asked.resource_sync_policy, PolicyType::ResourceSync),
+    ] {
+        if !(schedules.iter()).any(|known| known.name == *name && known.type_ == type_) {
+            return Err(ApiError::invalid(format!(
+                "Namespace {place} has no enabled DisasterPolicy {name} of the type {type_}."
+            )));
+        }
+    }
+    for other in hub.list::<DisasterInstance>(Some(&place), "").await? {
+        let mut theirs = other.spec.namespaces.iter();
+        let shared = theirs.find(|name| asked.namespaces.contains(name));
+        if let Some(shared) = shared.filter(|_| other.spec.config == asked.config) {
+            return Err(ApiError::conflict(format!(
+                "DisasterInstance {} already protects namespace {shared}.",
+                other.name_any()
+            )));
+        }
+    }
+    let instance = json!({"metadata": {"name": asked.name}, "spec": {
+        "config": asked.config, "namespaces": asked.namespaces,
+        "dataSyncPolicy": asked.data_sync_policy, "resourceSyncPolicy": asked.resource_sync_policy,
+    }});
+    Ok(vec![
+        hub.create::<DisasterInstance>(&place, instance).await?,
+    ])
+}

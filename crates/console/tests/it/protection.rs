@@ -1,0 +1,85 @@
+//! The guards of protecting namespaces, and of resolving a split brain.
+
+use serde_json::{Value, json};
+
+use crate::support::*;
+
+#[tokio::test(start_paused = true)]
+async fn a_side_is_kept_only_in_a_split_brain_and_only_if_its_disks_are_consistent() {
+    let setting = Setting::new().await;
+    for (name, second) in [("split", "StandAlone"), ("partly", "Connected")] {
+        let disk = |name: &str, state: &str| json!({"name": name, "pvc": name, "sizeBytes": 1, "port": 7000, "connectionState": state});
+        let spec = json!({"vmName": name, "vmNamespace": "shop", "sourceCluster": "east"});
+        let status = json!({
+            "phase": "Degraded", "targetCluster": "west", "conditions": [condition("SplitBrain", "True")],
+            "volumes": [disk("root", "StandAlone"), disk("data", second)],
+        });
+        setting
+            .of_zone("ProtectionRequest", name, spec, status)
+            .await;
+    }
+    let root = setting.user("root", "cluster-admin").await;
+    let path = "/api/v1/zones/metro/split-brains";
+    let unread = json!({"name": "partly", "cluster": "east", "bytes": null});
+    assert_eq!(setting.get(&root, path).await.json[0], unread);
+    for (keep, expected) in [
+        ("north", [None, None, None]),
+        ("west", [Some("west"), None, None]),
+        ("east", [Some("east"), Some("east"), None]),
+    ] {
+        let vms = ["split", "partly", "db01"];
+        let asked = json!({"keep": keep, "vms": vms});
+        let answer = setting.ask(&root, "POST", path, asked).await;
+        for (n, name) in vms.into_iter().enumerate() {
+            let request = format!("{SITE_RECOVERY}/protectionrequests/{name}");
+            let request = setting.kube("GET", &request, Value::Null).await;
+            let kept =
+                &request["metadata"]["annotations"]["siterecovery.trilio.io/resolve-split-brain"];
+            assert_eq!(kept.as_str(), expected[n], "{name}: {}", answer.text);
+            assert_eq!(answer.json[n]["error"].is_null(), expected[n].is_some());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_namespace_is_protected_once_and_only_with_what_exists() {
+    const TESTUDO: &str = "/apis/testudo.softcdata.com/v1";
+    let setting = Setting::new().await;
+    let object = |kind: &str, name: &str, spec: Value| json!({"apiVersion": "testudo.softcdata.com/v1", "kind": kind, "metadata": {"name": name}, "spec": spec});
+    let pair = json!({"sourceCluster": "east", "targetCluster": "west"});
+    let configs = format!("{TESTUDO}/disasterconfigs");
+    setting
+        .put(&configs, object("DisasterConfig", "pair", pair))
+        .await;
+    for (name, type_) in [("data", "DataSync"), ("resources", "ResourceSync")] {
+        let spec = json!({"type": type_, "schedule": "@hourly", "state": "Enabled"});
+        let policies = format!("{TESTUDO}/namespaces/default/disasterpolicies");
+        setting
+            .put(&policies, object("DisasterPolicy", name, spec))
+            .await;
+    }
+    let root = setting.user("root", "cluster-admin").await;
+    for (field, value, code, word) in [
+        ("namespaces", json!([]), 400, "at least one"),
+        ("namespaces", json!(["Shop"]), 400, "lower-case"),
+        ("config", json!("typo"), 404, "typo"),
+        ("dataSyncPolicy", json!("resources"), 400, "type DataSync"),
+        ("name", json!("shop"), 201, "disasterinstances/default/shop"),
+        (
+            "name",
+            json!("again"),
+            409,
+            "already protects namespace shop",
+        ),
+    ] {
+        let mut asked = json!({"name": "new", "config": "pair", "namespaces": ["shop"], "dataSyncPolicy": "data", "resourceSyncPolicy": "resources"});
+        asked[field] = value;
+        let path = "/api/v1/testudo/instances/default";
+        let answer = setting.ask(&root, "POST", path, asked).await;
+        assert!(
+            answer.code == code && answer.text.contains(word),
+            "{}",
+            answer.text
+        );
+    }
+}
