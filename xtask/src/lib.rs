@@ -1,7 +1,10 @@
-//! Checks of the repository. They compile nothing of the product.
+//! Checks and tasks of the repository. They link nothing of the product.
 
+mod command;
+pub mod dist;
 pub mod fuzz;
 pub mod layers;
 pub mod mutants;
+pub mod packages;
 pub mod repo;
 pub mod verify;

@@ -103,6 +103,14 @@ fn copy(tree: &Path) -> anyhow::Result<()> {
     let listed: BTreeSet<&str> = listed.split('\0').filter(|n| !n.is_empty()).collect();
     for name in &listed {
         let (from, to) = (root().join(name), tree.join(name));
+        if let Ok(target) = from.read_link() {
+            if to.read_link().ok().as_ref() != Some(&target) {
+                let _ = std::fs::remove_file(&to);
+                std::fs::create_dir_all(to.parent().unwrap_or(tree))?;
+                std::os::unix::fs::symlink(target, &to)?;
+            }
+            continue;
+        }
         let Ok(new) = std::fs::read(&from) else {
             // Deleted, and not committed yet.
             let _ = std::fs::remove_file(&to);
@@ -124,7 +132,7 @@ fn copy(tree: &Path) -> anyhow::Result<()> {
 fn remove_others(folder: &Path, tree: &Path, listed: &BTreeSet<&str>) -> anyhow::Result<()> {
     for entry in std::fs::read_dir(folder)? {
         let path = entry?.path();
-        if path.is_dir() {
+        if path.is_dir() && !path.is_symlink() {
             remove_others(&path, tree, listed)?;
             continue;
         }

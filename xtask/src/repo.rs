@@ -38,3 +38,13 @@ pub fn target() -> anyhow::Result<PathBuf> {
     let folder = metadata()?["target_directory"].as_str().map(PathBuf::from);
     folder.context("cargo reports no target folder")
 }
+
+/// The elements of a JSON array, or none.
+pub(crate) fn items(array: &Value) -> &[Value] {
+    array.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// A JSON string, or an empty one.
+pub(crate) fn text(string: &Value) -> &str {
+    string.as_str().unwrap_or_default()
+}

@@ -1,5 +1,6 @@
 //! `cargo xtask verify`: the checks that are too slow for `.ci/run`. Each part runs alone, and none is cut short.
 
+mod install;
 mod parts;
 mod shell;
 

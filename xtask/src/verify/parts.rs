@@ -3,7 +3,8 @@
 use anyhow::{Context, Result};
 
 use super::Part;
-use super::shell::{Shell, run, run_each};
+use super::shell::Shell;
+use crate::command::{run, run_each};
 
 const UPSTREAM_CRDS: &str = "FARSHORE_UPSTREAM_CRDS";
 const VELERO: &str = "FARSHORE_PEERS/velero";
@@ -103,10 +104,24 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part {
         name: "install",
-        about: "the CLIs install with cargo install, and run",
+        about: "the CLIs and the lab install from the packaged crates and from Git, and run in an empty folder",
         tools: &[],
         peer: None,
-        run: install,
+        run: super::install::check,
+    },
+    Part {
+        name: "licenses",
+        about: "every crate has an allowed licence, and comes from crates.io",
+        tools: &[],
+        peer: None,
+        run: licenses,
+    },
+    Part {
+        name: "dist",
+        about: "cargo xtask dist makes a release, with images whose programs start",
+        tools: &["buildah", "mmdebstrap"],
+        peer: None,
+        run: dist,
     },
     Part {
         name: "bed",
@@ -250,15 +265,34 @@ fn demos(shell: &mut Shell) -> Result<()> {
     run_each(demos)
 }
 
-fn install(shell: &mut Shell) -> Result<()> {
-    let root = tempfile::tempdir()?;
-    let mut install = shell.cargo("install --locked --path crates/cli --root");
-    run(install.arg(root.path()))?;
-    run_each(["pgctl", "tsrctl", "gather"].map(|program| {
-        let mut command = shell.command(root.path().join("bin").join(program));
-        command.arg("--help");
-        command
-    }))
+fn licenses(shell: &mut Shell) -> Result<()> {
+    let place = tempfile::tempdir()?;
+    let prefix = place.path().join("conda");
+    let create = "create --yes --quiet --channel conda-forge cargo-deny=0.19 --prefix";
+    run(shell
+        .command("micromamba")
+        .args(create.split(' '))
+        .arg(&prefix))?;
+    let check = "--workspace --locked check licenses sources";
+    run(shell
+        .command(prefix.join("bin/cargo-deny"))
+        .args(check.split(' ')))
+}
+
+fn dist(shell: &mut Shell) -> Result<()> {
+    let with_helm = shell.kube_assets()?;
+    shell.put_on_path(with_helm)?;
+    let place = tempfile::tempdir()?;
+    let (base, out) = (place.path().join("base.tar"), place.path().join("dist"));
+    // A base that needs no registry.
+    let mut mmdebstrap = shell.command("mmdebstrap");
+    run(mmdebstrap
+        .args(["--quiet", "--variant=apt", "bookworm"])
+        .arg(&base))?;
+    let mut dist = shell.cargo("xtask dist --url https://git.example/farshore");
+    run(dist.arg("--base").arg(base).arg("--out").arg(&out))?;
+    let mut check = shell.command("sha256sum");
+    run(check.args(["--check", "SHA256SUMS"]).current_dir(out))
 }
 
 fn bed(shell: &mut Shell) -> Result<()> {

@@ -2,9 +2,11 @@
 
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
+
+use crate::command::{output, run};
 
 /// Variables that would narrow or change what a part checks.
 const CLEARED: [&str; 7] = [
@@ -28,27 +30,35 @@ impl Shell {
         let variables = vec![("CI", "true".into())];
         let mut shell = Self { variables };
         if !tools.is_empty() {
-            let first = PathBuf::from(output(shell.command("hack/tools").args(tools))?);
-            let path = std::env::var_os("PATH").unwrap_or_default();
-            let path = std::iter::once(first).chain(std::env::split_paths(&path));
-            shell.set("PATH", std::env::join_paths(path)?);
+            let folder = output(shell.command("hack/tools").args(tools))?;
+            shell.put_on_path(folder.into())?;
         }
         Ok(shell)
+    }
+
+    pub fn put_on_path(&mut self, first: PathBuf) -> anyhow::Result<()> {
+        let set = self.variables.iter().rfind(|(name, _)| *name == "PATH");
+        let path = set.map(|(_, path)| path.clone());
+        let path = path.or(std::env::var_os("PATH")).unwrap_or_default();
+        let path = std::iter::once(first).chain(std::env::split_paths(&path));
+        self.set("PATH", std::env::join_paths(path)?);
+        Ok(())
     }
 
     pub fn set(&mut self, variable: &'static str, value: impl Into<OsString>) {
         self.variables.push((variable, value.into()));
     }
 
-    /// Provides etcd, kube-apiserver, kube-controller-manager and helm, unless the caller has.
-    pub fn kube_assets(&mut self) -> anyhow::Result<()> {
-        if std::env::var_os("KUBEBUILDER_ASSETS").is_none() {
-            let folder = output(&mut self.command("hack/kube-assets"))?;
-            self.set("KUBEBUILDER_ASSETS", folder);
-        }
+    /// Provides etcd, kube-apiserver, kube-controller-manager and helm, unless the caller has, and returns their folder.
+    pub fn kube_assets(&mut self) -> anyhow::Result<PathBuf> {
+        let folder = match std::env::var_os("KUBEBUILDER_ASSETS") {
+            Some(folder) => folder,
+            None => output(&mut self.command("hack/kube-assets"))?.into(),
+        };
+        self.set("KUBEBUILDER_ASSETS", &folder);
         // Dozens of Go programs share the cores; with one thread each they spend less time waking each other.
         self.set("GOMAXPROCS", "1");
-        Ok(())
+        Ok(folder.into())
     }
 
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
@@ -83,34 +93,4 @@ impl Shell {
         }
         run(self.cargo(TEST).args(filters).args(options))
     }
-}
-
-pub(super) fn run(command: &mut Command) -> anyhow::Result<()> {
-    let shown = show(command);
-    println!("$ {shown}");
-    let status = command.status();
-    let status = status.with_context(|| format!("starting `{shown}`"))?;
-    ensure!(status.success(), "`{shown}` ended with {status}");
-    Ok(())
-}
-
-/// Runs all, also after one has failed.
-pub(super) fn run_each(commands: impl IntoIterator<Item = Command>) -> anyhow::Result<()> {
-    let errors = commands.into_iter().filter_map(|mut c| run(&mut c).err());
-    let errors = Vec::from_iter(errors.map(|error| format!("{error:#}")));
-    ensure!(errors.is_empty(), "{}", errors.join("; "));
-    Ok(())
-}
-
-fn output(command: &mut Command) -> anyhow::Result<String> {
-    let shown = show(command);
-    let ran = command.stderr(Stdio::inherit()).output();
-    let ran = ran.with_context(|| format!("starting `{shown}`"))?;
-    ensure!(ran.status.success(), "`{shown}` ended with {}", ran.status);
-    Ok(String::from_utf8(ran.stdout)?.trim_end().into())
-}
-
-fn show(command: &Command) -> String {
-    let words = std::iter::once(command.get_program()).chain(command.get_args());
-    Vec::from_iter(words.map(OsStr::to_string_lossy)).join(" ")
 }

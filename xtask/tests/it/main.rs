@@ -15,6 +15,12 @@ fn no_modules_import_each_other_in_a_cycle() {
 }
 
 #[test]
+fn every_package_has_the_files_that_its_crate_includes() {
+    let violations = xtask::packages::violations().unwrap();
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
+}
+
+#[test]
 fn every_deliberate_fault_still_applies() {
     let patches = xtask::mutants::patches().unwrap();
     assert!(patches.len() >= 5);

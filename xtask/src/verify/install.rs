@@ -1,0 +1,76 @@
+//! Installs the programs as a user does, from the packaged crates and from the Git repository, and runs them.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::Result;
+
+use super::shell::Shell;
+use crate::command::{run, run_each};
+use crate::repo::root;
+
+const PACKAGES: [&str; 2] = ["farshore-cli", "farshore-lab"];
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+pub(super) fn check(shell: &mut Shell) -> Result<()> {
+    // Outside the repository, so that nothing finds its files by accident.
+    let place = tempfile::tempdir()?;
+    let place = place.path();
+    // All four installations share what they compile.
+    shell.set("CARGO_TARGET_DIR", place.join("target"));
+    from_packages(shell, place)?;
+    run_installed(shell, &place.join("from-packages"))?;
+
+    let mut install = shell.cargo("install --locked --root");
+    install.arg(place.join("from-git")).arg("--git");
+    run(install
+        .arg(format!("file://{}", root().display()))
+        .args(PACKAGES))?;
+    run_installed(shell, &place.join("from-git"))
+}
+
+fn from_packages(shell: &Shell, place: &Path) -> Result<()> {
+    // Cargo counts the console's built pages as uncommitted changes.
+    run(&mut shell.cargo("package --workspace --locked --no-verify --allow-dirty"))?;
+    // The packages are in no registry, so each is patched in.
+    let mut patches = String::from("[patch.crates-io]\n");
+    for entry in fs::read_dir(place.join("target/package"))? {
+        let entry = entry?;
+        let file = entry.file_name().to_string_lossy().into_owned();
+        if let Some(name) = file.strip_suffix(&format!("-{VERSION}.crate")) {
+            let mut tar = shell.command("tar");
+            run(tar.arg("-xf").arg(entry.path()).current_dir(place))?;
+            patches += &format!("{name}.path = \"{name}-{VERSION}\"\n");
+        }
+    }
+    fs::create_dir(place.join(".cargo"))?;
+    fs::write(place.join(".cargo/config.toml"), patches)?;
+    for package in PACKAGES {
+        let folder = place.join(format!("{package}-{VERSION}"));
+        // Enters the patches into the package's lock file, and keeps every other version.
+        run(shell
+            .cargo("update --quiet --workspace")
+            .current_dir(&folder))?;
+        let mut install = shell.cargo("install --locked --path . --root");
+        run(install
+            .arg(place.join("from-packages"))
+            .current_dir(&folder))?;
+    }
+    Ok(())
+}
+
+fn run_installed(shell: &Shell, root: &Path) -> Result<()> {
+    let empty = tempfile::tempdir()?;
+    let runs = [
+        ("kubectl-dr", "--help"),
+        ("pgctl", "--help"),
+        ("tsrctl", "--help"),
+        ("gather", "--help"),
+        ("farshore", "demo"),
+    ];
+    run_each(runs.map(|(program, argument)| {
+        let mut command = shell.command(root.join("bin").join(program));
+        command.arg(argument).current_dir(&empty);
+        command
+    }))
+}
