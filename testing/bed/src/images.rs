@@ -11,6 +11,7 @@ use tokio::process::Command;
 use crate::layout::{self, Engine};
 use crate::packages::{self, Packages};
 use crate::peers::{self, Peers, VELERO};
+use crate::release;
 use crate::shell::{progress, quote, run};
 
 /// The registry that `docs/install/` uses as its example. Nodes have the images already and never contact it.
@@ -71,7 +72,12 @@ pub fn link_programs(programs: &Path, packages: &Packages, peers: &Peers) -> any
         }
     }
     // Copies, because a build may replace the originals while the bed runs.
-    for name in ["farshore-operator", "pgctl", "tsrctl", "gather"] {
+    // Release 0.1.0 had no plugin.
+    let plugin = Some("kubectl-dr").filter(|name| programs.join(name).exists());
+    for name in ["farshore-operator", "pgctl", "tsrctl", "gather"]
+        .into_iter()
+        .chain(plugin)
+    {
         let program = programs.join(name);
         fs::copy(&program, bin.join(name))
             .with_context(|| format!("copying {}", program.display()))?;
@@ -140,7 +146,16 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
         Engine::Ramen => ("", busybox_image("docker.io/library").await?),
     };
 
-    progress("Building the images from the Containerfile");
+    let product_image = if layout::release().exists() {
+        progress("Taking the images from the release");
+        release::image(&layout::release())
+    } else {
+        progress("Building the images from the Containerfile");
+        format!(
+            "version={version}
+            build --target $image --tag $image --build-arg BASE=localhost/base --build-context programs=programs {repository}"
+        )
+    };
     let images = format!(
         r#"export TMPDIR=$PWD/tmp BUILDAH_ISOLATION=chroot
         buildah() {{ command buildah --root "$PWD/storage" --runroot "$PWD/run" --storage-driver overlay "$@"; }}
@@ -153,8 +168,8 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
         mkdir programs archives && cp ../bin/{{farshore-operator,gather}} programs
         build --target base --tag localhost/base own
         for image in {product}; do
-            build --target $image --tag $image --build-arg BASE=localhost/base --build-context programs=programs {repository}
-            buildah push --quiet $image docker-archive:archives/$image:{REGISTRY}/$image:{version}
+            {product_image}
+            buildah push --quiet $image docker-archive:archives/$image:{REGISTRY}/$image:$version
         done
         own Containerfile pause localhost/pause:latest
         {others}"#

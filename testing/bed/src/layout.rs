@@ -161,6 +161,17 @@ pub fn state() -> PathBuf {
     cache().join("bed")
 }
 
+/// Where `--release` is unpacked.
+pub fn release() -> PathBuf {
+    state().join("release")
+}
+
+/// Where a user types the manual's commands: the unpacked release, or else the repository.
+pub fn user_folder() -> PathBuf {
+    let release = Some(release()).filter(|folder| folder.exists());
+    release.unwrap_or_else(|| repository().into())
+}
+
 /// Logs and objects of the last test that failed.
 pub fn evidence() -> PathBuf {
     cache().join("bed-failure")

@@ -16,6 +16,7 @@ mod packages;
 mod peers;
 mod ramen_bed;
 mod relay;
+mod release;
 mod shell;
 mod stand_ins;
 mod stories;
@@ -98,6 +99,9 @@ struct Build {
     /// Take farshore-operator, pgctl, tsrctl and gather from this folder in place of building them
     #[arg(long, value_name = "FOLDER")]
     programs: Option<PathBuf>,
+    /// Install the programs, images and charts of this folder, which `cargo xtask dist` has made
+    #[arg(long, value_name = "FOLDER", conflicts_with = "programs")]
+    release: Option<PathBuf>,
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -225,9 +229,14 @@ async fn up(build: Build) -> anyhow::Result<()> {
     let summary = peers.summary(build.engine).await?;
     progress(&format!("Starting a bed with {summary}"));
     let packages = packages::fetch().await?;
-    let programs = match build.programs {
-        Some(folder) => folder,
-        None => images::build_programs().await?,
+    let programs = match (build.release, build.programs) {
+        (Some(folder), _) => {
+            progress(&format!("Unpacking the release in {}", folder.display()));
+            release::unpack(&folder, &layout::release()).await?;
+            layout::release().join("bin")
+        }
+        (None, Some(folder)) => folder,
+        (None, None) => images::build_programs().await?,
     };
     fs::write(layout::state().join("summary"), summary)?;
     credentials::create()?;

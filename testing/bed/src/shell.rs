@@ -65,9 +65,9 @@ pub async fn run(folder: &Path, script: &str) -> anyhow::Result<String> {
     output(bash, folder, script).await
 }
 
-/// Runs a script in the repository, as a user of the bed's clusters.
+/// Runs a script in the repository or the release, as a user of the bed's clusters.
 pub async fn user(script: &str) -> anyhow::Result<String> {
-    output(in_bed("bash"), layout::repository(), script).await
+    output(in_bed("bash"), &layout::user_folder(), script).await
 }
 
 async fn output(mut bash: Command, folder: &Path, script: &str) -> anyhow::Result<String> {

@@ -133,14 +133,14 @@ pub async fn follow_the_manual(
     which: impl RangeBounds<usize>,
 ) -> anyhow::Result<()> {
     let page = fs::read_to_string(layout::repository().join("docs/install/ramen.md"))?;
-    let (folder, repository) = (
+    let (folder, source) = (
         quote(&layout::state().join("user")),
-        quote(layout::repository()),
+        quote(&layout::user_folder()),
     );
     for (number, block) in blocks(&page, heading)?.into_iter().enumerate() {
         if which.contains(&number) {
             user(&format!(
-                "mkdir -p {folder} && cd {folder} && ln -sf {repository}/charts ../files/values.yaml .
+                "mkdir -p {folder} && cd {folder} && ln -sf {source}/charts ../files/values.yaml .
                 REGISTRY={REGISTRY}
                 {block}"
             ))
