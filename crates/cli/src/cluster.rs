@@ -127,7 +127,7 @@ impl Cluster {
                 "{message}. Check the network and the address in your kubeconfig, then try again"
             )),
             Rejection::NotServed => Exit::Error.because(format!(
-                "the Site Recovery hub is not installed on {}. Select its hub with --context; for Testudo and Ramen, use kubectl or the console. Run: kubectl config get-contexts",
+                "the Site Recovery hub is not installed on {}. Select its hub with --context; for Testudo and Ramen, use `kubectl dr`. Run: kubectl config get-contexts",
                 self.server()
             )),
             Rejection::NotFound => Exit::Error.because(format!("{}: {message}", self.name)),

@@ -9,9 +9,19 @@ use crate::output;
 
 /// Parses it by `command`, or prints help or the mistake and exits. Help is wrapped to the terminal.
 pub fn parse<T: clap::FromArgMatches>(command: clap::Command) -> T {
+    parse_from(command, std::env::args_os())
+}
+
+/// As [`parse`], with these arguments. The first is the program's name.
+pub fn parse_from<T: clap::FromArgMatches>(
+    command: clap::Command,
+    arguments: impl Iterator<Item = std::ffi::OsString>,
+) -> T {
     let term = Term::stdout();
     let is_narrow = term.size_checked().is_some_and(|(_, width)| width < 80);
-    let typed = command.next_line_help(is_narrow).try_get_matches();
+    let typed = command
+        .next_line_help(is_narrow)
+        .try_get_matches_from(arguments);
     typed
         .and_then(|typed| T::from_arg_matches(&typed))
         .unwrap_or_else(|error| {

@@ -1,7 +1,9 @@
-//! The command-line tools `pgctl`, `tsrctl` and `gather`. They act with the permissions of the user who runs them.
+//! The command-line tools `kubectl dr`, `pgctl`, `tsrctl` and `gather`. They act with the permissions of the user who runs them.
 
+pub mod check;
 mod cluster;
 mod command_line;
+pub mod dr;
 pub mod exit;
 pub mod gather;
 mod install;
@@ -9,6 +11,7 @@ mod output;
 pub mod pgctl;
 pub mod plan;
 mod rest;
+pub mod setup;
 mod table;
 mod time;
 pub mod tsrctl;

@@ -3,7 +3,7 @@
 
 use std::io::{IsTerminal, Write};
 
-use console::{Term, measure_text_width};
+use console::{Color, Term, measure_text_width};
 use farshore_common::text::lines;
 use serde::Serialize;
 
@@ -12,10 +12,23 @@ use crate::exit::Exit;
 
 /// Prints a result. A reader that has gone is no error: the exit code still tells the outcome.
 pub fn print(text: &str) -> anyhow::Result<()> {
-    if host::print(&lines(text)) {
+    write_out(&lines(text))
+}
+
+/// As [`print()`], with a colour for some lines if stdout is a terminal and `NO_COLOR` is not set.
+pub fn print_colored(text: &str, color: impl Fn(&str) -> Option<Color>) -> anyhow::Result<()> {
+    let paint = |line: &str| match color(line) {
+        Some(color) => console::style(line).fg(color).to_string(),
+        None => line.to_owned(),
+    };
+    write_out(&Vec::from_iter(lines(text).lines().map(paint)).join("\n"))
+}
+
+fn write_out(escaped: &str) -> anyhow::Result<()> {
+    if host::print(escaped) {
         return Ok(());
     }
-    match writeln!(std::io::stdout(), "{}", lines(text)) {
+    match writeln!(std::io::stdout(), "{escaped}") {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
             anyhow::bail!("cannot write the output: {error}")
         }
@@ -42,7 +55,7 @@ pub fn fitted(text: &str, term: &Term) -> String {
 }
 
 /// From a command on, nothing is broken: half of one, when pasted, does something else.
-fn wrapped(line: &str, width: usize) -> String {
+pub fn wrapped(line: &str, width: usize) -> String {
     let commands = ["kubectl ", "virtctl ", "pgctl ", "tsrctl "];
     let at = commands
         .iter()

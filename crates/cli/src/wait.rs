@@ -12,9 +12,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::{Cluster, host};
 use crate::exit::{Exit, advise, is_certificate};
-use crate::{output, time};
+use crate::output::{self, Format};
+use crate::time;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 /// Timeout of one poll, which is several requests in a row.
 const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -176,6 +178,44 @@ pub async fn until<T>(
         biased;
         Ok(()) = tokio::signal::ctrl_c(), if !host::is_present() => Err(Exit::Interrupted.because(format!("interrupted. {next}"))),
         end = follow => end,
+    }
+}
+
+/// Keeps printing what `show` renders, whenever it changes, until Ctrl-C or until stdout is closed.
+pub async fn watch(
+    hub: &Cluster,
+    format: Format,
+    show: impl AsyncFn() -> anyhow::Result<String>,
+) -> anyhow::Result<()> {
+    let for_people = matches!(format, Format::Table | Format::Wide);
+    let mut screen = Screen::on(Term::stdout()).filter(|_| for_people);
+    let mut shown = String::new();
+    let repeat = async {
+        loop {
+            let (text, answered) = match bounded(hub, show()).await {
+                Ok(text) => (text, true),
+                Err(error) if Exit::of(&error) == Exit::Unreachable => {
+                    (retrying(hub, &error), false)
+                }
+                Err(error) => return Err(error),
+            };
+            let now = words::moment(host::clock().now());
+            match &mut screen {
+                Some(screen) => screen.draw(&format!("{now}\n{text}")),
+                None if text == shown => {}
+                None if !answered => output::note(&format!("{now} {text}")),
+                None if for_people => output::print(&format!("{now}\n{text}\n"))?,
+                None if format == Format::Yaml => output::print(&format!("---\n{text}"))?,
+                None => output::print(&text)?,
+            }
+            shown = text;
+            sleep(WATCH_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = output::reader_gone() => Ok(()),
+        ended = repeat => ended,
     }
 }
 

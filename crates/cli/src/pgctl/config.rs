@@ -98,7 +98,7 @@ pub fn choose(globals: &GlobalOptions) -> anyhow::Result<Entry> {
         kubeconfig,
         context,
     } = globals.access.clone();
-    if kubeconfig.is_some() || context.is_some() {
+    if kubeconfig.is_some() || context.is_some() || globals.is_dr {
         if globals.hub.is_some() {
             return Err(
                 Exit::Usage.because("--hub cannot be combined with --kubeconfig or --context")

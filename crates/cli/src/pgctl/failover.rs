@@ -25,12 +25,12 @@ use crate::{plan, time};
 pub struct Plan {
     /// Name of the group
     #[arg(value_parser = name)]
-    group: String,
+    pub group: String,
     /// Cluster to fail over to
     #[arg(long, value_name = "CLUSTER")]
-    to: String,
+    pub to: String,
     #[command(flatten)]
-    options: FailoverOptions,
+    pub options: FailoverOptions,
 }
 
 #[derive(clap::Args)]
@@ -38,27 +38,27 @@ pub struct Plan {
 pub struct Failover {
     /// Name of the group
     #[arg(required = true, value_parser = name)]
-    group: Option<String>,
+    pub group: Option<String>,
     /// Cluster to fail over to
     #[arg(long, required = true, value_name = "CLUSTER")]
-    to: Option<String>,
+    pub to: Option<String>,
     #[command(flatten)]
-    start: StartOptions,
+    pub start: StartOptions,
     #[command(subcommand)]
-    pub(super) verb: Option<failover_status::Verb>,
+    pub verb: Option<failover_status::Verb>,
 }
 
 #[derive(clap::Args)]
 pub struct Failback {
     /// Name of the group
     #[arg(value_parser = name)]
-    group: String,
+    pub group: String,
     #[command(flatten)]
-    start: StartOptions,
+    pub start: StartOptions,
 }
 
 #[derive(clap::Args)]
-struct FailoverOptions {
+pub struct FailoverOptions {
     /// `planned` needs both sites and loses no data; `unplanned` skips a lost site and may lose its last writes
     #[arg(
         long = "type",
@@ -78,7 +78,7 @@ struct FailoverOptions {
     budget: Option<Duration>,
     /// Reason, recorded for audits
     #[arg(long, value_name = "TEXT")]
-    reason: Option<String>,
+    pub reason: Option<String>,
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -88,16 +88,24 @@ enum Kind {
 }
 
 #[derive(clap::Args)]
-pub(super) struct StartOptions {
+pub struct StartOptions {
     #[command(flatten)]
-    options: FailoverOptions,
+    pub options: FailoverOptions,
     /// Skip the plan, for example when the zone manager is down
     #[arg(long)]
-    skip_plan: bool,
+    pub skip_plan: bool,
     #[command(flatten)]
-    pub(super) confirmation: Confirmation,
+    pub confirmation: Confirmation,
     #[command(flatten)]
-    pub(super) waiting: WaitOptions,
+    pub waiting: WaitOptions,
+}
+
+/// A request that has not been made yet.
+pub struct Review {
+    pub request: FailoverRequest,
+    pub steps: Vec<String>,
+    /// A warning, or why it must not be made.
+    pub verdict: anyhow::Result<Option<String>>,
 }
 
 impl FailoverOptions {
@@ -295,8 +303,41 @@ fn check_plan(
 }
 
 impl StartOptions {
-    pub(super) fn is_planned(&self) -> bool {
+    pub fn is_planned(&self) -> bool {
         matches!(self.options.kind, Kind::Planned)
+    }
+
+    /// The first flag that was given and that only Site Recovery has.
+    pub fn site_recovery_flag(&self) -> Option<&'static str> {
+        let options = &self.options;
+        let flags = [
+            ("--force", options.force),
+            ("--queue", options.queue),
+            ("--budget", options.budget.is_some()),
+        ];
+        flags.into_iter().find(|flag| flag.1).map(|flag| flag.0)
+    }
+
+    /// The request for a group with its plan, for a caller that shows several plans together.
+    pub async fn review(
+        &self,
+        session: &Session<'_>,
+        group: &str,
+        to: &str,
+    ) -> anyhow::Result<Review> {
+        let request = self.options.request(session, group, to).await?;
+        let (mut steps, mut verdict) = (Vec::new(), Ok(None));
+        if !self.skip_plan {
+            let plan = planned(session, &request).await.map(|(lines, _)| lines);
+            steps.extend(plan.iter().flatten().map(|line| for_display(line)));
+            let kind = request.spec.failover_type;
+            verdict = check_plan(plan, kind, access_fault(&session.zone));
+        }
+        Ok(Review {
+            request,
+            steps,
+            verdict,
+        })
     }
 
     /// The request for a group, after its plan was shown and checked.

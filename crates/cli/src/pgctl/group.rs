@@ -75,12 +75,12 @@ pub enum Verb {
 pub struct Members {
     /// Name of the group
     #[arg(value_parser = name)]
-    group: String,
+    pub group: String,
     /// VM as NAME or NAMESPACE/NAME; repeat the flag or separate VMs with commas
     #[arg(long = "vm", value_name = "VM", required = true, value_delimiter = ',')]
-    vms: Vec<String>,
+    pub vms: Vec<String>,
     #[command(flatten)]
-    waiting: WaitOptions,
+    pub waiting: WaitOptions,
 }
 
 #[derive(clap::Args)]

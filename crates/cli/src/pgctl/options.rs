@@ -41,6 +41,9 @@ pub struct GlobalOptions {
         help_heading = "Connection"
     )]
     pub config: Option<PathBuf>,
+    /// Whether `kubectl dr` runs the command. It has no saved hubs, and spells some commands differently.
+    #[arg(skip)]
+    pub is_dr: bool,
 }
 
 #[derive(Clone, Copy, clap::Args)]

@@ -30,50 +30,59 @@ use crate::wait::{self, Line, Progress, line};
 pub struct Protect {
     /// VMs as NAMESPACE/NAME, or as NAME with -n
     #[arg(required = true, value_name = "VM", value_parser = vm)]
-    vms: Vec<VmRef>,
+    pub vms: Vec<VmRef>,
+    #[command(flatten)]
+    pub options: ProtectOptions,
+    /// Whether to ask before a VM is stopped. Scripts that were written for `pgctl` pass no `--yes`.
+    #[arg(skip)]
+    pub asks: bool,
+}
+
+#[derive(clap::Args)]
+pub struct ProtectOptions {
     /// Cluster that runs the VMs [default: the zone's primary]
     #[arg(long, value_name = "CLUSTER")]
-    source: Option<String>,
+    pub source: Option<String>,
     /// Keep each VM running during the first sync; stop it only to swap its disks
     #[arg(long)]
-    online: bool,
+    pub online: bool,
     /// DRBDReplicationPolicy to record in the request; the zone's default policy still applies
     #[arg(long, value_name = "NAME")]
-    policy: Option<String>,
+    pub policy: Option<String>,
     /// Also copy the Secrets, ConfigMaps and instance types that a VM refers to
     #[arg(long)]
-    copy_dependencies: bool,
+    pub copy_dependencies: bool,
     /// Overwrite the old replica on the other cluster, sending only changed blocks; requires --source
     // After a failover the zone's primary holds the old copy, so the default would overwrite the newest data.
     #[arg(long, requires = "source")]
-    reuse_standby: bool,
+    pub reuse_standby: bool,
     /// Preferred node for the disks on the cluster that runs the VMs [default: each VM's own node]
     #[arg(long, value_name = "NODE", value_parser = name)]
-    source_node: Option<String>,
+    pub source_node: Option<String>,
     /// Preferred node for the standby disks
     #[arg(long, value_name = "NODE", value_parser = name)]
-    target_node: Option<String>,
+    pub target_node: Option<String>,
     /// Print the plan and change nothing; exits with 4 if a VM would be refused
     #[arg(long, conflicts_with = "wait")]
-    dry_run: bool,
+    pub dry_run: bool,
     #[command(flatten)]
-    confirmation: Confirmation,
+    pub confirmation: Confirmation,
     #[command(flatten)]
-    waiting: WaitOptions,
+    pub waiting: WaitOptions,
 }
 
 #[derive(clap::Args)]
 pub struct Unprotect {
     /// VMs as NAME or NAMESPACE/NAME
     #[arg(required = true, value_name = "VM")]
-    vms: Vec<String>,
+    pub vms: Vec<String>,
     /// Keep the replica on the other cluster, for a later `protect --reuse-standby`
     #[arg(long)]
-    keep_standby: bool,
+    pub keep_standby: bool,
     #[command(flatten)]
-    confirmation: Confirmation,
+    pub confirmation: Confirmation,
     #[command(flatten)]
-    waiting: WaitOptions,
+    pub waiting: WaitOptions,
 }
 
 /// The namespace is empty where none was typed.
@@ -212,7 +221,7 @@ impl Protect {
     pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
         let hub = session.hub;
         let mut all: Vec<ProtectionRequest> = session.list().await?;
-        if self.dry_run {
+        if self.options.dry_run {
             return self.check(session, &all).await;
         }
         session.peer_of(self.source(session))?;
@@ -221,15 +230,27 @@ impl Protect {
             Ok(plans) => plans_text(&plans),
             Err(error) => format!("warning: no plan is available: {error:#}"),
         });
-        if let Some(source) = self.source.as_ref().filter(|_| self.reuse_standby) {
+        if let Some(source) = self
+            .options
+            .source
+            .as_ref()
+            .filter(|_| self.options.reuse_standby)
+        {
             session.ask(
-                &self.confirmation,
+                &self.options.confirmation,
                 &format!(
                     "Overwrite the disks of {} on {} with those on {source}?",
                     words::list_by(&self.vms, VmRef::to_string),
                     session.peer_of(source)?
                 ),
             )?;
+        }
+        let is_new = |vm: &&VmRef| all.iter().all(|r| r.vm() != **vm);
+        let new = Vec::from_iter(self.vms.iter().filter(is_new).map(VmRef::to_string));
+        if self.asks && !new.is_empty() {
+            let (vms, down) = (words::list(&new), self.downtime());
+            let question = format!("Protect {vms}? Each VM is stopped {down}.");
+            session.ask(&self.options.confirmation, &question)?;
         }
         let mut requests = Vec::new();
         for vm in &self.vms {
@@ -240,7 +261,7 @@ impl Protect {
             all.push(request.clone());
             requests.push(request);
         }
-        if self.waiting.wait {
+        if self.options.waiting.wait {
             let poll = async || {
                 let now = session.again(&requests).await?;
                 anyhow::ensure!(
@@ -259,7 +280,7 @@ impl Protect {
                     end: ended.then_some(now),
                 })
             };
-            requests = session.until(self.waiting, "vm list", poll).await?;
+            requests = session.until(self.options.waiting, "vm list", poll).await?;
         }
         hub.print_all(&requests, &wait::text(requests.iter().map(progress)))?;
         let failed: Vec<_> = requests
@@ -284,9 +305,14 @@ impl Protect {
         let (vm, source) = (there.vm(), &there.spec.source_cluster);
         let why = if there.metadata.deletion_timestamp.is_some() {
             "is being deleted".into()
-        } else if self.source.as_ref().is_some_and(|asked| asked != source) {
+        } else if self
+            .options
+            .source
+            .as_ref()
+            .is_some_and(|asked| asked != source)
+        {
             format!("has source cluster {source}")
-        } else if self.reuse_standby
+        } else if self.options.reuse_standby
             && phase(there) == ProtectionPhase::Failed
             && !there.annotations().contains_key(annotations::REUSE_STANDBY)
         {
@@ -306,7 +332,11 @@ impl Protect {
 
     fn source<'a>(&'a self, session: &'a Session<'_>) -> &'a str {
         let primary = session.zone.spec.clusters.first().map(|c| &c.name);
-        self.source.as_ref().or(primary).map_or("", String::as_str)
+        self.options
+            .source
+            .as_ref()
+            .or(primary)
+            .map_or("", String::as_str)
     }
 
     /// The plan of each VM, in their order.
@@ -403,6 +433,13 @@ impl Protect {
         )))
     }
 
+    fn downtime(&self) -> &'static str {
+        match self.options.online {
+            true => "while its disks are swapped",
+            false => "until its first sync ends",
+        }
+    }
+
     /// The request to create for a VM.
     fn request(
         &self,
@@ -417,20 +454,20 @@ impl Protect {
             json!({ "generateName": "vm-" }),
             |name| json!({ "name": name }),
         );
-        if self.reuse_standby {
+        if self.options.reuse_standby {
             metadata["annotations"] = json!({ annotations::REUSE_STANDBY: "true" });
         }
-        let mode = if self.online {
+        let mode = if self.options.online {
             SyncMode::Online
         } else {
             SyncMode::Offline
         };
-        let hinted = self.source_node.is_some() || self.target_node.is_some();
+        let hinted = self.options.source_node.is_some() || self.options.target_node.is_some();
         let spec = json!({
             "vmName": vm.name, "vmNamespace": vm.namespace, "sourceCluster": self.source(session),
-            "syncMode": mode, "copyDependencies": self.copy_dependencies,
-            "replicationPolicyRef": self.policy.as_ref().map(|name| json!({ "name": name })),
-            "placement": hinted.then(|| json!({ "sourceNode": self.source_node, "targetNode": self.target_node })),
+            "syncMode": mode, "copyDependencies": self.options.copy_dependencies,
+            "replicationPolicyRef": self.options.policy.as_ref().map(|name| json!({ "name": name })),
+            "placement": hinted.then(|| json!({ "sourceNode": self.options.source_node, "targetNode": self.options.target_node })),
         });
         rest::typed(json!({ "metadata": metadata, "spec": spec }))
     }
@@ -445,11 +482,7 @@ impl Protect {
         let request = session
             .create(json!(wanted.metadata), json!(wanted.spec))
             .await?;
-        let down = if self.online {
-            "while its disks are swapped"
-        } else {
-            "until its first sync ends"
-        };
+        let down = self.downtime();
         output::note(&format!(
             "{} created; {vm} will be stopped {down}",
             title(&request)

@@ -14,8 +14,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::config;
 use super::options::{GlobalOptions, WaitOptions, program};
+use super::{config, plugin};
 use crate::cluster::{Access, Cluster, host};
 use crate::exit::Exit;
 use crate::output::{self, Confirmation, Format};
@@ -81,13 +81,15 @@ impl Hub {
                 ))
             })
             .collect();
-        format!("{}{flags} {words}", program())
+        match typed.is_dr {
+            true => format!("{}{flags} {}", plugin::DR, plugin::respell(words)),
+            false => format!("{}{flags} {words}", program()),
+        }
     }
 
     /// Messages of the controllers are written for a reader whose current context is the hub's.
     pub fn in_context(&self, text: &str) -> String {
-        let context = self.chosen.context.as_ref();
-        context.map_or(text.into(), |context| words::in_context(text, context))
+        plugin::commands_in(text, self.chosen.context.as_deref(), self.globals.is_dr)
     }
 
     pub fn failed(&self, error: anyhow::Error) -> anyhow::Error {

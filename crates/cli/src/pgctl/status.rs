@@ -1,8 +1,5 @@
 //! `pgctl status`: groups, their VMs, and what is wrong with them.
 
-use std::time::Duration;
-
-use console::Term;
 use farshore_api::conditions::group::FAILOVER_IN_PROGRESS;
 use farshore_api::conditions::replication::{REACHABLE, STALE};
 use farshore_api::conditions::request::{CONNECTED, RECOVERABLE};
@@ -23,13 +20,11 @@ use super::session::{Session, met, unmet};
 use super::{group, protect, zone};
 use crate::cluster::host;
 use crate::cluster::name;
-use crate::exit::Exit;
 use crate::output::{self, Format};
 use crate::table::{cell, table};
 use crate::time;
-use crate::wait::{self, Progress, Screen};
+use crate::wait::{self, Progress};
 
-const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// `-o wide` shows the problems beyond these.
 const PROBLEMS_SHOWN: usize = 5;
 
@@ -281,11 +276,8 @@ impl Group {
 impl Status {
     pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
         if self.watch {
-            return tokio::select! {
-                biased;
-                () = output::reader_gone() => Ok(()),
-                ended = self.keep_showing(session) => ended,
-            };
+            let show = async || self.render(session, &self.read(session).await?);
+            return wait::watch(&session.hub.cluster, session.hub.format, show).await;
         }
         let report = if self.waiting.wait {
             let poll = async || {
@@ -316,34 +308,6 @@ impl Status {
             self.read(session).await?
         };
         output::print(&self.render(session, &report)?)
-    }
-
-    async fn keep_showing(&self, session: &Session<'_>) -> anyhow::Result<()> {
-        let format = session.hub.format;
-        let for_people = matches!(format, Format::Table | Format::Wide);
-        let mut screen = Screen::on(Term::stdout()).filter(|_| for_people);
-        let mut shown = String::new();
-        loop {
-            let (text, answered) =
-                match wait::bounded(&session.hub.cluster, self.read(session)).await {
-                    Ok(report) => (self.render(session, &report)?, true),
-                    Err(error) if Exit::of(&error) == Exit::Unreachable => {
-                        (wait::retrying(&session.hub.cluster, &error), false)
-                    }
-                    Err(error) => return Err(error),
-                };
-            let now = words::moment(host::clock().now());
-            match &mut screen {
-                Some(screen) => screen.draw(&format!("{now}\n{text}")),
-                None if text == shown => {}
-                None if !answered => output::note(&format!("{now} {text}")),
-                None if for_people => output::print(&format!("{now}\n{text}\n"))?,
-                None if format == Format::Yaml => output::print(&format!("---\n{text}"))?,
-                None => output::print(&text)?,
-            }
-            shown = text;
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
     }
 
     async fn read(&self, session: &Session<'_>) -> anyhow::Result<Report> {

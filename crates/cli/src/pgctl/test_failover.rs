@@ -48,9 +48,9 @@ pub enum Verb {
 #[derive(clap::Args)]
 pub struct TestRef {
     /// A TestFailover, or a group for its latest one
-    name: String,
+    pub name: String,
     #[command(flatten)]
-    waiting: WaitOptions,
+    pub waiting: WaitOptions,
 }
 
 fn phase(test: &TestFailover) -> TestPhase {

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
 
+mod dr;
 mod helm;
 mod lost_hub;
 mod plans;
@@ -9,6 +10,7 @@ mod quickstart;
 mod ramen;
 mod reader;
 mod runbook;
+mod setup;
 mod terminal;
 mod testudo;
 mod tools;

@@ -67,27 +67,27 @@ pub enum Verb {
 #[derive(clap::Args)]
 pub struct Start {
     /// The RecoveryPlan
-    plan: String,
+    pub plan: String,
     /// The kind of run
     #[arg(long, value_enum)]
-    mode: Kind,
+    pub mode: Kind,
     /// The target [default: the plan's recovery site; its primary for a failback]
     #[arg(long, value_name = "CLUSTER")]
-    to: Option<String>,
+    pub to: Option<String>,
     /// The reason, for the record
     #[arg(long)]
-    reason: Option<String>,
+    pub reason: Option<String>,
     /// Print the steps, the critical path, the data at risk and the predicted time, and change nothing
     #[arg(long, conflicts_with = "wait")]
-    dry_run: bool,
+    pub dry_run: bool,
     #[command(flatten)]
-    confirmation: Confirmation,
+    pub confirmation: Confirmation,
     #[command(flatten)]
-    waiting: WaitOptions,
+    pub waiting: WaitOptions,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Kind {
+pub enum Kind {
     /// Stop the workloads, and start them on the target; no data is lost
     Planned,
     /// Start them on the target without the source

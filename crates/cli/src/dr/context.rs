@@ -1,0 +1,82 @@
+//! What every verb starts with: the hub, and the flags that narrow it.
+
+use farshore_common::text::shell;
+
+use super::inventory::Inventory;
+use super::object::Object;
+use super::resources::Resources;
+use super::scope::{Scope, Selector};
+use crate::cluster::{Access, host};
+use crate::exit::{Exit, advise};
+use crate::pgctl::options::GlobalOptions;
+use crate::pgctl::session::Hub;
+use crate::pgctl::{self, Command};
+use crate::wait::bounded;
+
+/// The hub, and the part of it that a command is about.
+pub struct Context {
+    pub hub: Hub,
+    pub scope: Scope,
+    pub selector: Option<String>,
+}
+
+impl Context {
+    /// Nothing is sent yet.
+    pub async fn new(access: &Access, scope: &Scope, selector: &Selector) -> anyhow::Result<Self> {
+        // The commands that we print name their objects in full, and -n could hide those.
+        let globals = GlobalOptions {
+            zone: None,
+            namespace: None,
+            ..scope.globals(access)
+        };
+        Ok(Self {
+            hub: Hub::connect(globals).await?,
+            scope: scope.clone(),
+            selector: selector.selector.clone(),
+        })
+    }
+
+    /// One reading of the hub, for a caller that retries.
+    pub async fn poll(&self) -> anyhow::Result<Inventory> {
+        let (hub, namespace) = (&self.hub.cluster, self.scope.namespace());
+        let resources = Resources::read(hub, namespace, self.selector.as_deref()).await?;
+        let mut inventory = Inventory::of(resources, host::clock().now());
+        inventory.narrow(|object| self.scope.has(object));
+        Ok(inventory)
+    }
+
+    /// Reads the hub. If that is unreachable, the error has the command that rebuilds it.
+    pub async fn read(&self) -> anyhow::Result<Inventory> {
+        let read = bounded(&self.hub.cluster, self.poll()).await;
+        read.map_err(|error| match Exit::of(&error) {
+            Exit::Unreachable => advise(
+                &error,
+                "If the hub is lost, rebuild it on a site that is left. Run: kubectl dr recover --context SITE --from SITE",
+            ),
+            _ => error,
+        })
+    }
+
+    /// Runs a command of `pgctl` in the namespace of an object.
+    pub async fn delegate(&self, object: &Object, command: Command) -> anyhow::Result<()> {
+        let globals = GlobalOptions {
+            zone: None,
+            namespace: Some(object.namespace.clone()),
+            ..self.scope.globals(&self.hub.access())
+        };
+        pgctl::run(globals, command).await
+    }
+
+    /// The flags that narrow this command, for one that must cover the same objects.
+    pub fn flags(&self) -> String {
+        let flags = [
+            ("-n", self.scope.namespace()),
+            ("--zone", self.scope.zone.as_deref()),
+            ("-l", self.selector.as_deref()),
+        ];
+        let given = flags.into_iter();
+        given
+            .filter_map(|(flag, value)| Some(format!(" {flag} {}", shell(value?))))
+            .collect()
+    }
+}

@@ -1,0 +1,306 @@
+//! `kubectl dr events`: what happened to an object and its parts, on the hub and on its clusters, in one time order.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use farshore_api::RPOEvent;
+use farshore_api::replication_group_status::RpoStatus;
+use farshore_api::testudo::DisasterInstance;
+use farshore_common::object::text;
+use farshore_common::words;
+use futures::future::join_all;
+use jiff::Timestamp;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::context::Context;
+use super::inventory::Inventory;
+use super::name::Name;
+use super::object::{Kind, Object};
+use super::scope::{Scope, Selector};
+use super::sites;
+use crate::cluster::{Access, reason};
+use crate::output::{self, Format};
+use crate::{rest, time};
+
+/// In parentheses, since a site may be called `hub`.
+const HUB: &str = "(hub)";
+const WARNING: &str = "Warning";
+
+#[derive(clap::Args)]
+pub struct Events {
+    /// Only the events of these, their members and their operations [default: all workloads and plans]
+    #[arg(value_name = "NAME")]
+    names: Vec<Name>,
+    /// Only events newer than this, such as 1h
+    #[arg(long, value_name = "DURATION", value_parser = time::duration)]
+    since: Option<Duration>,
+    /// Only warnings
+    #[arg(long)]
+    warnings: bool,
+    #[command(flatten)]
+    selector: Selector,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+#[derive(Debug, Serialize)]
+struct Event {
+    time: Timestamp,
+    /// `(hub)`, or the name of a site.
+    cluster: String,
+    #[serde(rename = "type")]
+    type_: String,
+    reason: String,
+    /// As `Kind/name`.
+    object: String,
+    namespace: String,
+    message: String,
+}
+
+impl Event {
+    fn of(cluster: &str, event: &Value) -> Option<Self> {
+        let times = [
+            &event["series"]["lastObservedTime"],
+            &event["lastTimestamp"],
+            &event["eventTime"],
+            &event["metadata"]["creationTimestamp"],
+        ];
+        let about = &event["involvedObject"];
+        Some(Self {
+            time: times.into_iter().find_map(|time| text(time).parse().ok())?,
+            cluster: cluster.into(),
+            type_: text(&event["type"]).into(),
+            reason: text(&event["reason"]).into(),
+            object: format!("{}/{}", text(&about["kind"]), text(&about["name"])),
+            namespace: text(&about["namespace"]).into(),
+            message: text(&event["message"]).into(),
+        })
+    }
+
+    fn of_rpo(event: RPOEvent) -> Self {
+        let spec = event.spec;
+        let is_good = spec.new_status == RpoStatus::Compliant;
+        Self {
+            time: spec.timestamp.0,
+            cluster: HUB.into(),
+            type_: if is_good { "Normal" } else { WARNING }.into(),
+            reason: spec.event_type.to_string(),
+            object: format!("ProtectionGroup/{}", spec.protection_group),
+            namespace: event.metadata.namespace.unwrap_or_default(),
+            message: spec.message,
+        }
+    }
+
+    fn line(&self) -> String {
+        let Self {
+            cluster,
+            type_,
+            reason,
+            object,
+            ..
+        } = self;
+        let (time, message) = (words::moment(self.time), self.message.replace('\n', " "));
+        farshore_common::text::line(&format!(
+            "{time}  {cluster:5}  {type_:7}  {object}  {reason}: {message}"
+        ))
+    }
+}
+
+/// Whose events are wanted.
+#[derive(Default)]
+struct Subjects<'a> {
+    /// Objects on the hub, by id.
+    ids: BTreeSet<String>,
+    /// Testudo's syncs, as namespace and name.
+    syncs: BTreeSet<(&'a str, &'a str)>,
+    hub_namespaces: BTreeSet<&'a str>,
+    clusters: BTreeSet<&'a str>,
+    /// VMs on the sites, as namespace and name.
+    vms: BTreeSet<(&'a str, &'a str)>,
+    /// The namespaces on the sites that are protected as a whole.
+    whole: BTreeSet<&'a str>,
+}
+
+impl<'a> Subjects<'a> {
+    fn of(inventory: &'a Inventory, roots: &[&'a Object]) -> Self {
+        let mut all = Self::default();
+        for object in roots.iter().flat_map(|root| inventory.family(root)) {
+            all.ids.insert(object.id.clone());
+            all.hub_namespaces.insert(&object.namespace);
+            let sites = [&object.active_cluster, &object.standby_cluster];
+            all.clusters
+                .extend(sites.into_iter().flatten().map(String::as_str));
+            all.vms.extend(
+                object
+                    .vm
+                    .iter()
+                    .map(|(namespace, name)| (&**namespace, &**name)),
+            );
+            if matches!(object.kind, Kind::DisasterInstance | Kind::Drpc) {
+                all.whole
+                    .extend(object.protected_namespaces.iter().map(String::as_str));
+            }
+            if object.kind == Kind::DisasterInstance
+                && let Ok(instance) = inventory.resource::<DisasterInstance>(object)
+            {
+                let names = instance
+                    .status
+                    .iter()
+                    .flat_map(|s| [&s.data_sync_name, &s.resource_sync_name]);
+                all.syncs
+                    .extend(names.flatten().map(|name| (&*object.namespace, &**name)));
+            }
+        }
+        let is_on_one = |object: &&Object| {
+            object.kind.is_operation()
+                && object
+                    .parent
+                    .as_ref()
+                    .is_some_and(|id| all.ids.contains(id))
+        };
+        let operations = Vec::from_iter(inventory.all().iter().filter(is_on_one));
+        all.ids
+            .extend(operations.into_iter().map(|operation| operation.id.clone()));
+        all
+    }
+
+    fn has(&self, event: &Event) -> bool {
+        let (namespace, (kind, name)) = (
+            &*event.namespace,
+            event.object.split_once('/').unwrap_or_default(),
+        );
+        if event.cluster != HUB {
+            return self.whole.contains(namespace)
+                || (kind.starts_with("VirtualMachine") && self.vms.contains(&(namespace, name)));
+        }
+        Kind::parse(kind).is_some_and(|kind| self.ids.contains(&kind.id(namespace, name)))
+            || (kind.ends_with("Sync") && self.syncs.contains(&(namespace, name)))
+    }
+}
+
+/// One list for each namespace; for many, one for the cluster.
+fn paths<'a>(namespaces: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    let namespaces = BTreeSet::from_iter(namespaces);
+    match namespaces.len() {
+        ..=10 => namespaces
+            .iter()
+            .map(|name| format!("{}/{name}/events", rest::NAMESPACES))
+            .collect(),
+        _ => vec!["/api/v1/events".into()],
+    }
+}
+
+impl Events {
+    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
+        let cx = Context::new(access, &self.scope, &self.selector).await?;
+        let (hub, inventory) = (&cx.hub, cx.read().await?);
+        let roots = match inventory.find_all(&self.names, |_| true)? {
+            named if named.is_empty() => inventory
+                .selected()
+                .filter(|o| !o.kind.is_operation())
+                .collect(),
+            named => named,
+        };
+        let subjects = Subjects::of(&inventory, &roots);
+        let mut events = of_hub(&cx, &subjects).await?;
+        let vm_namespaces = subjects.vms.iter().map(|vm| vm.0);
+        let on_sites = paths(subjects.whole.iter().copied().chain(vm_namespaces));
+        for (cluster, lists) in
+            sites::list(hub, &inventory, subjects.clusters.clone(), &on_sites).await
+        {
+            match lists {
+                Ok(lists) => events.extend(
+                    lists
+                        .iter()
+                        .flatten()
+                        .filter_map(|e| Event::of(&cluster, e)),
+                ),
+                Err(why) => output::note(&format!(
+                    "warning: the events of {cluster} are missing: {why}"
+                )),
+            }
+        }
+        events.retain(|event| {
+            subjects.has(event)
+                && (!self.warnings || event.type_ == WARNING)
+                && self
+                    .since
+                    .is_none_or(|since| time::since(event.time) < since.as_secs())
+        });
+        events.sort_by_key(|event| event.time);
+        if events.is_empty() && matches!(hub.format, Format::Table | Format::Wide) {
+            output::note("No events found.");
+            return Ok(());
+        }
+        hub.print(
+            &events,
+            &Vec::from_iter(events.iter().map(Event::line)).join("\n"),
+        )
+    }
+}
+
+async fn of_hub(cx: &Context, subjects: &Subjects<'_>) -> anyhow::Result<Vec<Event>> {
+    let hub = &cx.hub.cluster;
+    let paths = paths(subjects.hub_namespaces.iter().copied());
+    let mut listed = Vec::new();
+    for list in join_all(paths.iter().map(|path| rest::list(&hub.client, path))).await {
+        listed.extend(list.map_err(|error| hub.failed(error))?);
+    }
+    // Times have whole seconds, and the names of our events go on with the microseconds.
+    listed.sort_by_key(|event| {
+        text(&event["metadata"]["name"])
+            .rsplit('.')
+            .next()
+            .map(String::from)
+    });
+    let mut events = Vec::from_iter(listed.iter().filter_map(|event| Event::of(HUB, event)));
+
+    let groups = subjects
+        .ids
+        .iter()
+        .filter_map(|id| id.strip_prefix("protectiongroups/"));
+    for zone in BTreeSet::from_iter(groups.filter_map(|path| path.split('/').next())) {
+        let listed = rest::list(&hub.client, &rest::collection::<RPOEvent>(zone)).await;
+        match listed.and_then(rest::all_typed) {
+            Ok(all) => events.extend(all.into_iter().map(Event::of_rpo)),
+            Err(error) => output::note(&format!(
+                "warning: the RPOEvents of {zone} are missing: {}",
+                reason(&error)
+            )),
+        }
+    }
+    Ok(events)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::fixtures::*;
+    use super::*;
+
+    #[test]
+    fn an_instance_has_the_events_of_its_syncs_and_of_its_namespace_on_the_sites() {
+        let mut shop = instance("shop");
+        shop["status"]["dataSyncName"] = json!("shop-data");
+        let inventory = inventory(&[config(), shop, instance("wiki")]);
+        let subjects = Subjects::of(
+            &inventory,
+            &[inventory.find(&"shop".parse().unwrap()).unwrap()],
+        );
+        for (cluster, kind, namespace, name, is_own) in [
+            (HUB, "DisasterInstance", "disaster-system", "shop", true),
+            (HUB, "DisasterInstance", "disaster-system", "wiki", false),
+            (HUB, "DataSync", "disaster-system", "shop-data", true),
+            (HUB, "Pod", "shop", "web", false),
+            ("west", "Pod", "shop", "web", true),
+            ("west", "Pod", "wiki", "web", false),
+        ] {
+            let about = json!({ "kind": kind, "namespace": namespace, "name": name });
+            let event = json!({ "involvedObject": about, "lastTimestamp": "2026-01-01T00:00:00Z" });
+            let event = Event::of(cluster, &event).unwrap();
+            assert_eq!(subjects.has(&event), is_own, "{event:?}");
+        }
+    }
+}

@@ -1,0 +1,414 @@
+//! `kubectl dr failover` and `failback`.
+
+use std::collections::BTreeSet;
+
+use farshore_api::FailoverRequest;
+use farshore_common::words;
+use futures::{StreamExt, stream};
+use serde_json::json;
+
+use super::context::Context;
+use super::inventory::Inventory;
+use super::name::Name;
+use super::object::{Kind, Object};
+use super::progress::CONCURRENCY;
+use super::proposal::{Proposal, Submission, Write, manifest, submit};
+use super::scope::{Scope, Selector};
+use super::{ramen, testudo};
+use crate::cluster::Access;
+use crate::exit::Exit;
+use crate::output;
+use crate::pgctl::failover::StartOptions;
+use crate::pgctl::{self, Command, InZone, run};
+
+#[derive(clap::Args)]
+#[command(group = clap::ArgGroup::new("what").args(["names", "from", "selector"]).required(true).multiple(true))]
+pub struct Failover {
+    /// Groups, instances or applications; or one plan
+    #[arg(value_name = "NAME")]
+    names: Vec<Name>,
+    /// Fail over everything that is active on this cluster
+    #[arg(long, value_name = "CLUSTER", conflicts_with = "names")]
+    from: Option<String>,
+    #[command(flatten)]
+    selector: Selector,
+    /// Cluster to fail over to [default: the standby of each]
+    #[arg(long, value_name = "CLUSTER")]
+    to: Option<String>,
+    /// Print the plan and change nothing; exits with 4 if the failover would be refused
+    #[arg(long, conflicts_with_all = ["wait", "skip_plan"])]
+    dry_run: bool,
+    #[command(flatten)]
+    start: StartOptions,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+#[derive(clap::Args)]
+pub struct Failback {
+    /// A group, instance, application or plan
+    #[arg(value_name = "NAME")]
+    name: Name,
+    #[command(flatten)]
+    start: StartOptions,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+fn fails_over(kind: Kind) -> bool {
+    kind < Kind::ProtectionRequest
+}
+
+/// Refuses what cannot fail over, and flags that would have no effect.
+fn check(inventory: &Inventory, objects: &[&Object], start: &StartOptions) -> anyhow::Result<()> {
+    let usage = |why: String| Err(Exit::Usage.because(why));
+    if let Some(object) = objects.iter().find(|object| !fails_over(object.kind)) {
+        let (name, parent) = (
+            &object.reference,
+            object.parent.as_ref().and_then(|id| inventory.by_id(id)),
+        );
+        return usage(match (&object.vm, parent) {
+            (Some(_), Some(group)) => {
+                format!("{name} fails over with its group; name {}", group.reference)
+            }
+            (Some((namespace, vm)), None) => format!(
+                "{name} cannot fail over until it is in a group. Run: kubectl dr group create {vm} --vm {namespace}/{vm} -n {}",
+                object.namespace
+            ),
+            (None, _) => format!("{name} is an operation; name a workload or a plan"),
+        });
+    }
+    let has = |kind| objects.iter().any(|object| object.kind == kind);
+    if has(Kind::RecoveryPlan) && objects.len() > 1 {
+        return usage("a plan fails over by itself; name nothing else".into());
+    }
+    let flag = match (has(Kind::ProtectionGroup), has(Kind::RecoveryPlan)) {
+        (true, _) => None,
+        (_, true) => start
+            .site_recovery_flag()
+            .or(start.skip_plan.then_some("--skip-plan")),
+        _ => start
+            .site_recovery_flag()
+            .or(start.options.reason.as_ref().map(|_| "--reason")),
+    };
+    flag.map_or(Ok(()), |flag| {
+        usage(format!("{} does not have {flag}", objects[0].reference))
+    })
+}
+
+/// What `--from` and `-l` select.
+fn select<'a>(inventory: &'a Inventory, from: Option<&str>, to: Option<&str>) -> Vec<&'a Object> {
+    let is_meant = |object: &&Object| {
+        let active = object.active_cluster.as_deref();
+        fails_over(object.kind)
+            && object.kind != Kind::RecoveryPlan
+            && from.is_none_or(|from| active == Some(from))
+            && to.is_none_or(|to| active != Some(to))
+    };
+    inventory.selected().filter(is_meant).collect()
+}
+
+/// Leaves out what another of the objects takes along: a member of a Testudo group, or of a Ramen global group.
+fn without_members<'a>(inventory: &'a Inventory, mut objects: Vec<&'a Object>) -> Vec<&'a Object> {
+    objects.sort_by_key(|object| object.kind);
+    let mut covered = BTreeSet::new();
+    objects.retain(|object| {
+        let ids = match object.kind {
+            _ if covered.contains(&object.id) => return false,
+            Kind::Drpc => Vec::from_iter(
+                ramen::members(inventory, object)
+                    .iter()
+                    .map(|m| m.0.id.clone()),
+            ),
+            Kind::DisasterGroup => object.members.clone(),
+            _ => Vec::new(),
+        };
+        let is_new = ids.iter().all(|id| !covered.contains(id));
+        // Of two groups that overlap, the second leaves its other members to themselves.
+        covered.extend(ids.into_iter().filter(|_| is_new));
+        is_new
+    });
+    objects
+}
+
+impl Failover {
+    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
+        let cx = Context::new(access, &self.scope, &self.selector).await?;
+        let inventory = cx.read().await?;
+        let objects = match self.names.as_slice() {
+            [] => self.selected(&inventory)?,
+            names => inventory.find_all(names, fails_over)?,
+        };
+        check(&inventory, &objects, &self.start)?;
+        let Self {
+            from,
+            to,
+            start,
+            dry_run,
+            ..
+        } = self;
+        match objects[..] {
+            [plan] if plan.kind == Kind::RecoveryPlan => {
+                let mode = if start.is_planned() {
+                    run::Kind::Planned
+                } else {
+                    run::Kind::Unplanned
+                };
+                let to = to.or(plan.standby_cluster.clone());
+                cx.delegate(plan, start_run(plan, mode, to, start, dry_run))
+                    .await
+            }
+            [group] if group.kind == Kind::ProtectionGroup => {
+                let (name, to) = (group.name.clone(), target_of(group, to.as_deref())?);
+                let command = match dry_run {
+                    true => InZone::Plan(pgctl::failover::Plan {
+                        group: name,
+                        to,
+                        options: start.options,
+                    }),
+                    false => InZone::Failover(pgctl::failover::Failover {
+                        group: Some(name),
+                        to: Some(to),
+                        start,
+                        verb: None,
+                    }),
+                };
+                cx.delegate(group, Command::InZone(command)).await
+            }
+            _ => {
+                let (objects, before) = (without_members(&inventory, objects.clone()), objects);
+                let is_taken = |group: &&&Object| objects.iter().any(|taken| taken.id == group.id);
+                let left = before
+                    .iter()
+                    .find(|o| o.kind == Kind::DisasterGroup && !is_taken(o));
+                if let Some(group) = left.filter(|_| from.is_none()) {
+                    let name = &group.reference;
+                    return Err(Exit::Usage.because(format!(
+                        "{name} shares a member with another group; fail them over one by one"
+                    )));
+                }
+                fail_over(&cx, &inventory, &objects, to.as_deref(), &start, dry_run).await
+            }
+        }
+    }
+
+    fn selected<'a>(&self, inventory: &'a Inventory) -> anyhow::Result<Vec<&'a Object>> {
+        for unread in inventory
+            .resources
+            .unread
+            .iter()
+            .filter(|u| Kind::parse(&u.kind).is_some_and(fails_over))
+        {
+            output::note(&format!(
+                "warning: some {} may be left out: {}.",
+                unread.kind, unread.cause
+            ));
+        }
+        let from = self.from.as_deref();
+        let is_left = |vm: &&Object| {
+            vm.vm.is_some() && from.is_none_or(|from| vm.active_cluster.as_deref() == Some(from))
+        };
+        let vms = Vec::from_iter(
+            inventory
+                .workloads()
+                .filter(is_left)
+                .map(|vm| &vm.reference),
+        );
+        if !vms.is_empty() {
+            output::note(&format!(
+                "warning: VMs fail over only with a group, so these are left out: {}.",
+                words::list(&vms)
+            ));
+        }
+        let found = select(inventory, from, self.to.as_deref());
+        anyhow::ensure!(
+            !found.is_empty(),
+            "no workload that could fail over is selected. Run: kubectl dr status"
+        );
+        Ok(found)
+    }
+}
+
+impl Failback {
+    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
+        let cx = Context::new(access, &self.scope, &Selector::default()).await?;
+        let (inventory, start) = (cx.read().await?, self.start);
+        let object = inventory.find_among(&self.name, fails_over)?;
+        check(&inventory, &[object], &start)?;
+        let name = &object.reference;
+        let instead = cx.hub.command(&format!("failover {name} --to CLUSTER"));
+        let home = match object.kind {
+            Kind::RecoveryPlan if !start.is_planned() => {
+                let why =
+                    format!("a plan's failback is always planned. Run: {instead} --type unplanned");
+                return Err(Exit::Usage.because(why));
+            }
+            Kind::RecoveryPlan => {
+                return cx
+                    .delegate(
+                        object,
+                        start_run(object, run::Kind::Failback, None, start, false),
+                    )
+                    .await;
+            }
+            Kind::ProtectionGroup => {
+                let failback = pgctl::failover::Failback {
+                    group: object.name.clone(),
+                    start,
+                };
+                return cx
+                    .delegate(object, Command::InZone(InZone::Failback(failback)))
+                    .await;
+            }
+            Kind::Drpc => ramen::home(&inventory, object),
+            _ => testudo::home(&inventory, object),
+        };
+        let why = match home {
+            Some(home) if object.active_cluster.as_ref() != Some(&home) => {
+                return fail_over(&cx, &inventory, &[object], Some(&home), &start, false).await;
+            }
+            Some(home) => format!("{name} is on {home}, where it began"),
+            None => format!("it is not known where {name} began"),
+        };
+        Err(Exit::Refused.because(format!(
+            "cannot fail back: {why}. Choose the target yourself. Run: {instead}"
+        )))
+    }
+}
+
+fn start_run(
+    plan: &Object,
+    mode: run::Kind,
+    to: Option<String>,
+    start: StartOptions,
+    dry_run: bool,
+) -> Command {
+    Command::Run(run::Verb::Start(run::Start {
+        plan: plan.name.clone(),
+        mode,
+        to,
+        reason: start.options.reason,
+        dry_run,
+        confirmation: start.confirmation,
+        waiting: start.waiting,
+    }))
+}
+
+fn target_of(group: &Object, to: Option<&str>) -> anyhow::Result<String> {
+    let target = to.or(group.standby_cluster.as_deref()).map(String::from);
+    let why = || {
+        format!(
+            "{} has no active cluster yet; name the target with --to",
+            group.reference
+        )
+    };
+    target.ok_or_else(|| Exit::Usage.because(why()))
+}
+
+/// Shows the plans of all, asks once, and starts them side by side.
+async fn fail_over(
+    cx: &Context,
+    inventory: &Inventory,
+    objects: &[&Object],
+    to: Option<&str>,
+    start: &StartOptions,
+    dry_run: bool,
+) -> anyhow::Result<()> {
+    let (planned, is_checked) = (start.is_planned(), !start.skip_plan);
+    let proposals = stream::iter(objects).map(|object| async move {
+        let proposal = match object.kind {
+            Kind::ProtectionGroup => of_group(cx, object, to, start).await,
+            Kind::Drpc => ramen::failover(inventory, object, to, planned, is_checked),
+            _ => Ok(testudo::failover(
+                inventory, object, to, planned, is_checked,
+            )),
+        };
+        let name = &object.reference;
+        proposal.unwrap_or_else(|error| {
+            Proposal::new(name, format!("Fail over {name}"))
+                .blocked(format!("{:#}", cx.hub.failed(error)))
+        })
+    });
+    let mut proposals: Vec<Proposal> = proposals.buffered(CONCURRENCY).collect().await;
+    let ready = Vec::from_iter(proposals.iter().filter(|p| p.blockers.is_empty()));
+    let names = words::list_by(&ready, |proposal| proposal.workload.clone());
+    let sources = objects
+        .iter()
+        .filter_map(|object| object.active_cluster.as_ref());
+    let sources = words::list(&Vec::from_iter(BTreeSet::from_iter(sources)));
+    if let Some(last) = proposals.last_mut().filter(|_| !planned) {
+        last.warnings.push(format!(
+            "If {sources} is only disconnected, the workloads keep running there, and both sites write. Make sure that it is down."
+        ));
+    }
+    let kind = if planned { "planned" } else { "unplanned" };
+    let how = Submission {
+        question: Some(format!("Fail over {names} ({kind})?")),
+        confirmation: start.confirmation,
+        waiting: start.waiting,
+        dry_run,
+        skips_blocked: !planned,
+    };
+    submit(&cx.hub, &proposals, how).await
+}
+
+/// The zone manager's own plan.
+async fn of_group(
+    cx: &Context,
+    group: &Object,
+    to: Option<&str>,
+    start: &StartOptions,
+) -> anyhow::Result<Proposal> {
+    let (session, to) = (
+        cx.hub.session_in(&group.namespace).await?,
+        target_of(group, to)?,
+    );
+    let review = start.review(&session, &group.name, &to).await?;
+    let mut proposal = Proposal::new(
+        &group.reference,
+        format!("Fail over {} to {to}", group.reference),
+    );
+    proposal.steps = review.steps;
+    match review.verdict {
+        Ok(warning) => proposal.warnings.extend(warning),
+        Err(why) => proposal.blockers.push(format!("{why:#}")),
+    }
+    let (metadata, spec) = (json!(review.request.metadata), json!(review.request.spec));
+    proposal
+        .writes
+        .push(Write::Create(manifest::<FailoverRequest>(metadata, spec)));
+    Ok(proposal)
+}
+
+#[cfg(test)]
+mod tests {
+    use farshore_api::ramen::meta::labels::GLOBAL_VGR;
+
+    use super::super::fixtures::*;
+    use super::*;
+
+    #[test]
+    fn a_site_fails_over_with_one_request_for_each_group() {
+        let mut all = vec![
+            policy(),
+            drpc("pay"),
+            drpc("tax"),
+            instance("moved"),
+            config(),
+            plan("site", "a"),
+        ];
+        for member in &mut all[1..=2] {
+            member["metadata"]["labels"] = json!({ GLOBAL_VGR: "lun" });
+        }
+        all[3]["status"]["primaryCluster"] = json!("west");
+        all.extend(["a", "b", "c", "d"].map(instance));
+        all.extend([
+            disaster_group("first", &["a", "b"]),
+            disaster_group("second", &["b", "c"]),
+        ]);
+        let inventory = inventory(&all);
+        let found = without_members(&inventory, select(&inventory, Some("east"), None));
+        let found = Vec::from_iter(found.iter().map(|object| &object.reference));
+        assert_eq!(found, ["dg/first", "di/c", "di/d", "drpc/pay"]);
+    }
+}

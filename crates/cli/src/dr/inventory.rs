@@ -1,0 +1,252 @@
+//! One reading of the hub, and the questions that the verbs ask of it. Nothing here does I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_api::ramen::DRPlacementControl;
+use farshore_common::words;
+use farshore_console::board::operations::Sort;
+use farshore_console::board::{Board, Health, Verdict};
+use jiff::Timestamp;
+use kube::Resource;
+
+use super::name::Name;
+use super::object::{self, Kind, Object};
+use super::resources::Resources;
+use crate::exit::Exit;
+
+pub struct Inventory {
+    pub resources: Resources,
+    pub board: Board,
+    objects: Vec<Object>,
+    /// Positions in `objects`, by id.
+    index: BTreeMap<String, usize>,
+    /// The ids that the flags leave out. They can still be members and causes.
+    hidden: BTreeSet<String>,
+}
+
+impl Inventory {
+    /// `now` tells which operators are down.
+    pub fn of(resources: Resources, now: Timestamp) -> Self {
+        let board = Board::of(&resources.for_board(), now);
+        let objects = object::all(&board, &resources);
+        let ids = || objects.iter().map(|object| object.id.clone());
+        let is_hidden = |id: &String| resources.selected.as_ref().is_some_and(|s| !s.contains(id));
+        Self {
+            index: ids().zip(0..).collect(),
+            hidden: ids().filter(is_hidden).collect(),
+            resources,
+            board,
+            objects,
+        }
+    }
+
+    pub fn narrow(&mut self, keep: impl Fn(&Object) -> bool) {
+        let others = self.objects.iter().filter(|object| !keep(object));
+        self.hidden.extend(others.map(|object| object.id.clone()));
+    }
+
+    /// Every object, whatever the flags say.
+    pub fn all(&self) -> &[Object] {
+        &self.objects
+    }
+
+    /// The objects that the flags select.
+    pub fn selected(&self) -> impl Iterator<Item = &Object> {
+        let all = self.objects.iter();
+        all.filter(|object| !self.hidden.contains(&object.id))
+    }
+
+    /// The selected workloads. A VM counts if it is selected without its group.
+    pub fn workloads(&self) -> impl Iterator<Item = &Object> {
+        self.selected().filter(|object| {
+            let is_alone = |group: &String| self.hidden.contains(group);
+            object.is_workload()
+                || (object.vm.is_some() && object.parent.as_ref().is_some_and(is_alone))
+        })
+    }
+
+    pub fn by_id(&self, id: &str) -> Option<&Object> {
+        self.index.get(id).map(|at| &self.objects[*at])
+    }
+
+    pub fn members<'a>(&'a self, of: &'a Object) -> impl Iterator<Item = &'a Object> {
+        of.members.iter().filter_map(|id| self.by_id(id))
+    }
+
+    /// An object with its members, and theirs.
+    pub fn family<'a>(&'a self, of: &'a Object) -> Vec<&'a Object> {
+        let below = self.members(of).flat_map(|member| self.family(member));
+        std::iter::once(of).chain(below).collect()
+    }
+
+    /// The operations on an object, the newest first.
+    pub fn operations<'a>(&'a self, of: &'a Object) -> impl Iterator<Item = &'a Object> {
+        let all = self.objects.iter();
+        all.filter(|object| object.kind.is_operation() && object.parent.as_ref() == Some(&of.id))
+    }
+
+    /// The custom resource behind an object.
+    pub fn resource<K>(&self, of: &Object) -> anyhow::Result<&K>
+    where
+        K: Resource<DynamicType = ()> + 'static,
+    {
+        let found = self.resources.get(&of.namespace, &of.name);
+        found.ok_or_else(|| anyhow::anyhow!("{} is no {}", of.reference, K::kind(&())))
+    }
+
+    /// The clusters that some engine cannot reach. The engines notice at different times, so one is enough.
+    pub fn lost_sites(&self) -> BTreeMap<&str, &Verdict> {
+        let all = self.board.outages.iter();
+        all.map(|outage| (&*outage.id, &outage.verdict)).collect()
+    }
+
+    /// The clusters that the object's own engine cannot reach.
+    pub fn lost_sites_of(&self, object: &Object) -> Vec<&str> {
+        let pairs = self.board.pairs.iter().filter(|p| p.id == object.pair);
+        let sites = pairs.flat_map(|pair| &pair.sites);
+        let lost = sites.filter(|site| site.verdict.health == Health::Critical);
+        lost.map(|site| site.name.as_str()).collect()
+    }
+
+    /// The cluster to which a failover is taking the object, or `Some(None)` if the operator has not said yet.
+    pub fn failover_target(&self, object: &Object) -> Option<Option<&str>> {
+        if object.kind == Kind::Drpc {
+            let spec = &self.resource::<DRPlacementControl>(object).ok()?.spec;
+            let is_away = object.active_cluster.as_deref() != Some(spec.target());
+            return (spec.action.is_some() && is_away).then_some(Some(spec.target()));
+        }
+        let mut unfinished = self.board.operations.iter().filter(|row| !row.ended);
+        let found = unfinished.find(|row| row.sort == Sort::Failover && row.subject == object.id);
+        found.map(|row| row.target_cluster.as_deref())
+    }
+
+    /// The one object that a name means. Nothing is guessed between two.
+    pub fn find(&self, name: &Name) -> anyhow::Result<&Object> {
+        self.find_among(name, |_| true)
+    }
+
+    /// As [`Self::find`]. Of several objects, only those count that the verb `takes`.
+    pub fn find_among(&self, name: &Name, takes: impl Fn(Kind) -> bool) -> anyhow::Result<&Object> {
+        let mut found = Vec::from_iter(self.selected().filter(|object| name.matches(object)));
+        if found.iter().any(|object| takes(object.kind)) {
+            found.retain(|object| takes(object.kind));
+        }
+        // A group of one VM often has its name, and then stands for it.
+        let ids = BTreeSet::from_iter(found.iter().map(|object| object.id.as_str()));
+        found.retain(|object| !object.parent.as_deref().is_some_and(|id| ids.contains(id)));
+
+        let may_have = |plural: &str| {
+            Kind::parse(plural).is_some_and(|kind| name.kind.map_or(takes(kind), |k| k == kind))
+        };
+        let unread = Vec::from_iter(self.resources.unread.iter().filter(|u| may_have(&u.kind)));
+        let broken = unread.iter().find(|unread| !unread.forbidden);
+        match (found.as_slice(), broken.or(unread.first())) {
+            ([one], _) if broken.is_none() || name.kind.is_some() => Ok(one),
+            ([one], Some(unread)) => Err(Exit::Usage.because(format!(
+                "{name} may be ambiguous: {} cannot be listed ({}). If you mean {}, write that",
+                unread.kind, unread.cause, one.reference
+            ))),
+            ([], Some(unread)) => {
+                let exit = if unread.forbidden {
+                    Exit::Refused
+                } else {
+                    Exit::Error
+                };
+                Err(exit.because(format!(
+                    "{name} was not found, but {} cannot be listed: {}. Select its namespace with -n",
+                    unread.kind, unread.cause
+                )))
+            }
+            ([], None) => {
+                let others = self.selected().filter(|object| match name.kind {
+                    Some(kind) => kind == object.kind,
+                    None => takes(object.kind) && !object.kind.is_operation(),
+                });
+                let others = Vec::from_iter(others.map(|object| &object.reference));
+                anyhow::bail!("{name} was not found (available: {})", words::list(&others))
+            }
+            (several, _) => {
+                let names = Vec::from_iter(several.iter().map(|one| one.reference.as_str()));
+                let names = names.join(", ");
+                Err(Exit::Usage.because(format!("{name} is ambiguous; choose one of {names}")))
+            }
+        }
+    }
+
+    /// The objects of several names, each once.
+    pub fn find_all(
+        &self,
+        names: &[Name],
+        takes: impl Fn(Kind) -> bool,
+    ) -> anyhow::Result<Vec<&Object>> {
+        let mut all: Vec<&Object> = Vec::new();
+        for name in names {
+            let found = self.find_among(name, &takes)?;
+            if all.iter().all(|other| other.id != found.id) {
+                all.push(found);
+            }
+        }
+        Ok(all)
+    }
+
+    /// Fails if a kind could not be read for another cause than the user's permissions.
+    pub fn ensure_complete(&self) -> anyhow::Result<()> {
+        match self
+            .resources
+            .unread
+            .iter()
+            .find(|unread| !unread.forbidden)
+        {
+            Some(unread) => anyhow::bail!("{} cannot be listed: {}", unread.kind, unread.cause),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fixtures::*;
+    use super::super::resources::Unread;
+    use super::*;
+
+    fn found(inventory: &Inventory, name: &str) -> Result<String, Exit> {
+        let found = inventory.find(&name.parse().unwrap());
+        found.map(|o| o.reference.clone()).map_err(|e| Exit::of(&e))
+    }
+
+    #[test]
+    fn a_name_alone_is_enough_unless_two_objects_have_it() {
+        let mut other = instance("web");
+        other["metadata"]["namespace"] = "team".into();
+        let all = inventory(&[
+            config(),
+            instance("shop"),
+            instance("web"),
+            other,
+            drpc("shop"),
+            drpc("pay"),
+        ]);
+        assert_eq!(found(&all, "pay"), Ok("drpc/pay".into()));
+        assert_eq!(found(&all, "shop"), Err(Exit::Usage));
+        assert_eq!(found(&all, "di/shop"), Ok("di/shop".into()));
+        assert_eq!(found(&all, "di/web"), Err(Exit::Usage));
+        assert_eq!(found(&all, "team/web"), Ok("di/team/web".into()));
+        assert_eq!(found(&all, "pg/shop"), Err(Exit::Error));
+    }
+
+    #[test]
+    fn a_kind_that_cannot_be_listed_may_have_the_name_too() {
+        let mut all = inventory(&[config(), instance("shop")]);
+        all.resources.unread.push(Unread {
+            kind: "protectiongroups".into(),
+            cause: "storage is starting".into(),
+            forbidden: false,
+        });
+        assert_eq!(found(&all, "shop"), Err(Exit::Usage));
+        assert_eq!(found(&all, "di/shop"), Ok("di/shop".into()));
+
+        all.resources.unread[0].forbidden = true;
+        assert_eq!(found(&all, "shop"), Ok("di/shop".into()));
+        assert_eq!(found(&all, "pg/shop"), Err(Exit::Refused));
+    }
+}

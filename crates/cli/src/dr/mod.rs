@@ -1,0 +1,299 @@
+//! `kubectl dr`: one set of verbs for all engines and for plans.
+//!
+//! `inventory` reads the hub, and judges it with the console's board, so both report the same. `name` finds the objects that a
+//! command is about. Site Recovery and plans are then operated by `pgctl`'s code; `testudo` and `ramen` make a `proposal`.
+
+mod complete;
+mod context;
+mod events;
+mod explain;
+mod failover;
+#[cfg(test)]
+mod fixtures;
+mod inventory;
+mod name;
+mod object;
+mod progress;
+mod proposal;
+mod protect;
+mod ramen;
+mod resources;
+mod scope;
+mod sites;
+mod status;
+mod test_failover;
+mod testudo;
+mod tree;
+mod unprotect;
+mod wait;
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::ExitCode;
+
+use clap::{CommandFactory, Parser, Subcommand};
+
+use self::scope::Scope;
+use crate::cluster::Access;
+use crate::output::{self, Format};
+use crate::pgctl::{self, InZone};
+use crate::{command_line, exit};
+
+const PROGRAM: &str = "kubectl-dr";
+
+#[derive(Parser)]
+#[command(name = "dr", bin_name = "kubectl dr", display_name = PROGRAM, version, about = "Protect workloads and fail them over, with Site Recovery, Testudo, Ramen and recovery plans", long_about = None, after_help = format!("{FIRST_EXAMPLES}\n\n{NAMES}\n\n{}", exit::HELP))]
+struct Cli {
+    #[command(flatten)]
+    access: Access,
+    #[command(subcommand)]
+    command: Command,
+}
+
+const FIRST_EXAMPLES: &str = "Examples:
+  kubectl dr status
+  kubectl dr protect shop/db01 --group shop --wait
+  kubectl dr failover shop --to west --wait
+  kubectl dr failover --from east --type unplanned --wait";
+
+const NAMES: &str = "Names:
+  A name alone is looked up in all engines. If several objects have it, write
+  KIND/NAME or KIND/NAMESPACE/NAME, with one of these kinds:
+  pg, vm (Site Recovery); di, dg (Testudo); drpc (Ramen); plan";
+
+/// Each subcommand's help shows the lines that begin with its words.
+const EXAMPLES: &str = "kubectl dr status
+kubectl dr status pg/shop --watch
+kubectl dr status -n shop -o wide
+kubectl dr protect shop/db01 shop/web01 --group shop --wait
+kubectl dr protect namespace/shop --wait
+kubectl dr protect placement/billing -n billing-ns --policy policy-5m --source east
+kubectl dr protect di/shop --wait
+kubectl dr unprotect vm/shop/db01 --wait
+kubectl dr unprotect di/shop --wait
+kubectl dr failover shop --to west --dry-run
+kubectl dr failover plan/shop --wait
+kubectl dr failover -l tier=1 --to west --wait
+kubectl dr failover --from east --type unplanned --wait
+kubectl dr failback shop --wait
+kubectl dr test pg/shop --ttl 2h --wait
+kubectl dr test pg/shop --cleanup --wait
+kubectl dr explain shop
+kubectl dr explain vm/shop/db01
+kubectl dr tree
+kubectl dr tree plan/shop -o wide
+kubectl dr events shop --since 1h
+kubectl dr wait shop --for protected --timeout 5m
+kubectl dr wait di/shop --for rpo=30s
+kubectl dr wait plan/shop --for completed
+kubectl dr whatif --lose site east
+kubectl dr recover --context west --from west --dry-run
+kubectl dr readiness
+kubectl dr run list
+kubectl dr run start shop --mode test --wait
+kubectl dr run status shop
+kubectl dr run approve shop
+kubectl dr run pause shop
+kubectl dr run resume shop --wait
+kubectl dr run abort shop --wait
+kubectl dr zone list
+kubectl dr zone create metro --primary east --dr west --wait
+kubectl dr zone take-over metro --wait
+kubectl dr zone delete metro --wait
+kubectl dr group list
+kubectl dr group show shop
+kubectl dr group create shop --vm db01,web01 --in-order
+kubectl dr group add shop --vm cache01 --start-order 1
+kubectl dr group remove shop --vm cache01
+kubectl dr group start shop --wait
+kubectl dr group stop shop --wait
+kubectl dr group delete shop
+kubectl dr vm list -o wide
+kubectl dr vm replace-node shop/db01 --wait
+kubectl dr node evacuate east-1 --cluster east
+kubectl dr split-brain resolve shop/db01 --keep west --wait
+kubectl dr abort shop --wait
+kubectl dr plan shop --to west
+kubectl dr completion bash
+kubectl dr version";
+
+// A command of `pgctl`, with the flags that are global there.
+#[derive(clap::Args)]
+struct WithArgs<T: clap::Args> {
+    #[command(flatten)]
+    args: T,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+// The same for a command that has subcommands.
+#[derive(clap::Args)]
+#[command(subcommand_required = true, arg_required_else_help = true)]
+struct WithVerb<T: Subcommand> {
+    #[command(subcommand)]
+    verb: T,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Show all workloads, the worst first, and what is not protected
+    Status(status::Status),
+    /// Protect VMs, namespaces or an application
+    Protect(protect::Protect),
+    /// Stop protecting workloads; they keep their data
+    Unprotect(unprotect::Unprotect),
+    /// Fail workloads or a plan over to the other cluster
+    Failover(failover::Failover),
+    /// Fail a workload or a plan back to the cluster that it came from
+    Failback(failover::Failback),
+    /// Start a test copy on the standby cluster; production keeps running
+    Test(test_failover::Test),
+    /// Find the root cause of a problem
+    Explain(explain::Explain),
+    /// Show the clusters, their workloads, VMs and disks as a tree
+    Tree(tree::Tree),
+    /// List the events of the hub and the sites in one time order
+    Events(events::Events),
+    /// Wait until workloads are protected, or an operation has completed
+    Wait(wait::Wait),
+    /// Show what a loss would do, without changing anything
+    Whatif(WithArgs<pgctl::whatif::WhatIf>),
+    /// Rebuild a lost hub from the sites that are left, on any cluster
+    Recover(WithArgs<pgctl::recover::Recover>),
+    Check(crate::check::Args),
+    Install(crate::setup::Args),
+    Gather(crate::gather::Args),
+    /// Show the checks of all plans and workloads, with the fix for each failure
+    Readiness(WithArgs<pgctl::readiness::Readiness>),
+    /// Plans: list, approve, pause or abort runs
+    Run(WithVerb<pgctl::run::Verb>),
+    /// Site Recovery: list, create, take over or delete zones
+    Zone(WithVerb<pgctl::zone::Verb>),
+    /// Site Recovery: manage groups of VMs that fail over together
+    Group(WithVerb<pgctl::group::Verb>),
+    /// Site Recovery: list protected VMs, or replace a lost node
+    Vm(WithVerb<pgctl::Vm>),
+    /// Site Recovery: prepare a node for a drain
+    Node(WithVerb<pgctl::Node>),
+    /// Site Recovery: resolve a split brain, in which both sites have written
+    SplitBrain(WithVerb<pgctl::SplitBrain>),
+    /// Site Recovery: abort a running failover and roll it back
+    Abort(WithArgs<pgctl::failover_status::Abort>),
+    /// Site Recovery: the same as `failover --dry-run`
+    // The checks of a plan name this command.
+    #[command(hide = true)]
+    Plan(WithArgs<pgctl::failover::Plan>),
+    /// Print the completion script of the program kubectl-dr for a shell
+    Completion {
+        /// Your shell
+        shell: clap_complete::Shell,
+    },
+    /// Print the version
+    Version {
+        /// Output format
+        #[arg(short, long, value_enum, default_value = "table")]
+        output: Format,
+    },
+}
+
+fn command() -> clap::Command {
+    command_line::with_examples(Cli::command(), "kubectl ", EXAMPLES)
+}
+
+/// Runs the command line of this process. kubectl asks for completions through a link named `kubectl_complete-dr`.
+pub async fn main() -> ExitCode {
+    let mut arguments = std::env::args_os();
+    let called = arguments.next().unwrap_or_default();
+    let arguments = Vec::from_iter(arguments);
+    if Path::new(&called).file_stem() == Some("kubectl_complete-dr".as_ref()) {
+        return command_line::finish(complete::run(command(), &arguments).await);
+    }
+    let arguments = std::iter::once(called).chain(verb_first(arguments));
+    command_line::finish(run(command_line::parse_from(command(), arguments)).await)
+}
+
+/// Moves the verb before kubectl's flags, which may be typed first. They are not global here, since `install` and `gather` give
+/// some of them another meaning.
+fn verb_first(mut arguments: Vec<OsString>) -> Vec<OsString> {
+    let mut at = 0;
+    while let Some(word) = arguments.get(at).and_then(|word| word.to_str()) {
+        match word {
+            "-n" | "--namespace" | "-o" | "--output" | "-l" | "--selector" | "-z" | "--zone"
+            | "--context" | "--kubeconfig" => at += 2,
+            flag if flag.starts_with('-') => at += 1,
+            _ => {
+                arguments[..=at].rotate_right(1);
+                break;
+            }
+        }
+    }
+    arguments
+}
+
+async fn run(Cli { access, command }: Cli) -> anyhow::Result<()> {
+    use pgctl::Command as Pgctl;
+    let (scope, command) = match command {
+        Command::Status(status) => return status.run(&access).await,
+        Command::Protect(protect) => return protect.run(&access).await,
+        Command::Unprotect(unprotect) => return unprotect.run(&access).await,
+        Command::Failover(failover) => return failover.run(&access).await,
+        Command::Failback(failback) => return failback.run(&access).await,
+        Command::Test(test) => return test.run(&access).await,
+        Command::Explain(explain) => return explain.run(&access).await,
+        Command::Tree(tree) => return tree.run(&access).await,
+        Command::Events(events) => return events.run(&access).await,
+        Command::Wait(wait) => return wait.run(&access).await,
+        Command::Check(args) => return crate::check::run(args, &access).await,
+        Command::Install(args) => return crate::setup::run(args, &access).await,
+        Command::Gather(args) => return crate::gather::run(args, &access).await,
+        Command::Version { output } => return output::version(PROGRAM, output),
+        Command::Completion { shell } => {
+            return output::completion(shell, Cli::command().name(PROGRAM));
+        }
+        Command::Whatif(it) => (it.scope, Pgctl::Whatif(it.args)),
+        Command::Recover(it) => (it.scope, Pgctl::Recover(it.args)),
+        Command::Readiness(it) => (it.scope, Pgctl::Readiness(it.args)),
+        Command::Run(it) => (it.scope, Pgctl::Run(it.verb)),
+        Command::Zone(it) => (it.scope, Pgctl::Zone(it.verb)),
+        Command::Group(WithVerb { verb, scope }) => {
+            (scope, Pgctl::InZone(InZone::Group { verb: Some(verb) }))
+        }
+        Command::Vm(it) => (it.scope, Pgctl::InZone(InZone::Vm(it.verb))),
+        Command::Node(it) => (it.scope, Pgctl::InZone(InZone::Node(it.verb))),
+        Command::SplitBrain(it) => (it.scope, Pgctl::InZone(InZone::SplitBrain(it.verb))),
+        Command::Abort(it) => (it.scope, Pgctl::InZone(InZone::Abort(it.args))),
+        Command::Plan(it) => (it.scope, Pgctl::InZone(InZone::Plan(it.args))),
+    };
+    pgctl::run(scope.globals(&access), command).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_command_has_a_valid_example() {
+        command().debug_assert();
+        let kubectl = clap::Command::new("kubectl").subcommand(command());
+        command_line::check_examples(&kubectl, &command());
+    }
+
+    #[test]
+    fn the_flags_of_kubectl_may_come_before_the_verb() {
+        for (typed, parsed) in [
+            ("-n status -A tree x", "tree -n status -A x"),
+            (
+                "--context=hub -owide vm list",
+                "vm --context=hub -owide list",
+            ),
+            ("status -n shop", "status -n shop"),
+            ("--help", "--help"),
+            ("-n", "-n"),
+        ] {
+            let words = |line: &str| Vec::from_iter(line.split(' ').map(OsString::from));
+            assert_eq!(verb_first(words(typed)), words(parsed));
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! Where a request to an engine stands, and waiting for its end.
+
+use std::time::Duration;
+
+use farshore_api::FailoverRequest;
+use farshore_api::failover_request::FailoverState;
+use farshore_api::ramen::conditions::{AVAILABLE, PROTECTED, ROLLED_BACK};
+use farshore_api::ramen::drpc::Stage;
+use farshore_api::ramen::{Action, DRPlacementControl};
+use farshore_api::testudo::drill::{DrillState, reason::CLEANUP_FAILED};
+use farshore_api::testudo::instance::FsmState;
+use farshore_api::testudo::operation::OperationState;
+use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
+use farshore_common::object::{self, text};
+use farshore_common::{conditions, words};
+use futures::{StreamExt, TryStreamExt, stream};
+use serde_json::{Value, json};
+
+use super::object::Kind;
+use crate::pgctl::failover_status;
+use crate::pgctl::session::Hub;
+use crate::rest;
+use crate::wait::{self, Line, Progress, line};
+
+/// Requests to the hub at a time.
+pub const CONCURRENCY: usize = 8;
+
+/// The state of a request.
+#[derive(Debug, PartialEq)]
+struct Standing {
+    state: String,
+    message: Option<String>,
+    /// Whether it succeeded, once it has ended.
+    end: Option<bool>,
+}
+
+impl Standing {
+    fn new(state: impl ToString, message: Option<String>, end: Option<bool>) -> Self {
+        let state = state.to_string();
+        Self {
+            state,
+            message,
+            end,
+        }
+    }
+}
+
+/// An object as our commands name it, such as `do/disaster-system/shop-failover-x7k2p`.
+pub fn reference(manifest: &Value) -> String {
+    let kind = text(&manifest["kind"]);
+    let kind = Kind::parse(kind).map_or(kind, |kind| kind.short());
+    format!("{kind}/{}", object::path(manifest))
+}
+
+fn standing(manifest: &Value) -> anyhow::Result<Standing> {
+    let own = manifest.clone();
+    Ok(match Kind::parse(text(&manifest["kind"])) {
+        Some(Kind::FailoverRequest) => of_request(rest::typed(own)?),
+        Some(Kind::DisasterOperation) => of_operation(rest::typed(own)?),
+        Some(Kind::DisasterDrill) => of_drill(rest::typed(own)?),
+        Some(Kind::DisasterInstance) => of_instance(rest::typed(own)?),
+        Some(Kind::Drpc) => of_drpc(rest::typed(own)?),
+        _ => anyhow::bail!("cannot follow {}", reference(manifest)),
+    })
+}
+
+fn of_request(request: FailoverRequest) -> Standing {
+    let state = failover_status::state(&request);
+    let end = failover_status::has_ended(&request).then_some(state == FailoverState::Completed);
+    Standing::new(state, request.status.and_then(|s| s.message), end)
+}
+
+fn of_operation(operation: DisasterOperation) -> Standing {
+    let state = operation.state();
+    let end = operation
+        .has_ended()
+        .then_some(state == OperationState::Completed);
+    let status = operation.status.unwrap_or_default();
+    let step = status.current_step.filter(|_| end.is_none());
+    Standing::new(
+        step.map_or(state.as_str(), |step| step.as_str()),
+        status.message,
+        end,
+    )
+}
+
+fn of_drill(drill: DisasterDrill) -> Standing {
+    let status = drill.status.unwrap_or_default();
+    let state = status.state.unwrap_or(DrillState::Pending);
+    let end = match (drill.spec.cleanup, state) {
+        (_, DrillState::CleanedUp) | (false, DrillState::Completed) => Some(true),
+        (false, DrillState::Failed) => Some(false),
+        (true, DrillState::Failed) if status.reason.as_deref() == Some(CLEANUP_FAILED) => {
+            Some(false)
+        }
+        _ => None,
+    };
+    let step = status
+        .current_step
+        .filter(|_| state == DrillState::Executing);
+    Standing::new(
+        step.map_or(state.as_str(), |step| step.as_str()),
+        status.message,
+        end,
+    )
+}
+
+/// A new instance ends its first syncs. It retries what fails, but only the user can fix its configuration.
+fn of_instance(instance: DisasterInstance) -> Standing {
+    let end = match instance.state() {
+        FsmState::Protected => Some(true),
+        FsmState::ConfigError => Some(false),
+        _ => None,
+    };
+    Standing::new(
+        instance.state(),
+        instance.status.and_then(|s| s.message),
+        end,
+    )
+}
+
+/// An action has succeeded when the application is placed. The cleanup of a lost site may come days later.
+fn of_drpc(drpc: DRPlacementControl) -> Standing {
+    let status = drpc.status.as_ref();
+    let Some(status) = status.filter(|s| s.observed_generation == drpc.metadata.generation) else {
+        return Standing::new("Pending", Some("waiting for the hub operator".into()), None);
+    };
+    let get = |type_| conditions::get(&status.conditions, type_);
+    if let Some(back) = get(ROLLED_BACK).filter(|c| c.status == "True")
+        && drpc.spec.action == Some(Action::Relocate)
+    {
+        return Standing::new(ROLLED_BACK, Some(back.message.clone()), Some(false));
+    }
+    let needed = match drpc.spec.action {
+        Some(_) => &[AVAILABLE][..],
+        None => &[AVAILABLE, PROTECTED],
+    };
+    let lacking = needed
+        .iter()
+        .find(|type_| !conditions::is_true(&status.conditions, type_));
+    let primary = status.primary.as_ref();
+    let placed = primary.filter(|p| p.stage == Stage::Placed && p.cluster == drpc.spec.target());
+    let phase = status.phase.map_or("Pending", |phase| phase.as_str());
+    match (placed, lacking) {
+        (Some(placed), None) => {
+            let message = format!("The application is placed on {}.", placed.cluster);
+            Standing::new(phase, Some(message), Some(true))
+        }
+        _ => {
+            let state = status
+                .progression
+                .map_or(phase.into(), |step| format!("{phase} ({step})"));
+            Standing::new(
+                state,
+                lacking.and_then(|t| get(t)).map(|c| c.message.clone()),
+                None,
+            )
+        }
+    }
+}
+
+/// Of an object that is being deleted, only its end is waited for.
+fn look(hub: &Hub, before: &Value, now: Option<&Value>) -> anyhow::Result<(Line, Option<bool>)> {
+    let standing = match (object::is_deleted(before), now) {
+        (true, None) => Standing::new("Deleted", None, Some(true)),
+        (true, Some(now)) => Standing::new("Deleting", standing(now)?.message, None),
+        (false, None) => Standing::new("Deleted during the wait", None, Some(false)),
+        (false, Some(now)) => standing(now)?,
+    };
+    let why = standing
+        .message
+        .map(|why| hub.in_context(&why.replace('\n', " ")));
+    Ok((line(&reference(before), &standing.state, why), standing.end))
+}
+
+/// Waits until all have ended, and prints them. Fails if one of them has. `again` is the command that waits again.
+pub async fn follow(
+    hub: &Hub,
+    objects: &[Value],
+    limit: Duration,
+    again: &str,
+) -> anyhow::Result<()> {
+    let poll = async || {
+        let reads = stream::iter(objects).map(|before| async move {
+            let now = rest::get_opt(&hub.cluster.client, &rest::path_of(before)).await?;
+            let now = now.filter(|now| now["metadata"]["uid"] == before["metadata"]["uid"]);
+            let (line, end) = look(hub, before, now.as_ref())?;
+            anyhow::Ok((now.unwrap_or_else(|| before.clone()), line, end))
+        });
+        let mut all: Vec<_> = reads.buffered(CONCURRENCY).try_collect().await?;
+        all.sort_by_key(|(_, _, end)| *end);
+        Ok(Progress {
+            lines: all.iter().map(|(_, line, _)| line.clone()).collect(),
+            end: all.iter().all(|(_, _, end)| end.is_some()).then_some(all),
+        })
+    };
+    let next = format!("Nothing was cancelled. Run: {}", hub.command(again));
+    let all = wait::until(&hub.cluster, limit, &next, poll).await?;
+    let items = Vec::from_iter(all.iter().map(|(object, ..)| object));
+    let text = wait::text(all.iter().map(|(_, line, _)| line.clone()));
+    hub.print(
+        &json!({ "apiVersion": "v1", "kind": "List", "items": items }),
+        &text,
+    )?;
+    let failed = all.iter().filter(|(_, _, end)| *end == Some(false));
+    match Vec::from_iter(failed.map(|(object, ..)| reference(object))).as_slice() {
+        [] => Ok(()),
+        failed => anyhow::bail!(
+            "{} failed. Run: {}",
+            words::list(failed),
+            hub.command(&format!("explain {}", failed[0]))
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fixtures::*;
+    use super::*;
+
+    #[test]
+    fn a_failover_of_ramen_ends_when_the_current_spec_is_placed_on_the_target() {
+        let mut drpc = drpc("pay");
+        drpc["spec"]["action"] = json!("Failover");
+        drpc["spec"]["failoverCluster"] = json!("west");
+        assert_eq!(standing(&drpc).unwrap().end, None);
+
+        drpc["status"]["primary"]["cluster"] = json!("west");
+        drpc["status"]["progression"] = json!("Cleaning Up");
+        drpc["status"]["conditions"][2]["status"] = json!("False");
+        assert_eq!(standing(&drpc).unwrap().end, Some(true));
+
+        drpc["metadata"]["generation"] = json!(2);
+        assert_eq!(standing(&drpc).unwrap().end, None);
+    }
+
+    #[test]
+    fn a_relocation_that_was_rolled_back_has_failed() {
+        let mut drpc = drpc("pay");
+        drpc["spec"]["action"] = json!("Relocate");
+        drpc["status"]["conditions"][1] = condition(ROLLED_BACK, "True", "Error", "No store.");
+        let expected = Standing::new(ROLLED_BACK, Some("No store.".into()), Some(false));
+        assert_eq!(standing(&drpc).unwrap(), expected);
+    }
+}

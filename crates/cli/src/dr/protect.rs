@@ -1,0 +1,357 @@
+//! `kubectl dr protect`. The kind of what is named chooses the engine.
+
+use std::time::Duration;
+
+use farshore_api::ramen::DRPlacementControl;
+use farshore_api::testudo::{self as testudo_api, DisasterPolicy};
+use farshore_api::{ProtectionGroup, VmRef};
+use farshore_common::words;
+
+use super::context::Context;
+use super::inventory::Inventory;
+use super::name::Name;
+use super::object::Kind;
+use super::proposal::{Proposal, Submission, submit};
+use super::scope::{Scope, Selector};
+use super::{ramen, testudo};
+use crate::cluster::{Access, name};
+use crate::exit::Exit;
+use crate::output;
+use crate::pgctl::protect::ProtectOptions;
+use crate::pgctl::session::Hub;
+use crate::pgctl::{self, group};
+use crate::rest;
+
+const VMS: &str = "VMs (Site Recovery)";
+const NAMESPACES: &str = "Namespaces (Testudo)";
+
+#[derive(clap::Args)]
+#[command(
+    mut_arg("source", |arg| arg.help("Cluster that runs the VMs or the Placement's application [default for VMs: the zone's primary]")),
+    mut_arg("policy", |arg| arg.help("For a Placement, the DRPolicy [default: the only one]; for VMs, the DRBDReplicationPolicy to record")),
+    mut_arg("dry_run", |arg| arg.help("Print the plan and change nothing; exits with 4 if it would be refused")),
+    mut_args(|arg| match arg.get_id().as_str() {
+        "online" | "copy_dependencies" | "reuse_standby" | "source_node" | "target_node" => arg.help_heading(VMS),
+        _ => arg,
+    }),
+)]
+pub struct Protect {
+    /// NAMESPACE/VM, or VM with -n; namespace/NAME; placement/NAME with -n; or di/NAME or dg/NAME, to get a standby again after a failover
+    #[arg(required = true, value_name = "WHAT", value_parser = target)]
+    targets: Vec<Target>,
+    #[command(flatten)]
+    options: ProtectOptions,
+    /// Group to put the VMs in; it is created if it does not exist. A VM fails over only with a group
+    #[arg(long, value_name = "NAME", value_parser = name, help_heading = VMS)]
+    group: Option<String>,
+    /// DisasterConfig, which names the two clusters [default: the only one]
+    #[arg(long, value_name = "NAME", help_heading = NAMESPACES)]
+    disaster_config: Option<String>,
+    /// DisasterPolicy that schedules the data sync [default: the config's, or the only one]
+    #[arg(long, value_name = "NAME", help_heading = NAMESPACES)]
+    data_sync_policy: Option<String>,
+    /// DisasterPolicy that schedules the resource sync [default: the config's, or the only one]
+    #[arg(long, value_name = "NAME", help_heading = NAMESPACES)]
+    resource_sync_policy: Option<String>,
+    /// Labels of the PVCs to protect, such as app=shop [default: all PVCs of the namespace]
+    #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = label, help_heading = "Placements (Ramen)")]
+    pvc_selector: Vec<(String, String)>,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum Target {
+    Vm(Name),
+    Namespace(String),
+    Placement(Name),
+    /// A Testudo instance or group.
+    Again(Name),
+}
+
+fn target(text: &str) -> Result<Target, String> {
+    let (kind, rest) = text.split_once('/').unwrap_or_default();
+    match kind.split('.').next() {
+        Some("namespace" | "namespaces" | "ns") => return Ok(Target::Namespace(name(rest)?)),
+        // The prefix keeps a namespace from being read as a kind.
+        Some("placement" | "placements") => {
+            return format!("drpc/{rest}").parse().map(Target::Placement);
+        }
+        _ => {}
+    }
+    let named: Name = text.parse()?;
+    match named.kind {
+        None | Some(Kind::ProtectionRequest) => Ok(Target::Vm(named)),
+        Some(Kind::DisasterInstance | Kind::DisasterGroup) => Ok(Target::Again(named)),
+        Some(Kind::ProtectionGroup | Kind::Drpc) => Err(
+            "Site Recovery and Ramen protect a workload again by themselves after a failover"
+                .into(),
+        ),
+        Some(_) => {
+            Err("expected NAMESPACE/VM, namespace/NAME, placement/NAME, di/NAME or dg/NAME".into())
+        }
+    }
+}
+
+fn label(text: &str) -> Result<(String, String), &'static str> {
+    let is_plain = |part: &str| !part.contains(['!', '=', ' ']);
+    let pair = text
+        .split_once('=')
+        .filter(|(key, value)| !key.is_empty() && is_plain(key) && is_plain(value));
+    pair.map(|(key, value)| (key.into(), value.into()))
+        .ok_or("expected KEY=VALUE")
+}
+
+impl Protect {
+    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
+        self.check_flags()?;
+        if let Target::Vm(_) = self.targets[0] {
+            return self.protect_vms(access).await;
+        }
+        let cx = Context::new(access, &self.scope, &Selector::default()).await?;
+        let (inventory, mut proposals) = (cx.read().await?, Vec::new());
+        for target in &self.targets {
+            let proposed = self.propose(&cx, &inventory, target).await;
+            let proposal = proposed.map_err(|error| cx.hub.failed(error))?;
+            proposals.extend(proposal.filter(|new| {
+                proposals
+                    .iter()
+                    .all(|p: &Proposal| p.workload != new.workload)
+            }));
+        }
+        if proposals.is_empty() {
+            return Ok(());
+        }
+        let names = words::list_by(&proposals, |proposal| proposal.workload.clone());
+        let how = Submission {
+            question: Some(format!("Protect {names}?")),
+            confirmation: self.options.confirmation,
+            waiting: self.options.waiting,
+            dry_run: self.options.dry_run,
+            skips_blocked: false,
+        };
+        submit(&cx.hub, &proposals, how).await
+    }
+
+    /// A flag of another engine would silently do nothing.
+    fn check_flags(&self) -> anyhow::Result<()> {
+        let (first, options) = (&self.targets[0], &self.options);
+        let kind = std::mem::discriminant;
+        if self.targets.iter().any(|other| kind(other) != kind(first)) {
+            return Err(Exit::Usage.because("protect one kind of thing at a time"));
+        }
+        let is_vm = matches!(first, Target::Vm(_));
+        let is_namespace = matches!(first, Target::Namespace(_));
+        let is_placement = matches!(first, Target::Placement(_));
+        let flags = [
+            ("--source", options.source.is_some(), is_vm || is_placement),
+            ("--policy", options.policy.is_some(), is_vm || is_placement),
+            ("--group", self.group.is_some(), is_vm),
+            ("--online", options.online, is_vm),
+            ("--copy-dependencies", options.copy_dependencies, is_vm),
+            ("--reuse-standby", options.reuse_standby, is_vm),
+            ("--source-node", options.source_node.is_some(), is_vm),
+            ("--target-node", options.target_node.is_some(), is_vm),
+            (
+                "--disaster-config",
+                self.disaster_config.is_some(),
+                is_namespace,
+            ),
+            (
+                "--data-sync-policy",
+                self.data_sync_policy.is_some(),
+                is_namespace,
+            ),
+            (
+                "--resource-sync-policy",
+                self.resource_sync_policy.is_some(),
+                is_namespace,
+            ),
+            (
+                "--pvc-selector",
+                !self.pvc_selector.is_empty(),
+                is_placement,
+            ),
+        ];
+        match flags
+            .iter()
+            .find(|(_, is_given, applies)| *is_given && !applies)
+        {
+            Some((flag, ..)) => Err(Exit::Usage.because(format!(
+                "{flag} does not apply to what you named. Run: kubectl dr protect --help"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    async fn protect_vms(self, access: &Access) -> anyhow::Result<()> {
+        let names = self.targets.into_iter().filter_map(|target| match target {
+            Target::Vm(vm) => Some(VmRef {
+                namespace: vm.namespace.unwrap_or_default(),
+                name: vm.name,
+            }),
+            _ => None,
+        });
+        let mut protect = pgctl::protect::Protect {
+            vms: names.collect(),
+            options: self.options,
+            asks: true,
+        };
+        let mut globals = self.scope.globals(access);
+        protect.take_namespace(&mut globals)?;
+        let vms = Vec::from_iter(protect.vms.iter().map(VmRef::to_string));
+        let (waiting, dry_run) = (protect.options.waiting, protect.options.dry_run);
+        let hub = Hub::connect(globals).await?;
+        let done = async {
+            let session = hub.session().await?;
+            protect.run(&session).await?;
+            if dry_run {
+                return Ok(());
+            }
+            let Some(group) = self.group else {
+                let create = hub.command(&format!("group create NAME --vm {}", vms.join(",")));
+                output::note(&format!(
+                    "A VM fails over only with a group. If it has none, run: {create}"
+                ));
+                return Ok(());
+            };
+            let exists = session.get_opt::<ProtectionGroup>(&group).await?.is_some();
+            let members = group::Members {
+                group,
+                vms,
+                waiting,
+            };
+            let verb = match exists {
+                true => group::Verb::Add {
+                    members,
+                    start_order: None,
+                },
+                false => group::Verb::Create {
+                    members,
+                    in_order: false,
+                    rpo: Duration::ZERO,
+                },
+            };
+            verb.run(&session).await
+        };
+        done.await.map_err(|error| hub.failed(error))
+    }
+
+    /// None if it is protected already.
+    async fn propose(
+        &self,
+        cx: &Context,
+        inventory: &Inventory,
+        target: &Target,
+    ) -> anyhow::Result<Option<Proposal>> {
+        let client = &cx.hub.cluster.client;
+        let unchanged = |why: String| {
+            output::note(&format!("{why}; nothing was changed."));
+            Ok(None)
+        };
+        match target {
+            Target::Vm(_) => Ok(None),
+            Target::Again(name) => {
+                let object = inventory.find(name)?;
+                let none = || unchanged(format!("{} has a standby", object.reference));
+                testudo::reprotect(inventory, object)
+                    .map_or_else(none, |proposal| Ok(Some(proposal)))
+            }
+            Target::Namespace(namespace) => {
+                let mut instances = inventory
+                    .all()
+                    .iter()
+                    .filter(|o| o.kind == Kind::DisasterInstance);
+                if let Some(there) = instances.find(|o| o.protected_namespaces.contains(namespace))
+                {
+                    return unchanged(format!(
+                        "Namespace {namespace} belongs to {}",
+                        there.reference
+                    ));
+                }
+                let hub_namespace = cx.scope.namespace().unwrap_or(testudo_api::meta::NAMESPACE);
+                let policies = served(
+                    rest::list(client, &rest::collection::<DisasterPolicy>(hub_namespace)).await,
+                    "Testudo",
+                )?;
+                let new = testudo::NewInstance {
+                    hub_namespace,
+                    namespace,
+                    config: self.disaster_config.as_deref(),
+                    policies: [
+                        self.data_sync_policy.as_deref(),
+                        self.resource_sync_policy.as_deref(),
+                    ],
+                };
+                testudo::protect(inventory, &rest::all_typed(policies)?, &new).map(Some)
+            }
+            Target::Placement(Name {
+                namespace, name, ..
+            }) => {
+                let missing = || {
+                    Exit::Usage.because(format!(
+                        "the namespace of Placement {name} is missing; add -n"
+                    ))
+                };
+                let namespace = namespace
+                    .as_deref()
+                    .or(cx.scope.namespace())
+                    .ok_or_else(missing)?;
+                let mut drpcs = inventory.resources.all::<DRPlacementControl>();
+                let is_own = |drpc: &DRPlacementControl| {
+                    drpc.metadata.namespace.as_deref() == Some(namespace)
+                        && drpc.spec.placement_ref.name.as_ref() == Some(name)
+                };
+                if drpcs.any(is_own) {
+                    return unchanged(format!("Placement {namespace}/{name} has a DRPC"));
+                }
+                let path = format!(
+                    "/apis/cluster.open-cluster-management.io/v1beta1/namespaces/{namespace}/placements"
+                );
+                let placements =
+                    served(rest::list(client, &path).await, "Open Cluster Management")?;
+                let placement = farshore_common::object::find(&placements, namespace, name);
+                let new = ramen::NewApplication {
+                    placement: placement.ok_or_else(|| {
+                        anyhow::anyhow!("there is no Placement {namespace}/{name} on the hub")
+                    })?,
+                    policy: self.options.policy.as_deref(),
+                    source: self.options.source.as_deref(),
+                    pvc_labels: self.pvc_selector.iter().cloned().collect(),
+                };
+                ramen::protect(inventory, &new).map(Some)
+            }
+        }
+    }
+}
+
+fn served<T>(listed: kube::Result<T>, what: &str) -> anyhow::Result<T> {
+    match listed {
+        Err(kube::Error::Api(status)) if status.code == 404 => {
+            anyhow::bail!("{what} is not installed on this hub")
+        }
+        listed => Ok(listed?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_kind_chooses_the_engine() {
+        assert!(matches!(target("db01"), Ok(Target::Vm(_))));
+        assert!(
+            matches!(target("vm/ns/db01"), Ok(Target::Vm(vm)) if vm.namespace.as_deref() == Some("ns"))
+        );
+        assert_eq!(target("ns/shop"), Ok(Target::Namespace("shop".into())));
+        assert!(
+            matches!(target("placement/plan/a"), Ok(Target::Placement(p)) if p.namespace.as_deref() == Some("plan"))
+        );
+        assert!(matches!(target("di/shop"), Ok(Target::Again(_))));
+        for wrong in ["pg/shop", "plan/shop", "namespace/a/b", "placement/"] {
+            assert!(target(wrong).is_err(), "{wrong}");
+        }
+        assert!(label("app!=x").is_err() && label("app").is_err());
+    }
+}

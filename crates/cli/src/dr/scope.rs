@@ -1,0 +1,73 @@
+//! kubectl's flags that say where to look.
+
+use farshore_api::names;
+
+use super::object::Object;
+use crate::cluster::{Access, name};
+use crate::output::Format;
+use crate::pgctl::options::GlobalOptions;
+
+#[derive(Clone, clap::Args)]
+pub struct Scope {
+    /// Output format
+    #[arg(
+        short,
+        long,
+        global = true,
+        value_enum,
+        default_value = "table",
+        value_name = "FORMAT",
+        display_order = 100
+    )]
+    pub output: Format,
+    /// Only this namespace: of the objects on the hub, or of what they protect
+    #[arg(short, long, global = true, value_parser = name, help_heading = "Connection")]
+    namespace: Option<String>,
+    /// All namespaces; this is the default, and overrides -n
+    #[arg(short = 'A', long, global = true, help_heading = "Connection")]
+    all_namespaces: bool,
+    /// Only this zone of Site Recovery
+    #[arg(short, long, global = true, value_parser = name, help_heading = "Connection")]
+    pub zone: Option<String>,
+}
+
+#[derive(Clone, Default, clap::Args)]
+pub struct Selector {
+    /// Select by the labels of the objects on the hub, such as tier=1
+    #[arg(short = 'l', long, value_name = "SELECTOR", value_parser = not_empty)]
+    pub selector: Option<String>,
+}
+
+/// An unset variable in a script must not select everything.
+fn not_empty(text: &str) -> Result<String, &'static str> {
+    match text.trim() {
+        "" => Err("the selector is empty"),
+        _ => Ok(text.into()),
+    }
+}
+
+impl Scope {
+    pub fn namespace(&self) -> Option<&str> {
+        self.namespace.as_deref().filter(|_| !self.all_namespaces)
+    }
+
+    /// Whether `-n` and `--zone` let an object through.
+    pub fn has(&self, object: &Object) -> bool {
+        let zone = self.zone.as_deref().map(names::zone_namespace);
+        zone.is_none_or(|zone| zone == object.namespace)
+            && self.namespace().is_none_or(|n| object.is_in(n))
+    }
+
+    /// The same flags for `pgctl`'s code.
+    pub fn globals(&self, access: &Access) -> GlobalOptions {
+        GlobalOptions {
+            output: self.output,
+            zone: self.zone.clone(),
+            namespace: self.namespace().map(Into::into),
+            hub: None,
+            access: access.clone(),
+            config: None,
+            is_dr: true,
+        }
+    }
+}

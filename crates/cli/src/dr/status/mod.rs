@@ -1,0 +1,67 @@
+//! `kubectl dr status`: `report` decides what to say, and `text` fits it on a screen.
+
+mod report;
+mod text;
+
+use self::report::Report;
+use super::context::Context;
+use super::inventory::Inventory;
+use super::name::Name;
+use super::scope::{Scope, Selector};
+use super::sites::{self, BySite, Contents};
+use crate::cluster::Access;
+use crate::output::{self, Format};
+use crate::wait;
+
+#[derive(clap::Args)]
+pub struct Status {
+    /// Show only these, with their members
+    #[arg(value_name = "NAME")]
+    names: Vec<Name>,
+    /// Keep refreshing until Ctrl-C
+    #[arg(short, long)]
+    watch: bool,
+    #[command(flatten)]
+    selector: Selector,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+impl Status {
+    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
+        let cx = Context::new(access, &self.scope, &self.selector).await?;
+        let (hub, inventory) = (&cx.hub, cx.read().await?);
+        // What is not protected has no name, zone or labels on the hub.
+        let is_overview = self.names.is_empty() && cx.selector.is_none() && cx.scope.zone.is_none();
+        let sites = match is_overview {
+            true => sites::contents(hub, &inventory, cx.scope.namespace()).await,
+            false => BySite::new(),
+        };
+        if self.watch {
+            let show = async || Ok(self.render(&cx, &cx.poll().await?, &sites)?.1);
+            return wait::watch(&hub.cluster, hub.format, show).await;
+        }
+        let (report, text) = self.render(&cx, &inventory, &sites)?;
+        let for_people = matches!(hub.format, Format::Table | Format::Wide);
+        output::print_colored(&text, |line| {
+            text::color(&report, line).filter(|_| for_people)
+        })?;
+        inventory.ensure_complete()
+    }
+
+    fn render(
+        &self,
+        cx: &Context,
+        inventory: &Inventory,
+        sites: &BySite<Contents>,
+    ) -> anyhow::Result<(Report, String)> {
+        let hub = &cx.hub;
+        let named = inventory.find_all(&self.names, |kind| !kind.is_operation())?;
+        let command = |words: &str| hub.command(words);
+        let unprotected = sites::unprotected(inventory, sites);
+        let report = Report::of(inventory, &named, unprotected, &cx.flags(), &command);
+        let text = text::of(&report, hub.format == Format::Wide, &command);
+        let text = hub.format.render(&report, &hub.in_context(&text))?;
+        Ok((report, text))
+    }
+}

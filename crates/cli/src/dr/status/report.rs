@@ -1,0 +1,352 @@
+//! What `status` reports, as data: lost sites first, then the workloads from worst to best, and each cause once.
+
+use std::collections::BTreeSet;
+
+use farshore_console::board::outages::Outage;
+use farshore_console::board::rows::Engine;
+use farshore_console::board::{Health, Verdict};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde::Serialize;
+
+use crate::dr::inventory::Inventory;
+use crate::dr::object::{Kind, Object};
+use crate::dr::resources::Unread;
+use crate::dr::sites::Unprotected;
+
+/// Makes a command of ours out of its words.
+pub type Command<'a> = &'a dyn Fn(&str) -> String;
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Report {
+    /// There are workloads, all are protected, and nothing else is wrong or unread.
+    pub healthy: bool,
+    pub lost_sites: Vec<LostSite>,
+    pub workloads: Vec<Object>,
+    pub plans: Vec<Object>,
+    /// Those that have not ended.
+    pub operations: Vec<Object>,
+    pub problems: Vec<Problem>,
+    pub not_protected: Vec<Unprotected>,
+    pub unread: Vec<Unread>,
+}
+
+#[derive(Serialize)]
+pub struct LostSite {
+    pub cluster: String,
+    pub since: Option<Time>,
+    /// The workloads that are active there.
+    pub workloads: Vec<String>,
+    /// What cannot fail over, and why.
+    pub blocked: Vec<String>,
+    /// What recovers the others, in order. Empty while all are failing over.
+    pub commands: Vec<String>,
+}
+
+#[derive(Serialize)]
+pub struct Problem {
+    pub health: Health,
+    pub objects: Vec<String>,
+    pub message: String,
+    pub since: Option<Time>,
+}
+
+impl Report {
+    /// About the `named` objects, or else about all that are selected. `flags` select the same for another command.
+    pub fn of(
+        inventory: &Inventory,
+        named: &[&Object],
+        not_protected: Vec<Unprotected>,
+        flags: &str,
+        command: Command,
+    ) -> Self {
+        let is_plan = |object: &&Object| object.kind == Kind::RecoveryPlan;
+        let mut shown: Vec<&Object> = match named {
+            [] => Vec::from_iter(
+                inventory
+                    .workloads()
+                    .chain(inventory.selected().filter(is_plan)),
+            ),
+            _ => Vec::from_iter(named.iter().flat_map(|object| inventory.family(object))),
+        };
+        let mut ids = BTreeSet::new();
+        shown.retain(|object| ids.insert(object.id.clone()));
+        let (plans, workloads): (Vec<&Object>, Vec<&Object>) = shown.into_iter().partition(is_plan);
+
+        let rest = named.is_empty().then_some(flags);
+        let outages = inventory.board.outages.iter();
+        let lost_sites =
+            Vec::from_iter(outages.map(|outage| lost_site(inventory, outage, &ids, rest, command)));
+        let sorted = |objects: Vec<&Object>| {
+            let mut all = Vec::from_iter(objects.into_iter().map(|o| with_loss(inventory, o)));
+            all.sort_by_key(|object| {
+                (object.verdict.health, object.kind, object.reference.clone())
+            });
+            all
+        };
+        let (workloads, plans) = (sorted(workloads), sorted(plans));
+        let operations = inventory.all().iter().filter(|object| {
+            let is_shown = object.parent.as_ref().is_some_and(|id| ids.contains(id));
+            object.kind.is_operation() && !object.ended && is_shown
+        });
+        let problems = problems(inventory, &workloads, &plans, named.is_empty());
+        let unread = inventory.resources.unread.clone();
+        Self {
+            healthy: !workloads.is_empty()
+                && workloads.iter().all(Object::is_healthy)
+                && lost_sites.is_empty()
+                && problems
+                    .iter()
+                    .all(|problem| problem.health > Health::Unknown)
+                && unread.iter().all(|unread| unread.forbidden),
+            lost_sites,
+            workloads,
+            plans,
+            operations: operations.cloned().collect(),
+            problems,
+            not_protected,
+            unread,
+        }
+    }
+}
+
+/// Good news is out of date if another engine has already lost the cluster.
+fn with_loss(inventory: &Inventory, object: &Object) -> Object {
+    let mut object = object.clone();
+    let mut outages = inventory.board.outages.iter();
+    let outage = outages.find(|outage| {
+        outage
+            .recoveries
+            .iter()
+            .any(|r| r.workloads.contains(&object.id))
+    });
+    if let Some(outage) = outage
+        && object.verdict.health > Health::Critical
+        && inventory.failover_target(&object).is_none()
+    {
+        object.verdict = Verdict {
+            state: "Site unreachable".into(),
+            ..outage.verdict.clone()
+        };
+    }
+    object
+}
+
+/// Only for the workloads that are `shown`. With `rest`, `--from` and those flags may stand for their names.
+fn lost_site(
+    inventory: &Inventory,
+    outage: &Outage,
+    shown: &BTreeSet<String>,
+    rest: Option<&str>,
+    command: Command,
+) -> LostSite {
+    let cluster = &outage.id;
+    let reference = |id: &String| Some(inventory.by_id(id)?.reference.clone());
+    let (mut workloads, mut blocked, mut commands, mut names) =
+        (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let mut waiting = BTreeSet::new();
+    for recovery in &outage.recoveries {
+        let own = Vec::from_iter(recovery.workloads.iter().filter(|id| shown.contains(*id)));
+        workloads.extend(own.iter().filter_map(|id| reference(id)));
+        // A global group goes by any of its members.
+        let Some(name) = own
+            .first()
+            .and_then(|first| reference(&recovery.id).or(reference(first)))
+        else {
+            continue;
+        };
+        match (
+            &recovery.running,
+            &recovery.blocker,
+            &recovery.target_cluster,
+        ) {
+            (Some(_), ..) => {}
+            (_, Some(why), _) => blocked.push(format!("{name}: {why}")),
+            (.., Some(target)) if recovery.engine == Engine::Plans => {
+                commands.push(format!("failover {name} --to {target}"))
+            }
+            _ => {
+                names.push(name);
+                waiting.extend(own);
+            }
+        }
+    }
+    // `--from` would also take what a plan recovers, what is under way, and another zone's cluster of the same name.
+    let mut there = inventory
+        .workloads()
+        .filter(|o| o.vm.is_none() && o.active_cluster.as_ref() == Some(cluster));
+    match rest {
+        _ if names.is_empty() => {}
+        Some(flags) if there.all(|object| waiting.contains(&object.id)) => {
+            commands.push(format!("failover --from {cluster}{flags}"))
+        }
+        _ => commands.push(format!("failover {}", names.join(" "))),
+    }
+    let unplanned = |words: &String| command(&format!("{words} --type unplanned --wait"));
+    LostSite {
+        cluster: cluster.clone(),
+        since: outage.verdict.since.clone(),
+        workloads,
+        blocked,
+        commands: commands.iter().map(unplanned).collect(),
+    }
+}
+
+/// A lost site is reported by itself, so what follows from it is left out here.
+fn problems(
+    inventory: &Inventory,
+    workloads: &[Object],
+    plans: &[Object],
+    is_overview: bool,
+) -> Vec<Problem> {
+    let (board, lost) = (&inventory.board, inventory.lost_sites());
+    let mut all = Vec::new();
+    let down = Vec::from_iter(
+        board
+            .components
+            .iter()
+            .filter(|c| c.verdict.health < Health::Busy),
+    );
+    for operator in &down {
+        add(&mut all, "", &operator.verdict);
+    }
+    let follows_from_down = |verdict: &Verdict| {
+        let mut causes = down.iter().filter_map(|c| c.verdict.message.as_deref());
+        causes.any(|cause| {
+            verdict
+                .message
+                .as_ref()
+                .is_some_and(|own| own.ends_with(cause))
+        })
+    };
+    let is_cut_off = |object: &Object| {
+        let mut sites = [&object.active_cluster, &object.standby_cluster]
+            .into_iter()
+            .flatten();
+        sites.any(|site| lost.contains_key(site.as_str()))
+    };
+    for object in workloads {
+        let is_stuck =
+            object.verdict.health < Health::Busy && inventory.failover_target(object).is_some();
+        if (is_stuck || !is_cut_off(object)) && !follows_from_down(&object.verdict) {
+            add(&mut all, &object.reference, &object.verdict);
+        }
+    }
+    // These mostly repeat their workloads, and say something new only while those are well.
+    if all.is_empty() && lost.is_empty() {
+        for zone in board.zones.iter().filter(|_| is_overview) {
+            add(&mut all, &format!("Zone {}", zone.name), &zone.verdict);
+        }
+        for pair in board.pairs.iter().filter(|_| is_overview) {
+            if pair.link.message.is_some() {
+                add(&mut all, &format!("Pair {}", pair.name), &pair.link);
+            }
+        }
+        for plan in plans {
+            add(&mut all, &plan.reference, &plan.verdict);
+        }
+    }
+    all.sort_by_key(|problem| problem.health);
+    all
+}
+
+/// Adds a bad verdict, or its object to a problem that has the same message.
+fn add(all: &mut Vec<Problem>, object: &str, verdict: &Verdict) {
+    if verdict.health > Health::Warning {
+        return;
+    }
+    let message = verdict.message.as_ref().unwrap_or(&verdict.state);
+    let objects = (!object.is_empty()).then(|| object.to_owned());
+    match all.iter_mut().find(|problem| problem.message == *message) {
+        Some(same) => same.objects.extend(objects),
+        None => all.push(Problem {
+            health: verdict.health,
+            objects: objects.into_iter().collect(),
+            message: message.clone(),
+            since: verdict.since.clone(),
+        }),
+    }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::dr::fixtures::*;
+
+    pub fn report(manifests: &[Value]) -> Report {
+        Report::of(&inventory(manifests), &[], Vec::new(), "", &|words| {
+            words.into()
+        })
+    }
+
+    pub fn failing(name: &str, message: &str) -> Value {
+        let mut instance = instance(name);
+        instance["status"]["fsmState"] = json!("Failed");
+        instance["status"]["message"] = json!(message);
+        instance
+    }
+
+    #[test]
+    fn the_worst_comes_first_and_a_shared_cause_once() {
+        let (b, c) = (
+            failing("b", "The store is full."),
+            failing("c", "The store is full."),
+        );
+        let report = report(&[config(), instance("a"), b, c]);
+        let order = Vec::from_iter(report.workloads.iter().map(|w| &*w.reference));
+        assert_eq!(order, ["di/b", "di/c", "di/a"]);
+        assert_eq!(report.problems.len(), 1);
+        assert_eq!(report.problems[0].objects, ["di/b", "di/c"]);
+        assert!(!report.healthy);
+    }
+
+    #[test]
+    fn a_site_that_one_engine_has_lost_is_lost_for_all() {
+        let report = report(&[
+            config_without("east"),
+            instance("shop"),
+            policy(),
+            drpc("pay"),
+        ]);
+        let site = &report.lost_sites[0];
+        assert_eq!(site.workloads, ["di/shop", "drpc/pay"]);
+        assert_eq!(
+            site.commands,
+            ["failover --from east --type unplanned --wait"]
+        );
+        assert_eq!(report.workloads[1].verdict.state, "Site unreachable");
+        assert!(report.problems.is_empty());
+    }
+
+    #[test]
+    fn a_plan_recovers_its_workloads_and_a_second_command_the_rest() {
+        let all = [
+            config_without("east"),
+            instance("shop"),
+            instance("wiki"),
+            plan("site", "shop"),
+        ];
+        assert_eq!(
+            report(&all).lost_sites[0].commands,
+            [
+                "failover plan/site --to west --type unplanned --wait",
+                "failover di/wiki --type unplanned --wait"
+            ]
+        );
+    }
+
+    #[test]
+    fn no_failover_is_offered_for_a_lost_standby_or_a_second_time() {
+        let standby = report(&[config_without("west"), instance("shop")]);
+        assert!(standby.lost_sites[0].commands.is_empty() && !standby.healthy);
+
+        let mut asked = drpc("pay");
+        asked["spec"]["action"] = json!("Failover");
+        asked["spec"]["failoverCluster"] = json!("west");
+        let under_way = report(&[config_without("east"), policy(), asked]);
+        assert_eq!(under_way.lost_sites[0].workloads, ["drpc/pay"]);
+        assert!(under_way.lost_sites[0].commands.is_empty());
+    }
+}

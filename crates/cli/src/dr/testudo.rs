@@ -1,0 +1,495 @@
+//! The proposals for Testudo's instances and groups. They only warn early: the operator checks everything again.
+
+use std::collections::BTreeMap;
+
+use farshore_api::testudo::app_backup::PODS_MAY_BE_FROZEN;
+use farshore_api::testudo::drill::DrillState;
+use farshore_api::testudo::instance::{StandbyLock, condition, reason};
+use farshore_api::testudo::operation::OperationType;
+use farshore_api::testudo::policy::PolicyType;
+use farshore_api::testudo::{
+    DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation, DisasterPolicy,
+};
+use farshore_common::{conditions, meta, words};
+use farshore_testudo_core::queue;
+use farshore_testudo_core::sync::downtime::EXPECTED_DOWNTIME;
+use serde_json::{Value, json};
+
+use super::inventory::Inventory;
+use super::object::{Kind, Object};
+use super::proposal::{Proposal, Write, generated, manifest, same};
+use crate::exit::Exit;
+
+/// An instance, or the members of a group.
+fn instances<'a>(
+    inventory: &'a Inventory,
+    object: &'a Object,
+) -> Vec<(&'a Object, &'a DisasterInstance)> {
+    let family = inventory.family(object).into_iter();
+    let members = family.filter(|member| member.kind == Kind::DisasterInstance);
+    members
+        .filter_map(|member| Some((member, inventory.resource(member).ok()?)))
+        .collect()
+}
+
+fn with_subject(object: &Object, mut spec: Value) -> Value {
+    let field = match object.kind {
+        Kind::DisasterGroup => "groupName",
+        _ => "instanceName",
+    };
+    spec[field] = json!(object.name);
+    spec
+}
+
+fn operation(object: &Object, what: OperationType, mut spec: Value) -> Write {
+    spec["operationType"] = json!(what);
+    let metadata = generated(&object.namespace, &object.name, what.as_str());
+    Write::Create(manifest::<DisasterOperation>(
+        metadata,
+        with_subject(object, spec),
+    ))
+}
+
+fn lacks_standby(instance: &DisasterInstance) -> bool {
+    instance.standby_lock() == Some(StandbyLock::FormerPrimary)
+}
+
+/// A planned failover is lossless, and an unplanned one forced. `is_checked` is false with `--skip-plan`.
+pub fn failover(
+    inventory: &Inventory,
+    object: &Object,
+    to: Option<&str>,
+    planned: bool,
+    is_checked: bool,
+) -> Proposal {
+    let (name, all) = (&object.reference, instances(inventory, object));
+    let proposal = Proposal::new(name, format!("Fail over {name}"));
+    // An operation names no target. A group that is halfway goes on in the direction of its members that have not moved.
+    let waiting = all.iter().find(|(_, instance)| !lacks_standby(instance));
+    let Some((source, target)) = waiting
+        .or(all.first())
+        .and_then(|(_, instance)| instance.roles())
+    else {
+        return proposal.blocked("It has no primary cluster yet.");
+    };
+    match to {
+        Some(to) if to == source => {
+            return proposal.blocked(format!("It is already active on {to}."));
+        }
+        Some(to) if to != target => {
+            return proposal.blocked(format!("Its standby is {target}, not {to}."));
+        }
+        _ if waiting.is_none() => {
+            return proposal.blocked(format!(
+                "It has had no standby since its last failover. Run: kubectl dr protect {name} --wait"
+            ));
+        }
+        _ => {}
+    }
+    let mut proposal = Proposal::new(name, format!("Fail over {name} from {source} to {target}"));
+    let switch = if planned { "lossless" } else { "force" };
+    proposal.writes.push(operation(
+        object,
+        OperationType::Failover,
+        json!({ switch: true }),
+    ));
+    let namespaces = words::list(&object.protected_namespaces);
+    proposal.steps = vec![
+        match planned {
+            true => {
+                format!("Sync, stop the workloads of {namespaces} on {source}, and sync once more.")
+            }
+            false => format!("Try to sync, and to stop the workloads of {namespaces} on {source}."),
+        },
+        format!("Start them on {target}, and wait until their pods are ready."),
+    ];
+    for (member, instance) in all.iter().filter(|(_, instance)| !lacks_standby(instance)) {
+        add_findings(&mut proposal, inventory, member, instance, planned);
+    }
+    if !is_checked {
+        proposal.warnings.append(&mut proposal.blockers);
+    }
+    let purpose = format!(
+        "After the failover, {name} has no standby until you overwrite its data on {source}."
+    );
+    proposal.next = Some((format!("protect {name} --wait"), purpose));
+    proposal
+}
+
+fn add_findings(
+    proposal: &mut Proposal,
+    inventory: &Inventory,
+    member: &Object,
+    instance: &DisasterInstance,
+    planned: bool,
+) {
+    let (name, status) = (
+        &member.reference,
+        instance.status.clone().unwrap_or_default(),
+    );
+    let get = |type_| conditions::get(&status.conditions, type_);
+    if planned {
+        let downtime = get(EXPECTED_DOWNTIME).map_or("unknown.", |c| &c.message);
+        proposal
+            .steps
+            .push(format!("Downtime of {name}: {downtime}"));
+    }
+    proposal.steps.push(match &status.rpo {
+        _ if planned => format!("Data at risk in {name}: none on the PVCs that the syncs copy."),
+        Some(rpo) => format!(
+            "Data at risk in {name}: all writes after {} ({} ago), unless the sync succeeds.",
+            words::moment(rpo.recovery_point.0),
+            member.rpo()
+        ),
+        None => {
+            format!("Data at risk in {name}: unknown, since the standby reports no recovery point.")
+        }
+    });
+    if !queue::allows(&status, OperationType::Failover) {
+        let (state, message) = (
+            instance.state(),
+            status.message.as_deref().unwrap_or_default(),
+        );
+        proposal.blockers.push(format!(
+            "{name} is {state}, which allows no failover. {message}"
+        ));
+    }
+    for lost in inventory.lost_sites_of(member) {
+        let why = match member.active_cluster.as_deref() == Some(lost) {
+            true if !planned => continue,
+            true => format!("Cluster {lost} is unreachable. If it is lost, add --type unplanned."),
+            false => format!("The target {lost} is unreachable."),
+        };
+        if !proposal.blockers.contains(&why) {
+            proposal.blockers.push(why);
+        }
+    }
+    if let Some(found) = get(condition::RECOVERABLE).filter(|c| c.status != "True") {
+        let lines = found.message.lines().map(|line| format!("{name}: {line}"));
+        match planned && found.reason == reason::STANDBY_INCOMPLETE {
+            true => proposal.blockers.extend(lines),
+            false => proposal.warnings.extend(lines),
+        }
+    }
+    proposal
+        .warnings
+        .extend(get(PODS_MAY_BE_FROZEN).map(|c| c.message.clone()));
+    proposal
+        .warnings
+        .extend(status.current_operation.iter().map(|other| {
+            format!(
+                "do/{} is running. This failover waits for it, replaces it or is refused.",
+                other.name
+            )
+        }));
+}
+
+/// The cluster that was the primary at first.
+pub fn home(inventory: &Inventory, object: &Object) -> Option<String> {
+    let (_, instance) = *instances(inventory, object).first()?;
+    let config: &DisasterConfig = inventory.resources.get("", &instance.spec.config)?;
+    Some(config.spec.source_cluster.clone())
+}
+
+/// Makes the former primary the standby. None if it has a standby.
+pub fn reprotect(inventory: &Inventory, object: &Object) -> Option<Proposal> {
+    let all = instances(inventory, object);
+    let (member, instance) = all.iter().find(|(_, instance)| lacks_standby(instance))?;
+    let (name, (primary, former)) = (&object.reference, instance.roles()?);
+    let mut proposal = Proposal::new(
+        name,
+        format!("Protect {name} again, with its standby on {former}"),
+    );
+    proposal.steps = vec![
+        format!("Stop its workloads on {former}, if they run."),
+        format!("Sync from {primary} to {former}, and resume the schedules."),
+    ];
+    proposal.warnings.push(format!(
+        "This overwrites its volumes on {former}. They may hold writes that {primary} never got."
+    ));
+    let lost = inventory.lost_sites_of(member).into_iter();
+    proposal
+        .blockers
+        .extend(lost.map(|lost| format!("Cluster {lost} is unreachable.")));
+    proposal
+        .writes
+        .push(operation(object, OperationType::Reprotect, json!({})));
+    Some(proposal)
+}
+
+/// What `protect namespace/NAME` was told.
+pub struct NewInstance<'a> {
+    pub hub_namespace: &'a str,
+    pub namespace: &'a str,
+    pub config: Option<&'a str>,
+    /// For data, and for resources.
+    pub policies: [Option<&'a str>; 2],
+}
+
+/// The name that was given, or else the only one there is.
+fn choose<'a>(
+    given: Option<&'a str>,
+    all: &[&'a str],
+    what: &str,
+    flag: &str,
+) -> anyhow::Result<&'a str> {
+    match (given, all) {
+        (Some(given), _) if all.contains(&given) => Ok(given),
+        (None, [only]) => Ok(only),
+        (Some(given), _) => anyhow::bail!(
+            "there is no {what} {given} (available: {})",
+            words::list(all)
+        ),
+        (None, []) => {
+            anyhow::bail!("this hub has no {what}. Create one first, as in docs/testudo/protect.md")
+        }
+        (None, _) => Err(Exit::Usage.because(format!(
+            "choose the {what} with {flag}: {}",
+            words::list(all)
+        ))),
+    }
+}
+
+/// `policies` are those of the instance's namespace on the hub.
+pub fn protect(
+    inventory: &Inventory,
+    policies: &[DisasterPolicy],
+    new: &NewInstance,
+) -> anyhow::Result<Proposal> {
+    let configs = inventory.resources.all::<DisasterConfig>();
+    let configs =
+        BTreeMap::from_iter(configs.map(|config| (meta::name(&config.metadata), &config.spec)));
+    let names = Vec::from_iter(configs.keys().copied());
+    let chosen = choose(new.config, &names, "DisasterConfig", "--disaster-config")?;
+    let (config, namespace) = (configs[chosen], new.namespace);
+    let (source, target) = (&config.source_cluster, &config.target_cluster);
+    let title = format!("Protect namespace {namespace} of {source} with Testudo");
+    let mut proposal = Proposal::new(&format!("namespace/{namespace}"), title);
+    let mut spec = json!({ "config": chosen, "namespaces": [namespace] });
+    let syncs = [
+        (
+            PolicyType::DataSync,
+            &config.data_sync_policy,
+            "dataSyncPolicy",
+            "--data-sync-policy",
+        ),
+        (
+            PolicyType::ResourceSync,
+            &config.resource_sync_policy,
+            "resourceSyncPolicy",
+            "--resource-sync-policy",
+        ),
+    ];
+    for ((type_, default, field, flag), given) in syncs.into_iter().zip(new.policies) {
+        let own = policies.iter().filter(|policy| policy.spec.type_ == type_);
+        let own = BTreeMap::from_iter(own.map(|p| (meta::name(&p.metadata), &p.spec.schedule)));
+        let (names, default) = (
+            Vec::from_iter(own.keys().copied()),
+            default.as_deref().filter(|d| !d.is_empty()),
+        );
+        // Without a policy an instance syncs once, and never again.
+        let policy = choose(
+            given.or(default),
+            &names,
+            &format!("DisasterPolicy of type {type_}"),
+            flag,
+        )?;
+        if given.is_some() || default.is_none() {
+            spec[field] = json!(policy);
+        }
+        proposal.steps.push(format!(
+            "Run a {type_} to {target} now, and then at {:?} ({policy}).",
+            own[policy]
+        ));
+    }
+    proposal.warnings.push(format!(
+        "The syncs write into namespace {namespace} on {target}, and overwrite its volumes there. Its Ingresses and load balancers become live there."
+    ));
+    let metadata = json!({ "namespace": new.hub_namespace, "name": namespace });
+    proposal
+        .writes
+        .push(Write::Create(manifest::<DisasterInstance>(metadata, spec)));
+    Ok(proposal)
+}
+
+pub fn unprotect(inventory: &Inventory, object: &Object) -> anyhow::Result<Proposal> {
+    let (name, instance) = (
+        &object.reference,
+        inventory.resource::<DisasterInstance>(object)?,
+    );
+    let mut proposal = Proposal::new(name, format!("Stop protecting {name}"));
+    proposal
+        .steps
+        .push("Delete the instance. The application and its standby stay as they are.".into());
+    proposal
+        .warnings
+        .push("This deletes its syncs and their backups.".into());
+    proposal
+        .writes
+        .push(Write::Delete(same(instance, Value::Null)));
+    Ok(proposal)
+}
+
+pub fn drill(inventory: &Inventory, object: &Object) -> Proposal {
+    let copy = |namespace: &String| {
+        let short: String = namespace.chars().take(57).collect();
+        (namespace.clone(), format!("{short}-drill"))
+    };
+    let mapping = BTreeMap::from_iter(object.protected_namespaces.iter().map(copy));
+    let (name, copies) = (
+        &object.reference,
+        words::list(&Vec::from_iter(mapping.values())),
+    );
+    let mut proposal = Proposal::new(name, format!("Test {name} with a drill"));
+    let standby = object.standby_cluster.as_deref().unwrap_or("the standby");
+    proposal.steps.push(format!(
+        "Restore its last backups into {copies} on {standby}, and start that copy."
+    ));
+    proposal.warnings.push(
+        "The copy is not isolated. It has the application's Secrets, and can reach production."
+            .into(),
+    );
+    let cleanup = format!("test {name} --cleanup --wait");
+    if let Some(open) = open_drills(inventory, object).first() {
+        let open = &open.reference;
+        proposal.blockers.push(format!(
+            "{open} has not been cleaned up. Run: kubectl dr {cleanup}"
+        ));
+    }
+    let spec = json!({ "namespaceMapping": mapping, "confirmed": true, "waitUntilReady": true });
+    let metadata = generated(&object.namespace, &object.name, "drill");
+    proposal
+        .writes
+        .push(Write::Create(manifest::<DisasterDrill>(
+            metadata,
+            with_subject(object, spec),
+        )));
+    proposal.next = Some((cleanup, "The copy stays until you remove it.".into()));
+    proposal
+}
+
+/// The drills of an object, or that drill itself, that may still have namespaces.
+fn open_drills<'a>(inventory: &'a Inventory, object: &'a Object) -> Vec<&'a Object> {
+    let all = inventory.operations(object).chain([object]);
+    let drills = all.filter(|other| other.kind == Kind::DisasterDrill);
+    let is_open = |drill: &&Object| {
+        inventory
+            .resource::<DisasterDrill>(drill)
+            .is_ok_and(|drill| {
+                let state = drill.status.as_ref().and_then(|status| status.state);
+                state != Some(DrillState::CleanedUp) && !drill.spec.cleanup
+            })
+    };
+    drills.filter(is_open).collect()
+}
+
+pub fn end_drills(inventory: &Inventory, object: &Object) -> anyhow::Result<Proposal> {
+    let name = &object.reference;
+    let mut proposal = Proposal::new(name, format!("Clean up the test of {name}"));
+    for open in open_drills(inventory, object) {
+        let drill: &DisasterDrill = inventory.resource(open)?;
+        let copies = words::list(&Vec::from_iter(drill.spec.namespace_mapping.values()));
+        proposal.steps.push(format!(
+            "Delete the namespaces of {}: {copies}.",
+            open.reference
+        ));
+        proposal
+            .writes
+            .push(Write::Patch(same(drill, json!({ "cleanup": true }))));
+    }
+    anyhow::ensure!(
+        !proposal.writes.is_empty(),
+        "{name} has no test to clean up"
+    );
+    Ok(proposal)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fixtures::*;
+    use super::*;
+
+    fn proposed(manifests: &[Value], to: Option<&str>, planned: bool) -> Proposal {
+        let inventory = inventory(manifests);
+        let shop = inventory.find(&"shop".parse().unwrap()).unwrap();
+        failover(&inventory, shop, to, planned, true)
+    }
+
+    fn spec(proposal: &Proposal) -> &Value {
+        assert_eq!(proposal.blockers, [""; 0]);
+        match &proposal.writes[..] {
+            [Write::Create(new)] => &new["spec"],
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_planned_failover_is_lossless_and_needs_both_sites() {
+        let planned = proposed(&[config(), instance("shop")], Some("west"), true);
+        let expected =
+            json!({ "instanceName": "shop", "operationType": "failover", "lossless": true });
+        assert_eq!(*spec(&planned), expected);
+
+        let lost = [config_without("east"), instance("shop")];
+        assert!(proposed(&lost, None, true).blockers[0].contains("--type unplanned"));
+        assert_eq!(spec(&proposed(&lost, None, false))["force"], true);
+        assert_eq!(
+            proposed(&[config_without("west"), instance("shop")], None, false)
+                .blockers
+                .len(),
+            1
+        );
+    }
+
+    #[test]
+    fn a_failover_never_goes_to_another_cluster_than_the_one_that_was_named() {
+        for wrong in ["east", "north"] {
+            let proposal = proposed(&[config(), instance("shop")], Some(wrong), false);
+            assert!(proposal.writes.is_empty() && !proposal.blockers.is_empty());
+        }
+    }
+
+    #[test]
+    fn a_group_that_is_halfway_goes_on_and_one_that_is_done_needs_a_standby() {
+        let moved = |name| {
+            let mut instance = instance(name);
+            instance["status"] = json!({ "fsmState": "Active", "primaryCluster": "west", "secondaryCluster": "east", "standbyLock": "FormerPrimary" });
+            instance
+        };
+        let mut all = [
+            config(),
+            moved("a"),
+            instance("b"),
+            disaster_group("shop", &["a", "b"]),
+        ];
+        assert_eq!(
+            spec(&proposed(&all, Some("west"), true))["groupName"],
+            "shop"
+        );
+        all[2] = moved("b");
+        assert!(proposed(&all, None, true).blockers[0].contains("kubectl dr protect dg/shop"));
+    }
+
+    #[test]
+    fn a_namespace_is_not_protected_without_schedules() {
+        let new = NewInstance {
+            hub_namespace: "disaster-system",
+            namespace: "shop",
+            config: None,
+            policies: [None, None],
+        };
+        let policy = |type_: &str| {
+            let spec = json!({ "type": type_, "schedule": "@hourly", "state": "Enabled" });
+            serde_json::from_value(json!({ "metadata": { "name": type_ }, "spec": spec })).unwrap()
+        };
+        let (inventory, both) = (
+            inventory(&[config()]),
+            ["DataSync", "ResourceSync"].map(policy),
+        );
+        assert!(protect(&inventory, &both[..1], &new).is_err());
+        assert_eq!(
+            spec(&protect(&inventory, &both, &new).unwrap())["resourceSyncPolicy"],
+            "ResourceSync"
+        );
+    }
+}

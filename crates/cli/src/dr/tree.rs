@@ -1,0 +1,258 @@
+//! `kubectl dr tree`: cluster, workload, VM, disk. Healthy siblings become one line, and each unhealthy one has its own.
+
+use std::collections::BTreeMap;
+
+use farshore_common::{text, words};
+use farshore_console::board::rows::Disk;
+use farshore_console::board::{Health, Verdict};
+use serde::Serialize;
+
+use super::context::Context;
+use super::inventory::Inventory;
+use super::name::Name;
+use super::object::{Kind, Object, age};
+use super::scope::{Scope, Selector};
+use crate::cluster::Access;
+use crate::output::Format;
+
+/// Up to so many healthy siblings of a kind keep their own lines.
+const HEALTHY_SHOWN: usize = 3;
+
+#[derive(clap::Args)]
+#[command(mut_arg("output", |arg| arg.help("Output format; wide also shows all that is healthy")))]
+pub struct Tree {
+    /// Start at these instead of at the clusters
+    #[arg(value_name = "NAME")]
+    names: Vec<Name>,
+    #[command(flatten)]
+    selector: Selector,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+#[derive(Serialize)]
+struct Node {
+    name: String,
+    #[serde(flatten)]
+    verdict: Verdict,
+    children: Vec<Node>,
+    /// What several of its kind are counted as.
+    #[serde(skip)]
+    noun: &'static str,
+}
+
+impl Tree {
+    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
+        let cx = Context::new(access, &self.scope, &self.selector).await?;
+        let inventory = cx.read().await?;
+        let roots = match inventory.find_all(&self.names, |kind| !kind.is_operation())? {
+            named if named.is_empty() => clusters(&inventory),
+            named => named
+                .iter()
+                .map(|object| node(&inventory, object))
+                .collect(),
+        };
+        let text = match draw(&roots, cx.hub.format == Format::Wide) {
+            text if text.is_empty() => "No protected workload was found.".into(),
+            text => text,
+        };
+        cx.hub.print(&roots, &text)?;
+        inventory.ensure_complete()
+    }
+}
+
+fn verdict(health: Health, state: &str) -> Verdict {
+    Verdict {
+        health,
+        state: state.into(),
+        message: None,
+        since: None,
+    }
+}
+
+fn clusters(inventory: &Inventory) -> Vec<Node> {
+    let mut sites = BTreeMap::<&str, (Verdict, Vec<Node>)>::new();
+    for site in inventory.board.pairs.iter().flat_map(|pair| &pair.sites) {
+        let (worst, _) = sites
+            .entry(&site.name)
+            .or_insert((site.verdict.clone(), Vec::new()));
+        if site.verdict.health < worst.health {
+            *worst = site.verdict.clone();
+        }
+    }
+    let groups = Vec::from_iter(
+        inventory
+            .selected()
+            .filter(|o| o.kind == Kind::DisasterGroup),
+    );
+    let is_grouped = |object: &Object| groups.iter().any(|g| g.members.contains(&object.id));
+    let alone = inventory.workloads().filter(|object| !is_grouped(object));
+    for object in alone.chain(groups.iter().copied()) {
+        let cluster = object.active_cluster.as_deref().unwrap_or("(none)");
+        let site = sites
+            .entry(cluster)
+            .or_insert((verdict(Health::Unknown, "Unknown"), Vec::new()));
+        site.1.push(node(inventory, object));
+    }
+    let site = |(name, (verdict, children))| Node {
+        name: format!("cluster/{name}"),
+        verdict,
+        children,
+        noun: "cluster",
+    };
+    sites.into_iter().map(site).collect()
+}
+
+fn node(inventory: &Inventory, object: &Object) -> Node {
+    let vms = inventory.board.vms.iter().filter(|_| object.vm.is_some());
+    let disks = vms
+        .filter(|vm| vm.subject.id == object.id)
+        .flat_map(|vm| &vm.disks);
+    let members = inventory
+        .members(object)
+        .map(|member| node(inventory, member));
+    Node {
+        name: object.reference.clone(),
+        verdict: object.verdict.clone(),
+        children: members.chain(disks.map(disk)).collect(),
+        noun: match object.kind {
+            Kind::ProtectionRequest => "VM",
+            Kind::DisasterInstance => "instance",
+            Kind::Drpc => "application",
+            _ => "group",
+        },
+    }
+}
+
+fn disk(disk: &Disk) -> Node {
+    let states = [&disk.connection, &disk.standby_state].map(|s| s.as_deref().unwrap_or("Unknown"));
+    let health = match states {
+        ["Connected", "UpToDate"] => Health::Ok,
+        _ => Health::Warning,
+    };
+    let mut state = format!("{}, standby {}", states[0], states[1]);
+    let behind = disk.out_of_sync_bytes.filter(|bytes| *bytes > 0);
+    state.extend(behind.map(|bytes| format!(", {} out of sync", words::bytes(bytes))));
+    Node {
+        name: format!("disk/{}", disk.name),
+        verdict: verdict(health, &state),
+        children: Vec::new(),
+        noun: "disk",
+    }
+}
+
+impl Node {
+    fn worst(&self) -> Health {
+        let below = self.children.iter().map(Self::worst);
+        below.fold(self.verdict.health, Health::min)
+    }
+
+    /// A message is shown at the first node that has it. `told` are those that were.
+    fn draw(
+        &self,
+        branch: &str,
+        indent: &str,
+        all: bool,
+        told: &mut Vec<String>,
+        out: &mut Vec<String>,
+    ) {
+        let Verdict { health, state, .. } = &self.verdict;
+        let mut line = format!("{branch}{}  {state}", self.name);
+        if *health != Health::Ok {
+            line.extend(
+                self.verdict
+                    .since
+                    .iter()
+                    .map(|since| format!(" ({})", age(since))),
+            );
+            let own = self
+                .verdict
+                .message
+                .as_ref()
+                .filter(|own| !told.contains(own));
+            let is_childs = |own: &&String| {
+                self.noun != "cluster"
+                    && self
+                        .children
+                        .iter()
+                        .any(|c| c.verdict.message.as_ref() == Some(*own))
+            };
+            if let Some(message) = own.filter(|own| !is_childs(own)) {
+                line += &format!(": {}", message.replace('\n', " "));
+                told.push(message.clone());
+            }
+        }
+        out.push(text::line(&line));
+
+        let mut children = Vec::from_iter(&self.children);
+        children.sort_by_key(|child| (child.worst(), child.noun, &child.name));
+        let mut rows: Vec<Result<&Node, String>> = Vec::new();
+        for alike in children.chunk_by(|a, b| (a.worst(), a.noun) == (b.worst(), b.noun)) {
+            let first = alike[0];
+            match all || first.worst() != Health::Ok {
+                false if first.noun == "disk" => {}
+                false if alike.len() > HEALTHY_SHOWN => {
+                    let count = words::count(alike.len(), first.noun);
+                    rows.push(Err(format!("{count}  {}", first.verdict.state)));
+                }
+                _ => rows.extend(alike.iter().copied().map(Ok)),
+            }
+        }
+        for (at, row) in rows.iter().enumerate() {
+            let (branch, below) = if at + 1 == rows.len() {
+                ("└─", "  ")
+            } else {
+                ("├─", "│ ")
+            };
+            match row {
+                Ok(child) => child.draw(
+                    &format!("{indent}{branch}"),
+                    &format!("{indent}{below}"),
+                    all,
+                    told,
+                    out,
+                ),
+                Err(summary) => out.push(format!("{indent}{branch}{summary}")),
+            }
+        }
+    }
+}
+
+fn draw(roots: &[Node], all: bool) -> String {
+    let (mut told, mut out) = (Vec::new(), Vec::new());
+    for root in roots {
+        root.draw("", "", all, &mut told, &mut out);
+    }
+    out.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fixtures::*;
+    use super::*;
+
+    #[test]
+    fn healthy_siblings_are_one_line_and_an_unhealthy_one_has_its_reason() {
+        let mut paused = instance("wiki");
+        paused["status"]["fsmState"] = "Paused".into();
+        paused["status"]["message"] = "Syncs are paused.".into();
+        let mut all = vec![
+            config(),
+            paused,
+            instance("shop"),
+            disaster_group("store", &["shop", "wiki"]),
+        ];
+        all.extend((0..1000).map(|n| instance(&format!("app-{n}"))));
+        let roots = clusters(&inventory(&all));
+        assert_eq!(
+            draw(&roots, false),
+            "cluster/east  Reachable
+├─dg/store  Paused
+│ ├─di/wiki  Paused: Syncs are paused.
+│ └─di/shop  Protected
+└─1000 instances  Protected
+cluster/west  Reachable"
+        );
+        assert_eq!(draw(&roots, true).lines().count(), 1005);
+    }
+}

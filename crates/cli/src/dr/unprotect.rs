@@ -1,0 +1,118 @@
+//! `kubectl dr unprotect`.
+
+use farshore_common::words;
+
+use super::context::Context;
+use super::name::Name;
+use super::object::Kind;
+use super::proposal::{Submission, submit};
+use super::scope::{Scope, Selector};
+use super::{ramen, testudo};
+use crate::cluster::Access;
+use crate::exit::Exit;
+use crate::output::Confirmation;
+use crate::pgctl::options::WaitOptions;
+use crate::pgctl::{self, Command, InZone};
+
+#[derive(clap::Args)]
+pub struct Unprotect {
+    /// VMs of one zone; or instances and applications
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<Name>,
+    /// Keep the replica of a VM on the other cluster, for a later `protect --reuse-standby`
+    #[arg(long)]
+    keep_standby: bool,
+    #[command(flatten)]
+    confirmation: Confirmation,
+    #[command(flatten)]
+    waiting: WaitOptions,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+impl Unprotect {
+    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
+        let cx = Context::new(access, &self.scope, &Selector::default()).await?;
+        let inventory = cx.read().await?;
+        let protects = |kind| {
+            matches!(
+                kind,
+                Kind::ProtectionRequest | Kind::DisasterInstance | Kind::Drpc
+            )
+        };
+        let objects = inventory.find_all(&self.names, protects)?;
+        let (first, confirmation, waiting) = (objects[0], self.confirmation, self.waiting);
+        if objects
+            .iter()
+            .all(|o| o.vm.is_some() && o.namespace == first.namespace)
+        {
+            let unprotect = pgctl::protect::Unprotect {
+                vms: objects
+                    .iter()
+                    .flat_map(|o| &o.vm)
+                    .map(|(namespace, name)| format!("{namespace}/{name}"))
+                    .collect(),
+                keep_standby: self.keep_standby,
+                confirmation,
+                waiting,
+            };
+            return cx
+                .delegate(first, Command::InZone(InZone::Unprotect(unprotect)))
+                .await;
+        }
+
+        let mut proposals = Vec::new();
+        for object in &objects {
+            let (name, usage) = (&object.reference, |why: String| {
+                Err(Exit::Usage.because(why))
+            });
+            let members = Vec::from_iter(inventory.members(object).map(|member| &member.reference));
+            let mut proposal = match object.kind {
+                Kind::ProtectionRequest => {
+                    return usage("name the VMs of each zone in a command of their own".into());
+                }
+                _ if self.keep_standby => {
+                    return usage("--keep-standby applies only to VMs".into());
+                }
+                Kind::DisasterInstance => testudo::unprotect(&inventory, object)?,
+                Kind::Drpc => ramen::unprotect(&inventory, object)?,
+                Kind::ProtectionGroup => {
+                    let delete = cx.hub.command(&format!(
+                        "group delete {} -n {}",
+                        object.name, object.namespace
+                    ));
+                    return usage(format!(
+                        "{name} protects nothing by itself. Delete it, and then unprotect {}. Run: {delete}",
+                        words::list(&members)
+                    ));
+                }
+                _ => {
+                    return usage(format!(
+                        "{name} protects nothing by itself. Name its workloads: {}",
+                        words::list(&members)
+                    ));
+                }
+            };
+            let users = inventory
+                .all()
+                .iter()
+                .filter(|other| other.members.contains(&object.id));
+            proposal.warnings.extend(users.map(|user| {
+                format!(
+                    "{} has it as a member, and will fail without it.",
+                    user.reference
+                )
+            }));
+            proposals.push(proposal);
+        }
+        let names = words::list_by(&objects, |object| object.reference.clone());
+        let how = Submission {
+            question: Some(format!("Stop protecting {names}?")),
+            confirmation,
+            waiting,
+            dry_run: false,
+            skips_blocked: false,
+        };
+        submit(&cx.hub, &proposals, how).await
+    }
+}

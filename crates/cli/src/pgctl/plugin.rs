@@ -1,0 +1,75 @@
+//! The commands in messages, as they must be typed for a kubectl plugin.
+
+use farshore_common::text::shell;
+use farshore_common::words;
+
+pub const DR: &str = "kubectl dr";
+
+/// The words of a `pgctl` command for `kubectl dr`. There a name alone may mean several things, and `wait` follows any operation.
+pub fn respell(words: &str) -> String {
+    let is_bare = |name: &str| !name.starts_with('-') && !name.contains('/');
+    match Vec::from_iter(words.split(' ')).as_slice() {
+        ["failover", "status", name, ..] => format!("wait fr/{name}"),
+        ["failover", "list", group] => format!("events pg/{group}"),
+        ["failover" | "test", "list"] => "events".into(),
+        ["test", "status", name, ..] => format!("wait tf/{name}"),
+        ["test", "cleanup", name, ..] => format!("test tf/{name} --cleanup --wait"),
+        [verb @ ("failover" | "status"), name, ..] if is_bare(name) => {
+            words.replacen(&format!("{verb} "), &format!("{verb} pg/"), 1)
+        }
+        _ => words.into(),
+    }
+}
+
+/// A text whose kubectl commands reach the hub under this context. With `is_dr`, it names `kubectl dr` in place of `pgctl`.
+pub fn commands_in(text: &str, context: Option<&str>, is_dr: bool) -> String {
+    let mut text = match is_dr {
+        true => text.replace("pgctl ", &format!("{DR} ")),
+        false => text.to_owned(),
+    };
+    if let Some(context) = context {
+        text = words::in_context(&text, context);
+        let flag = format!("--context {}", shell(context));
+        // kubectl refuses a flag before the name of a plugin. A command that begins with flags has its context among them.
+        for plugin in ["dr", "pg"] {
+            let wrong = format!("kubectl {flag} {plugin} ");
+            text = text
+                .replace(&format!("{wrong}--"), &format!("kubectl {plugin} --"))
+                .replace(&wrong, &format!("kubectl {plugin} {flag} "));
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_of_pgctl_names_the_kind_and_waits_with_wait() {
+        for (pgctl, dr) in [
+            ("failover status shop-1 --wait", "wait fr/shop-1"),
+            ("test status shop-2 --wait", "wait tf/shop-2"),
+            ("failover shop --to west", "failover pg/shop --to west"),
+            ("status shop --watch", "status pg/shop --watch"),
+            ("status --watch", "status --watch"),
+            ("failover di/shop", "failover di/shop"),
+            ("failover --from east", "failover --from east"),
+            ("vm list", "vm list"),
+        ] {
+            assert_eq!(respell(pgctl), dr);
+        }
+    }
+
+    #[test]
+    fn no_flag_comes_before_the_name_of_a_plugin() {
+        let text = "Run: kubectl get pz, kubectl dr --context hub status, or pgctl zone list";
+        let once = commands_in(text, Some("hub"), true);
+        assert_eq!(
+            once,
+            "Run: kubectl --context hub get pz, kubectl dr --context hub status, or kubectl dr --context hub zone list"
+        );
+        assert_eq!(commands_in(&once, Some("hub"), true), once);
+        assert_eq!(commands_in(text, None, false), text);
+    }
+}

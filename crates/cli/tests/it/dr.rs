@@ -1,0 +1,155 @@
+//! `kubectl dr` and its page, in a lab with all engines.
+
+use farshore_needs::needs;
+use serde_json::Value;
+
+use crate::reader::Reader;
+use crate::terminal::{Terminal, on_tty, page, says};
+
+/// The lab of the plans page, in which nothing is protected yet.
+fn lab() -> Terminal {
+    let terminal = Terminal::open_with(&["--all"]);
+    let setup = Reader::of(&terminal, &["docs/plans.md"]).take("workloads-hub.yaml");
+    terminal.does(&setup.replace("kubectl apply -f examples/plans/workloads-hub.yaml", ""));
+    let workloads = page("examples/plans/workloads-hub.yaml");
+    for manifest in workloads.split("---\n") {
+        if manifest.contains("\nkind: Namespace") || manifest.contains("\nkind: Placement") {
+            terminal.does(&format!("kubectl apply -f - <<'END'\n{manifest}END"));
+        }
+    }
+    terminal
+}
+
+/// Runs each command of a block on a terminal of its own, where the user answers yes.
+fn confirm(terminal: &Terminal, block: &str) -> String {
+    let typed = |command| terminal.does(&on_tty(200, "y", command));
+    block.lines().map(typed).collect()
+}
+
+/// Each workload with the cluster that it is active on.
+fn places(terminal: &Terminal) -> Vec<String> {
+    let report = terminal.does("kubectl dr status -o json");
+    let report: Value = serde_json::from_str(&report).unwrap();
+    let place =
+        |one: &Value| format!("{} {}", one["reference"], one["activeCluster"]).replace('"', "");
+    let mut all = Vec::from_iter(report["workloads"].as_array().unwrap().iter().map(place));
+    all.sort();
+    all
+}
+
+#[needs(kubectl, script)]
+#[test]
+fn kubectl_dr_protects_and_fails_over_with_each_engine() {
+    let t = lab();
+    let mut page = Reader::of(&t, &["docs/operations/kubectl-dr.md"]);
+    says(
+        &t.does("kubectl dr status"),
+        &["Not protected on east", "database/db01", "shop"],
+    );
+    says(
+        &t.exits(2, "kubectl dr protect database/db01"),
+        &["stopped", "--yes"],
+    );
+    t.exits(2, "kubectl dr protect namespace/shop --online --yes");
+    confirm(&t, &page.take("protect namespace/shop"));
+
+    let out = page.follow(
+        "kubectl dr tree",
+        &[
+            "pg/database",
+            "vm/database/db01",
+            "no problem found",
+            "(hub)",
+            "Not protected: no VM",
+        ],
+    );
+    assert!(!out.contains('\x1b'), "{out}");
+    t.does("kubectl -n disaster-system label di shop tier=1");
+    for flags in [
+        "-n shop status",
+        "status -l tier=1",
+        "status -A -n other di/shop",
+    ] {
+        let out = t.does(&format!("kubectl dr {flags}"));
+        assert!(out.contains("di/shop") && !out.contains("billing"), "{out}");
+    }
+    t.does("kubectl dr wait database --for 'rpo<30s'");
+    t.exits(5, "kubectl dr wait di/shop --for cluster=west --timeout 1s");
+    says(
+        &t.does("kubectl dr whatif --lose site east"),
+        &["kubectl dr failover pg/database"],
+    );
+
+    page.follow("kubectl_complete-dr", &[]);
+    for (typed, offered) in [
+        ("failo", "failover\n"),
+        ("failover d", "di/shop\ndrpc/billing\n"),
+        ("failover shop --to w", "west\n"),
+    ] {
+        let out = t.does(&format!(
+            "PATH=~/.local/bin:$PATH; kubectl __complete dr {typed}"
+        ));
+        assert!(out.starts_with(offered), "{typed}: {out}");
+    }
+
+    page.follow("test database", &["Running", "cleaned up"]);
+    says(
+        &t.exits(4, "kubectl dr test billing"),
+        &["Ramen has no test failover"],
+    );
+    says(&t.exits(2, "kubectl dr test shop"), &["not isolated"]);
+    says(
+        &t.exits(2, "kubectl dr failover db01 --yes"),
+        &["pg/database"],
+    );
+    t.exits(4, "kubectl dr failback shop --yes");
+    t.exits(4, "kubectl dr failover shop billing --to east --yes");
+
+    let out = confirm(&t, &page.take("failback billing"));
+    says(
+        &out,
+        &[
+            "Nothing was changed",
+            "Fail over pg/database, drpc/billing (planned)?",
+        ],
+    );
+    assert_eq!(
+        places(&t),
+        ["di/shop east", "drpc/billing east", "pg/database west"]
+    );
+    t.does("kubectl dr failback database --yes --wait && kubectl dr wait");
+
+    t.fault("east down");
+    t.does("n=0; until kubectl dr status | grep -q '3 active workloads'; do test $((n += 1)) -lt 180; sleep 1; done");
+    let (status, command) = (t.does("kubectl dr status"), page.take("--from east"));
+    assert!(
+        status.starts_with("Cluster east is unreachable"),
+        "{status}"
+    );
+    says(&status, &[command.trim()]);
+    let colored = |prefix: &str| {
+        t.does(&on_tty(80, "", &format!("{prefix} kubectl dr status")))
+            .contains('\x1b')
+    };
+    assert!(colored("env -u NO_COLOR") && !colored("NO_COLOR=1"));
+    says(
+        &confirm(&t, &command),
+        &["only disconnected", "kubectl dr protect di/shop"],
+    );
+    t.does("kubectl dr wait --for cluster=west");
+    t.does("kubectl --context west -n database wait vm/db01 --for=condition=Ready --timeout=2m");
+    says(&t.does("kubectl dr explain billing"), &["east"]);
+
+    t.fault("east up");
+    says(
+        &t.exits(4, "kubectl dr failback shop --yes"),
+        &["no standby"],
+    );
+    says(&confirm(&t, &page.take("unprotect billing")), &["Deleted"]);
+
+    t.fault("hub down");
+    says(&t.exits(3, "kubectl dr status"), &["kubectl dr recover"]);
+    t.fault("hub up");
+    page.finish();
+    assert!(t.close());
+}
