@@ -142,6 +142,12 @@ impl Chart {
         })
     }
 
+    /// The JSON schema of its values, if it has one.
+    pub fn values_schema(&self) -> Option<Value> {
+        let file = Embedded::get(&format!("{}/values.schema.json", self.name))?;
+        serde_json::from_slice(&file.data).ok()
+    }
+
     /// The manifests of a release, in the order in which Helm would install them. `values` go over
     /// the chart's defaults. Every manifest carries Helm's marks of ownership.
     pub fn render(&self, release: &Release, values: &Value) -> Result<Vec<Value>, ChartError> {

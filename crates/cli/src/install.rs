@@ -1,4 +1,10 @@
-//! Installs an embedded chart as a Helm release.
+//! What the commands know of an installation, and the first installation of a chart on a hub that is rebuilt.
+
+pub mod component;
+pub mod credentials;
+pub mod health;
+pub mod rollout;
+pub mod site;
 
 use farshore_chart::record::Record;
 use farshore_chart::{Chart, Release};
@@ -6,6 +12,9 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, host};
 use crate::rest;
+
+/// The query of a server-side apply. Helm's own name keeps its later upgrades free of conflicts.
+pub const AS_HELM: &str = "fieldManager=helm&force=true";
 
 /// Applies the chart's objects, and then Helm's record of them. It can be repeated after an interruption.
 pub async fn chart(
@@ -20,7 +29,7 @@ pub async fn chart(
     let record = Record::first(&chart, release, values, &manifests, &now).secret();
     namespace(cluster, &release.namespace).await?;
     for manifest in manifests.iter().chain([&record]) {
-        let path = rest::path_of(manifest) + "?fieldManager=helm&force=true";
+        let path = format!("{}?{AS_HELM}", rest::path_of(manifest));
         rest::apply(&cluster.client, &path, manifest).await?;
     }
     Ok(())

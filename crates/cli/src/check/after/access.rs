@@ -1,0 +1,98 @@
+//! Judges a stored credential: whether it exists, works and lasts.
+
+use farshore_common::{CauseKind, Seen};
+
+use super::super::finding::{Finding, Outcome, Place};
+use super::observe::{Credential, Observed};
+use crate::install::component::Component;
+use crate::time;
+
+/// Seconds before its expiry from which a credential is a warning.
+const NOTICE: i64 = 30 * 24 * 60 * 60;
+
+pub fn judge(credential: &Credential, seen: &Observed) -> Finding {
+    let Credential { site, source, .. } = credential;
+    let place = Place::new(site, None);
+    let check = place.check("credential");
+    let what = format!(
+        "the credential of {} in {source}",
+        credential.component.name()
+    );
+    let expires = match &credential.expires {
+        Seen::Present(expires) => *expires,
+        Seen::Absent => {
+            return check.failed(format!("{what} is missing"), fix(credential, &seen.place));
+        }
+        Seen::Unknown(cause) => return check.unread(&what, cause),
+    };
+    let left = expires.map(|end| end.duration_since(seen.now).as_secs());
+    let lasts = left.map_or("names no expiry".into(), |left| {
+        match time::short(left.unsigned_abs()) {
+            time if left > 0 => format!("expires in {time}"),
+            time => format!("expired {time} ago"),
+        }
+    });
+    let result = match (&credential.server, left) {
+        (_, Some(..=0)) => Outcome::Failed,
+        (Some(Err(cause)), _) if cause.kind != CauseKind::Unreachable => {
+            return check.failed(
+                format!("{what} does not work: {cause}"),
+                fix(credential, &seen.place),
+            );
+        }
+        // The stored address may work only from the hub. The operator's own view is reported with the hub.
+        (Some(Err(cause)), _)
+            if seen
+                .sites
+                .iter()
+                .any(|it| it.place.name == *site && it.is_own) =>
+        {
+            let message = format!(
+                "{what} {lasts}, and was not tried: its address is unreachable from this machine ({cause})"
+            );
+            return check.warning(
+                message,
+                "Repeat this check where the hub's network is reachable",
+            );
+        }
+        (Some(Err(cause)), _) => {
+            let message = format!("cluster {site} is unreachable with {what}: {cause}");
+            let fix = format!(
+                "Check the cluster and the network. If only the hub reaches the stored address, add --site {site}=CONTEXT"
+            );
+            return check.finding(Outcome::Unknown, message, fix).because(cause);
+        }
+        (_, Some(..NOTICE)) => Outcome::Warning,
+        _ => return check.passed(format!("{what} works, and {lasts}")),
+    };
+    check.finding(
+        result,
+        format!("{what} {lasts}"),
+        fix(credential, &seen.place),
+    )
+}
+
+fn fix(credential: &Credential, hub: &Place) -> String {
+    let Credential { site, zone, .. } = credential;
+    let verb = if credential.expires.is_absent() {
+        "create"
+    } else {
+        "rotate"
+    };
+    match credential.component {
+        Component::SiteRecovery => format!(
+            "Run: tsrctl zone-credential {verb} --zone {zone} --cluster {site} --source-context {site}{}",
+            hub.context_flag
+        ),
+        Component::Ramen => format!(
+            "Delete the Secret if it exists, and have it created again. Run: {}",
+            hub.command(&format!("install ramen --site {site}"))
+        ),
+        Component::Testudo => {
+            "Store a new token: docs/install/testudo.md#4-give-the-hub-access".into()
+        }
+        Component::Plans | Component::Console => {
+            "Store a new token: docs/install/plans.md#2-give-the-hub-access".into()
+        }
+    }
+}

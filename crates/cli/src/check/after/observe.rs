@@ -1,0 +1,376 @@
+//! Reads an installation: the hub, and its sites with the stored credentials.
+
+use std::collections::BTreeSet;
+
+use farshore_api::meta::{WORKLOAD_NAMESPACE, labels};
+use farshore_common::object::{items, name, namespace, text};
+use farshore_common::{Cause, CauseKind, Seen};
+use farshore_runtime::rejection::{Rejection, classify};
+use futures::future::join_all;
+use jiff::Timestamp;
+use kube::Client;
+use serde_json::{Value, json};
+
+use super::super::finding::Place;
+use super::super::read::{self, List, Server, all};
+use crate::cluster::host;
+use crate::install::component::{CHART, Component, RAMEN_SITE};
+use crate::install::credentials::{self, Source};
+use crate::install::site::Site;
+use crate::rest;
+use crate::tsrctl::Kubeconfig;
+
+/// The objects that configure an engine: its component, kind, API and plural.
+pub const SETTINGS: [(Component, &str, &str, &str); 7] = [
+    (
+        Component::SiteRecovery,
+        "ProtectionZone",
+        SITE_RECOVERY,
+        "protectionzones",
+    ),
+    (Component::Testudo, "Cluster", TESTUDO, "clusters"),
+    (
+        Component::Testudo,
+        "StorageRepository",
+        TESTUDO,
+        "storagerepositories",
+    ),
+    (
+        Component::Testudo,
+        "DisasterConfig",
+        TESTUDO,
+        "disasterconfigs",
+    ),
+    (Component::Ramen, "DRCluster", RAMEN, "drclusters"),
+    (Component::Ramen, "DRPolicy", RAMEN, "drpolicies"),
+    (Component::Plans, "RecoveryPlan", PLANS, "recoveryplans"),
+];
+const SITE_RECOVERY: &str = "siterecovery.trilio.io/v1alpha1";
+const TESTUDO: &str = farshore_api::testudo::API_VERSION;
+const RAMEN: &str = farshore_api::ramen::API_VERSION;
+const PLANS: &str = "farshore.io/v1alpha1";
+const WEBHOOKS: &str = "/apis/admissionregistration.k8s.io/v1";
+
+pub struct Observed {
+    pub now: Timestamp,
+    pub place: Place,
+    pub server: Result<Server, Cause>,
+    /// The Deployments and pods of all our charts.
+    pub deployments: List,
+    pub pods: List,
+    /// In the order of [`SETTINGS`].
+    pub settings: Vec<List>,
+    pub webhooks: Vec<Webhook>,
+    pub credentials: Vec<Credential>,
+    pub sites: Vec<SiteState>,
+}
+
+/// A dry run through a webhook of the hub.
+pub struct Webhook {
+    pub component: Component,
+    pub namespace: String,
+    /// The API server's error if it could not call the webhook. Absent if no webhook is configured.
+    pub failure: Seen<Option<String>>,
+}
+
+/// A stored credential, tried from this machine.
+pub struct Credential {
+    pub component: Component,
+    pub site: String,
+    /// Empty unless it is a zone's.
+    pub zone: String,
+    pub source: String,
+    /// The expiry of its token, if that names one. Absent if there is no kubeconfig.
+    pub expires: Seen<Option<Timestamp>>,
+    pub server: Option<Result<Server, Cause>>,
+}
+
+/// What runs on a site.
+pub struct SiteState {
+    pub place: Place,
+    /// Whether it is read with a context of the user's.
+    pub is_own: bool,
+    pub server: Result<Server, Cause>,
+    /// Our Deployments and DaemonSets, each with the name to report it by.
+    pub workloads: Vec<(&'static str, Seen<Value>)>,
+    pub pods: Vec<Value>,
+}
+
+impl Observed {
+    pub fn of_kind(&self, kind: &str) -> &[Value] {
+        let mut lists = SETTINGS.iter().zip(&self.settings);
+        lists
+            .find(|(own, _)| own.1 == kind)
+            .map_or(&[], |(_, list)| all(list))
+    }
+
+    pub fn operator(&self, component: Component) -> Option<&Value> {
+        all(&self.deployments)
+            .iter()
+            .find(|it| component.package().has(it))
+    }
+}
+
+/// `chosen` are the components to check; all if it is empty.
+pub async fn installation(hub: &Site, own: &[Site], chosen: &[Component]) -> Observed {
+    let client = &hub.cluster.client;
+    let mut seen = Observed {
+        server: read::server(client).await,
+        now: host::clock().now(),
+        place: hub.place.clone(),
+        deployments: Seen::Absent,
+        pods: Seen::Absent,
+        settings: Vec::new(),
+        webhooks: Vec::new(),
+        credentials: Vec::new(),
+        sites: Vec::new(),
+    };
+    if seen.server.is_err() {
+        return seen;
+    }
+    let is_chosen = |component| chosen.is_empty() || chosen.contains(&component);
+    let charts = Component::ALL
+        .into_iter()
+        .filter(|it| is_chosen(*it))
+        .map(|it| it.package().chart);
+    let managers =
+        is_chosen(Component::SiteRecovery).then_some(farshore_chart::MANAGER_CONTROL_PLANE);
+    let ours = format!(
+        "labelSelector={CHART}+in+({})",
+        Vec::from_iter(charts.chain(managers)).join(",")
+    );
+    let settings = SETTINGS.map(async |(component, _, api, plural)| {
+        // RBAC also forbids a kind that does not exist. Every user may read the discovery.
+        match is_chosen(component) && !read::get(client, &format!("/apis/{api}")).await.is_absent()
+        {
+            true => read::list(client, &format!("/apis/{api}/{plural}")).await,
+            false => Seen::Absent,
+        }
+    });
+    let (deployments, pods) = (
+        format!("/apis/apps/v1/deployments?{ours}"),
+        format!("/api/v1/pods?{ours}"),
+    );
+    (seen.deployments, seen.pods, seen.settings) = futures::join!(
+        read::list(client, &deployments),
+        read::list(client, &pods),
+        join_all(settings)
+    );
+
+    let tried = references(&seen)
+        .into_iter()
+        .map(|it| credential(client, it));
+    let (webhooks, tried) = futures::join!(webhooks(client, &seen), join_all(tried));
+    let mut sites = Vec::new();
+    for (credential, client) in &tried {
+        let is_replaced = own.iter().any(|site| site.place.name == credential.site);
+        if let (Component::SiteRecovery, false, Some(client), Some(Ok(server))) = (
+            credential.component,
+            is_replaced,
+            client,
+            &credential.server,
+        ) {
+            let place = Place::new(&credential.site, Some(&credential.site));
+            sites.push((place, client, Some(server.clone())));
+        }
+    }
+    sites.extend(
+        own.iter()
+            .map(|site| (site.place.clone(), &site.cluster.client, None)),
+    );
+    let sites = join_all(
+        sites
+            .into_iter()
+            .map(|(place, client, server)| site_state(&seen, place, client, server)),
+    )
+    .await;
+    Observed {
+        webhooks,
+        sites,
+        credentials: tried
+            .into_iter()
+            .map(|(credential, _)| credential)
+            .collect(),
+        ..seen
+    }
+}
+
+/// Component, site, zone and source of each credential. Plans that share one name it once.
+fn references(seen: &Observed) -> BTreeSet<(Component, &str, &str, Source)> {
+    let mut found = BTreeSet::new();
+    for zone in seen.of_kind("ProtectionZone") {
+        let sites = credentials::of_sites(zone).into_iter();
+        found.extend(
+            sites.map(|(site, source)| (Component::SiteRecovery, site, name(zone), source)),
+        );
+    }
+    let of_plans = seen
+        .of_kind("RecoveryPlan")
+        .iter()
+        .flat_map(credentials::of_sites);
+    found.extend(of_plans.map(|(site, source)| (Component::Plans, site, "", source)));
+    if let Some(operator) = seen.operator(Component::Testudo) {
+        let clusters = seen.of_kind("Cluster").iter();
+        found.extend(clusters.map(|it| {
+            (
+                Component::Testudo,
+                name(it),
+                "",
+                credentials::of_testudo(it, namespace(operator)),
+            )
+        }));
+    }
+    if let Some(operator) = seen.operator(Component::Ramen) {
+        let clusters = seen.of_kind("DRCluster").iter();
+        found.extend(clusters.filter_map(|it| {
+            Some((
+                Component::Ramen,
+                name(it),
+                "",
+                credentials::of_ramen(it, operator)?,
+            ))
+        }));
+    }
+    found
+}
+
+async fn credential(
+    hub: &Client,
+    (component, site, zone, source): (Component, &str, &str, Source),
+) -> (Credential, Option<Client>) {
+    let secret = match source.path() {
+        Some(path) => read::get(hub, &path).await,
+        None => Seen::Absent,
+    };
+    let mut credential = Credential {
+        component,
+        site: site.into(),
+        zone: zone.into(),
+        source: source.to_string(),
+        expires: secret
+            .unknown()
+            .cloned()
+            .map_or(Seen::Absent, Seen::Unknown),
+        server: None,
+    };
+    let Some(file) = source
+        .kubeconfig(secret.present().unwrap_or(&Value::Null))
+        .map(Kubeconfig)
+    else {
+        return (credential, None);
+    };
+    credential.expires = Seen::Present(file.expires());
+    let client = host::connector().connect(&file.0, "farshore-cli").await;
+    credential.server = Some(match &client {
+        Ok(client) => read::server(client).await,
+        Err(why) => Err(Cause::new(CauseKind::Kubeconfig, why.to_string())),
+    });
+    (credential, client.ok())
+}
+
+async fn site_state(
+    seen: &Observed,
+    place: Place,
+    client: &Client,
+    known: Option<Server>,
+) -> SiteState {
+    let is_own = known.is_none();
+    let server = match known {
+        Some(server) => Ok(server),
+        None => read::server(client).await,
+    };
+    let (mut workloads, mut pods) = (Vec::new(), Vec::new());
+    let mut members = seen
+        .of_kind("ProtectionZone")
+        .iter()
+        .flat_map(|zone| items(&zone["spec"]["clusters"]));
+    if server.is_ok() && members.any(|it| text(&it["name"]) == place.name) {
+        // By name: a zone's credential may not list them.
+        let apps = format!("/apis/apps/v1/namespaces/{WORKLOAD_NAMESPACE}");
+        for (title, path) in [
+            ("the workload manager", "deployments/workload-control-plane"),
+            (
+                "the node agent",
+                "daemonsets/site-recovery-site-recovery-workload-control-plane-agent",
+            ),
+        ] {
+            workloads.push((title, read::get(client, &format!("{apps}/{path}")).await));
+        }
+        let own = format!(
+            "{}/{WORKLOAD_NAMESPACE}/pods?labelSelector={}",
+            rest::NAMESPACES,
+            labels::ZONE
+        );
+        pods.extend_from_slice(all(&read::list(client, &own).await));
+    }
+    if server.is_ok() && is_own && seen.operator(Component::Ramen).is_some() {
+        let query = RAMEN_SITE.query();
+        let found = match read::list(client, &format!("/apis/apps/v1/deployments?{query}")).await {
+            Seen::Present(found) => found.into_iter().next().map_or(Seen::Absent, Seen::Present),
+            other => other.map_into(Value::from),
+        };
+        workloads.push(("Ramen's operator", found));
+        pods.extend_from_slice(all(
+            &read::list(client, &format!("/api/v1/pods?{query}")).await
+        ));
+    }
+    SiteState {
+        place,
+        is_own,
+        server,
+        workloads,
+        pods,
+    }
+}
+
+/// Asks the API server to create, as a dry run, a kind whose webhook it must call. Whether that allows it does not matter.
+async fn webhooks(hub: &Client, seen: &Observed) -> Vec<Webhook> {
+    let group = json!({ "apiVersion": SITE_RECOVERY, "kind": "ProtectionGroup", "spec": { "members": [{ "protectionRequestRef": "check" }] } });
+    let run = json!({ "apiVersion": PLANS, "kind": "RecoveryRun", "spec": { "mode": "Test", "planRef": { "name": "check" } } });
+    let zones = seen.of_kind("ProtectionZone").iter().map(|zone| {
+        let configuration = format!(
+            "validatingwebhookconfigurations/site-recovery-manager-{}",
+            name(zone)
+        );
+        (
+            Component::SiteRecovery,
+            namespace(zone),
+            configuration,
+            group.clone(),
+        )
+    });
+    let plans = seen.operator(Component::Plans).map(|operator| {
+        let configuration = format!(
+            "mutatingwebhookconfigurations/{}",
+            farshore_plan_api::OPERATOR
+        );
+        (Component::Plans, namespace(operator), configuration, run)
+    });
+    let asked = zones
+        .chain(plans)
+        .map(async |(component, home, configuration, mut object)| {
+            object["metadata"] = json!({ "generateName": "check-", "namespace": home });
+            let failure = match read::get(hub, &format!("{WEBHOOKS}/{configuration}")).await {
+                Seen::Present(_) => read::look(call(hub, &object)).await,
+                other => other.map_into(|_| None),
+            };
+            Webhook {
+                component,
+                namespace: home.into(),
+                failure,
+            }
+        });
+    join_all(asked).await
+}
+
+async fn call(hub: &Client, object: &Value) -> kube::Result<Option<String>> {
+    let path = rest::collection_of(object) + "?dryRun=All&timeout=5s";
+    let Err(error) = rest::create(hub, &path, object).await else {
+        return Ok(None);
+    };
+    match (classify(&error, "").0, &error) {
+        (Rejection::Denied, _) => Ok(None),
+        (Rejection::Unavailable, kube::Error::Api(status)) => Ok(Some(status.message.clone())),
+        _ => Err(error),
+    }
+}

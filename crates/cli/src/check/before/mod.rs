@@ -1,0 +1,277 @@
+//! `check --pre`: whether the clusters are fit for an installation.
+
+mod observe;
+mod peers;
+
+use farshore_common::object::{items, name};
+use farshore_common::{Seen, words};
+use futures::future::join_all;
+use serde_json::Value;
+
+use self::observe::{Facts, Observed};
+use super::finding::{Finding, Place, Report};
+use super::server;
+use crate::install::component::Component;
+use crate::install::rollout::condition;
+use crate::install::site::Site;
+
+/// Observes the hub and the sites, and judges them.
+pub async fn report(hub: &Site, sites: &[Site], components: &[Component]) -> Report {
+    let all = std::iter::once(hub).chain(sites).enumerate();
+    let all = all.map(|(n, site)| observe::cluster(site, n == 0, components));
+    decide(&join_all(all).await, components)
+}
+
+/// The first cluster is the hub.
+fn decide(clusters: &[Observed], components: &[Component]) -> Report {
+    let mut checks = Vec::new();
+    for (n, cluster) in clusters.iter().enumerate() {
+        let (place, earlier) = (&cluster.place, &clusters[..n]);
+        let hub = earlier.first().and_then(|hub| hub.server.as_ref().ok());
+        checks.extend(server::judge(place, &cluster.server, hub));
+        let Some(facts) = &cluster.facts else {
+            continue;
+        };
+        checks.extend(identity(place, facts, earlier, components));
+        checks.extend([permissions(place, facts), nodes(place, facts)]);
+        checks.extend(match n {
+            0 => peers::of_hub(place, facts, components),
+            _ => peers::of_site(place, facts, components),
+        });
+    }
+    let has = |component| components.contains(&component);
+    let limits = [
+        (clusters.len() == 1, "The sites. Add --site for each."),
+        (
+            true,
+            "Whether the nodes can pull the images, and whether the hub's pods reach the sites. Clusters are read from this machine.",
+        ),
+        (
+            has(Component::SiteRecovery),
+            "The DRBD module, and the ports and round trip between the sites. `check` reports them once a zone's agents run.",
+        ),
+        (
+            has(Component::Testudo) || has(Component::Ramen),
+            "The S3 stores. `check` reports them once they are registered.",
+        ),
+        (
+            has(Component::Ramen),
+            "Whether the storage replicates between the sites.",
+        ),
+    ];
+    Report {
+        checks,
+        not_checked: limits
+            .into_iter()
+            .filter_map(|(applies, what)| applies.then_some(what))
+            .collect(),
+    }
+}
+
+/// Only for a site that is one of the earlier clusters, or may be.
+fn identity(
+    place: &Place,
+    facts: &Facts,
+    earlier: &[Observed],
+    components: &[Component],
+) -> Option<Finding> {
+    let check = place.check("identity");
+    if let Seen::Unknown(cause) = &facts.uid {
+        return Some(check.unread("namespace kube-system", cause));
+    }
+    let uid = facts.uid.present()?;
+    let is_same = |other: &Observed| {
+        other
+            .facts
+            .as_ref()
+            .is_some_and(|it| it.uid.present() == Some(uid))
+    };
+    let same = earlier.iter().rposition(is_same)?;
+    let own = &place.name;
+    let other_context = format!("Select another cluster with --site {own}=CONTEXT");
+    Some(match same {
+        0 if components.contains(&Component::SiteRecovery) => check.failed(
+            format!("cluster {own} is the hub, which Site Recovery accepts only with the feature gate HubOnSite"),
+            format!("{other_context} or --context, or see docs/operations/losing-the-hub.md#a-hub-on-a-site"),
+        ),
+        0 => check.warning(
+            format!("cluster {own} is the hub. If it is lost, you must rebuild the hub before you can fail over"),
+            "Use a third cluster as the hub, or the standby",
+        ),
+        _ => check.failed(format!("cluster {own} is cluster {}", earlier[same].place.name), other_context),
+    })
+}
+
+fn permissions(place: &Place, facts: &Facts) -> Finding {
+    let check = place.check("permissions");
+    check.of("your permissions", &facts.denied, |denied| match denied {
+        Some(denied) if denied.is_empty() => check.passed("you have the permissions to install"),
+        Some(denied) => check.failed(
+            format!("you may not {}", words::list(denied)),
+            format!(
+                "Use the context of a cluster administrator. {}",
+                place.run("auth can-i --list")
+            ),
+        ),
+        None => check.warning(
+            "the cluster does not review permissions",
+            "Use the context of a cluster administrator",
+        ),
+    })
+}
+
+fn nodes(place: &Place, facts: &Facts) -> Finding {
+    let check = place.check("nodes");
+    check.of("the nodes", &facts.nodes, |nodes| {
+        let nodes = nodes.map_or(&[][..], Vec::as_slice);
+        let (ready, down): (Vec<&Value>, Vec<_>) = nodes
+            .iter()
+            .partition(|node| condition(node, "Ready")["status"] == "True");
+        let takes_pods = |node: &&&Value| {
+            node["spec"]["unschedulable"] != true
+                && items(&node["spec"]["taints"]).all(|taint| taint["effect"] == "PreferNoSchedule")
+        };
+        let counted = format!(
+            "{} of {} ready",
+            ready.len(),
+            words::count(nodes.len(), "node")
+        );
+        let look = place.run("describe nodes");
+        if ready.is_empty() {
+            check.failed(counted, format!("Add a node, or repair one. {look}"))
+        } else if !down.is_empty() {
+            let down = words::list_by(&down, |node| name(node).to_owned());
+            check.warning(format!("{counted}; not ready: {down}"), look)
+        } else if ready.iter().filter(takes_pods).count() == 0 {
+            check.warning(
+                format!("{counted}, but each is cordoned or tainted"),
+                format!("Uncordon one, or set the Helm value tolerations. {look}"),
+            )
+        } else {
+            check.passed(counted)
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use farshore_common::{Cause, CauseKind};
+    use serde_json::json;
+
+    use super::super::finding::Outcome::{self, Failed, Unknown, Warning};
+    use super::super::read::Server;
+    use super::*;
+
+    fn fit(name: &str) -> Observed {
+        let one = |object| Seen::Present(vec![object]);
+        let class = json!({"metadata": {"name": "block", "labels": {"ramendr.openshift.io/storageid": "a"}}});
+        let pod = json!({"spec": {"containers": [{"image": "mirror:5000/velero:v1.18.1"}]}});
+        Observed {
+            place: Place::new(name, Some(name)),
+            server: Ok(Server {
+                version: "v1.34.0".into(),
+                clock_offset: Some(0),
+            }),
+            facts: Some(Facts {
+                uid: Seen::Present(name.into()),
+                denied: Seen::Present(vec![]),
+                nodes: one(
+                    json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}}),
+                ),
+                storage_classes: one(class.clone()),
+                snapshot_classes: one(class.clone()),
+                replication_classes: one(class),
+                kubevirt_api: Seen::Present(json!({"resources": [{"name": "virtualmachines"}]})),
+                kubevirts: Seen::Absent,
+                veleros: one(json!({"spec": {"template": pod}})),
+                ramendr: Seen::Present(vec![]),
+                ocm: Seen::Present(vec![]),
+            }),
+        }
+    }
+
+    /// What does not pass after a change to the site west.
+    fn after(
+        components: &[Component],
+        change: impl FnOnce(&mut Facts),
+    ) -> Vec<(&'static str, Outcome)> {
+        let mut clusters = ["hub", "east", "west"].map(fit);
+        change(clusters[2].facts.as_mut().unwrap());
+        let mut checks = decide(&clusters, components).checks;
+        checks.retain(|it| it.result != Outcome::Passed);
+        assert!(
+            checks.iter().all(
+                |it| it.cluster == "west" && it.fix.as_ref().is_some_and(|fix| !fix.is_empty())
+            )
+        );
+        checks.iter().map(|it| (it.check, it.result)).collect()
+    }
+
+    #[test]
+    fn each_fault_of_a_site_is_one_finding_with_a_fix() {
+        let all = &Component::ALL;
+        let none = || Seen::Present(vec![]);
+        let velero = |image: &str| {
+            Seen::Present(vec![
+                json!({"spec": {"template": {"spec": {"containers": [{"image": image}]}}}}),
+            ])
+        };
+        assert_eq!(after(all, |_| ()), []);
+        assert_eq!(
+            after(all, |it| it.uid = Seen::Present("east".into())),
+            [("identity", Failed)]
+        );
+        assert_eq!(
+            after(all, |it| it.denied =
+                Seen::Present(vec!["create secrets".into()])),
+            [("permissions", Failed)]
+        );
+        assert_eq!(after(all, |it| it.nodes = none()), [("nodes", Failed)]);
+        assert_eq!(
+            after(all, |it| it.kubevirt_api = Seen::Absent),
+            [("kubevirt", Failed)]
+        );
+        assert_eq!(
+            after(all, |it| it.storage_classes = none()),
+            [("storage", Failed)]
+        );
+        assert_eq!(
+            after(all, |it| it.snapshot_classes = Seen::Absent),
+            [("snapshots", Warning)]
+        );
+        assert_eq!(
+            after(all, |it| it.veleros = velero("velero:v1.13.2")),
+            [("velero", Failed)]
+        );
+        assert_eq!(
+            after(all, |it| it.veleros = velero("velero@sha256:1")),
+            [("velero", Warning)]
+        );
+        assert_eq!(
+            after(all, |it| it.replication_classes = Seen::Absent),
+            [("csi-addons", Failed)]
+        );
+        assert_eq!(
+            after(all, |it| it.ramendr =
+                Seen::Present(vec![json!({"spec": {"replicas": 1}})])),
+            [("ramendr", Failed)]
+        );
+    }
+
+    #[test]
+    fn only_the_peers_of_the_chosen_engines_count_and_unread_is_not_missing() {
+        let testudo = &[Component::Testudo];
+        assert_eq!(after(testudo, |it| it.kubevirt_api = Seen::Absent), []);
+        let forbidden = Seen::Unknown(Cause::new(CauseKind::Forbidden, "no"));
+        assert_eq!(
+            after(testudo, |it| it.veleros = forbidden),
+            [("velero", Unknown)]
+        );
+        let on_hub = |it: &mut Facts| it.uid = Seen::Present("hub".into());
+        assert_eq!(after(testudo, on_hub), [("identity", Warning)]);
+        assert_eq!(
+            after(&[Component::SiteRecovery], on_hub),
+            [("identity", Failed)]
+        );
+    }
+}

@@ -1,0 +1,159 @@
+//! Reads what an installation depends on.
+
+use farshore_common::{Cause, Seen};
+use farshore_site_recovery_core::zone::permissions::Permission;
+use futures::future::try_join_all;
+use serde_json::Value;
+
+use super::super::finding::Place;
+use super::super::read::{self, List, Server};
+use crate::cluster::Cluster;
+use crate::install::component::Component;
+use crate::install::site::Site;
+use crate::tsrctl::{identity, probe};
+
+const RBAC: &str = "rbac.authorization.k8s.io";
+/// What an installation does on the hub and on a site. The charts' roles hold more than any role but an administrator's.
+const NEEDED: [(&str, &str, &str); 8] = [
+    ("", "namespaces", "create"),
+    ("", "secrets", "create"),
+    ("", "serviceaccounts", "create"),
+    ("apps", "deployments", "create"),
+    (
+        "apiextensions.k8s.io",
+        "customresourcedefinitions",
+        "create",
+    ),
+    (RBAC, "clusterroles", "create"),
+    (RBAC, "clusterroles", "escalate"),
+    (RBAC, "clusterrolebindings", "create"),
+];
+
+/// One cluster.
+pub struct Observed {
+    pub place: Place,
+    pub server: Result<Server, Cause>,
+    /// `None` if the server did not respond.
+    pub facts: Option<Facts>,
+}
+
+/// What only an engine needs is absent unless that engine is chosen.
+pub struct Facts {
+    pub uid: Seen<String>,
+    /// The permissions that the user lacks, in words.
+    pub denied: Seen<Vec<String>>,
+    pub nodes: List,
+    pub storage_classes: List,
+    pub snapshot_classes: List,
+    pub replication_classes: List,
+    /// The discovery of `kubevirt.io/v1`.
+    pub kubevirt_api: Seen<Value>,
+    pub kubevirts: List,
+    /// Velero's Deployments.
+    pub veleros: List,
+    /// The Deployments of RamenDR's own operator.
+    pub ramendr: List,
+    /// At most one ManagedClusterView, the kind of Open Cluster Management that is installed last.
+    pub ocm: List,
+}
+
+pub async fn cluster(site: &Site, is_hub: bool, components: &[Component]) -> Observed {
+    let server = read::server(&site.cluster.client).await;
+    let facts = match server {
+        Ok(_) => Some(facts(&site.cluster, is_hub, components).await),
+        Err(_) => None,
+    };
+    let place = site.place.clone();
+    Observed {
+        place,
+        server,
+        facts,
+    }
+}
+
+async fn facts(cluster: &Cluster, is_hub: bool, components: &[Component]) -> Facts {
+    let on_site = |component| !is_hub && components.contains(&component);
+    let (vms, ramen) = (
+        on_site(Component::SiteRecovery),
+        components.contains(&Component::Ramen),
+    );
+    let list = async |wanted: bool, path: &str| match wanted {
+        true => read::list(&cluster.client, path).await,
+        false => Seen::Absent,
+    };
+    let named =
+        |name: &str| format!("/apis/apps/v1/deployments?fieldSelector=metadata.name%3D{name}");
+    let velero = named("velero");
+    let original = named(if is_hub {
+        "ramen-hub-operator"
+    } else {
+        "ramen-dr-cluster-operator"
+    });
+    let (
+        uid,
+        denied,
+        nodes,
+        storage_classes,
+        snapshot_classes,
+        replication_classes,
+        kubevirt_api,
+        kubevirts,
+        veleros,
+        ramendr,
+        ocm,
+    ) = futures::join!(
+        read::look(identity(cluster)),
+        read::look(denied(cluster, is_hub)),
+        list(true, "/api/v1/nodes"),
+        list(!is_hub, "/apis/storage.k8s.io/v1/storageclasses"),
+        list(
+            vms,
+            "/apis/snapshot.storage.k8s.io/v1/volumesnapshotclasses"
+        ),
+        list(
+            ramen && !is_hub,
+            "/apis/replication.storage.openshift.io/v1alpha1/volumereplicationclasses"
+        ),
+        read::get(&cluster.client, "/apis/kubevirt.io/v1"),
+        list(vms, "/apis/kubevirt.io/v1/kubevirts"),
+        list(on_site(Component::Testudo), &velero),
+        list(ramen, &original),
+        list(
+            ramen && is_hub,
+            "/apis/view.open-cluster-management.io/v1beta1/managedclusterviews?limit=1"
+        ),
+    );
+    Facts {
+        uid,
+        denied,
+        nodes,
+        storage_classes,
+        snapshot_classes,
+        replication_classes,
+        kubevirt_api,
+        kubevirts,
+        veleros,
+        ramendr,
+        ocm,
+    }
+}
+
+async fn denied(cluster: &Cluster, is_hub: bool) -> kube::Result<Vec<String>> {
+    let own = match is_hub {
+        true => (
+            "admissionregistration.k8s.io",
+            "validatingadmissionpolicies",
+            "create",
+        ),
+        false => ("", "serviceaccounts/token", "create"),
+    };
+    let asked = NEEDED
+        .into_iter()
+        .chain([own])
+        .map(async |(group, resource, verb)| {
+            let permission = Permission::new(group, resource, verb);
+            let allowed = probe::allowed(cluster, &permission, None, None).await?;
+            kube::Result::<_>::Ok((!allowed).then(|| permission.to_string()))
+        });
+    Ok(try_join_all(asked).await?.into_iter().flatten().collect())
+}

@@ -1,0 +1,122 @@
+//! The credentials with which the engines reach their sites, as the hub's objects name them.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_api::meta::KUBECONFIG_KEY;
+use farshore_common::object::{items, name, namespace, text};
+use farshore_common::text::is_name;
+use farshore_runtime::frame::kubeconfig;
+use serde_json::{Value, json};
+
+use crate::rest;
+use crate::zone_state::secret_value;
+
+/// Where the kubeconfig of a site is. It has no `Debug`: it may hold one.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Source {
+    Secret {
+        namespace: String,
+        name: String,
+        key: String,
+    },
+    /// In a Testudo Cluster's own spec.
+    Inline(Vec<u8>),
+}
+
+impl Source {
+    fn secret(namespace: &str, reference: &Value) -> Self {
+        Self::Secret {
+            namespace: namespace.into(),
+            name: text(&reference["name"]).into(),
+            key: reference["key"].as_str().unwrap_or(KUBECONFIG_KEY).into(),
+        }
+    }
+
+    /// The path of its Secret. A reference that is no name has none.
+    pub fn path(&self) -> Option<String> {
+        match self {
+            Self::Secret {
+                namespace, name, ..
+            } if is_name(namespace) && is_name(name) => {
+                Some(format!("{}/{namespace}/secrets/{name}", rest::NAMESPACES))
+            }
+            _ => None,
+        }
+    }
+
+    /// The kubeconfig, given the Secret at [`Self::path`]; null if there is none.
+    pub fn kubeconfig(&self, secret: &Value) -> Option<Vec<u8>> {
+        match self {
+            Self::Secret { key, .. } => secret_value(secret, key),
+            Self::Inline(file) => Some(file.clone()),
+        }
+    }
+}
+
+impl std::fmt::Display for Source {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Secret {
+                namespace, name, ..
+            } => write!(f, "Secret {namespace}/{name}"),
+            Self::Inline(_) => f.write_str("the Cluster's spec"),
+        }
+    }
+}
+
+/// Those of a ProtectionZone or a RecoveryPlan, by site.
+pub fn of_sites(object: &Value) -> Vec<(&str, Source)> {
+    let spec = &object["spec"];
+    let sites = items(&spec["clusters"]).chain([&spec["primary"], &spec["recovery"]]);
+    let sites = sites.filter(|site| site["kubeconfigSecretRef"].is_object());
+    let source = |site: &Value| Source::secret(namespace(object), &site["kubeconfigSecretRef"]);
+    sites
+        .map(|site| (text(&site["name"]), source(site)))
+        .collect()
+}
+
+/// That of a Testudo Cluster. `home` is the operator's namespace.
+pub fn of_testudo(cluster: &Value, home: &str) -> Source {
+    let spec = &cluster["spec"];
+    match text(&spec["kubeConfig"]).trim() {
+        _ if spec["kubeConfigSecretRef"].is_object() => {
+            Source::secret(home, &spec["kubeConfigSecretRef"])
+        }
+        "" => Source::Inline(kubeconfig(
+            &json!({ "server": spec["endpoint"] }),
+            &json!({ "token": spec["token"] }),
+        )),
+        encoded => Source::Inline(
+            BASE64_STANDARD
+                .decode(encoded.replace('\n', ""))
+                .unwrap_or_default(),
+        ),
+    }
+}
+
+/// That of a DRCluster, if the Deployment of Ramen's hub has the transport `direct`.
+pub fn of_ramen(cluster: &Value, operator: &Value) -> Option<Source> {
+    let mut variables = items(&operator["spec"]["template"]["spec"]["containers"][0]["env"]);
+    let is_direct = variables.any(|it| it["name"] == "RAMEN_TRANSPORT" && it["value"] == "direct");
+    is_direct.then(|| Source::secret(namespace(operator), &json!({ "name": name(cluster) })))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reference_cannot_lead_to_another_path() {
+        let path = |secret: &str| {
+            of_testudo(
+                &json!({"spec": {"kubeConfigSecretRef": {"name": secret}}}),
+                "home",
+            )
+            .path()
+        };
+        assert_eq!(
+            path("east").unwrap(),
+            "/api/v1/namespaces/home/secrets/east"
+        );
+        assert_eq!(path("../../kube-system/secrets/x"), None);
+    }
+}

@@ -1,0 +1,246 @@
+//! `kubectl dr install`: installs or upgrades the embedded charts as Helm releases. Everything is read and checked on all
+//! clusters before the first write.
+
+mod history;
+mod objects;
+mod ramen;
+mod release;
+mod schema;
+mod values;
+mod zone;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use farshore_chart::Chart;
+use serde_json::json;
+
+use self::release::{Change, Options, Target};
+use self::zone::Zone;
+use crate::cluster::{Access, name};
+use crate::exit::Exit;
+use crate::install::component::{Component, RAMEN_SITE};
+use crate::install::site::{self, Site, SiteFlag};
+use crate::{check, output, time};
+
+/// Install or upgrade engines, recovery plans and the console, as Helm releases
+#[derive(clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Args {
+    /// What to install
+    #[arg(required = true, value_enum, value_name = "COMPONENT")]
+    components: Vec<Component>,
+    /// Registry that holds the images; an upgrade keeps the earlier one
+    #[arg(long, value_name = "HOST/PATH")]
+    registry: Option<String>,
+    /// A workload cluster, with an administrator's context [default: NAME]; give it twice, the primary first
+    #[arg(long, value_name = "NAME[=CONTEXT]", value_parser = site::parse)]
+    site: Vec<SiteFlag>,
+    /// Site Recovery: create this zone from the two sites, with their credentials
+    #[arg(long, value_name = "NAME", value_parser = name, requires = "site")]
+    zone: Option<String>,
+    /// Set a Helm value, in every chart that has it or in one component's; can be repeated
+    #[arg(long, value_name = "[COMPONENT:]KEY=VALUE")]
+    set: Vec<String>,
+    /// File of Helm values; can be repeated
+    #[arg(short = 'f', long, value_name = "[COMPONENT:]FILE")]
+    values: Vec<String>,
+    /// Discard the values of the installed releases, instead of keeping them
+    #[arg(long)]
+    reset_values: bool,
+    /// Namespace of the releases [default: where each is installed, or its usual one]
+    #[arg(short, long, value_parser = name)]
+    namespace: Option<String>,
+    /// Show each object that would be created, updated or deleted
+    #[arg(long)]
+    dry_run: bool,
+    /// Install although `check --pre` fails
+    #[arg(long)]
+    skip_checks: bool,
+    /// Do not wait for the operators to become ready
+    #[arg(long, conflicts_with = "zone")]
+    no_wait: bool,
+    /// How long to wait for each release, and for the zone
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = time::duration)]
+    timeout: Duration,
+}
+
+const EXAMPLES: &str = "Examples:
+  kubectl dr install site-recovery --registry registry.example/dr --zone metro --site east --site west
+  kubectl dr install testudo plans console --registry registry.example/dr --set console:ingress.host=dr.example
+  kubectl dr install ramen --registry registry.example/dr --site east --site west -f ramen.yaml
+  kubectl dr install site-recovery --dry-run";
+
+/// Runs the command against the hub that `access` names.
+pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
+    args.validate()?;
+    let hub = site::hub(access).await?;
+    let installed = Box::pin(args.install(&hub, access)).await;
+    // Errors of a site already name that site.
+    installed.map_err(|error| hub.cluster.failed(error))
+}
+
+impl Args {
+    fn has(&self, component: Component) -> bool {
+        self.components.contains(&component)
+    }
+
+    fn validate(&self) -> anyhow::Result<()> {
+        let (has_sites, has_zone) = (!self.site.is_empty(), self.zone.is_some());
+        let why = if has_zone && !self.has(Component::SiteRecovery) {
+            "--zone is only for site-recovery"
+        } else if has_zone && self.site.len() != 2 {
+            "a zone has two sites. Give --site twice, the primary first"
+        } else if has_sites && !has_zone && self.has(Component::SiteRecovery) {
+            "with --site, site-recovery needs the name of the sites' zone. Add --zone NAME"
+        } else if has_sites && !has_zone && !self.has(Component::Ramen) {
+            "only site-recovery and ramen install anything on a site. Omit --site"
+        } else {
+            return Ok(());
+        };
+        Err(Exit::Usage.because(why))
+    }
+
+    /// The hub's charts, and then Ramen's on each site.
+    fn targets<'a>(&self, hub: &'a Site, sites: &'a [Site]) -> anyhow::Result<Vec<Target<'a>>> {
+        let chosen = BTreeSet::from_iter(self.components.iter().copied());
+        let on_hub = chosen.into_iter().map(|it| (hub, it, it.package()));
+        let sites = sites.iter().filter(|_| self.has(Component::Ramen));
+        let all = on_hub.chain(sites.map(|site| (site, Component::Ramen, RAMEN_SITE)));
+        all.map(|(site, component, package)| {
+            let chart = Chart::embedded(package.chart)?;
+            Ok(Target {
+                site,
+                component,
+                package,
+                chart,
+            })
+        })
+        .collect()
+    }
+
+    async fn install(&self, hub: &Site, access: &Access) -> anyhow::Result<()> {
+        let settings = values::read(&self.values, self.registry.as_deref(), &self.set)?;
+        let sites = site::connect(&self.site, access).await?;
+        let targets = self.targets(hub, &sites)?;
+        // One file of values serves both of Ramen's charts, also when only the hub's is installed.
+        let of_sites = Chart::embedded(RAMEN_SITE.chart)?.values;
+        let of_sites = self
+            .has(Component::Ramen)
+            .then_some((Component::Ramen, &of_sites));
+        let charts = targets.iter().map(|it| (it.component, &it.chart.values));
+        values::require_known(&settings, &Vec::from_iter(charts.chain(of_sites)))?;
+
+        let options = Options {
+            settings: &settings,
+            namespace: self.namespace.as_deref(),
+            reset_values: self.reset_values,
+        };
+        if !self.skip_checks {
+            check::before_install(hub, &sites, &self.components).await?;
+        }
+        let mut changes = Vec::<Change>::new();
+        for target in &targets {
+            let implied = match target.package.chart == RAMEN_SITE.chart
+                && changes.iter().any(ramen::is_direct)
+            {
+                true => json!({ "directAccess": true }),
+                false => json!({}),
+            };
+            let change = Change::plan(target, &options, &implied).await;
+            changes.push(change.map_err(|error| target.site.cluster.failed(error))?);
+        }
+        let zone = match &self.zone {
+            Some(name) => Some(Zone::plan(name, hub, &sites).await?),
+            None => None,
+        };
+        match self.dry_run {
+            true => output::print(&preview(&changes, zone.as_ref())),
+            false => self.apply(&changes, zone.as_ref(), hub).await,
+        }
+    }
+
+    async fn apply(
+        &self,
+        changes: &[Change<'_>],
+        zone: Option<&Zone<'_>>,
+        hub: &Site,
+    ) -> anyhow::Result<()> {
+        if let Some(zone) = zone {
+            zone.grant().await?;
+        }
+        let direct = changes.iter().find(|change| ramen::is_direct(change));
+        for change in changes {
+            let applied = change.apply(self.timeout).await;
+            applied.map_err(|error| change.target.site.cluster.failed(error))?;
+            output::print(&change.outcome())?;
+            if let Some(hub) = direct.filter(|_| change.target.package.chart == RAMEN_SITE.chart) {
+                ramen::store_credential(hub, change).await?;
+            }
+        }
+        for change in changes.iter().filter(|_| !self.no_wait) {
+            change.await_ready(self.timeout).await?;
+        }
+        if let Some(zone) = zone {
+            zone.create().await?;
+            output::print(&zone.outcome())?;
+            zone.await_ready(self.timeout).await?;
+        }
+        for step in changes.iter().filter_map(|change| self.next_step(change)) {
+            output::note(step);
+        }
+        let state = if self.no_wait {
+            "The operators are starting"
+        } else {
+            "Ready"
+        };
+        output::note(&format!(
+            "{state}. Run: {}",
+            hub.place.command("check --wait")
+        ));
+        Ok(())
+    }
+
+    /// What the user still has to do after a first installation.
+    fn next_step(&self, change: &Change<'_>) -> Option<&'static str> {
+        let target = change.target;
+        if !change.is_new() || target.package.chart == RAMEN_SITE.chart {
+            return None;
+        }
+        Some(match target.component {
+            Component::SiteRecovery if self.zone.is_some() => return None,
+            Component::SiteRecovery => {
+                "Site Recovery has no zone yet. To create one, repeat this command with --zone NAME --site PRIMARY --site STANDBY"
+            }
+            Component::Testudo => {
+                "Next, register Testudo's clusters and bucket: docs/install/testudo.md, from step 3"
+            }
+            Component::Ramen if self.site.is_empty() => {
+                "Ramen also runs on the sites. Repeat this command with --site for each"
+            }
+            Component::Ramen => {
+                "Next, create the Secrets of Ramen's stores and label the storage classes: docs/install/ramen.md"
+            }
+            Component::Plans => {
+                "Next, give the plans access to the sites: docs/install/plans.md, from step 2"
+            }
+            Component::Console => {
+                "Next, set up the console's login and its users: docs/install/console.md"
+            }
+        })
+    }
+}
+
+fn preview(changes: &[Change<'_>], zone: Option<&Zone<'_>>) -> String {
+    let mut lines = Vec::new();
+    for change in changes {
+        lines.push(format!("{} (dry run)", change.outcome()));
+        lines.extend(change.details().iter().map(|line| format!("  {line}")));
+    }
+    if let Some(zone) = zone {
+        lines.push(format!("{} (dry run)", zone.outcome()));
+        lines.push("  apply the zone's ServiceAccount and permissions on both sites".into());
+        lines.push("  store a token of each site on the hub, unless it has one".into());
+    }
+    lines.join("\n")
+}

@@ -1,0 +1,290 @@
+//! `kubectl dr install` and `check` in a lab without operators. The real Helm judges the releases.
+
+use farshore_needs::needs;
+use serde_json::Value;
+
+use crate::reader::Reader;
+use crate::terminal::{Terminal, says};
+
+const REGISTRY: &str = "--registry registry.example/dr";
+const ZONE: &str = "--zone metro --site east --site west";
+
+/// The lab runs the console on this machine, so it gets a loopback port and the hub's address.
+const CONSOLE: &str = r#"
+hub() { kubectl config view --raw --flatten --minify -o jsonpath="{.clusters[0].cluster.$1}"; }
+{ printf 'hub:\n  server: %s\n  authority: |\n' "$(hub server)"; hub certificate-authority-data | base64 -d | sed 's/^/    /'; } > console.yaml
+kubectl dr install console --registry registry.example/dr -f console:console.yaml --set env.CONSOLE_ADDRESS=127.0.0.1:0
+"#;
+
+/// The version of every object of the hub that an installation writes, but for the statuses of Deployments.
+fn versions(terminal: &Terminal) -> String {
+    terminal.does(
+        "kubectl get secrets,serviceaccounts,clusterroles,clusterrolebindings,crds -A -o jsonpath='{..resourceVersion}'
+        kubectl get deployments -A -o jsonpath='{..generation}'",
+    )
+}
+
+/// `cluster check` of each check with this result.
+fn with_result(report: &str, result: &str) -> Vec<String> {
+    let report: Value = serde_json::from_str(report).unwrap();
+    let checks = report["checks"].as_array().unwrap().iter();
+    let found = checks.filter(|it| it["result"] == result);
+    found
+        .inspect(|it| assert_eq!(it["fix"].is_string(), result != "Passed", "{it}"))
+        .map(|it| format!("{} {}", it["cluster"], it["check"]).replace('"', ""))
+        .collect()
+}
+
+#[needs(kubectl, helm)]
+#[test]
+fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds_what_breaks() {
+    let terminal = Terminal::open_with(&["--all", "--bare"]);
+    let mut page = Reader::of(&terminal, &["docs/install/quick-install.md"]);
+    says(
+        &terminal.exits(1, "kubectl dr check"),
+        &["no engine is installed", "check --pre"],
+    );
+    page.follow(
+        "check --pre",
+        &[
+            "kubevirt.io/v1 is served",
+            "Not checked:",
+            "zone metro of east and west created",
+        ],
+    );
+    page.follow("2-vms.yaml", &[]);
+    page.follow(
+        "dr protect",
+        &[
+            "Protected",
+            "with a round trip of about",
+            "registry.example/dr/drbd-node-agent:",
+            "reaches the webhook in dr-metro",
+            "works, and expires in 36",
+        ],
+    );
+    page.follow(
+        "install ramen",
+        &["release ramen-system/ramen on cluster west installed"],
+    );
+    page.follow(
+        "helm list",
+        &[
+            "  update Deployment farshore-system/plan-operator",
+            "testudo on the hub upgraded",
+            "deployed",
+        ],
+    );
+    terminal.does(CONSOLE);
+    terminal.does(
+        r#"for site in east west; do
+          printf 'apiVersion: ramendr.openshift.io/v1alpha1\nkind: DRCluster\nmetadata: {name: %s}\nspec: {s3ProfileName: NoS3}\n' $site | kubectl apply -f -
+        done
+        kubectl apply -f .farshore/testudo.yaml
+        kubectl dr check --wait"#,
+    );
+    let passed = with_result(&page.follow("-o json", &[]), "Passed");
+    for (check, times) in [
+        ("hub workload", 6),
+        ("hub webhook", 2),
+        ("hub cluster", 4),
+        ("hub store", 1),
+        ("west workload", 3),
+        ("west credential", 3),
+    ] {
+        assert_eq!(
+            passed.iter().filter(|it| *it == check).count(),
+            times,
+            "{check}: {passed:?}"
+        );
+    }
+    page.finish();
+
+    let before = versions(&terminal);
+    let again = terminal.does(&format!(
+        "kubectl dr install site-recovery testudo ramen plans console {ZONE}"
+    ));
+    assert_eq!(again.matches(" unchanged").count(), 8, "{again}");
+    assert_eq!(versions(&terminal), before);
+    for (namespace, release) in [
+        ("site-recovery-system", "site-recovery"),
+        ("site-recovery-system", "console"),
+        ("disaster-system", "testudo"),
+        ("farshore-system", "plans"),
+        ("ramen-system", "ramen"),
+    ] {
+        let compared = format!(
+            "helm -n {namespace} get manifest {release} | kubectl diff --server-side --field-manager helm -f -"
+        );
+        assert_eq!(terminal.does(&compared), "");
+    }
+
+    let check = |code, flags: &str| {
+        terminal.exits(
+            code,
+            &format!("kubectl dr check {flags} -o json 2>/dev/null"),
+        )
+    };
+    terminal.does(
+        "kubectl -n farshore-system scale deployment plan-operator --replicas=0
+        kubectl -n farshore-system wait --for=delete pod --all --timeout=120s",
+    );
+    assert_eq!(
+        with_result(&check(1, "plans"), "Failed"),
+        ["hub workload", "hub webhook"]
+    );
+    assert_eq!(
+        with_result(&check(5, "plans --wait --timeout 1s"), "Failed").len(),
+        2
+    );
+    says(
+        &terminal.does("kubectl dr install plans"),
+        &["repaired", "revision 2"],
+    );
+    check(0, "plans --wait");
+
+    terminal.fault("west down");
+    assert!(with_result(&check(3, "site-recovery"), "Unknown").contains(&"west credential".into()));
+    assert_eq!(
+        with_result(&check(3, "--pre --site east --site west"), "Failed"),
+        ["west connection"]
+    );
+    says(
+        &terminal.exits(3, &format!("kubectl dr install site-recovery {ZONE}")),
+        &["nothing was changed"],
+    );
+    assert!(terminal.close());
+}
+
+#[needs(kubectl, helm)]
+#[test]
+fn helm_and_install_take_turns_on_a_release_and_wrong_input_changes_nothing() {
+    let terminal = Terminal::open_with(&["--testudo", "--bare"]);
+    terminal.does(
+        "kubectl create clusterrole site-recovery-viewer --verb=get --resource=pods
+        kubectl create serviceaccount nobody
+        kubectl config set-credentials nobody --token=$(kubectl create token nobody)
+        kubectl config set-context nobody --cluster=hub --user=nobody",
+    );
+    let before = versions(&terminal);
+    for (code, flags, words) in [
+        (2, "testudo".into(), "Add --registry"),
+        (
+            2,
+            format!("testudo {REGISTRY} --set replicas=many"),
+            "the value replicas must",
+        ),
+        (
+            2,
+            format!("testudo {REGISTRY} --set replica=2"),
+            "has the value replica",
+        ),
+        (
+            2,
+            format!("testudo {REGISTRY} -f missing.yaml"),
+            "missing.yaml",
+        ),
+        (
+            2,
+            format!("site-recovery {REGISTRY} --zone metro --site east"),
+            "two sites",
+        ),
+        (
+            2,
+            format!("ramen {REGISTRY} --site north"),
+            "--site north=CONTEXT",
+        ),
+        (
+            4,
+            format!("site-recovery {REGISTRY} {ZONE}"),
+            "Install KubeVirt",
+        ),
+        (
+            4,
+            format!("ramen {REGISTRY} --site east --site west=east"),
+            "cluster west is cluster east",
+        ),
+        (
+            4,
+            format!("testudo {REGISTRY} --context nobody"),
+            "you may not create namespaces",
+        ),
+        (
+            4,
+            format!("testudo site-recovery {REGISTRY}"),
+            "ClusterRole site-recovery-viewer exists",
+        ),
+        (
+            4,
+            format!("plans {REGISTRY} --set monitoring.enabled=true"),
+            "does not serve the kind",
+        ),
+        (
+            0,
+            format!("testudo {REGISTRY} --dry-run"),
+            "  create CustomResourceDefinition clusters.testudo",
+        ),
+    ] {
+        says(
+            &terminal.exits(code, &format!("kubectl dr install {flags}")),
+            &[words],
+        );
+    }
+    assert_eq!(versions(&terminal), before);
+
+    // As Helm 3 writes. Helm 4 applies on the server's side unless it is told otherwise.
+    let client_side =
+        "$(helm install --help | grep -q -- --server-side && echo --server-side=false)";
+    let (helm, chart) = ("helm -n ops", "charts/testudo-operator");
+    terminal.does(&format!(
+        "{helm} install mine {chart} --create-namespace {client_side} --set image.registry=old.example --set nodeSelector.gone=soon"
+    ));
+    let deployment = |field: &str| {
+        terminal.does(&format!(
+            "kubectl -n ops get deployment testudo-operator -o jsonpath='{{{field}}}'"
+        ))
+    };
+    let policies = || terminal.does("kubectl get validatingadmissionpolicies -o name");
+    assert!(policies().contains("testudo"));
+    terminal.exits(4, "kubectl dr install testudo -n elsewhere");
+    says(
+        &terminal.does("echo 'admissionPolicies: false' > values.yaml; kubectl dr install testudo -f values.yaml --set nodeSelector=null"),
+        &["release ops/mine on the hub upgraded", "revision 2"],
+    );
+    assert!(!policies().contains("testudo"));
+    assert_eq!(deployment("..nodeSelector"), "");
+    assert!(deployment("..image").starts_with("old.example/"));
+    says(
+        &terminal.does(&format!("{helm} history mine")),
+        &["superseded", "deployed"],
+    );
+
+    terminal.does(&format!(
+        "{helm} upgrade mine {chart} --reset-then-reuse-values --set replicas=2 --wait"
+    ));
+    assert_eq!(
+        (deployment(".spec.replicas"), policies().contains("testudo")),
+        ("2".into(), false)
+    );
+    terminal.does(&format!("{helm} rollback mine 2 --wait"));
+    assert_eq!(deployment(".spec.replicas"), "1");
+    says(
+        &terminal.does(&format!(
+            "kubectl dr install testudo --reset-values {REGISTRY}"
+        )),
+        &["revision 5"],
+    );
+    assert!(policies().contains("testudo"));
+    terminal.does(&format!("{helm} uninstall mine --wait"));
+    let left = terminal
+        .does("kubectl get deployments,clusterroles,validatingadmissionpolicies -A -o name");
+    assert!(!left.contains("testudo"), "{left}");
+
+    let stuck =
+        format!("kubectl dr install testudo {REGISTRY} --set nodeSelector.no=where --timeout 2s");
+    says(
+        &terminal.exits(5, &stuck),
+        &["Unschedulable", "describe pods"],
+    );
+    assert!(terminal.close());
+}
