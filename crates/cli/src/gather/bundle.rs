@@ -13,6 +13,9 @@ use super::redact;
 /// Bytes at the end of a log that are worth as much as any other file.
 const LOG_END: usize = 16 << 10;
 
+/// A shorter credential is not looked for by its value: it may well be a word, or a name.
+const SHORTEST_HIDDEN: usize = 10;
+
 /// The sections of the summary, in the order in which they are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
@@ -21,6 +24,8 @@ pub enum Topic {
     Cause,
     Unfinished,
     Unprotected,
+    Applications,
+    Settings,
     Process,
     Failed,
     Gap,
@@ -34,6 +39,8 @@ impl Topic {
             Self::Cause => "Likely causes",
             Self::Unfinished => "Unfinished failovers",
             Self::Unprotected => "VMs that are not fully protected",
+            Self::Applications => "Applications and plans that are not fully protected",
+            Self::Settings => "Clusters, stores and policies that are not ready",
             Self::Process => "Nodes and processes",
             Self::Failed => "Failed or blocked failovers and tests",
             Self::Gap => "Missing from this bundle (errors.txt has the full list)",
@@ -53,6 +60,8 @@ struct Content {
     files: BTreeMap<String, String>,
     bytes: usize,
     journal: String,
+    /// Credentials whose values are known.
+    hidden: BTreeSet<String>,
     findings: BTreeMap<Topic, BTreeSet<String>>,
 }
 
@@ -103,6 +112,14 @@ impl Bundle {
         }
     }
 
+    /// Has a credential masked in every file, also in those that were added before. An error message may quote one.
+    pub(super) fn hide(&self, credential: &str) {
+        let credential = credential.trim();
+        if credential.len() >= SHORTEST_HIDDEN {
+            self.content.borrow_mut().hidden.insert(credential.into());
+        }
+    }
+
     /// Notes something for the summary.
     pub(super) fn found(&self, topic: Topic, what: &str) {
         let findings = &mut self.content.borrow_mut().findings;
@@ -145,6 +162,21 @@ impl Bundle {
         content
             .files
             .extend(own.map(|(path, text)| (path.into(), text)));
+        // In reverse, a credential comes before one that it begins with. The summary has them as Markdown.
+        let forms = content
+            .hidden
+            .iter()
+            .rev()
+            .flat_map(|it| [it.clone(), text::markdown(it)]);
+        for form in forms {
+            for text in content
+                .files
+                .values_mut()
+                .filter(|text| text.contains(&form))
+            {
+                *text = text.replace(&form, redact::MASK);
+            }
+        }
     }
 }
 
@@ -205,6 +237,22 @@ mod tests {
         assert!(!files.contains_key("events.yaml"));
         assert!(files["errors.txt"].contains("a.log: older lines were cut"));
         assert!(files["errors.txt"].contains("events.yaml: left out"));
+    }
+
+    #[test]
+    fn a_known_credential_is_masked_wherever_it_is_quoted() {
+        let bundle = Bundle::new(100_000, Clock::system());
+        bundle.text("a.log", "key hunter_22*long is unknown to shop");
+        bundle.gap("hunter_22*long");
+        bundle.hide("hunter_22*long\n");
+        bundle.hide("shop");
+        bundle.close(bundle.now(), &text::markdown("hunter_22*long"));
+        let files = bundle.into_files();
+        assert!(
+            files.values().all(|text| !text.contains("hunter")),
+            "{files:?}"
+        );
+        assert_eq!(files["a.log"], "key *** is unknown to shop");
     }
 
     #[test]

@@ -16,10 +16,11 @@ use flate2::write::GzEncoder;
 use jiff::Timestamp;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{Options, collect};
+use super::{Options, collect_with};
 use crate::cluster::Access;
 use crate::command_line::{finish, parse};
 use crate::exit::Exit;
+use crate::install::site::{self, SiteFlag};
 use crate::output;
 use crate::time::duration;
 
@@ -27,18 +28,31 @@ use crate::time::duration;
 #[derive(Parser)]
 #[command(name = "gather", version, after_help = EXAMPLES)]
 struct Cli {
+    #[command(flatten)]
+    args: Args,
+    #[command(flatten)]
+    hub: Access,
+}
+
+/// Collect a support bundle from the hub and its workload clusters. It only reads, and masks credentials
+#[derive(clap::Args)]
+#[command(after_help = EXAMPLES.replace("  gather", "  kubectl dr gather"))]
+pub struct Args {
     /// Folder for the bundle [default: must-gather-<time>]
     #[arg(long, env = "GATHER_DEST_DIR", value_name = "DIR")]
     dest_dir: Option<PathBuf>,
     /// Also pack the bundle into this .tar.gz
     #[arg(long, value_name = "FILE")]
     archive: Option<PathBuf>,
-    /// Collect only this zone; can be repeated [default: all]
+    /// Collect only this zone; can be repeated [default: all zones and engines]
     #[arg(long, value_name = "NAME")]
     zone: Vec<String>,
     /// Read a workload cluster with a context of your kubeconfig instead of the zone's credential; can be repeated
     #[arg(long, value_name = "ZONE/CLUSTER=CONTEXT", value_parser = own_context)]
     cluster: Vec<((String, String), String)>,
+    /// Read a site of any engine with a context of your kubeconfig [default: NAME]; can be repeated
+    #[arg(long, value_name = "NAME[=CONTEXT]", value_parser = site::parse)]
+    site: Vec<SiteFlag>,
     /// Keep only log lines newer than this, such as 30m or 2d
     #[arg(long, env = "MUST_GATHER_SINCE", value_name = "DURATION", value_parser = duration)]
     since: Option<Duration>,
@@ -56,13 +70,12 @@ struct Cli {
     /// Size limit of the collected files in MiB, before compression
     #[arg(long, default_value_t = 256, value_name = "MIB", value_parser = clap::value_parser!(u16).range(1..))]
     max_size: u16,
-    #[command(flatten)]
-    hub: Access,
 }
 
 const EXAMPLES: &str = "Examples:
   gather --archive bundle.tar.gz
   gather --zone metro --since 2h
+  gather --site east --site west
   gather --cluster metro/west=west";
 
 fn own_context(text: &str) -> Result<((String, String), String), &'static str> {
@@ -76,16 +89,22 @@ fn own_context(text: &str) -> Result<((String, String), String), &'static str> {
 
 /// Runs `gather` with the arguments of this process.
 pub async fn main() -> ExitCode {
-    finish(run(parse(Cli::command())).await)
+    let cli: Cli = parse(Cli::command());
+    finish(run(cli.args, &cli.hub).await)
 }
 
-async fn run(cli: Cli) -> anyhow::Result<()> {
+/// Runs the command against the hub that `access` names.
+pub async fn run(cli: Args, access: &Access) -> anyhow::Result<()> {
     let clock = Clock::system();
     let now = clock.now();
-    let hub = cli.hub.connect("the hub").await?;
+    let hub = access.connect("the hub").await?;
+    let own = site::connect(&cli.site, access).await?.into_iter();
+    let own = own
+        .map(|site| (site.place.name, site.cluster.client))
+        .collect();
     let mut clients = BTreeMap::new();
     for (place, context) in cli.cluster {
-        let mut access = cli.hub.clone();
+        let mut access = access.clone();
         access.context = Some(context);
         let cluster = access.connect(&format!("cluster {}", place.1)).await?;
         clients.insert(place, cluster.client);
@@ -108,7 +127,14 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
         "Reading the hub ({}) and its workload clusters. Press Ctrl-C to stop and keep what was read.",
         hub.server()
     ));
-    let gathered = collect(hub.client.clone(), Connector::network(), clock, &options).await;
+    let gathered = collect_with(
+        hub.client.clone(),
+        own,
+        Connector::network(),
+        clock,
+        &options,
+    )
+    .await;
     let files = gathered.bundle.into_files();
     write(&folder, &files).with_context(|| unwritable(&folder, "--dest-dir"))?;
     let size = bytes(files.values().map(|text| text.len() as i64).sum());

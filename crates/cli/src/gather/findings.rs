@@ -7,6 +7,8 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::bundle::{Bundle, Topic};
+use crate::install::health::{self, Health};
+use crate::install::rollout;
 
 /// Notes what is wrong with an object, or with the items of a list, that is kept under this path.
 pub fn examine(bundle: &Bundle, path: &str, object: &Value) {
@@ -27,11 +29,7 @@ pub fn examine(bundle: &Bundle, path: &str, object: &Value) {
 
 fn trouble(object: &Value, now: Timestamp) -> Option<(Topic, String)> {
     let status = &object["status"];
-    let condition = |kind: &str| {
-        items(&status["conditions"])
-            .find(|c| c["type"] == kind)
-            .unwrap_or(&Value::Null)
-    };
+    let condition = |kind: &str| rollout::condition(object, kind);
     let holds = |kind: &str| condition(kind)["status"] == "True";
     let told = |kind: &str| match condition(kind)["lastTransitionTime"].as_str() {
         Some(since) => format!("since {since}: {}", text(&condition(kind)["message"])),
@@ -115,7 +113,41 @@ fn trouble(object: &Value, now: Timestamp) -> Option<(Topic, String)> {
         ("Deployment", _) if status["availableReplicas"].as_u64().unwrap_or(0) == 0 => {
             (Topic::Process, "has no available pod".into())
         }
-        _ => return None,
+        ("DisasterInstance", _) if !holds("Protected") => {
+            let state = status["fsmState"].as_str().unwrap_or(state);
+            (Topic::Applications, format!("is {state}: {message}"))
+        }
+        (kind @ ("DisasterInstance" | "DRPlacementControl" | "RecoveryPlan"), _) => {
+            let wanted: &[&str] = match kind {
+                "DisasterInstance" => &["Recoverable"],
+                "DRPlacementControl" => &["Available", "Protected", "PeerReady"],
+                _ => &["Ready", "Copied"],
+            };
+            let unmet = wanted.iter().find(|kind| !holds(kind))?;
+            (
+                Topic::Applications,
+                format!("is not {unmet} {}", told(unmet)),
+            )
+        }
+        ("DisasterOperation" | "DisasterDrill" | "RecoveryRun", "Failed") => (
+            Topic::Failed,
+            format!("is {state} (created {made}): {message}"),
+        ),
+        ("DisasterOperation" | "RecoveryRun", "Completed" | "Aborted") => return None,
+        ("DisasterOperation" | "RecoveryRun", _) => (
+            Topic::Unfinished,
+            format!("is {state} (created {made}): {message}"),
+        ),
+        ("BackupStorageLocation", "Unavailable") => {
+            (Topic::Settings, format!("is {state}: {message}"))
+        }
+        // Its causes have a section of their own.
+        ("ProtectionZone", _) => return None,
+        (kind, _) => match health::of(kind, object)? {
+            Health::Ready => return None,
+            Health::Pending => (Topic::Settings, "is pending".into()),
+            Health::NotReady(why) => (Topic::Settings, format!("is not ready: {why}")),
+        },
     })
 }
 
@@ -158,5 +190,39 @@ mod tests {
         );
         assert_eq!(failover("Failed", 11).unwrap().0, Topic::Failed);
         assert_eq!(failover("Completed", 11), None);
+    }
+
+    #[test]
+    fn the_other_engines_objects_are_reported_unless_they_are_well() {
+        let now = "2026-01-01T12:00:00Z".parse().unwrap();
+        let of = |kind: &str, status: Value| {
+            Some(trouble(&json!({"kind": kind, "status": status}), now)?.0)
+        };
+        let all = |kinds: &[&str]| json!({"conditions": Value::from_iter(kinds.iter().map(|it| json!({"type": it, "status": "True"})))});
+        assert_eq!(
+            of("DisasterInstance", all(&["Protected", "Recoverable"])),
+            None
+        );
+        assert_eq!(
+            of("DisasterInstance", all(&["Protected"])),
+            Some(Topic::Applications)
+        );
+        assert_eq!(
+            of("DRPlacementControl", all(&["Available"])),
+            Some(Topic::Applications)
+        );
+        assert_eq!(of("DRCluster", all(&["Validated"])), None);
+        assert_eq!(
+            of("StorageRepository", json!({"status": "Unavailable"})),
+            Some(Topic::Settings)
+        );
+        assert_eq!(
+            of("RecoveryRun", json!({"phase": "Paused"})),
+            Some(Topic::Unfinished)
+        );
+        assert_eq!(
+            of("DisasterOperation", json!({"state": "Failed"})),
+            Some(Topic::Failed)
+        );
     }
 }

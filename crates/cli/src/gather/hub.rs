@@ -1,4 +1,4 @@
-//! What is collected of the hub.
+//! What is collected of Site Recovery on the hub.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,11 +10,11 @@ use farshore_common::object::{items, name, namespace, text};
 use farshore_runtime::Connector;
 use farshore_site_recovery_core::explain::ZoneObjects;
 use kube::Client;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::bundle::Topic;
-use super::logs;
 use super::reader::{APPS, CORE, OURS, Reader, WEBHOOKS, why};
+use super::{logs, secrets};
 use crate::exit::Exit;
 use crate::rest::all_typed;
 use crate::zone_state::secret_value;
@@ -29,8 +29,6 @@ const KINDS: [&str; 8] = [
     "replicationgroupstatuses",
     "rpoevents",
 ];
-const WITHOUT_HUB: &str =
-    "To read a workload cluster without the hub, add --cluster ZONE/CLUSTER=CONTEXT";
 
 /// What the hub knows of a zone.
 #[derive(Default)]
@@ -43,15 +41,14 @@ pub struct Zone {
     pub objects: Option<ZoneObjects>,
 }
 
-/// Collects the hub. Returns its zones by name, and why they are not known if they are not.
+/// Returns the hub's zones by name, and why they are not known if they are not. A hub with another engine may have Site
+/// Recovery's kinds only because it is also a site.
 pub async fn collect(
     hub: &Reader<'_>,
     connector: &Connector,
+    has_other_engine: bool,
 ) -> (BTreeMap<String, Zone>, Option<anyhow::Error>) {
     let mut zones = BTreeMap::new();
-    if let Err(error) = hub.version(WITHOUT_HUB).await {
-        return (zones, Some(error));
-    }
     let listed = list_zones(hub).await.inspect_err(|error| {
         let what = format!(
             "{}: cannot list the zones: {}. If you have permissions in one zone only, add --zone NAME",
@@ -71,8 +68,10 @@ pub async fn collect(
     hub.copy_list(&format!("{CORE}/nodes"), "nodes.yaml").await;
     // Logs come last: a node that does not answer takes its time.
     let controller = components::PROTECTIONZONE_CONTROLLER;
-    let deployments = process(hub, "", controller, controller).await;
-    if deployments.is_empty() && listed.as_ref().is_ok_and(Vec::is_empty) {
+    let has_no_zone = listed.as_ref().is_ok_and(Vec::is_empty);
+    let is_expected = !(has_no_zone && has_other_engine);
+    let deployments = process(hub, "", controller, controller, is_expected).await;
+    if deployments.is_empty() && has_no_zone && is_expected {
         let what = "this cluster has no zone and no zone controller. If it is not the hub, select the hub with --context";
         hub.bundle
             .found(Topic::Unread, &format!("{}: {what}", hub.folder));
@@ -83,7 +82,14 @@ pub async fn collect(
     }
     for home in listed.iter().flatten().map(namespace) {
         let (scope, folder) = (format!("/namespaces/{home}"), format!("zones/{home}"));
-        process(hub, &scope, components::MANAGER_CONTROL_PLANE, &folder).await;
+        process(
+            hub,
+            &scope,
+            components::MANAGER_CONTROL_PLANE,
+            &folder,
+            true,
+        )
+        .await;
     }
     (zones, listed.err())
 }
@@ -107,7 +113,13 @@ async fn list_zones(hub: &Reader<'_>) -> anyhow::Result<Vec<Value>> {
 }
 
 /// Collects the pods of a component with their logs. Returns its Deployments.
-async fn process(hub: &Reader<'_>, scope: &str, component: &str, folder: &str) -> Vec<Value> {
+async fn process(
+    hub: &Reader<'_>,
+    scope: &str,
+    component: &str,
+    folder: &str,
+    is_expected: bool,
+) -> Vec<Value> {
     let url = |api: &str, plural: &str| {
         format!(
             "{api}{scope}/{plural}?labelSelector={}%3D{component}",
@@ -120,7 +132,7 @@ async fn process(hub: &Reader<'_>, scope: &str, component: &str, folder: &str) -
             &format!("{folder}/deployments.yaml"),
         )
         .await;
-    if deployments.as_ref().is_some_and(Vec::is_empty) {
+    if is_expected && deployments.as_ref().is_some_and(Vec::is_empty) {
         hub.bundle.found(
             Topic::Process,
             &format!("{}/{folder}: Deployment {component} is missing", hub.folder),
@@ -182,12 +194,7 @@ async fn zone(hub: &Reader<'_>, object: &Value, connector: &Connector) -> Zone {
         &file("webhooks.yaml"),
     )
     .await;
-    if let Some(secrets) = hub.list(&url(CORE, "secrets")).await {
-        hub.keep(
-            &file("secrets-metadata.yaml"),
-            secrets.iter().map(outline).collect(),
-        );
-    }
+    secrets::outline(hub, home, &file("secrets-metadata.yaml")).await;
     let named = read.values().flatten().flat_map(|o| {
         [
             text(&o["spec"]["vmNamespace"]),
@@ -225,19 +232,6 @@ async fn connect(
     let secret = hub.get(&format!("{secrets}/{name}")).await?;
     let kubeconfig =
         secret_value(&secret, key).with_context(|| format!("Secret {name} has no key {key}"))?;
+    secrets::hide_token(hub.bundle, &kubeconfig);
     Ok(connector.connect(&kubeconfig, "gather").await?)
-}
-
-/// The outline of a Secret. Annotations are left out: `kubectl apply` copies the values there.
-fn outline(secret: &Value) -> Value {
-    let data = secret["data"].as_object().into_iter().flatten();
-    let sizes = data
-        .map(|(key, _)| json!({"key": key, "bytes": secret_value(secret, key).map(|v| v.len())}));
-    json!({
-        "name": name(secret),
-        "type": secret["type"],
-        "creationTimestamp": secret["metadata"]["creationTimestamp"],
-        "resourceVersion": secret["metadata"]["resourceVersion"],
-        "keys": Value::from_iter(sizes),
-    })
 }

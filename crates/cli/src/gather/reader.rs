@@ -195,15 +195,31 @@ impl<'a> Reader<'a> {
 
     /// Reads a list into a folder, a file for each object; below its namespace, if the list is of all namespaces.
     pub async fn copy_each(&self, url: &str, folder: &str) -> Option<Vec<Value>> {
-        let all = self.list(url).await?;
-        for object in &all {
-            let file = match url.contains("/namespaces/") {
+        self.list(url)
+            .await
+            .inspect(|all| self.keep_each(url, folder, all))
+    }
+
+    /// As [`Self::copy_each`], for a kind that a cluster need not serve.
+    pub async fn copy_served(&self, url: &str, folder: &str) -> Vec<Value> {
+        let all = self.try_list(url).await.unwrap_or_else(|error| {
+            if !is_absent(&error) {
+                self.missed(url, &error);
+            }
+            Vec::new()
+        });
+        self.keep_each(url, folder, &all);
+        all
+    }
+
+    fn keep_each(&self, url: &str, folder: &str, all: &[Value]) {
+        for object in all {
+            let file = match url.contains("/namespaces/") || namespace(object).is_empty() {
                 true => format!("{folder}/{}.yaml", name(object)),
                 false => format!("{folder}/{}/{}.yaml", namespace(object), name(object)),
             };
             self.keep(&file, object.clone());
         }
-        Some(all)
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde_json::Value;
 
-const MASK: &str = "***";
+pub const MASK: &str = "***";
 
 /// Credentials that are known by their form. The first group is what stays of a match.
 static FORMS: LazyLock<[Regex; 9]> = LazyLock::new(|| {
@@ -44,8 +44,11 @@ pub fn object(value: &mut Value) {
                 .get("name")
                 .and_then(Value::as_str)
                 .is_none_or(|name| SETTINGS.contains(&name));
+            // A JSON patch, or a condition of one.
+            let is_patch = fields.contains_key("path");
             for (key, value) in fields {
                 if is_free_text(key)
+                    || key == "value" && is_patch
                     || value.is_string() && (is_credential(key) || key == "value" && !setting)
                 {
                     mask(value);
@@ -68,9 +71,12 @@ pub fn object(value: &mut Value) {
 }
 
 /// The variables whose values stay.
-const SETTINGS: [&str; 8] = [
+const SETTINGS: [&str; 11] = [
     "ANCHOR_IMAGE",
     "CLUSTER_NAME",
+    "IMAGE_REGISTRY",
+    "IMAGE_TAG",
+    "RAMEN_TRANSPORT",
     "STACK_VALUES",
     "MANAGER_USERS",
     "RUST_LOG",
@@ -91,10 +97,17 @@ fn is_free_text(key: &str) -> bool {
             | "command"
             | "args"
             | "extraHeaders"
+            // Testudo's modifiers, which may rewrite a Secret for the standby.
+            | "sourceValue"
+            | "targetValue"
+            | "mergePatches"
+            | "strategicPatches"
+            | farshore_api::ramen::hub_copy::COPY
     )
 }
 
-fn is_credential(key: &str) -> bool {
+/// Whether a field of this name holds a credential.
+pub fn is_credential(key: &str) -> bool {
     let key = key.to_ascii_lowercase().replace(['-', '_'], "");
     let ends = [
         "password",
@@ -104,6 +117,8 @@ fn is_credential(key: &str) -> bool {
         "accesskey",
         "secretkey",
         "apikey",
+        "accesskeyid",
+        "kubeconfig",
     ];
     ends.iter().any(|end| key.ends_with(end))
 }
@@ -156,10 +171,17 @@ mod tests {
             "command": ["login", "hunter22"],
             "taints": [{"key": "k", "value": "stays"}],
             "volumeAttributes": {"chap_password": "hunter22"},
+            "kubeConfig": "hunter22",
+            "kubeConfigSecretRef": {"name": "stays"},
+            "accessKey": "hunter22",
+            "patches": [{"path": "/stays", "value": {"pin": "hunter22"}}],
+            "pair": {"sourceValue": "hunter22", "targetValue": "hunter22"},
+            "mergePatches": [{"patchData": "pin: hunter22"}],
+            "ramendr.openshift.io/hub-copy": "hunter22",
         });
         let mut all = json!({"annotations": {"copy": format!("{spec}\n")}, "spec": spec});
         object(&mut all);
         assert!(!all.to_string().contains("hunter22"), "{all}");
-        assert_eq!(all.to_string().matches("stays").count(), 6, "{all}");
+        assert_eq!(all.to_string().matches("stays").count(), 10, "{all}");
     }
 }

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::bundle::{Bundle, Topic};
+use super::engines::Engines;
 use super::hub::Zone;
 
 /// Findings that are shown of one topic.
@@ -52,11 +53,19 @@ pub fn causes(bundle: &Bundle, name: &str, zone: &Zone) {
     }
 }
 
-pub fn render(bundle: &Bundle, zones: &BTreeMap<String, Zone>, begun: Timestamp) -> String {
-    let mut page = format!(
-        "# Site Recovery at {begun:.0}\n\nThis bundle covers {}.\n\n",
-        count(zones.len(), "zone")
-    );
+pub fn render(
+    bundle: &Bundle,
+    zones: &BTreeMap<String, Zone>,
+    engines: &Engines,
+    begun: Timestamp,
+) -> String {
+    let others = engines
+        .installed
+        .iter()
+        .map(|it| it.component.name().to_owned());
+    let of_zones = (!zones.is_empty() || !engines.any()).then(|| count(zones.len(), "zone"));
+    let covered = Vec::from_iter(of_zones.into_iter().chain(others)).join(", ");
+    let mut page = format!("# Farshore at {begun:.0}\n\nThis bundle covers {covered}.\n\n");
     for (name, zone) in zones {
         page += &format!(
             "- {name}: {}",
@@ -70,6 +79,17 @@ pub fn render(bundle: &Bundle, zones: &BTreeMap<String, Zone>, begun: Timestamp)
             );
         }
         page.push('\n');
+    }
+    for installed in engines.installed.iter().filter(|it| !it.objects.is_empty()) {
+        let kinds = installed
+            .objects
+            .iter()
+            .map(|(kind, all)| format!("{kind} ({})", all.len()));
+        page += &format!(
+            "- {}: {}\n",
+            installed.component.name(),
+            Vec::from_iter(kinds).join(", ")
+        );
     }
     let findings = bundle.findings();
     if findings.is_empty() {
@@ -101,7 +121,7 @@ mod tests {
         bundle.text("a.log", hostile);
         bundle.gap(hostile);
         bundle.journal(hostile);
-        let summary = render(&bundle, &BTreeMap::new(), bundle.now());
+        let summary = render(&bundle, &BTreeMap::new(), &Engines::default(), bundle.now());
         bundle.close(bundle.now(), &summary);
         let files = bundle.into_files();
         assert!(files.values().all(|text| !text.contains('\x1b')));

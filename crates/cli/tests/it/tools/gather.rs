@@ -5,7 +5,8 @@ use base64::engine::general_purpose::STANDARD;
 use farshore_needs::needs;
 use serde_json::Value;
 
-use crate::terminal::{Terminal, blocks, page};
+use crate::reader::Reader;
+use crate::terminal::{Terminal, blocks, page, says};
 
 /// A zone with two protected VMs, one of which has a password in its cloud-init. The zone's Secrets are applied, so
 /// that their annotations hold their values too.
@@ -171,5 +172,135 @@ fn a_bundle_holds_logs_and_drbd_state_and_no_secret_and_is_written_whatever_is_d
     terminal.fault("hub down");
     terminal.exits(3, without_hub);
     holds("sites/workload/metro/west/vms.yaml", "db01");
+    assert!(terminal.close());
+}
+
+/// Credentials in every place of Testudo's and the plans' objects that takes one. Each is applied, so that its annotation holds it too.
+const CANARIES: &str = r#"
+kubectl apply -f - <<END
+apiVersion: testudo.softcdata.com/v1
+kind: Cluster
+metadata: {name: by-token}
+spec: {endpoint: "$(kubectl config view --context west --minify -o jsonpath='{..server}')", token: hunter22-token}
+---
+apiVersion: testudo.softcdata.com/v1
+kind: Cluster
+metadata: {name: by-file}
+spec: {kubeConfig: hunter22}
+---
+apiVersion: testudo.softcdata.com/v1
+kind: StorageRepository
+metadata: {name: inline, namespace: disaster-system}
+spec: {storageType: S3, endpoint: "$(sed -n 's/^ *endpoint: //p' .farshore/testudo.yaml)", region: us-east-1, bucket: other, accessKey: hunter22-access, secretKey: hunter22-secret}
+---
+apiVersion: testudo.softcdata.com/v1
+kind: AppRestore
+metadata: {name: patched, namespace: disaster-system}
+spec:
+  cluster: nowhere
+  backupSource: none
+  template: {backupName: none}
+  resourceModifierRules:
+    - conditions: {groupResource: secrets}
+      patches: [{operation: replace, path: /data/pin, value: hunter22}]
+END
+kubectl patch --local -f examples/plans/shop.yaml --type=json -o yaml \
+  -p '[{"op": "add", "path": "/spec/steps/6/job/template/spec/template/spec/containers/0/env", "value": [{"name": "PIN", "value": "hunter22"}]}]' | kubectl apply -f -
+kubectl -n dr-plans wait recoveryplan/shop --for=condition=Copied --timeout=5m
+kubectl -n disaster-system wait storagerepository/inline --for=jsonpath='{.status.status}'=Unavailable --timeout=2m
+"#;
+
+#[needs(kubectl)]
+#[test]
+fn a_bundle_covers_every_engine_and_plans_without_their_credentials() {
+    let terminal = Terminal::open_with(&["--all"]);
+    Reader::of(&terminal, &["docs/plans.md"]).follow("workloads-hub.yaml", &[]);
+    terminal.does(CANARIES);
+    let page = page("docs/operations/support-bundle.md");
+    let command = blocks(&page)
+        .into_iter()
+        .find(|b| b.starts_with("\nkubectl dr gather"));
+    terminal.does(command.unwrap());
+    says(
+        &terminal.does("gather --dest-dir stored"),
+        &["StorageRepository inline", "Add --site east"],
+    );
+    for (files, what) in [
+        ("*/manager/zones/dr-metro/crs/protectionrequests/*", "db01"),
+        (
+            "*/manager/testudo/crs/clusters/by-token.yaml",
+            "token: \"***\"",
+        ),
+        (
+            "*/manager/testudo/crs/disasterinstances/disaster-system/shop.yaml",
+            "Protected",
+        ),
+        ("*/manager/testudo/logs/*/*.current.log", "leading"),
+        ("*/manager/ramen/config.yaml", "s3-east"),
+        (
+            "*/manager/ramen/crs/drplacementcontrols/billing-ns/billing.yaml",
+            "Deployed",
+        ),
+        (
+            "*/manager/ramen/ocm/vrgs/east/billing-ns/billing.yaml",
+            "primary",
+        ),
+        (
+            "*/manager/plans/crs/recoveryplans/dr-plans/shop.yaml",
+            "PIN",
+        ),
+        ("*/manager/plans/logs/*/*.current.log", "leading"),
+        ("*/sites/east/velero/backups.yaml", "Completed"),
+        (
+            "everything/sites/east/ramen/crs/drclusterconfigs/east.yaml",
+            "hub-copy",
+        ),
+        (
+            "everything/sites/west/ramen/logs/*/*.current.log",
+            "leading",
+        ),
+    ] {
+        says(&terminal.does(&format!("cat {files}")), &[what]);
+    }
+    // Only the two Clusters above are missing: the stored credentials may read all that is asked of them.
+    let errors = terminal.does("cat everything/errors.txt stored/errors.txt");
+    assert!(
+        errors
+            .lines()
+            .all(|it| it.starts_with("sites/by-") || it.contains("Add --site")),
+        "{errors}"
+    );
+
+    let everything = terminal.does("find everything stored -type f -exec cat {} +");
+    let secrets = secrets(&terminal);
+    for kind in ["secretKey", "AWS_SECRET_ACCESS_KEY", "kubeconfig"] {
+        assert!(
+            secrets.iter().any(|(from, _)| from.contains(kind)),
+            "{kind}"
+        );
+    }
+    for (from, secret) in secrets {
+        assert!(!everything.contains(&secret), "{from} is in the bundle");
+    }
+    assert!(terminal.close());
+}
+
+#[needs(kubectl)]
+#[test]
+fn a_hub_without_site_recovery_is_a_hub() {
+    let terminal = Terminal::open_with(&["--ramen", "--transport", "direct"]);
+    terminal.does("kubectl apply -f examples/ramen/1-policy.yaml && kubectl wait drpolicy --all --for=condition=Validated --timeout=2m");
+    let out = terminal.does("gather --dest-dir own --site east --site west");
+    says(&out, &["This bundle covers ramen.", "No problems found"]);
+    let errors = terminal.does("gather --dest-dir stored >/dev/null 2>&1; cat stored/errors.txt");
+    assert_eq!(
+        (errors.lines().count(), errors.matches("Add --site").count()),
+        (2, 2),
+        "{errors}"
+    );
+    terminal.does("test -s stored/sites/east/ramen/crs/drclusterconfigs/east.yaml");
+    terminal.fault("hub down");
+    terminal.exits(3, "gather --dest-dir lost --site west");
+    terminal.does("grep -q leading lost/sites/west/ramen/logs/*/*.current.log");
     assert!(terminal.close());
 }
