@@ -186,12 +186,13 @@ async fn kubectl(cluster: Cluster, verb: &str, file: &str) -> anyhow::Result<()>
     user(&script).await.map(drop)
 }
 
-/// The keys in a site's bucket.
+/// The keys in a site's bucket, without Farshore's copies of the hub.
 pub async fn keys(site: Cluster) -> anyhow::Result<Vec<String>> {
     let listing = store(site, "").await?;
     let keys = listing
         .split("<Key>")
         .filter_map(|rest| rest.split_once("</Key>"));
+    let keys = keys.filter(|(key, _)| !key.starts_with("_hub/"));
     Ok(keys.map(|(key, _)| key.into()).collect())
 }
 

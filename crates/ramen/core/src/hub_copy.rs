@@ -1,13 +1,16 @@
 //! What each site keeps of the hub's objects.
 
+use std::collections::BTreeSet;
+
 use farshore_common::object::{annotation, has_finalizer, is_deleted, items, label, name};
 use farshore_common::object::{namespace, text};
+use farshore_ramen_api::API_VERSION;
 use farshore_ramen_api::conditions::{CLEAN, FENCED};
 use farshore_ramen_api::hub_copy::{
     ACCESS_STORED_AT, Application, COPY, EPOCH, HubCopy, RECOVERING, SAVED_AT, SUPERSEDED_BY, epoch,
 };
 use farshore_ramen_api::meta::annotations::ACCEPT_DATA_LOSS;
-use farshore_ramen_api::meta::{finalizers, labels};
+use farshore_ramen_api::meta::{NO_S3, finalizers, labels};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -75,6 +78,38 @@ pub fn annotations(copy: Option<HubCopy>, sent: &Value, now: Timestamp) -> Value
         _ => only(&sent["metadata"]["annotations"], |key| {
             [COPY, SAVED_AT].contains(&key)
         }),
+    }
+}
+
+/// What the stores keep of a site's DRClusterConfig.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Upload {
+    /// The S3 profiles of the site and its peers.
+    pub profiles: BTreeSet<String>,
+    /// No namespace begins with `_`, so it is below no VRG.
+    pub key: String,
+    /// For `kubectl create -f`. None if the copy has no application.
+    pub manifest: Option<String>,
+}
+
+impl Upload {
+    /// None if the DRClusterConfig has no copy.
+    pub fn of(config: &Value) -> Option<Self> {
+        let copy = HubCopy::of(config)?;
+        let profiles = (copy.clusters.iter()).map(|it| text(&it["spec"]["s3ProfileName"]));
+        let profiles = profiles.filter(|profile| !["", NO_S3].contains(profile));
+        let annotations = only(&config["metadata"]["annotations"], |key| {
+            [COPY, SAVED_AT, EPOCH].contains(&key)
+        });
+        let manifest = json!({
+            "apiVersion": API_VERSION, "kind": "DRClusterConfig",
+            "metadata": { "name": name(config), "annotations": annotations }, "spec": config["spec"],
+        });
+        Some(Self {
+            profiles: profiles.map(String::from).collect(),
+            key: format!("_hub/{}/drclusterconfig.json", name(config)),
+            manifest: (!copy.applications.is_empty()).then(|| manifest.to_string()),
+        })
     }
 }
 

@@ -1,5 +1,7 @@
 //! The reconciler of the DRClusterConfig: names the classes that are labelled for disaster recovery.
 
+use std::time::Duration;
+
 use farshore_common::CauseKind;
 use farshore_ramen_api::DRClusterConfig;
 use farshore_ramen_api::added::ClusterConfigAdded;
@@ -12,8 +14,11 @@ use farshore_runtime::reconcile::Requeue;
 use kube::ResourceExt;
 use serde_json::Value;
 
-use super::Context;
+use super::{Context, hub_copy};
 use crate::Result;
+
+/// No watch reports that a store is back.
+const RETRY: Duration = Duration::from_secs(60);
 
 pub(super) async fn reconcile(
     cx: &Context,
@@ -54,7 +59,10 @@ pub(super) async fn reconcile(
     };
     let (status, new) = decide(&o, frame.now());
     crate::crds::write_status(frame, &mut config, &status, &added, &new).await?;
-    Ok(Requeue::Change)
+    Ok(match Box::pin(hub_copy::upload(cx, &config)).await? {
+        true => Requeue::Change,
+        false => Requeue::After(RETRY),
+    })
 }
 
 /// The NetworkFenceClasses, and the CSIAddonsNodes that report their clients.

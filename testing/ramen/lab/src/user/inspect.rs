@@ -90,9 +90,11 @@ impl User {
             .collect())
     }
 
-    /// All keys in the object store of a site.
+    /// The keys in the object store of a site, without the copies of the hub.
     pub fn keys(&self, site: &str) -> Vec<String> {
-        self.ramen.store(site).keys(BUCKET, "")
+        let mut keys = self.ramen.store(site).keys(BUCKET, "");
+        keys.retain(|key| !key.starts_with("_hub/"));
+        keys
     }
 
     /// What the operator on a cluster tells Prometheus.

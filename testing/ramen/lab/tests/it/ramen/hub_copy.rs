@@ -2,9 +2,10 @@
 
 use anyhow::Result;
 use farshore_lab::objects::{items, name_of};
+use farshore_lab::wait::eventually;
 use farshore_ramen_api::hub_copy::{EPOCH, HubCopy, SUPERSEDED};
 use farshore_ramen_lab::classes::VOLUME;
-use farshore_ramen_lab::{App, NAMESPACE, SITES, Transport};
+use farshore_ramen_lab::{App, BUCKET, NAMESPACE, SITES, Transport};
 use serde_json::{Value, json};
 
 use super::steps::*;
@@ -12,6 +13,7 @@ use super::{CheckedUser, pass};
 
 on_both_transports!(
     each_site_has_a_copy_that_follows_a_failover_and_a_deletion,
+    each_store_has_the_copies_while_an_application_is_protected,
     an_old_hub_that_returns_moves_nothing_once_one_site_has_seen_a_newer_one,
 );
 
@@ -63,6 +65,50 @@ async fn each_site_has_a_copy_that_follows_a_failover_and_a_deletion(
         until_copy(&user, site, |copy| copy.applications.is_empty()).await?;
     }
     Ok(())
+}
+
+async fn each_store_has_the_copies_while_an_application_is_protected(
+    transport: Transport,
+) -> Result<()> {
+    let (user, apps) = (registered(transport).await?, [App::of("shop", VOLUME)]);
+    user.protect(&apps).await?;
+    let stored = |store: &str, site: &str| -> Option<Value> {
+        let key = format!("_hub/{site}/drclusterconfig.json");
+        serde_json::from_slice(&user.ramen.store(store).object(BUCKET, &key)?).ok()
+    };
+    let until_stored = |store: &'static str, site: &'static str, primary: &'static str| {
+        eventually("the stored copy", move || async move {
+            let is_new = |it: &Value| HubCopy::of(it).is_some_and(|it| is_placed_on(&it, primary));
+            Ok(stored(store, site).filter(is_new))
+        })
+    };
+    for store in SITES {
+        for site in SITES {
+            until_stored(store, site, "east").await?;
+        }
+    }
+
+    // A lost store delays no other, and gets the copy when it returns.
+    user.fault("east down").await?;
+    user.fail_over(&apps, "west").await?;
+    until_stored("west", "west", "west").await?;
+    user.fault("east up").await?;
+    user.settled(&apps, "FailedOver").await?;
+    let manifest = until_stored("east", "west", "west").await?;
+
+    // As the manual has it, for a site that has lost its DRClusterConfig.
+    let configs = user.objects("west", "DRClusterConfig", "");
+    let mut trial = manifest.clone();
+    trial["metadata"]["name"] = "restored".into();
+    let restored = configs.create_dry_run(trial).await?;
+    assert_eq!(HubCopy::of(&restored), HubCopy::of(&manifest));
+
+    user.disable(&apps).await?;
+    eventually("empty stores", || async {
+        let is_empty = |site: &&str| user.ramen.store(site).keys(BUCKET, "").is_empty();
+        Ok(SITES.iter().all(is_empty).then_some(()))
+    })
+    .await
 }
 
 async fn an_old_hub_that_returns_moves_nothing_once_one_site_has_seen_a_newer_one(

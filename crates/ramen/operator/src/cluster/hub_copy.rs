@@ -1,0 +1,41 @@
+//! Uploads the site's copy of the hub to the stores. The site does that, so that the hub never waits for a lost store.
+
+use farshore_ramen_api::{DRClusterConfig, VolumeReplicationGroup};
+use farshore_ramen_core::hub_copy::Upload;
+use futures::future::join_all;
+use serde_json::json;
+
+use super::Context;
+use crate::Result;
+use crate::store::Store;
+
+/// Returns whether every store is up to date.
+pub(super) async fn upload(cx: &Context, config: &DRClusterConfig) -> Result<bool> {
+    let Some(upload) = Upload::of(&json!(config)) else {
+        return Ok(true);
+    };
+    // A hub that knows none of this site's applications must not erase the last copy that has them.
+    if upload.manifest.is_none() {
+        let vrgs = cx.frame.own::<VolumeReplicationGroup>("");
+        if !vrgs.filter_map("", |_| Some(())).await?.is_empty() {
+            return Ok(true);
+        }
+    }
+    let settings = cx.config().await?;
+    let store = cx.store(&settings);
+    let writes = upload.profiles.iter().map(async |profile| {
+        let written = write(&store, profile, &upload).await;
+        written.inspect_err(|why| tracing::warn!(profile, why, "cannot upload the hub's copy"))
+    });
+    Ok(join_all(writes).await.iter().all(Result::is_ok))
+}
+
+async fn write(store: &Store<'_>, profile: &str, upload: &Upload) -> Result<(), String> {
+    let bucket = store.bucket(profile).await?;
+    let stored = bucket.get(&upload.key).await?;
+    match upload.manifest.as_ref().map(String::as_bytes) {
+        wanted if wanted == stored.as_deref() => Ok(()),
+        Some(wanted) => bucket.put(&upload.key, wanted.into()).await,
+        None => bucket.delete(&upload.key).await,
+    }
+}
