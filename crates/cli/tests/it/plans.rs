@@ -37,6 +37,13 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
     page.follow("--dry-run", &["Critical path", "Data at risk in web"]);
     let preview = parsed(&terminal, "pgctl run start shop --mode unplanned --dry-run");
     assert_eq!(preview["prediction"]["criticalPath"][0], "failover/db");
+    says(
+        &terminal.does("pgctl whatif --lose site east || true"),
+        &[
+            "Plan dr-plans/shop fails over billing, db",
+            "--mode unplanned --to west",
+        ],
+    );
     terminal.exits(1, "pgctl run status shop");
     terminal.exits(2, "pgctl run start shop --mode planned");
     terminal.exits(4, "pgctl run start shop --mode planned --to north");

@@ -6,6 +6,7 @@
 mod fixtures;
 mod loss;
 mod outcome;
+mod plans;
 mod ramen;
 mod read;
 mod report;
@@ -21,6 +22,7 @@ use super::options::GlobalOptions;
 use super::session::Hub;
 use crate::cluster::host;
 use crate::exit::Exit;
+use crate::output;
 
 #[derive(clap::Args)]
 pub struct WhatIf {
@@ -52,7 +54,16 @@ impl WhatIf {
                 };
             }
         }
-        let report = Report::new(lost, outcomes, seen.unread);
+        // Plans are optional, and so is the permission to read them.
+        let runs = plans::runs(&hub, &lost, now).await.unwrap_or_else(|error| {
+            output::note(&format!(
+                "warning: cannot read the recovery plans: {:#}",
+                hub.failed(error)
+            ));
+            Vec::new()
+        });
+        let mut report = Report::new(lost, outcomes, seen.unread);
+        report.plans = runs;
         hub.print(&report, &report.text())?;
         exit(&report)
     }

@@ -192,6 +192,10 @@ fn workload(
     let meanwhile =
         "Nothing fails over until the hub is rebuilt. The storage does not need the hub.";
     out.rebuild_hub(lost, [primary, standby], meanwhile);
+    if lost.hub {
+        let needs = "The new hub needs your GitOps. With the transport ocm, install Open Cluster Management on it before pgctl recover, and import the sites afterwards.";
+        out.cause(None, &out.workload.clone(), needs);
+    }
     out
 }
 

@@ -5,6 +5,7 @@ use farshore_api::meta::MANAGER_LEASE;
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::DisasterInstance;
 use farshore_common::{lease, meta};
+use farshore_site_recovery_core::group::is_mirror;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Client;
@@ -119,6 +120,8 @@ async fn of_site_recovery(
         zones,
         ..Default::default()
     };
+    // A site that hosts the hub has mirrors too.
+    objects.groups.retain(|group| !is_mirror(group));
     for zone in &objects.zones {
         let namespace = meta::namespace(&zone.metadata);
         let found = rest::get_opt(hub, &rest::path::<Lease>(namespace, MANAGER_LEASE)).await?;

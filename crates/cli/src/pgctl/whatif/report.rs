@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::loss::Lost;
 use super::outcome::{Cause, DataLoss, Outcome, merge};
+use super::plans::Run;
 use crate::exit::Exit;
 use crate::table::table;
 use crate::time;
@@ -26,6 +27,7 @@ pub struct Report {
     lost: Lost,
     pub unknown_engines: Vec<Unread>,
     pub workloads: Vec<Outcome>,
+    pub plans: Vec<Run>,
 }
 
 impl Report {
@@ -35,6 +37,7 @@ impl Report {
             lost,
             unknown_engines,
             workloads,
+            plans: Vec::new(),
         }
     }
 
@@ -62,6 +65,7 @@ impl Report {
         parts.extend(section("What is in the way:", causes));
         parts.extend(section("Warnings:", warnings));
         parts.extend(self.commands());
+        parts.extend(self.plans.iter().map(of_plan));
         parts.join("\n\n")
     }
 
@@ -96,6 +100,19 @@ impl Report {
         };
         (!commands.is_empty()).then(|| format!("{heading}\n{}", commands.join("\n")))
     }
+}
+
+fn of_plan(run: &Run) -> String {
+    let time = match run.prediction.rto_seconds {
+        Some(seconds) => format!("It is predicted to take {seconds} s."),
+        None => "Its time is unknown.".into(),
+    };
+    format!(
+        "Plan {} fails over {} in order. {time} Instead of their failovers above, run:\n{}",
+        run.plan,
+        words::list(&run.steps),
+        run.command
+    )
 }
 
 fn row(one: &Outcome) -> Vec<String> {
