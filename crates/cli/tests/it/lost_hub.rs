@@ -67,6 +67,15 @@ fn the_hub_and_east_are_lost_and_west_alone_brings_the_vms_back() {
         &terminal.does("kubectl -n dr-metro describe pz metro"),
         &["Another hub has taken this zone over"],
     );
+    says(
+        &terminal.exits(4, "pgctl recover --from east west --yes"),
+        &["Site Recovery objects of an earlier hub"],
+    );
+    assert!(
+        !terminal
+            .does("pgctl --context west whatif --lose link || true")
+            .contains("pg/trilio")
+    );
     page.follow("delete namespace", &[]);
     page.confirm("failback", &["Completed"]);
     page.finish();
@@ -96,7 +105,10 @@ fn a_failover_from_a_site_that_is_only_cut_off_ends_in_a_reported_split_brain() 
 
     terminal.fault("wire heal");
     terminal.fault("link heal");
-    terminal.does("pgctl --context west recover --from .farshore/kubeconfig:east west --yes");
+    let rejoined =
+        terminal.does("pgctl --context west recover --from .farshore/kubeconfig:east west --yes");
+    says(&rejoined, &["will be stopped on east"]);
+    assert!(!rejoined.contains("No VM was"), "{rejoined}");
     terminal.does(&format!(
         "{ON_WEST} wait --for=condition=SplitBrain pr/db01 pr/web01 --timeout=180s"
     ));
@@ -230,5 +242,12 @@ fn ramens_hub_is_not_rebuilt_without_its_open_cluster_management() {
     );
     let claim = "kubectl --context west get drclusterconfig west -o yaml";
     assert!(!terminal.does(claim).contains("hub-epoch"));
+
+    terminal.fault("hub down");
+    terminal.does("kubectl --context west annotate drclusterconfig west --overwrite ramendr.openshift.io/hub-copy=damaged");
+    says(
+        &terminal.exits(4, "pgctl --context west recover --from west --dry-run"),
+        &["no readable copy of Ramen's hub"],
+    );
     assert!(terminal.close());
 }

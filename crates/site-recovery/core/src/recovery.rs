@@ -1,11 +1,13 @@
 //! Rebuilds the hub's objects from what the sites have. The result assigns each VM to the cluster that it was last given
 //! to, so creating these objects changes no role.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::{meta, words};
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::{finalizers, labels};
+use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::{DRBDResource, GROUP, ProtectionGroup, VmRef, names};
 use serde_json::{Value, json};
 
@@ -35,6 +37,8 @@ pub struct Group {
     pub active: String,
     /// Whether a failover had moved only some of them.
     pub is_split: bool,
+    /// Whether a failover had stopped it, and not started it again. Its manifest says `stopped`.
+    pub is_interrupted: bool,
 }
 
 /// The hub's objects.
@@ -56,7 +60,9 @@ pub struct Rebuilt {
     pub requests: Vec<Value>,
     /// Its groups.
     pub groups: Vec<Group>,
-    /// What could not be rebuilt, a sentence each.
+    /// Whether a site still is primary for a VM that has failed over, and will stop it.
+    pub stops: bool,
+    /// What could not be rebuilt, and what will stop, a sentence each.
     pub warnings: Vec<String>,
 }
 
@@ -90,7 +96,11 @@ pub fn rebuild(sites: &[Site]) -> Result<Rebuilt, String> {
         .find(|cluster| !found.iter().any(|f| f == cluster))
         .map(str::to_owned);
     let mut requests = requests(name, sites, &mut warnings);
-    let groups = groups(name, sites, &mut requests, lost.as_deref(), &mut warnings);
+    let named = Vec::from_iter(found.iter().map(String::as_str).zip(sites));
+    let outdated = outdated_primaries(&named, &requests);
+    let stops = !outdated.is_empty();
+    warnings.extend(outdated);
+    let groups = groups(name, &named, &mut requests, lost.as_deref(), &mut warnings);
     let policy = |(policy, spec): (&String, &Value)| {
         manifest(
             name,
@@ -110,6 +120,7 @@ pub fn rebuild(sites: &[Site]) -> Result<Rebuilt, String> {
         found,
         lost,
         groups,
+        stops,
         warnings,
     })
 }
@@ -151,11 +162,7 @@ fn requests(zone: &str, sites: &[Site], warnings: &mut Vec<String>) -> BTreeMap<
         .flat_map(|site| &site.resources)
         .filter(|r| r.spec.zone == zone)
     {
-        let vm = VmRef {
-            namespace: meta::namespace(&resource.metadata).into(),
-            name: resource.spec.vm_ref.name.clone(),
-        };
-        pairs.entry(vm).or_default().push(resource);
+        pairs.entry(vm_of(resource)).or_default().push(resource);
     }
     let (mut all, mut unfinished) = (BTreeMap::new(), Vec::new());
     for (vm, pair) in pairs {
@@ -207,34 +214,86 @@ fn request(
     Some(manifest(zone, "ProtectionRequest", name, &copy, spec))
 }
 
+/// A warning for each site that was cut off during a failover, and has not learned of it.
+fn outdated_primaries(sites: &[(&str, &Site)], requests: &BTreeMap<VmRef, Value>) -> Vec<String> {
+    let warning = |(cluster, site): &(&str, &Site)| {
+        let primaries = (site.resources.iter()).filter(|r| r.spec.role == Role::Primary);
+        let has_left = |vm: &VmRef| holder(requests, vm).is_some_and(|holder| holder != *cluster);
+        let vms = Vec::from_iter(primaries.map(vm_of).filter(has_left));
+        (!vms.is_empty()).then(|| format!(
+            "VM {} has failed over, and will be stopped on {cluster}. What it has written there since is kept, and reported as a split brain.",
+            words::list_by(&vms, ToString::to_string)
+        ))
+    };
+    sites.iter().filter_map(warning).collect()
+}
+
+fn vm_of(resource: &DRBDResource) -> VmRef {
+    VmRef {
+        namespace: meta::namespace(&resource.metadata).into(),
+        name: resource.spec.vm_ref.name.clone(),
+    }
+}
+
+fn holder<'a>(requests: &'a BTreeMap<VmRef, Value>, vm: &VmRef) -> Option<&'a str> {
+    requests.get(vm)?["spec"]["sourceCluster"].as_str()
+}
+
+fn mirrors<'a>(zone: &'a str, site: &'a Site) -> impl Iterator<Item = &'a ProtectionGroup> {
+    (site.mirrors.iter()).filter(move |mirror| meta::label(&mirror.metadata, labels::ZONE) == zone)
+}
+
+/// A site that was cut off has outdated mirrors. Those of the later hub count, and then those where the VMs are.
 fn groups(
     zone: &str,
-    sites: &[Site],
+    sites: &[(&str, &Site)],
     requests: &mut BTreeMap<VmRef, Value>,
     lost: Option<&str>,
     warnings: &mut Vec<String>,
 ) -> Vec<Group> {
-    let mut mirrors = BTreeMap::<&str, Vec<&ProtectionGroup>>::new();
-    let of_zone = |m: &&ProtectionGroup| {
-        m.metadata
-            .labels
-            .as_ref()
-            .and_then(|all| all.get(labels::ZONE))
-            .is_some_and(|z| z == zone)
-    };
-    for mirror in sites.iter().flat_map(|site| &site.mirrors).filter(of_zone) {
-        mirrors
-            .entry(meta::name(&mirror.metadata))
-            .or_default()
-            .push(mirror);
+    let mut ranked = Vec::new();
+    for (cluster, site) in sites {
+        for mirror in mirrors(zone, site) {
+            let mut vms = mirror.spec.members.iter().flat_map(|m| &m.vm_ref);
+            let is_active = vms.any(|vm| holder(requests, vm) == Some(cluster));
+            ranked.push(((site.record.epoch, is_active), mirror));
+        }
     }
-    let runs = |m: &&&ProtectionGroup| json!(m.spec.desired_state) == "running";
-    let chosen = mirrors
-        .values()
-        .filter_map(|both| both.iter().find(runs).or(both.first()));
-    chosen
-        .filter_map(|mirror| group(zone, mirror, requests, lost, warnings))
-        .collect()
+    ranked.sort_by_key(|(rank, _)| Reverse(*rank));
+    let newest = ranked.first().map(|((epoch, _), _)| *epoch);
+    let (mut all, mut seen, mut taken) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
+    for ((epoch, _), mirror) in ranked {
+        let name = meta::name(&mirror.metadata);
+        if !seen.insert(name) {
+            continue;
+        }
+        if Some(epoch) != newest {
+            warnings.push(format!(
+                "ProtectionGroup {name} is left out: only the site of the earlier hub has it."
+            ));
+            continue;
+        }
+        let mut mirror = mirror.clone();
+        (mirror.spec.members).retain(|member| taken.insert(member.vm_ref.clone()));
+        all.extend(group(zone, &mirror, requests, lost, warnings).map(|group| (name, group)));
+    }
+    for (name, group) in &mut all {
+        let site = sites.iter().find(|(cluster, _)| *cluster == group.active);
+        let mut live = site.into_iter().flat_map(|(_, site)| mirrors(zone, site));
+        let is_stopped = live.any(|mirror| {
+            meta::name(&mirror.metadata) == *name
+                && mirror.spec.desired_state == DesiredState::Stopped
+        });
+        // The new hub would not adopt a stopped mirror for a running group.
+        if is_stopped && group.manifest["spec"]["desiredState"] != "stopped" {
+            group.is_interrupted = true;
+            group.manifest["spec"]["desiredState"] = "stopped".into();
+            warnings.push(format!(
+                "A failover of ProtectionGroup {name} was interrupted. Its VMs stay stopped until you start them."
+            ));
+        }
+    }
+    all.into_values().collect()
 }
 
 fn group(
@@ -294,6 +353,7 @@ fn group(
     Some(Group {
         manifest,
         is_split: holders.iter().any(|holder| holder != active),
+        is_interrupted: false,
         active: active.clone(),
     })
 }

@@ -12,7 +12,7 @@ use farshore_api::{
 };
 use farshore_chart::{PROTECTIONZONE_CONTROLLER, Release};
 use farshore_common::conditions;
-use farshore_common::object::{items, name, text};
+use farshore_common::object::{annotation, items, name, text};
 use farshore_site_recovery_core::group::hub::GROUP_UID;
 use farshore_site_recovery_core::group::is_mirror;
 use farshore_site_recovery_core::recovery::Rebuilt;
@@ -22,6 +22,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
+use super::restore;
 use super::site::Site;
 use crate::exit::Exit;
 use crate::pgctl::session::{Hub, unmet};
@@ -45,6 +46,34 @@ pub struct NewHub<'a> {
 pub fn set_host(rebuilt: &mut Rebuilt, is_site: bool) {
     if is_site {
         rebuilt.zone["spec"]["featureGates"][HUB_ON_SITE] = true.into();
+    }
+}
+
+/// Refuses a hub that has the zone's requests if a later hub has claimed a site since.
+pub async fn refuse_earlier(hub: &Hub, rebuilt: &Rebuilt, sites: &[Site]) -> anyhow::Result<()> {
+    let (client, namespace) = (&hub.cluster.client, names::zone_namespace(&rebuilt.name));
+    let requests = rest::collection::<ProtectionRequest>(&namespace);
+    if restore::list(&hub.cluster, &requests).await?.is_empty() {
+        return Ok(());
+    }
+    let own = rest::get(client, &format!("{}/{namespace}", rest::NAMESPACES)).await?;
+    let zone = rest::get_opt(client, &rest::path_of(&rebuilt.zone)).await?;
+    let confirmed = Confirmation::parse(annotation(&zone.unwrap_or_default(), TAKE_OVER));
+    let (mut held, mut foreign) = (confirmed.map(|it| it.epoch.saturating_add(1)), None);
+    for site in sites {
+        let epoch = Some(site.found.record.epoch);
+        match zone::claim(&site.claim, false, text(&own["metadata"]["uid"])) {
+            Claim::Foreign { .. } => foreign = foreign.max(epoch),
+            Claim::Held => held = held.max(epoch),
+            Claim::Free | Claim::Terminating => {}
+        }
+    }
+    match foreign > held {
+        true => Err(restore::earlier_hub(
+            "Site Recovery",
+            "rebuild-the-hub-from-a-site",
+        )),
+        false => Ok(()),
     }
 }
 

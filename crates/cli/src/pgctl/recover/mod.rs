@@ -103,15 +103,29 @@ impl Recover {
         if self.dry_run {
             return hub.print(&list, &summary);
         }
+        if let Some(rebuilt) = &zone {
+            hub::refuse_earlier(hub, rebuilt, of_zone).await?;
+        }
+        if let Some(plan) = &testudo {
+            testudo::epoch(&hub.cluster, plan).await?;
+        }
+        if let Some(plan) = &ramen {
+            ramen::epoch(&hub.cluster, plan).await?;
+        }
         output::note(&summary);
+        let stops = zone.iter().any(|zone| zone.stops) || ramen.iter().any(|plan| plan.stops);
         self.confirmation.ask(&format!(
-            "Rebuild {} on hub {}, and take its clusters over? The earlier hub can no longer manage them. No workload is started or stopped.",
+            "Rebuild {} on hub {}, and take its clusters over? The earlier hub can no longer manage them. {}",
             words::list(&names),
-            hub.cluster.server()
+            hub.cluster.server(),
+            match stops {
+                true => "This stops what the warnings name.",
+                false => "No workload is started or stopped.",
+            }
         ))?;
 
         // One engine that cannot be rebuilt must not keep the others from failing over.
-        let (timeout, mut built, mut next) = (self.timeout, Ok(()), Vec::new());
+        let (timeout, mut built) = (self.timeout, Built::default());
         if let Some(rebuilt) = &zone {
             let new = NewHub {
                 hub,
@@ -119,12 +133,10 @@ impl Recover {
                 sites: of_zone,
                 timeout,
             };
-            built = new.build(host.is_some()).await;
-            next.extend(built.is_ok().then(|| next_steps(hub, rebuilt)));
+            let result = new.build(host.is_some()).await;
+            built.add(hub, "Site Recovery", result, next_steps(hub, rebuilt))?;
         }
-        if let Some(plan) = &testudo
-            && !is_interrupted(&built)
-        {
+        if let Some(plan) = &testudo {
             let sites = sites
                 .iter()
                 .filter_map(|site| Some((&site.cluster, site.testudo.as_ref()?)));
@@ -134,40 +146,23 @@ impl Recover {
                 sites: sites.collect(),
                 timeout,
             };
-            let result = new.build().await;
-            next.extend(
-                result
-                    .is_ok()
-                    .then(|| plan.next_steps(|words| hub.command(words))),
-            );
-            built = built.and(result);
+            let steps = plan.next_steps(|words| hub.command(words));
+            built.add(hub, "Testudo", new.build().await, steps)?;
         }
-        if let Some(plan) = &ramen
-            && !is_interrupted(&built)
-        {
+        if let Some(plan) = &ramen {
             let sites = sites
                 .iter()
                 .filter_map(|site| Some((&site.cluster, site.ramen.as_ref()?)));
             let new = ramen::NewHub::new(&hub.cluster, plan, sites.collect(), timeout);
-            let result = Box::pin(new.build()).await;
-            let steps = || plan.next_steps(|words| hub.command(words), &kubectl(hub));
-            next.extend(result.is_ok().then(steps));
-            built = built.and(result);
+            let steps = plan.next_steps(|words| hub.command(words), &kubectl(hub));
+            built.add(hub, "Ramen", Box::pin(new.build()).await, steps)?;
         }
-        if let Some(plans) = plans.filter(|_| built.is_ok()) {
-            built = plans.build(hub, timeout).await;
-            next.extend(built.is_ok().then(|| plans.next_steps(hub)));
+        if let Some(plans) = plans {
+            let result = plans.build(hub, timeout).await;
+            built.add(hub, "The plans", result, plans.next_steps(hub))?;
         }
-        if let Err(error) = built {
-            for steps in &next {
-                output::note(steps);
-            }
-            return Err(advise(
-                &hub.failed(error),
-                "What was created is kept. Run this command again to continue.",
-            ));
-        }
-        hub.print(&list, &next.join("\n\n"))
+        built.end()?;
+        hub.print(&list, &built.next.join("\n\n"))
     }
 
     /// The sites that respond. They are read side by side, so one that is lost costs one timeout.
@@ -195,8 +190,45 @@ const OTHER_ENGINES: &str =
 const SELECT_HUB: &str =
     "Select the cluster that becomes the hub with --context. It may be a site that is left.";
 
-fn is_interrupted(built: &anyhow::Result<()>) -> bool {
-    (built.as_ref()).is_err_and(|error| Exit::of(error) == Exit::Interrupted)
+/// What came of each engine so far.
+#[derive(Default)]
+struct Built {
+    next: Vec<String>,
+    failed: Vec<(Exit, String)>,
+}
+
+impl Built {
+    /// Fails only if the user has interrupted.
+    fn add(
+        &mut self,
+        hub: &Hub,
+        what: &str,
+        result: anyhow::Result<()>,
+        next: String,
+    ) -> anyhow::Result<()> {
+        let Err(error) = result.map_err(|error| hub.failed(error)) else {
+            self.next.push(next);
+            return Ok(());
+        };
+        let exit = Exit::of(&error);
+        self.failed.push((exit, format!("{what}: {error:#}")));
+        match exit {
+            Exit::Interrupted => self.end(),
+            _ => Ok(()),
+        }
+    }
+
+    fn end(&self) -> anyhow::Result<()> {
+        let Some((exit, _)) = self.failed.last() else {
+            return Ok(());
+        };
+        self.next.iter().for_each(|steps| output::note(steps));
+        let all = Vec::from_iter(self.failed.iter().map(|(_, why)| why.as_str()));
+        Err(advise(
+            &exit.because(all.join("\n")),
+            "What was created is kept. Run this command again to continue.",
+        ))
+    }
 }
 
 /// The beginning of a kubectl command for the new hub.
@@ -252,7 +284,10 @@ fn summary(hub: &Hub, rebuilt: &Rebuilt, host: Option<usize>) -> String {
 
 fn next_steps(hub: &Hub, rebuilt: &Rebuilt) -> String {
     let zone = &rebuilt.name;
-    let mut text = format!("Zone {zone} is rebuilt. No VM was started or stopped.");
+    let mut text = format!("Zone {zone} is rebuilt.");
+    if !rebuilt.stops {
+        text += " No VM was started or stopped.";
+    }
     let clusters =
         Vec::from_iter(items(&rebuilt.zone["spec"]["clusters"]).filter_map(|c| c["name"].as_str()));
     let waiting = rebuilt
@@ -267,6 +302,11 @@ fn next_steps(hub: &Hub, rebuilt: &Rebuilt) -> String {
         ));
         text +=
             &format!("\nGroup {name} is assigned to {from}. To start it on {to}, run: {command}");
+    }
+    for group in rebuilt.groups.iter().filter(|group| group.is_interrupted) {
+        let name = name(&group.manifest);
+        let command = hub.command(&format!("group start {name} --zone {zone} --wait"));
+        text += &format!("\nGroup {name} is stopped. To start it, run: {command}");
     }
     if let Some(lost) = &rebuilt.lost {
         text += &format!(

@@ -13,7 +13,7 @@ use farshore_common::object::{items, name, namespace, path, text};
 use serde_json::{Value, json};
 
 pub use self::plan::{Found, Plan};
-use super::restore::{Restore, list, owned, token};
+use super::restore::{self, Restore, list, owned, token};
 use crate::cluster::{Cluster, host};
 use crate::exit::Exit;
 use crate::{install, output, rest};
@@ -43,22 +43,36 @@ pub async fn read(site: &Cluster) -> kube::Result<Option<Found>> {
         listed => listed?,
     };
     let copies = configs.into_iter().map(|it| (HubCopy::of(&it), it));
-    let Some((copy, config)) = copies.max_by_key(|(copy, _)| copy.as_ref().map(|it| it.epoch))
-    else {
+    let newest = copies.max_by_key(|(copy, _)| copy.as_ref().map(|it| it.epoch));
+    let vrgs = list(site, &all("volumereplicationgroups")).await?;
+    if !vrgs.is_empty() && !matches!(newest, Some((Some(_), _))) {
+        restore::warn_of_missing_copy(site, "Ramen's hub", "what-ramens-sites-keep");
+    }
+    let Some((copy, config)) = newest else {
         return Ok(None);
     };
     let settings = format!(
         "/api/v1/configmaps?fieldSelector=metadata.name%3D{}",
         config::CLUSTER
     );
-    let vrgs = all("volumereplicationgroups");
-    let (settings, vrgs) = futures::try_join!(list(site, &settings), list(site, &vrgs))?;
+    let settings = list(site, &settings).await?;
     Ok(Some(Found {
         config,
         namespace: settings.first().map_or(NAMESPACE, namespace).into(),
         vrgs,
         copy,
     }))
+}
+
+/// Refuses a cluster that was an earlier hub.
+pub async fn epoch(hub: &Cluster, plan: &Plan) -> anyhow::Result<i64> {
+    let mut own = list(hub, &all("drclusters")).await?;
+    own.retain(|own| plan.hub.clusters.iter().any(|c| name(c) == name(own)));
+    restore::epoch(
+        "Ramen",
+        own.iter().map(hub_copy::epoch).max(),
+        plan.hub.epoch,
+    )
 }
 
 fn all(plural: &str) -> String {
@@ -97,7 +111,7 @@ impl<'a> NewHub<'a> {
     pub async fn build(&self) -> anyhow::Result<()> {
         let (restore, copy) = (&self.restore, &self.plan.hub);
         self.require_kinds().await?;
-        let epoch = self.epoch().await?;
+        let epoch = epoch(restore.hub, self.plan).await?;
         restore
             .definitions("Ramen's CRDs", &json!(crds::hub()))
             .await?;
@@ -165,21 +179,6 @@ impl<'a> NewHub<'a> {
             listed?;
         }
         Ok(())
-    }
-
-    /// The epoch that this hub has, or gets. It is the time, so that of two hubs that were each rebuilt from one site,
-    /// the later wins.
-    async fn epoch(&self) -> anyhow::Result<i64> {
-        let mut own = list(self.restore.hub, &all("drclusters")).await?;
-        own.retain(|own| self.plan.hub.clusters.iter().any(|c| name(c) == name(own)));
-        let seen = self.plan.hub.epoch;
-        match own.iter().map(hub_copy::epoch).max() {
-            Some(own) if own < seen => Err(Exit::Refused.because(
-                "this cluster has the Ramen objects of an earlier hub, whose roles may be outdated. Select another cluster with --context, or remove them first (docs/operations/losing-the-hub.md#ramen)",
-            )),
-            Some(own) if own > 0 => Ok(own),
-            _ => Ok(host::clock().now().as_second().max(seen.saturating_add(1))),
-        }
     }
 
     async fn application(&self, copy: &Application) -> anyhow::Result<()> {

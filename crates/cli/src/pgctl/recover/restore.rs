@@ -6,11 +6,11 @@ use farshore_chart::{Release, merged};
 use farshore_common::object::{annotation, items, name, namespace, text};
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, host};
 use crate::exit::Exit;
 use crate::tsrctl::{Kubeconfig, endpoint_of};
 use crate::wait::{self, Progress, line};
-use crate::{install, rest};
+use crate::{install, output, rest};
 
 /// A year, as in the installation guides.
 const LIFETIME: u64 = 365 * 24 * 60 * 60;
@@ -33,6 +33,30 @@ pub async fn token(site: &Cluster, namespace: &str, account: &str) -> anyhow::Re
     let issued = rest::create(&site.client, &path, &request).await;
     let issued = issued.map_err(|error| site.failed(error))?;
     Ok(Kubeconfig::new(&endpoint_of(site), text(&issued["status"]["token"])).0)
+}
+
+/// The epoch that a hub has, or gets. `own` is the highest of its objects, and `seen` that of the sites. A new one is the
+/// time, so that of two hubs that were each rebuilt from one site, the later wins.
+pub fn epoch(engine: &str, own: Option<i64>, seen: i64) -> anyhow::Result<i64> {
+    match own {
+        Some(own) if own < seen => Err(earlier_hub(engine, &engine.to_lowercase())),
+        Some(own) if own > 0 => Ok(own),
+        _ => Ok(host::clock().now().as_second().max(seen.saturating_add(1))),
+    }
+}
+
+pub fn earlier_hub(engine: &str, section: &str) -> anyhow::Error {
+    Exit::Refused.because(format!(
+        "this cluster has the {engine} objects of an earlier hub, whose roles may be outdated. Select another cluster with --context, or remove them first (docs/operations/losing-the-hub.md#{section})"
+    ))
+}
+
+/// A site that has an engine's objects must not look like one without that engine.
+pub fn warn_of_missing_copy(site: &Cluster, what: &str, section: &str) {
+    output::note(&format!(
+        "warning: {} has no readable copy of {what}, so that is not rebuilt from there. See docs/operations/losing-the-hub.md#{section}",
+        site.name
+    ));
 }
 
 pub fn owned(mut object: Value, owner: &Value) -> Value {
@@ -157,5 +181,20 @@ impl Restore<'_> {
             rest::patch(&self.hub.client, &rest::path_of(object), &done).await?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hub_never_claims_a_site_with_the_epoch_of_the_first_hub() {
+        for own in [None, Some(0)] {
+            assert!(epoch("Testudo", own, 0).unwrap() > 0);
+        }
+        assert_eq!(epoch("Testudo", Some(7), 7).unwrap(), 7);
+        let refused = epoch("Testudo", Some(0), 7).unwrap_err();
+        assert_eq!(Exit::of(&refused), Exit::Refused);
     }
 }

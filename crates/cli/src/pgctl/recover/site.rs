@@ -15,12 +15,13 @@ use kube::Resource;
 use serde::de::DeserializeOwned;
 
 use super::ramen;
+use super::restore::warn_of_missing_copy;
 use super::testudo::{self, Found};
 use crate::cluster::{Access, Cluster};
 use crate::exit::Exit;
 use crate::pgctl::session::Hub;
-use crate::rest;
 use crate::tsrctl::identity;
+use crate::{output, rest};
 
 /// A site that has not responded by then counts as lost.
 const FIRST_RESPONSE: Duration = Duration::from_secs(5);
@@ -125,8 +126,21 @@ async fn plans_of(site: &Cluster) -> kube::Result<Vec<PlanCopy>> {
         rest::NAMESPACES
     );
     match rest::list(&site.client, &path).await {
-        Err(kube::Error::Api(status)) if status.code == 403 => Ok(Vec::new()),
-        listed => Ok(listed?.iter().filter_map(PlanCopy::of).collect()),
+        Err(kube::Error::Api(status)) if status.code == 403 => {
+            output::note(&format!(
+                "note: {} may not list ConfigMaps in {SITE_NAMESPACE}, so plans are not looked for there.",
+                site.name
+            ));
+            Ok(Vec::new())
+        }
+        listed => {
+            let maps = listed?;
+            let copies = Vec::from_iter(maps.iter().filter_map(PlanCopy::of));
+            if copies.len() < maps.len() {
+                warn_of_missing_copy(site, "one of its plans", "losing-the-hub");
+            }
+            Ok(copies)
+        }
     }
 }
 

@@ -12,9 +12,8 @@ use farshore_common::object::{name, namespace, text};
 use serde_json::{Value, json};
 
 pub use self::plan::{Found, Plan};
-use super::restore::{Restore, list, owned, token};
-use crate::cluster::{Cluster, host};
-use crate::exit::Exit;
+use super::restore::{self, Restore, list, owned, token};
+use crate::cluster::Cluster;
 use crate::pgctl::session::Hub;
 use crate::{output, rest};
 
@@ -34,11 +33,22 @@ pub async fn read(site: &Cluster) -> kube::Result<Option<Found>> {
         }
         listed => listed?,
     };
+    let has_maps = !maps.is_empty();
     let Some(mut found) = Found::of(maps) else {
+        if has_maps {
+            restore::warn_of_missing_copy(site, "Testudo's hub", "what-testudos-sites-keep");
+        }
         return Ok(None);
     };
     found.restores = list(site, &of_velero(&found, "restores")).await?;
     Ok(Some(found))
+}
+
+/// Refuses a cluster that was an earlier hub.
+pub async fn epoch(hub: &Cluster, plan: &Plan) -> anyhow::Result<i64> {
+    let mut own = list(hub, &format!("/apis/{API_VERSION}/clusters")).await?;
+    own.retain(|own| plan.of_kind("Cluster").any(|c| name(c) == name(own)));
+    restore::epoch("Testudo", own.iter().map(hub_copy::epoch).max(), plan.epoch)
 }
 
 fn of_velero(site: &Found, plural: &str) -> String {
@@ -54,12 +64,16 @@ pub struct NewHub<'a> {
 
 impl NewHub<'_> {
     pub async fn build(&self) -> anyhow::Result<()> {
-        let epoch = self.epoch().await?;
+        let epoch = epoch(&self.hub.cluster, self.plan).await?;
         self.operator().await?;
         let mut clusters = Vec::new();
         for cluster in self.plan.of_kind("Cluster") {
             let marked = json!({ "metadata": { "annotations": { EPOCH: epoch.to_string() } } });
-            clusters.push(self.restore().begin(&merged(cluster, &marked)).await?);
+            let stored = self.restore().begin(&merged(cluster, &marked)).await?;
+            if hub_copy::epoch(&stored) < epoch {
+                rest::patch(self.client(), &rest::path_of(cluster), &marked).await?;
+            }
+            clusters.push(stored);
         }
         for (site, found) in &self.sites {
             claim(site, found, epoch)
@@ -82,21 +96,6 @@ impl NewHub<'_> {
 
     fn client(&self) -> &kube::Client {
         &self.hub.cluster.client
-    }
-
-    /// The epoch that this hub has, or gets. It is the time, so that of two hubs that were each rebuilt from one site,
-    /// the later wins.
-    async fn epoch(&self) -> anyhow::Result<i64> {
-        let mut own = list(&self.hub.cluster, &format!("/apis/{API_VERSION}/clusters")).await?;
-        own.retain(|own| self.plan.of_kind("Cluster").any(|c| name(c) == name(own)));
-        let seen = self.plan.epoch;
-        match own.iter().map(hub_copy::epoch).max() {
-            None => Ok(host::clock().now().as_second().max(seen.saturating_add(1))),
-            Some(own) if own >= seen => Ok(own),
-            Some(_) => Err(Exit::Refused.because(
-                "this cluster has the Testudo objects of an earlier hub, whose roles may be outdated. Select another cluster with --context, or remove them first (docs/operations/losing-the-hub.md#testudo)",
-            )),
-        }
     }
 
     fn restore(&self) -> Restore<'_> {

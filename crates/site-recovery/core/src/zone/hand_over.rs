@@ -105,7 +105,8 @@ impl Confirmation {
         needed
     }
 
-    fn parse(text: &str) -> Option<Self> {
+    /// Reads the value of the annotation.
+    pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.splitn(3, '/');
         Some(Self {
             holder: parts.next()?.into(),

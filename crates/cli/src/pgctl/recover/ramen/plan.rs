@@ -37,6 +37,8 @@ impl Found {
 pub struct Plan {
     /// Its epoch is the highest that a site has seen.
     pub hub: HubCopy,
+    /// Whether a site still is primary for an application that has failed over, and will stop it.
+    pub stops: bool,
     /// Names of the DRClusters that were read.
     found: Vec<String>,
     warnings: Vec<String>,
@@ -104,6 +106,14 @@ impl Plan {
         let (home, primary) = (home.to_owned(), drpc["status"]["primary"].clone());
         let is_at_rest = primary["stage"] == "Placed"
             && (vrgs.iter()).all(|(site, vrg)| confirms(site, vrg, &primary));
+        for (site, vrg) in &vrgs {
+            if is_at_rest && primary["cluster"] != *site && is_primary(vrg) {
+                self.stops = true;
+                self.warnings.push(format!(
+                    "DRPC {own} has failed over, and will be removed from {site}. Its volumes there will be overwritten: copy what you need from them first."
+                ));
+            }
+        }
         let spec = &drpc["spec"];
         let target = match text(&spec["action"]) {
             "" => None,
@@ -196,7 +206,10 @@ impl Plan {
 
     /// `command` makes a command of ours for the same hub, and `kubectl` is the beginning of one of kubectl.
     pub fn next_steps(&self, command: impl Fn(&str) -> String, kubectl: &str) -> String {
-        let mut steps = "Ramen's hub is rebuilt. No application was started or stopped.".to_owned();
+        let mut steps = "Ramen's hub is rebuilt.".to_owned();
+        if !self.stops {
+            steps += " No application was started or stopped.";
+        }
         if !self.is_direct() {
             steps += &format!(
                 "\nImport {} into Open Cluster Management on this hub, with the view add-on. No action starts before that.",
@@ -329,6 +342,9 @@ mod tests {
         let east = site("east", "east", json!({}), ("east", 4));
         let mut west = site("west", "west", to_west(), ("west", 5));
         west.copy.as_mut().unwrap().epoch = 7;
+        let plan = Plan::of(vec![&east, &west]).unwrap();
+        assert!(plan.stops && plan.summary().contains("will be removed from east"));
+        assert!(!Plan::of(vec![&west]).unwrap().stops);
         let shop = restored(&[&east, &west]);
         assert_eq!(shop.drpc["spec"]["action"], "Failover");
         assert_eq!(shop.drpc["status"]["primary"]["cluster"], "west");

@@ -2,6 +2,7 @@
 
 use farshore_lab::objects::condition;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
+use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::zone_settings::annotations::{CLAIM_EPOCH, HUB_COPY};
 use farshore_site_recovery_core::recovery::{self, Rebuilt};
 use farshore_site_recovery_core::zone::hand_over::Record;
@@ -33,14 +34,17 @@ async fn claim(lab: &SiteRecoveryLab, cluster: &str) -> Value {
     namespace.unwrap()["metadata"]["annotations"].take()
 }
 
-async fn rebuilt_from(lab: &SiteRecoveryLab, cluster: &str) -> Rebuilt {
-    let site = recovery::Site {
+async fn read(lab: &SiteRecoveryLab, cluster: &str) -> recovery::Site {
+    recovery::Site {
         zone: ZONE.into(),
         record: Record::of(&serde_json::from_value(claim(lab, cluster).await).unwrap()),
         resources: all(lab, cluster, "DRBDResource", "shop").await,
         mirrors: all(lab, cluster, "ProtectionGroup", "dr-metro").await,
-    };
-    recovery::rebuild(&[site]).unwrap()
+    }
+}
+
+async fn rebuilt_from(lab: &SiteRecoveryLab, cluster: &str) -> Rebuilt {
+    recovery::rebuild(&[read(lab, cluster).await]).unwrap()
 }
 
 /// The hub forgets the zone and all in it, and gets back what one site has. The other's credential is gone.
@@ -251,4 +255,46 @@ async fn a_hub_that_was_replaced_on_one_site_starts_nothing_on_the_other_and_lea
         message.contains("Another hub has taken this zone over, at hub epoch 2"),
         "{message}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_mirrors_of_a_site_that_was_cut_off_do_not_count_in_either_order() {
+    let (lab, _) = lab_with_group().await;
+    let mut east = read(&lab, "east").await;
+    user(&lab).fail_over("there", "shop", "west").await.unwrap();
+    let (groups, change) = (
+        user(&lab).hub("ProtectionGroup"),
+        json!({"spec": {"sla": {"rpoTargetSeconds": 9}}}),
+    );
+    groups.patch("shop", change).await.unwrap();
+    pass(10).await;
+    let mut west = read(&lab, "west").await;
+    let mut deleted = east.mirrors[0].clone();
+    deleted.metadata.name = Some("deleted".into());
+    east.mirrors.push(deleted);
+    for later_hub in [0, 1] {
+        west.record.epoch += later_hub;
+        for sites in [[east.clone(), west.clone()], [west.clone(), east.clone()]] {
+            let rebuilt = recovery::rebuild(&sites).unwrap();
+            let [group] = &rebuilt.groups[..] else {
+                panic!("{:?}", rebuilt.groups);
+            };
+            assert_eq!(group.manifest["spec"]["sla"]["rpoTargetSeconds"], 9);
+            assert!(rebuilt.stops && !group.is_interrupted);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_that_a_failover_had_stopped_is_rebuilt_as_stopped() {
+    let (lab, _) = lab_with_group().await;
+    let mut sites = [read(&lab, "east").await, read(&lab, "west").await];
+    let at_rest = recovery::rebuild(&sites).unwrap();
+    assert!(!at_rest.stops && !at_rest.groups[0].is_interrupted);
+    // The standby's mirror is always stopped.
+    assert!(!recovery::rebuild(&sites[1..]).unwrap().groups[0].is_interrupted);
+    sites[0].mirrors[0].spec.desired_state = DesiredState::Stopped;
+    let group = recovery::rebuild(&sites).unwrap().groups.remove(0);
+    assert!(group.is_interrupted);
+    assert_eq!(group.manifest["spec"]["desiredState"], "stopped");
 }
