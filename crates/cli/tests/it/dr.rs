@@ -76,7 +76,7 @@ fn kubectl_dr_protects_and_fails_over_with_each_engine() {
     t.does("kubectl dr wait database --for 'rpo<30s'");
     t.exits(5, "kubectl dr wait di/shop --for cluster=west --timeout 1s");
     says(
-        &t.does("kubectl dr whatif --lose site east"),
+        &t.types("kubectl dr whatif --lose site east").1,
         &["kubectl dr failover pg/database"],
     );
 

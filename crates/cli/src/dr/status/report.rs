@@ -343,6 +343,7 @@ pub mod tests {
         assert!(standby.lost_sites[0].commands.is_empty() && !standby.healthy);
 
         let mut asked = drpc("pay");
+        asked["metadata"]["generation"] = json!(2);
         asked["spec"]["action"] = json!("Failover");
         asked["spec"]["failoverCluster"] = json!("west");
         let under_way = report(&[config_without("east"), policy(), asked]);
