@@ -1,14 +1,16 @@
-// The alerts above every page: lost sites, operators that are down, and data that the console cannot read.
+// The alerts above every page: lost sites, split brains, operators that are down, and data that the console cannot read.
 
 import { Alert, type AlertProps, Button, Form } from "@patternfly/react-core";
 import { type ReactNode, useState } from "react";
-import { useGaps, useLive } from "./api/board";
+import { useBoard, useGaps, useLive } from "./api/board";
 import { answer, api, type Schema } from "./api/client";
 import { useSessionChange } from "./api/session";
+import { SiteFailoverButton, workloadCount } from "./dialogs/SiteFailover";
+import { ResolveButton } from "./dialogs/SplitBrain";
 import { Field } from "./parts/Field";
 import { Failure, Message } from "./parts/Message";
 import { Age } from "./parts/Time";
-import { moment } from "./units";
+import { count, few, moment } from "./units";
 
 const GAPS: Record<Schema["Cause"], [AlertProps["variant"], string]> = {
   unreachable: ["danger", "The hub is unreachable"],
@@ -19,8 +21,6 @@ const GAPS: Record<Schema["Cause"], [AlertProps["variant"], string]> = {
 
 export function Alarms({ namespaces }: { namespaces: string[] }) {
   const { board, lostAt } = useLive();
-  const sites = board?.pairs.flatMap((pair) => pair.sites).filter((site) => site.verdict.health === "critical");
-  const lost = new Map(sites?.map((site) => [site.name, site.verdict]));
   const gaps = useGaps();
   const asking = gaps.find((gap) => gap.cause === "forbidden" || gap.cause === "partial");
   return (
@@ -37,24 +37,10 @@ export function Alarms({ namespaces }: { namespaces: string[] }) {
           {gap === asking && <Namespaces known={namespaces} />}
         </Alarm>
       ))}
-      {[...lost].map(([name, verdict]) => (
-        <Alarm
-          key={name}
-          variant="danger"
-          title={
-            <>
-              Cluster {name} is unreachable{" "}
-              {verdict.since && (
-                <span aria-live="off">
-                  for <Age of={verdict.since} />
-                </span>
-              )}
-            </>
-          }
-        >
-          <Message text={verdict.message} />
-        </Alarm>
+      {board?.outages.map((outage) => (
+        <Outage key={outage.id} outage={outage} />
       ))}
+      <SplitBrains />
       {board?.components
         .filter((component) => component.verdict.health === "critical")
         .map((component) => (
@@ -63,6 +49,54 @@ export function Alarms({ namespaces }: { namespaces: string[] }) {
           </Alarm>
         ))}
     </div>
+  );
+}
+
+function Outage({ outage }: { outage: Schema["Outage"] }) {
+  const { id, verdict, recoveries } = outage;
+  const [all, running] = [workloadCount(recoveries), workloadCount(recoveries.filter((one) => one.running))];
+  const title = (
+    <>
+      Cluster {id} is unreachable{" "}
+      {verdict.since && (
+        <span aria-live="off">
+          for <Age of={verdict.since} />
+        </span>
+      )}
+    </>
+  );
+  return (
+    <Alarm variant="danger" title={title}>
+      <div className="with-action">
+        <div>
+          <strong>
+            {all ? `It affects ${count(all, "workload")}.` : "No protected workload is active on it."}
+            {running > 0 && ` Failing over: ${running}.`}
+          </strong>{" "}
+          <Message text={verdict.message} />
+        </div>
+        <SiteFailoverButton outage={outage} />
+      </div>
+    </Alarm>
+  );
+}
+
+/** The button is for the first group. The overview has one for each. */
+function SplitBrains() {
+  const board = useBoard();
+  const vms = board.vms.filter((vm) => vm.splitBrain);
+  const open = vms.find((vm) => !vm.splitBrain?.kept);
+  const subject = board.groups.find(({ pair, name }) => pair === open?.pair && name === open.group) ?? open;
+  if (vms.length === 0) return null;
+  return (
+    <Alarm variant="danger" title={`Split brain: ${few(vms.map(({ vm }) => vm))}`}>
+      <div className="with-action">
+        {subject
+          ? "Both clusters wrote while they were disconnected. Replication is stopped until you choose which data to keep."
+          : "The data to keep is chosen. The other side discards its writes once the VMs have stopped there."}
+        {subject && <ResolveButton subject={subject} text={`Resolve ${subject.name}`} />}
+      </div>
+    </Alarm>
   );
 }
 

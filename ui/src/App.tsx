@@ -7,6 +7,7 @@ import { GroupPage, Groups } from "./pages/Groups";
 import { Health } from "./pages/Health";
 import { OperationPage } from "./pages/Operation";
 import { Operations, Tests } from "./pages/Operations";
+import { OutagePage } from "./pages/Outage";
 import { Overview } from "./pages/Overview";
 import { PlanPage, Plans } from "./pages/Plans";
 import { ApplicationPage, Ramen } from "./pages/Ramen";
@@ -51,6 +52,7 @@ export function App() {
         <Route path="replication" element={<Replication />} />
         <Route path="operations" element={<Operations />} />
         <Route path="operations/:kind/:namespace/:name" element={<OperationPage />} />
+        <Route path="outages/:cluster" element={<OutagePage />} />
         <Route path="tests" element={<Tests />} />
         <Route path="testudo" element={<Testudo />} />
         <Route path="testudo/:namespace/:name" element={<InstancePage />} />

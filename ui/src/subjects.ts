@@ -31,6 +31,12 @@ export function pageOf(id: string) {
   return PAGES[plural] && `/${PAGES[plural]}/${place.join("/")}`;
 }
 
+/** The page of the operation or run with this id. */
+export const pageOfOperation = (id: string) =>
+  id.startsWith("recoveryruns/") ? id.replace("recoveryruns", "/runs") : `/operations/${id}`;
+
+export const namespaceOf = (id: string) => id.split("/")[1] ?? "";
+
 export const nameOf = (id: string) => id.slice(id.lastIndexOf("/") + 1);
 
 /** A VM stands for itself only outside of a group. */
@@ -57,3 +63,16 @@ export const lostSites = (board: Board, subject: Subject) =>
   sitesOf(board, subject)
     .filter((site) => site.verdict.health === "critical")
     .map((site) => site.name);
+
+/** The VMs of a group, or the VM itself, as far as they are in split brain. */
+export const splitVms = (board: Board, subject: Subject) =>
+  board.vms.filter(
+    (vm) =>
+      vm.splitBrain &&
+      vm.pair === subject.pair &&
+      ("members" in subject ? vm.group === subject.name : vm.id === subject.id),
+  );
+
+/** The operator that acts on an engine's objects in a namespace. Each zone has its own. */
+export const operatorOf = (board: Board, engine: Schema["Engine"], namespace: string) =>
+  board.components.find((one) => one.engine === engine && (engine !== "siteRecovery" || one.namespace === namespace));

@@ -3,7 +3,7 @@
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { AxeBuilder } from "@axe-core/playwright";
-import { test as base, expect, type Page } from "@playwright/test";
+import { type BrowserContext, test as base, expect, type Locator, type Page } from "@playwright/test";
 import { type Lab, ROOT } from "./lab";
 
 export const test = base.extend<{ cutsTheWire: boolean }>({
@@ -17,11 +17,25 @@ export const test = base.extend<{ cutsTheWire: boolean }>({
       if (message.type() === "error" && !isExpected) errors.push(`${message.text()} ${message.location().url}`);
     });
     context.on("request", (request) => hosts.add(new URL(request.url()).hostname));
+    if (process.env.PAGES) await servePages(context, process.env.PAGES);
     await use(context);
     expect(errors).toEqual([]);
     expect([...hosts].filter((host) => !["127.0.0.1", "localhost"].includes(host))).toEqual([]);
   },
 });
+
+/** With `PAGES=dist/site`, the pages come from that folder, so a change to them needs no new build of the program. */
+async function servePages(context: BrowserContext, folder: string) {
+  await context.route(
+    ({ pathname }) => !/^\/(api|auth)\//.test(pathname),
+    async (route) => {
+      const { pathname } = new URL(route.request().url());
+      if (pathname.startsWith("/assets/")) return route.fulfill({ path: join(folder, pathname) });
+      const { "content-security-policy": policy = "" } = (await route.fetch()).headers();
+      await route.fulfill({ path: join(folder, "index.html"), headers: { "content-security-policy": policy } });
+    },
+  );
+}
 
 export async function logIn(page: Page, lab: Lab, token = lab.token) {
   await page.goto(lab.url);
@@ -39,6 +53,28 @@ export const row = (page: Page, table: string, text: string) =>
 /** The state at the top of a page. */
 export const state = (page: Page) => page.getByRole("main").getByRole("status").locator(".pf-v6-c-label").first();
 
+/** One of the overview's five numbers. */
+export const tile = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
+
+/** Tabs to a control, and presses a key on it. */
+export async function press(page: Page, target: Locator, key = "Enter") {
+  await expect(target).toBeEnabled();
+  for (let tabs = 0; tabs < 60 && !(await target.evaluate((it) => it === document.activeElement)); tabs++)
+    await page.keyboard.press("Tab");
+  await expect(target).toBeFocused();
+  await page.keyboard.press(key);
+}
+
+/** The button is disabled, and gives this reason. */
+export async function isUnavailable(page: Page, name: string, reason: string) {
+  const button = page.getByRole("button", { name, exact: true });
+  await expect(button).toBeDisabled();
+  await button.focus();
+  await expect(page.getByRole("tooltip")).toHaveText([reason]);
+  await button.blur();
+  await expect(page.getByRole("tooltip")).toHaveCount(0);
+}
+
 /** Clicks the button of the open dialog, after typing the name that it asks for. */
 export async function confirm(page: Page, verb: string, name?: string) {
   const button = page.getByRole("dialog").getByRole("button", { name: verb, exact: true });
@@ -55,7 +91,7 @@ export async function confirm(page: Page, verb: string, name?: string) {
 /** Nothing that would change something can be clicked, and there are so many such buttons at least. */
 export async function isReadOnly(page: Page, buttons = 0) {
   const all = page.getByRole("button", {
-    name: /^(Fail|Test|Protect|Create|Edit|Delete|Stop|Clean|Abort|Drill|Pause|Sync|Relocate|Request|Start|Approve|Resume)/,
+    name: /^(Fail|Test|Protect\b|Create|Edit|Delete|Stop|Clean|Abort|Drill|Pause|Sync|Relocate|Request|Start|Approve|Resume|Resolve)/,
   });
   await expect.poll(() => all.count()).toBeGreaterThanOrEqual(buttons);
   for (const button of await all.all()) await expect(button).toBeDisabled();
@@ -68,7 +104,14 @@ export function figure(type: string, description: string) {
 }
 
 /** The pictures of the docs. With `UPDATE_DOCS=1` they are made anew. */
-const IN_DOCS = ["site-lost-light", "plan-light", "failover-dark", "ramen-waiting-dark"];
+const IN_DOCS = [
+  "site-lost-light",
+  "site-plan-light",
+  "split-brain-light",
+  "plan-light",
+  "failover-dark",
+  "ramen-waiting-dark",
+];
 
 /** Judges what is shown, and keeps pictures of it: light and dark at 1280 pixels, and at 390. */
 export async function look(page: Page, name: string) {

@@ -10,6 +10,17 @@ import { promisify } from "node:util";
 export const ROOT = resolve(import.meta.dirname, "../..");
 const PROGRAM = process.env.FARSHORE ?? join(ROOT, "target/release/farshore");
 
+/** The command that applies an object. */
+export const apply = (object: object) => `echo '${JSON.stringify(object)}' | kubectl apply -f -`;
+
+/** Makes Testudo notice a lost site within seconds. */
+export const QUICK_PROBES = {
+  apiVersion: "testudo.softcdata.com/v1",
+  kind: "OperatorRuntimeConfig",
+  metadata: { name: "default", namespace: "disaster-system" },
+  spec: { cluster: { reconcileInterval: "5s" } },
+};
+
 export class Lab {
   readonly dir = mkdtempSync(join(tmpdir(), "farshore-"));
   url = "";

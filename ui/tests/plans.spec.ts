@@ -1,12 +1,11 @@
 import { expect, type Page } from "@playwright/test";
 import { confirm, go, isReadOnly, logIn, look, row, state, test } from "./browser";
-import { Lab } from "./lab";
+import { apply, Lab, QUICK_PROBES } from "./lab";
 
 const lab = new Lab();
 const ON_CALL = "system:serviceaccount:default:on-call";
 let token: string;
 
-const apply = (object: object, flags = "") => `echo '${JSON.stringify(object)}' | kubectl ${flags} apply -f -`;
 const vmRunsOn = async (site: string) =>
   (await lab.run(`kubectl --context ${site} -n database get vmi -o name`)).includes("db01");
 const patchPlan = (op: string, path: string, value?: unknown) =>
@@ -37,12 +36,6 @@ test.describe.configure({ mode: "serial" });
 test.beforeAll(async () => {
   test.setTimeout(600_000);
   await lab.start("--all");
-  const settings = {
-    apiVersion: "testudo.softcdata.com/v1",
-    kind: "OperatorRuntimeConfig",
-    metadata: { name: "default", namespace: "disaster-system" },
-    spec: { cluster: { reconcileInterval: "5s" } },
-  };
   // The workloads of examples/plans/shop.yaml, from the examples of the engines.
   await lab.run(`
     kubectl create namespace dr-metro
@@ -51,7 +44,7 @@ test.beforeAll(async () => {
     done
     kubectl apply -f examples/site-recovery/1-zone.yaml
     sed s/shop/database/ examples/site-recovery/2-vms.yaml | kubectl --context east apply -f -
-    ${apply(settings)}
+    ${apply(QUICK_PROBES)}
     kubectl apply -f $LAB/testudo.yaml -f examples/testudo/1-config.yaml -f examples/ramen/1-policy.yaml
     kubectl --context east apply -f examples/testudo/2-shop.yaml
     kubectl --context east -n shop expose deployment web --port 80
@@ -201,8 +194,8 @@ test("after the loss of a site, only the unplanned run can start, with a warning
   await expect(dialog).toContainText(/web: Up to .* The writes after/);
   await look(page, "dry-run-unplanned");
   await confirm(page, "Fail over", "shop");
-  await expect(step(page, "failover/db")).toContainText("Running");
-  await look(page, "run-running");
+  await expect(state(page)).toHaveText("Waiting for approval");
+  await expect(step(page, "failover/db")).toContainText("Completed");
   await steer(page, "Approve");
   await expect(state(page)).toHaveText("Completed");
   await expect(step(page, "failover/web")).toContainText("Data lost: The writes after");

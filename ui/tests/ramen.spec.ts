@@ -1,5 +1,5 @@
 import { expect } from "@playwright/test";
-import { confirm, figure, go, isReadOnly, logIn, look, row, state, test } from "./browser";
+import { confirm, figure, go, isReadOnly, logIn, look, row, state, test, tile } from "./browser";
 import { Lab } from "./lab";
 
 const lab = new Lab();
@@ -44,7 +44,7 @@ test("the page says who waits for whom, and asks the rest of the group", async (
 
 test("the group is relocated back in three clicks, with a report", async ({ page }) => {
   await logIn(page, lab, token);
-  await expect(page.getByRole("button", { name: "2 Protected" })).toBeVisible();
+  await expect(tile(page, "2 Protected and verified")).toBeVisible();
   await page.getByRole("button", { name: "Relocate: app-2" }).click();
   await expect(page.getByRole("dialog")).toContainText("the last writes are sent");
   await confirm(page, "Relocate");
@@ -73,7 +73,7 @@ test("a read-only user sees the group and cannot move it", async ({ page }) => {
 
 test("a relocation whose target dies is called off", async ({ page }) => {
   await logIn(page, lab, token);
-  await expect(page.getByRole("button", { name: "2 Protected" })).toBeVisible();
+  await expect(tile(page, "2 Protected and verified")).toBeVisible();
   await lab.fault("west down");
   await lab.run(
     `for app in app-1 app-2; do kubectl -n $app-ns patch drpc $app --type merge -p '{"spec":{"action":"Relocate","preferredCluster":"west"}}'; done`,

@@ -1,7 +1,7 @@
 // A hub without operators, whose objects are written here: a thousand VMs, and names that no operator would let through.
 
 import { type APIRequestContext, expect, request } from "@playwright/test";
-import { figure, go, logIn, look, row, test } from "./browser";
+import { confirm, figure, go, isUnavailable, logIn, look, row, test } from "./browser";
 import { Lab } from "./lab";
 
 const lab = new Lab();
@@ -137,7 +137,8 @@ test("a hub that stops answering is told, and nothing is called protected meanwh
   await expect(page.getByRole("button", { name: "199 Protected" })).toBeVisible();
   await lab.fault("slow hub 8000");
   await expect(page.getByRole("alert")).toContainText("The hub is unreachable");
-  await expect(page.getByRole("button", { name: "199 Unknown" })).toBeVisible();
+  await expect(page.getByRole("button", { name: "200 At risk" })).toBeVisible();
+  await isUnavailable(page, "Fail over: group-0", "The hub is unreachable.");
   await look(page, "hub-silent");
   await lab.fault("slow hub 0");
   await expect(page.getByRole("button", { name: "199 Protected" })).toBeVisible();
@@ -168,4 +169,21 @@ test("markup in the name of a VM or in a message is shown as text", async ({ pag
     await expect(page.locator("#evil")).toHaveCount(0);
     await expect(page.getByRole("main")).not.toContainText("\u202e");
   }
+});
+
+test("one confirmation requests the failover of all 200 groups of a lost site", async ({ page }) => {
+  const lost = [
+    { op: "replace", path: "/status/clusters/0/reachable", value: false },
+    { op: "add", path: "/status/clusters/0/lastProbeTime", value: "2026-01-01T00:00:00Z" },
+  ];
+  await lab.run(
+    `kubectl -n dr-big patch protectionzone big --subresource status --type json -p '${JSON.stringify(lost)}'`,
+  );
+  await logIn(page, lab);
+  await page.getByRole("alert").getByRole("button", { name: "Fail over 200 workloads" }).click();
+  await expect(page.getByRole("dialog")).toContainText("1–10 of 201");
+  await look(page, "many-planned");
+  await confirm(page, "Fail over 200 workloads", "east");
+  await expect(page.getByRole("alert")).toContainText("Failing over: 200.");
+  expect((await lab.run("kubectl -n dr-big get failoverrequests -o name")).split("\n")).toHaveLength(200);
 });

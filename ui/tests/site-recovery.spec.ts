@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { expect } from "@playwright/test";
-import { confirm, figure, go, isReadOnly, logIn, look, row, state, test } from "./browser";
+import { confirm, figure, go, isReadOnly, isUnavailable, logIn, look, press, row, state, test } from "./browser";
 import { Lab } from "./lab";
 
 const lab = new Lab();
@@ -123,16 +123,9 @@ test("three clicks fail a group over, past its plan, and yield a report", SMOKE,
 test("the keyboard alone fails it back", async ({ page }) => {
   await logIn(page, lab);
   await expect(row(page, "protected workloads", "shop")).toContainText("Protected");
-  const press = async (target: ReturnType<typeof page.locator>) => {
-    await expect(target).toBeEnabled();
-    for (let tabs = 0; tabs < 40 && !(await target.evaluate((it) => it === document.activeElement)); tabs++)
-      await page.keyboard.press("Tab");
-    await expect(target).toBeFocused();
-    await page.keyboard.press("Enter");
-  };
-  await press(page.getByRole("button", { name: "Fail back: shop" }));
+  await press(page, page.getByRole("button", { name: "Fail back: shop" }));
   await expect(page.getByRole("dialog")).toContainText(/\d+ s, as in the group.s last failover \(shop-planned-/);
-  await press(page.getByRole("dialog").getByRole("button", { name: "Fail back", exact: true }));
+  await press(page, page.getByRole("dialog").getByRole("button", { name: "Fail back", exact: true }));
   await expect(page.getByRole("heading", { name: "Failback of shop" })).toBeFocused();
   await expect(state(page)).toHaveText("Completed");
   expect([await runningOn("east"), await runningOn("west")]).toEqual([expect.stringMatching(BOTH), ""]);
@@ -184,8 +177,9 @@ test("a read-only user sees every page and can break nothing", async ({ page }) 
     await judge(`${name}-one`);
   }
   await go(page, "Overview");
-  await page.getByRole("button", { name: "Fail over: shop" }).focus();
-  await expect(page.getByRole("tooltip")).toHaveText(
+  await isUnavailable(
+    page,
+    "Fail over: shop",
     "You lack the permission to create failoverrequests in namespace dr-metro.",
   );
   const forged = await page.request.post(`${lab.url}/api/v1/zones/metro/groups/shop/failover`, {
@@ -216,7 +210,6 @@ test("an open page tells that a site has died, and moves the group away", async 
   figure("from the loss of a site to the alarm", `${((Date.now() - died) / 1000).toFixed(1)} s`);
   await expect(shop).toContainText("Site unreachable");
   await expect(page.getByRole("img", { name: /east: Unreachable.*0 of 3 disks connected/ })).toBeVisible();
-  await look(page, "site-lost");
 
   await page.getByRole("button", { name: "Fail over: shop" }).click();
   await expect(page.getByRole("radio", { name: "Unplanned" })).toBeChecked();
@@ -251,11 +244,51 @@ test("a failover that would wait says so, and can be aborted", async ({ page }) 
   await look(page, "plan-blocked");
   await page.getByLabel("Start anyway").check();
   await confirm(page, "Fail back", "shop");
+  const failover = page.url();
+  await go(page, "Overview");
+  await expect(page.getByRole("button", { name: "Fail back: shop" })).toBeDisabled();
+  await page.goto(failover);
   await page.getByRole("button", { name: "Abort" }).click();
   await confirm(page, "Abort");
   await expect(state(page)).toHaveText("Aborted");
   expect(await runningOn("west")).toMatch(BOTH);
   await lab.fault("link heal");
+});
+
+test("a split brain shows what each side wrote, and the standby's data is kept", async ({ page }) => {
+  await logIn(page, lab);
+  const [banner, dialog] = [page.getByRole("alert"), page.getByRole("dialog")];
+  await expect(row(page, "protected workloads", "shop")).toContainText("Protected");
+  // West is only disconnected, so its VMs keep writing.
+  await lab.fault("link cut");
+  await lab.fault("wire partition --process tsr-manager --to west --for 1h");
+  await banner.getByRole("button", { name: "Fail over 1 workload" }).click();
+  await expect(dialog.getByRole("checkbox", { name: "shop" })).toBeChecked();
+  await confirm(page, "Fail over 1 workload", "west");
+  await expect(row(page, "failovers", "shop")).toContainText("Completed");
+  await lab.fault("wire heal");
+  await lab.fault("link heal");
+  await go(page, "Overview");
+  await expect(banner).toContainText("Split brain: shop/db01, shop/web01");
+  await expect(row(page, "protected workloads", "shop").getByRole("button")).toHaveText("Resolve");
+  await look(page, "split-brain-banner");
+
+  await press(page, banner.getByRole("button", { name: "Resolve shop" }));
+  await expect(row(page, "VMs in split brain", "shop/")).toHaveText([
+    /db01(\d[\d.]*\s.iB){2}$/,
+    /web01(\d[\d.]*\s.iB){2}$/,
+  ]);
+  await expect(page.getByRole("radio", { name: "Keep east" })).toBeChecked();
+  await look(page, "split-brain");
+  await page.getByRole("radio", { name: "Keep west" }).check();
+  await expect(dialog).toContainText("This stops all VMs of group shop");
+  await confirm(page, "Keep the data of west", "shop");
+  await expect(banner).toBeEmpty();
+  expect(await runningOn("east")).toBe("");
+  await page.getByRole("button", { name: "Start the VMs" }).click();
+  await confirm(page, "Start");
+  await expect.poll(() => runningOn("east")).toMatch(BOTH);
+  await expect(state(page)).toHaveText("Protected");
 });
 
 test.describe(() => {

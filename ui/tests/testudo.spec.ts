@@ -1,6 +1,6 @@
 import { expect } from "@playwright/test";
 import { confirm, figure, go, isReadOnly, logIn, look, row, state, test } from "./browser";
-import { Lab } from "./lab";
+import { apply, Lab, QUICK_PROBES } from "./lab";
 
 const lab = new Lab();
 const pods = (cluster: string, namespace: string) =>
@@ -11,14 +11,8 @@ test.describe.configure({ mode: "serial" });
 test.beforeAll(async () => {
   test.setTimeout(600_000);
   await lab.start("--testudo");
-  const settings = {
-    apiVersion: "testudo.softcdata.com/v1",
-    kind: "OperatorRuntimeConfig",
-    metadata: { name: "default", namespace: "disaster-system" },
-    spec: { cluster: { reconcileInterval: "5s" } },
-  };
   await lab.run(`
-    echo '${JSON.stringify(settings)}' | kubectl apply -f -
+    ${apply(QUICK_PROBES)}
     kubectl apply -f $LAB/testudo.yaml -f examples/testudo/1-config.yaml
     kubectl --context east apply -f examples/testudo/2-shop.yaml
     kubectl --context east -n shop wait sts/db --for=jsonpath='{.status.readyReplicas}'=2 --timeout=3m

@@ -30,7 +30,7 @@ const SILENCE = 25_000;
 const RETRY = 2000;
 
 // biome-ignore format: a list
-const EMPTY: Board = { pairs: [], zones: [], vms: [], groups: [], instances: [], applications: [], globalGroups: [], operations: [], components: [], events: [], gaps: [], plans: [], runs: [], planGaps: [] };
+const EMPTY: Board = { pairs: [], zones: [], vms: [], groups: [], instances: [], applications: [], globalGroups: [], operations: [], components: [], events: [], gaps: [], plans: [], runs: [], planGaps: [], outages: [] };
 
 let live: Live = { engines: [] };
 let skew = 0;

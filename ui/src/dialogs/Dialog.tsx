@@ -13,9 +13,12 @@ import {
 import { useMutation } from "@tanstack/react-query";
 import { createContext, type ReactNode, useContext, useId, useState } from "react";
 import { useNavigate } from "react-router";
+import { useBoard } from "../api/board";
+import type { Schema } from "../api/client";
 import { type Permission, useMissingPermission } from "../api/session";
 import { Field } from "../parts/Field";
 import { Failure } from "../parts/Message";
+import { operatorOf, pageOfOperation } from "../subjects";
 
 const Show = createContext<(dialog: ReactNode) => void>(() => {});
 
@@ -34,43 +37,69 @@ export function useClose() {
   return () => show(null);
 }
 
-interface OpenerProps extends Pick<ButtonProps, "variant" | "children" | "aria-label"> {
+interface DialogButtonProps extends Pick<ButtonProps, "variant" | "children" | "aria-label"> {
   dialog: ReactNode;
-  /** The required permission, and its namespace. */
-  needs: [Permission, string];
   /** Why it cannot work now. */
   unavailable?: string;
   isSmall?: boolean;
 }
 
-/** Opens a dialog. It is disabled, with the reason, if the user lacks the permission or it is unavailable. */
-export function Opener({
-  dialog,
-  needs: [permission, namespace],
-  unavailable,
-  isSmall,
-  variant = "secondary",
-  ...rest
-}: OpenerProps) {
-  const [show, lack] = [useContext(Show), useMissingPermission(namespace, permission) ?? unavailable];
+/** Opens a dialog. It is disabled, with the reason, if it is unavailable or the hub is unreachable. */
+export function DialogButton({ dialog, unavailable, isSmall, variant = "secondary", ...rest }: DialogButtonProps) {
+  const [show, { gaps }] = [useContext(Show), useBoard()];
+  const obstacle = gaps.some((gap) => gap.cause === "unreachable") ? "The hub is unreachable." : unavailable;
   const button = (
     <Button
       {...rest}
       variant={variant}
       size={isSmall ? "sm" : "default"}
-      isAriaDisabled={!!lack}
+      isAriaDisabled={!!obstacle}
       onClick={() => show(dialog)}
     />
   );
-  return lack ? <Tooltip content={lack}>{button}</Tooltip> : button;
+  return obstacle ? <Tooltip content={obstacle}>{button}</Tooltip> : button;
 }
+
+/** The engine whose operator acts on what a permission allows. */
+const ACTORS: Record<Permission, Schema["Engine"]> = {
+  failOver: "siteRecovery",
+  force: "siteRecovery",
+  test: "siteRecovery",
+  protect: "siteRecovery",
+  group: "siteRecovery",
+  resolve: "siteRecovery",
+  operate: "testudo",
+  drill: "testudo",
+  protectNamespace: "testudo",
+  place: "ramen",
+  startRun: "plans",
+  changeRun: "plans",
+};
+
+interface OpenerProps extends DialogButtonProps {
+  /** The required permission, and its namespace. */
+  needs: [Permission, string];
+  /** Whether it is useful while the operator is down, as the abort of a failover is: the operator reads it when it returns. */
+  canWait?: boolean;
+}
+
+/** A DialogButton that is also disabled if the user lacks the permission, or the operator is down. */
+export function Opener({ needs: [permission, namespace], canWait, unavailable, ...rest }: OpenerProps) {
+  const lack = useMissingPermission(namespace, permission);
+  const operator = operatorOf(useBoard(), ACTORS[permission], namespace);
+  const down = operator?.verdict.health === "critical" && !canWait ? `Operator ${operator.name} is down.` : undefined;
+  return <DialogButton {...rest} unavailable={lack ?? down ?? unavailable} />;
+}
+
+/** A page, with or without the state that it is opened with. */
+type Destination = string | { to: string; state: unknown };
 
 export interface DialogProps {
   title: string;
   /** The label of the button that does it. */
   verb: string;
   /** Does it, and returns the page to go to. */
-  submit: () => Promise<string>;
+  submit: () => Promise<Destination>;
   /** A name that has to be typed first: this can lose data. */
   confirm?: string;
   /** The name has to be typed again when this changes. */
@@ -88,9 +117,10 @@ export function Dialog({ title, verb, submit, confirm, terms, isReady = true, is
   const typed = given.terms === terms ? given.text : "";
   const change = useMutation({ mutationFn: submit });
   // Given to `mutate`, it is not called once this dialog is gone and another may be open.
-  const onSuccess = (page: string) => {
+  const onSuccess = (page: Destination) => {
     close();
-    navigate(page);
+    if (typeof page === "string") navigate(page);
+    else navigate(page.to, { state: page.state });
   };
   const may = isReady && !change.isPending && (confirm === undefined || typed.trim() === confirm);
   return (
@@ -131,6 +161,4 @@ export function Dialog({ title, verb, submit, confirm, terms, isReady = true, is
   );
 }
 
-export const toOperation = (accepted: { id: string }) => `/operations/${accepted.id}`;
-
-export const toRun = (accepted: { id: string }) => accepted.id.replace("recoveryruns", "/runs");
+export const toOperation = (accepted: { id: string }) => pageOfOperation(accepted.id);

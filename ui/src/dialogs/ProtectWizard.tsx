@@ -1,13 +1,15 @@
 import { Alert, Checkbox, Modal, Spinner, Wizard, WizardHeader, WizardStep } from "@patternfly/react-core";
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { useEffect, useState } from "react";
-import { answer, api, type Schema } from "../api/client";
+import { useBoard } from "../api/board";
+import { answer, api, queries, type Schema } from "../api/client";
+import { ofProtection } from "../obstacles";
 import { Choice, Field, Select, Tick } from "../parts/Field";
 import { Listing } from "../parts/Listing";
 import { Failure } from "../parts/Message";
 import { Facts } from "../parts/Screen";
 import { count, few } from "../units";
-import { useClose } from "./Dialog";
+import { Opener, useClose } from "./Dialog";
 
 const MODES: Record<Schema["SyncMode"], [string, string]> = {
   Offline: ["Offline", "Each VM is stopped until its first sync ends."],
@@ -17,10 +19,32 @@ const MODES: Record<Schema["SyncMode"], [string, string]> = {
 /** The back end takes 30 operations in a row. */
 const MOST = 25;
 
-export function ProtectWizard({ zone }: { zone: Schema["Zone"] }) {
+interface Props {
+  zone: Schema["Zone"];
+  /** A VM that is already chosen, as namespace/name. */
+  first?: { cluster: string; vm: string };
+}
+
+export function ProtectButton({ zone, first }: Props) {
+  const pair = useBoard().pairs.find(({ id }) => id === zone.id);
+  return (
+    <Opener
+      isSmall={!!first}
+      variant={first ? "secondary" : "primary"}
+      needs={["protect", zone.namespace]}
+      unavailable={ofProtection(pair)}
+      dialog={<ProtectWizard zone={zone} first={first} />}
+      aria-label={first && `Protect: ${first.vm}`}
+    >
+      {first ? "Protect" : `Protect VMs in ${zone.name}`}
+    </Opener>
+  );
+}
+
+function ProtectWizard({ zone, first }: Props) {
   const close = useClose();
-  const [sourceCluster, setCluster] = useState(zone.clusters[0] ?? "");
-  const [names, setNames] = useState("");
+  const [sourceCluster, setCluster] = useState(first?.cluster ?? zone.clusters[0] ?? "");
+  const [names, setNames] = useState(first?.vm ?? "");
   const [syncMode, setMode] = useState<Schema["SyncMode"]>("Online");
   const [copyDependencies, setCopy] = useState(false);
   const vms = [...new Set(names.split(/[ ,]+/).filter(Boolean))];
@@ -37,6 +61,7 @@ export function ProtectWizard({ zone }: { zone: Schema["Zone"] }) {
         setNames(vms.slice(done + 1).join(", "));
       }
     },
+    onSettled: () => void queries.invalidateQueries({ queryKey: ["unprotected"] }),
   });
   const isValid = vms.length > 0 && vms.length <= MOST && vms.every((vm) => /^[^/]+\/[^/]+$/.test(vm));
   return (

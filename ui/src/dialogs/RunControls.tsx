@@ -1,17 +1,10 @@
 // Approves, pauses, resumes and aborts the run of a recovery plan.
 
-import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
 import { Message } from "../parts/Message";
-import { Dialog, Opener, toRun } from "./Dialog";
+import { Dialog, Opener, toOperation } from "./Dialog";
 
 type Run = Schema["RunProgress"];
-
-/** Its webhook has to admit every change to a run. */
-function useOperatorDown() {
-  const isDown = useBoard().components.some((row) => row.engine === "plans" && row.verdict.health === "critical");
-  return isDown ? "The plan operator is down." : undefined;
-}
 
 function control({ namespace, name, mode }: Run, which: Schema["RunControl"]) {
   const params = { path: { namespace, name } };
@@ -43,22 +36,16 @@ const ROLLBACK =
   "Workloads that have not begun to start on the target return to the source. The others stay on the target.";
 
 export function RunControls({ run }: { run: Run }) {
-  const unavailable = useOperatorDown();
   return run.controls.map((which) => {
     const { verb, effect, send } = control(run, which);
     const dialog = (
-      <Dialog title={`${verb} ${run.name}`} verb={verb} submit={() => answer(send()).then(toRun)}>
+      <Dialog title={`${verb} ${run.name}`} verb={verb} submit={() => answer(send()).then(toOperation)}>
         <p>{effect}</p>
       </Dialog>
     );
     return (
       // Pause and Resume are one button, which keeps the focus.
-      <Opener
-        key={String(which === "abort")}
-        needs={["changeRun", run.namespace]}
-        unavailable={unavailable}
-        dialog={dialog}
-      >
+      <Opener key={String(which === "abort")} needs={["changeRun", run.namespace]} dialog={dialog}>
         {verb}
       </Opener>
     );
@@ -72,7 +59,7 @@ export function ApproveButton({ run, approval }: { run: Run; approval: Schema["O
     <Dialog
       title={`Approve ${step}`}
       verb="Approve"
-      submit={() => answer(api.POST("/runs/{namespace}/{name}/approvals", request)).then(toRun)}
+      submit={() => answer(api.POST("/runs/{namespace}/{name}/approvals", request)).then(toOperation)}
     >
       {message && (
         <p>
@@ -86,7 +73,7 @@ export function ApproveButton({ run, approval }: { run: Run; approval: Schema["O
     <Opener
       variant="primary"
       needs={["changeRun", run.namespace]}
-      unavailable={useOperatorDown() ?? refusal ?? undefined}
+      unavailable={refusal ?? undefined}
       dialog={dialog}
       aria-label={`Approve: ${step}`}
     >

@@ -12,7 +12,7 @@ import { Prediction } from "../parts/Prediction";
 import { Facts } from "../parts/Screen";
 import { Checks } from "../tables/Checks";
 import { duration, few, stepTime } from "../units";
-import { Dialog, Opener, toRun } from "./Dialog";
+import { Dialog, Opener, toOperation } from "./Dialog";
 
 type Plan = Schema["RecoveryPlan"];
 
@@ -62,7 +62,7 @@ function StartRun({ plan, first }: { plan: Plan; first: Schema["RunChoice"] }) {
   const dryRun = error ? undefined : data;
   const start = () => {
     const body = { ...choice, planGeneration: dryRun?.planGeneration ?? 0, reason: reason.trim() || null };
-    return answer(api.POST("/plans/{namespace}/{name}/runs", { params, body })).then(toRun);
+    return answer(api.POST("/plans/{namespace}/{name}/runs", { params, body })).then(toOperation);
   };
   const canStart = dryRun?.blockers.length === 0;
   return (

@@ -43,6 +43,7 @@ export function StopButton({ operation, isSmall }: { operation: Schema["Operatio
   );
   return (
     <Opener
+      canWait
       isSmall={isSmall}
       needs={[permission, operation.namespace]}
       dialog={dialog}

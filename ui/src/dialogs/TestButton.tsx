@@ -1,7 +1,9 @@
 // Test failovers and drills.
 
 import { useState } from "react";
+import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
+import { ofTest } from "../obstacles";
 import { Field, Select, Tick } from "../parts/Field";
 import { duration } from "../units";
 import { Dialog, Opener, toOperation } from "./Dialog";
@@ -15,6 +17,7 @@ export function TestButton({ subject, isSmall }: { subject: Schema["Group"] | Sc
     <Opener
       isSmall={isSmall}
       needs={[right, subject.namespace]}
+      unavailable={ofTest(useBoard(), subject)}
       dialog={dialog}
       aria-label={`${verb}: ${subject.name}`}
     >

@@ -3,13 +3,15 @@ import { answer, api, type Schema } from "../api/client";
 import { Dialog, Opener } from "../dialogs/Dialog";
 import { FailoverButton } from "../dialogs/FailoverButton";
 import { GroupEditor } from "../dialogs/GroupEditor";
+import { StartButton } from "../dialogs/SplitBrain";
 import { TestButton } from "../dialogs/TestButton";
+import { LastTest } from "../parts/LastTest";
 import { Listing } from "../parts/Listing";
 import { RpoChart } from "../parts/RpoChart";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
-import { Ago } from "../parts/Time";
 import { Verdict } from "../parts/Verdict";
 import { OperationsOf } from "../tables/OperationList";
+import { Readiness } from "../tables/Readiness";
 import { Named, Subjects, Summary } from "../tables/Subjects";
 import { bytes, duration } from "../units";
 import { NO_ZONE } from "./Zones";
@@ -28,7 +30,7 @@ export function Groups() {
           of="groups"
           rows={groups}
           hint={zones.length ? "A protected VM can fail over only in a group." : NO_ZONE}
-          more={{ "Last tested": (group) => <Ago time={group.tested} otherwise="never" /> }}
+          more={{ "Last tested": (group) => <LastTest of={group} brief /> }}
         />
       </div>
     </Screen>
@@ -54,6 +56,7 @@ export function GroupPage() {
   );
   const actions = (
     <>
+      <StartButton group={group} />
       <FailoverButton subject={group} />
       <TestButton subject={group} />
       <Opener needs={["group", group.namespace]} dialog={<GroupEditor zone={group.zone} group={group} />}>
@@ -80,12 +83,12 @@ export function GroupPage() {
           VMs: group.state,
           "RPO target": `${duration(group.rpoTargetSeconds)} (${group.rpoStatus ?? "not evaluated yet"})`,
           "Out of sync": bytes(group.outOfSyncBytes),
-          "Last tested": <Ago time={group.tested} otherwise="never" />,
         }}
       />
       <Section title="Members in start order">
         <Members of={group} />
       </Section>
+      <Readiness of={group} />
       <Section title="Hooks">
         <Listing
           of="hooks"

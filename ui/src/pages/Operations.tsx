@@ -1,8 +1,9 @@
 import { useBoard } from "../api/board";
+import type { Schema } from "../api/client";
 import { TestButton } from "../dialogs/TestButton";
+import { LastTest } from "../parts/LastTest";
 import { byId, Listing } from "../parts/Listing";
 import { Screen, Section } from "../parts/Screen";
-import { Ago } from "../parts/Time";
 import { ENGINES } from "../subjects";
 import { OperationList } from "../tables/OperationList";
 import { Named } from "../tables/Subjects";
@@ -23,7 +24,7 @@ export function Operations() {
 
 export function Tests() {
   const { operations, groups, instances } = useBoard();
-  const age = (tested: string | null) => (tested ? Date.parse(tested) : 0);
+  const age = ({ lastTest }: Schema["Subject"]) => (lastTest?.passed ? Date.parse(lastTest.time) : 0);
   return (
     <Screen
       title="Test failovers"
@@ -37,12 +38,12 @@ export function Tests() {
           of="groups or instances"
           hint="Ramen has no test failover."
           perPage={10}
-          rows={[...groups, ...instances].sort((a, b) => age(a.tested) - age(b.tested))}
+          rows={[...groups, ...instances].sort((a, b) => age(a) - age(b))}
           id={byId}
           columns={{
             Name: (row) => <Named id={row.id} />,
             Engine: (row) => ENGINES[row.engine],
-            "Last passed": (row) => <Ago time={row.tested} otherwise="never" />,
+            "Last tested": (row) => <LastTest of={row} brief />,
             Action: (row) => <TestButton subject={row} isSmall />,
           }}
         />

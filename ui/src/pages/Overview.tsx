@@ -1,55 +1,94 @@
+import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 import { useBoard } from "../api/board";
-import type { Schema } from "../api/client";
+import { answer, api, type Schema } from "../api/client";
+import { ProtectButton } from "../dialogs/ProtectWizard";
+import { LastTest } from "../parts/LastTest";
+import { Listing } from "../parts/Listing";
 import { Screen, Section } from "../parts/Screen";
 import { SiteMap } from "../parts/SiteMap";
-import { HEALTHS, subjects } from "../subjects";
+import { subjects } from "../subjects";
 import { OperationList } from "../tables/OperationList";
 import { RunList } from "../tables/RunList";
 import { Subjects } from "../tables/Subjects";
 
-const TILES: Record<Schema["Health"], string> = {
-  critical: "Critical",
-  unknown: "Unknown",
-  warning: "At risk",
-  busy: "In progress",
-  ok: "Protected",
+type Category = Schema["Category"];
+
+/** The label and the colour of each number. */
+const TILES: Record<Category, [string, Schema["Health"]]> = {
+  verified: ["Protected and verified", "ok"],
+  notVerified: ["Protected, not verified", "unknown"],
+  atRisk: ["At risk", "warning"],
+  notProtected: ["Not protected", "warning"],
+  inOperation: ["In operation", "busy"],
 };
 
+/** The VMs that have no ProtectionRequest. The hub does not know them, so they are not on the board. */
+function useUnprotected(): Schema["Unprotected"] {
+  const { zones, outages } = useBoard();
+  const { data, error } = useQuery({
+    queryKey: ["unprotected", zones.map((zone) => zone.id + zone.verdict.state), outages.map(({ id }) => id)],
+    queryFn: () => answer(api.GET("/unprotected")),
+    enabled: zones.length > 0,
+    gcTime: 0,
+    refetchInterval: 30_000,
+  });
+  if (zones.length === 0) return { vms: [], unknown: [] };
+  return error || !data ? { vms: [], unknown: [error?.message ?? "The clusters are being read."] } : data;
+}
+
 export function Overview() {
-  const board = useBoard();
-  const [only, setOnly] = useState<Schema["Health"]>();
+  const [board, unprotected] = [useBoard(), useUnprotected()];
+  const [only, setOnly] = useState<Category>();
   const all = subjects(board);
+  const shown = all.filter((subject) => !only || subject.category === only);
+  const listsVms = only === "notProtected" && unprotected.vms.length > 0;
   const failovers = board.operations.filter((operation) => operation.sort === "failover" && !operation.ended);
   const runs = board.runs.filter((run) => !run.ended && run.mode !== "Test");
+  const tile = (category: Category) => {
+    const [[label, tone], isOpen] = [TILES[category], category === "notProtected"];
+    const own = all.filter((subject) => subject.category === category);
+    const count = own.length + (isOpen ? unprotected.vms.length : 0);
+    const isCritical = own.some((subject) => subject.verdict.health === "critical");
+    return (
+      <button
+        key={category}
+        type="button"
+        className={isCritical ? "critical" : count ? tone : undefined}
+        aria-pressed={only === category}
+        onClick={() => setOnly(only === category ? undefined : category)}
+      >
+        <strong>{isOpen && unprotected.unknown.length > 0 ? (count ? `${count}+` : "?") : count}</strong> {label}
+      </button>
+    );
+  };
   return (
     <Screen title="Overview">
-      {all.length > 0 && (
-        <fieldset className="tiles" aria-label="Show only">
-          {HEALTHS.map((health) => {
-            const count = all.filter((subject) => subject.verdict.health === health).length;
-            return (
-              <button
-                key={health}
-                type="button"
-                className={count ? health : undefined}
-                aria-pressed={only === health}
-                onClick={() => setOnly(only === health ? undefined : health)}
-              >
-                <strong>{count}</strong> {TILES[health]}
-              </button>
-            );
-          })}
-        </fieldset>
+      {all.length + board.pairs.length > 0 && (
+        <div className="section">
+          <fieldset className="tiles" aria-label="Show only">
+            {(Object.keys(TILES) as Category[]).map(tile)}
+          </fieldset>
+          {only === "notProtected" && (
+            <p className="subtle">
+              {unprotected.unknown.length > 0 && `More VMs may be unprotected. ${unprotected.unknown.join(" ")} `}
+              Namespaces without a Testudo instance or a Ramen application are not counted.
+            </p>
+          )}
+        </div>
       )}
-      <div>
-        <Subjects
-          of={only ? `workloads that are “${TILES[only]}”` : "protected workloads"}
-          perPage={10}
-          rows={all.filter((subject) => !only || subject.verdict.health === only)}
-          hint={!only && "VM groups, Testudo instances and Ramen applications appear here, worst first."}
-        />
-      </div>
+      {(shown.length > 0 || !listsVms) && (
+        <div>
+          <Subjects
+            of={only ? `workloads that are “${TILES[only][0]}”` : "protected workloads"}
+            perPage={10}
+            rows={shown}
+            more={{ "Last tested": (row) => <LastTest of={row} brief /> }}
+            hint={!only && "VM groups, Testudo instances and Ramen applications appear here, worst first."}
+          />
+        </div>
+      )}
+      {listsVms && <UnprotectedVms rows={unprotected.vms} />}
       {runs.length > 0 && (
         <Section title="Running recovery plans">
           <RunList rows={runs} />
@@ -66,5 +105,25 @@ export function Overview() {
         </Section>
       )}
     </Screen>
+  );
+}
+
+function UnprotectedVms({ rows }: { rows: Schema["UnprotectedVm"][] }) {
+  const { zones } = useBoard();
+  const path = (vm: Schema["UnprotectedVm"]) => `${vm.namespace}/${vm.name}`;
+  const protect = (vm: Schema["UnprotectedVm"]) => {
+    const zone = zones.find(({ name }) => name === vm.zone);
+    return zone && <ProtectButton zone={zone} first={{ cluster: vm.cluster, vm: path(vm) }} />;
+  };
+  return (
+    <Section title="VMs that are not replicated">
+      <Listing
+        of="VMs that are not replicated"
+        perPage={10}
+        rows={rows}
+        id={(vm) => `${vm.cluster}/${path(vm)}`}
+        columns={{ VM: path, Cluster: (vm) => vm.cluster, State: (vm) => vm.state, Action: protect }}
+      />
+    </Section>
   );
 }

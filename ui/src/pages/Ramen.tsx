@@ -5,10 +5,12 @@ import type { Schema } from "../api/client";
 import { Opener } from "../dialogs/Dialog";
 import { FailoverButton } from "../dialogs/FailoverButton";
 import { RamenAction } from "../dialogs/RamenAction";
+import { ofRamenAction } from "../obstacles";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
 import { State } from "../parts/Verdict";
 import { worstFirst } from "../subjects";
 import { OperationsOf } from "../tables/OperationList";
+import { Readiness } from "../tables/Readiness";
 import { Subjects, Summary } from "../tables/Subjects";
 import { count, few } from "../units";
 
@@ -46,7 +48,8 @@ export function Ramen() {
 
 /** Which members wait for which, and a button that ends the wait. */
 function GlobalGroup({ group }: { group: Schema["GlobalGroup"] }) {
-  const { applications } = useBoard();
+  const board = useBoard();
+  const { applications } = board;
   const refused = applications.filter((row) => row.refusedBy === group.id);
   const box = (camp: Schema["Camp"]) => (
     <div key={camp.wish} className={camp.waiting ? "camp warning" : "camp"}>
@@ -78,6 +81,7 @@ function GlobalGroup({ group }: { group: Schema["GlobalGroup"] }) {
               <div>
                 <Opener
                   needs={["place", first.namespace]}
+                  unavailable={ofRamenAction(board, first, first.target)}
                   dialog={<RamenAction application={first} to={first.target} initialAction={first.action} />}
                 >
                   Request {camp.wish} for all
@@ -114,6 +118,7 @@ export function ApplicationPage() {
         }}
       />
       {group && <GlobalGroup group={group} />}
+      <Readiness of={application} />
       <OperationsOf subject={application.id} />
       <Conditions of={application.conditions} />
     </Screen>

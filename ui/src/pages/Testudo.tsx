@@ -3,13 +3,16 @@ import type { Schema } from "../api/client";
 import { Opener } from "../dialogs/Dialog";
 import { FailoverButton } from "../dialogs/FailoverButton";
 import { firstOperation, InstanceOperation, VERBS } from "../dialogs/InstanceOperation";
+import { ProtectNamespacesButton } from "../dialogs/ProtectNamespaces";
 import { TestButton } from "../dialogs/TestButton";
+import { isSourceLost, ofInstanceOperation } from "../obstacles";
+import { LastTest } from "../parts/LastTest";
 import { RpoChart } from "../parts/RpoChart";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
 import { Ago } from "../parts/Time";
 import { Verdict } from "../parts/Verdict";
-import { lostSites } from "../subjects";
 import { OperationList, OperationsOf } from "../tables/OperationList";
+import { Readiness } from "../tables/Readiness";
 import { Subjects, Summary } from "../tables/Subjects";
 
 /** The reasons for which a failover would not start the application. */
@@ -29,7 +32,11 @@ function Recoverable({ of, brief }: { of: Schema["Instance"]; brief?: boolean })
 export function Testudo() {
   const { instances, operations } = useBoard();
   return (
-    <Screen title="Instances and drills" about="Namespaces for which Testudo keeps a standby.">
+    <Screen
+      title="Instances and drills"
+      about="Namespaces for which Testudo keeps a standby."
+      actions={<ProtectNamespacesButton />}
+    >
       <div>
         <Subjects
           of="instances"
@@ -37,7 +44,7 @@ export function Testudo() {
           hint="A DisasterInstance on the hub protects the namespaces of one application."
           more={{
             Recoverable: (row) => <Recoverable of={row} brief />,
-            "Last drill": (row) => <Ago time={row.tested} otherwise="never" />,
+            "Last tested": (row) => <LastTest of={row} brief />,
           }}
         />
       </div>
@@ -56,7 +63,7 @@ export function InstancePage() {
   const board = useBoard();
   const instance = useNamed(board.instances);
   if (!instance) return <Missing what="instance" />;
-  const first = firstOperation(instance, lostSites(board, instance).includes(instance.activeCluster ?? ""));
+  const first = firstOperation(instance, isSourceLost(board, instance));
   const others = instance.operations.filter((type) => VERBS[type] && type !== first);
   const actions = (
     <>
@@ -66,6 +73,7 @@ export function InstancePage() {
         <Opener
           key={type}
           needs={["operate", instance.namespace]}
+          unavailable={ofInstanceOperation(board, instance, type)}
           dialog={<InstanceOperation instance={instance} type={type} />}
         >
           {VERBS[type]}
@@ -82,12 +90,12 @@ export function InstancePage() {
           Namespaces: instance.namespaces.join(", "),
           "Data synced": <Ago time={instance.lastDataSync} otherwise="never" />,
           "Resources synced": <Ago time={instance.lastResourceSync} otherwise="never" />,
-          "Last drill": <Ago time={instance.tested} otherwise="never" />,
         }}
       />
       <Section title="RPO over time">
         <RpoChart key={instance.id} of={instance} />
       </Section>
+      <Readiness of={instance} />
       <OperationsOf subject={instance.id} />
       <Conditions of={instance.conditions} />
     </Screen>

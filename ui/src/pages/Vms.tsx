@@ -1,7 +1,9 @@
 import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
 import { Dialog, Opener } from "../dialogs/Dialog";
-import { ProtectWizard } from "../dialogs/ProtectWizard";
+import { ProtectButton } from "../dialogs/ProtectWizard";
+import { ResolveButton } from "../dialogs/SplitBrain";
+import { ofUnprotection } from "../obstacles";
 import { Disks, Synced } from "../parts/Disks";
 import { byId, Listing } from "../parts/Listing";
 import { Missing, Screen, Section, useNamed } from "../parts/Screen";
@@ -14,11 +16,7 @@ const groupOf = (vm: Schema["Vm"]) => vm.group && <Named id={`protectiongroups/$
 
 export function Vms() {
   const { zones, vms } = useBoard();
-  const actions = zones.map((zone) => (
-    <Opener key={zone.id} variant="primary" needs={["protect", zone.namespace]} dialog={<ProtectWizard zone={zone} />}>
-      Protect VMs in {zone.name}
-    </Opener>
-  ));
+  const actions = zones.map((zone) => <ProtectButton key={zone.id} zone={zone} />);
   return (
     <Screen title="Virtual machines" about="VMs whose disks are replicated to the standby site." actions={actions}>
       <div>
@@ -60,9 +58,12 @@ export function VmPage() {
       title={vm.vm}
       about={`ProtectionRequest ${vm.name} in ${vm.namespace}`}
       actions={
-        <Opener needs={["protect", vm.namespace]} dialog={unprotect}>
-          Stop protecting
-        </Opener>
+        <>
+          {vm.splitBrain && <ResolveButton subject={vm} />}
+          <Opener needs={["protect", vm.namespace]} unavailable={ofUnprotection(vm)} dialog={unprotect}>
+            Stop protecting
+          </Opener>
+        </>
       }
     >
       <Summary of={vm} more={{ Group: groupOf(vm), State: vm.state, Node: vm.node, "Standby node": vm.standbyNode }} />

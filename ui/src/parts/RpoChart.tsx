@@ -3,9 +3,12 @@
 import { ExpandableSection, Skeleton, ToggleGroup, ToggleGroupItem } from "@patternfly/react-core";
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { useState } from "react";
+import { Link } from "react-router";
+import { type Board, useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
-import { duration, moment } from "../units";
-import { Listing } from "./Listing";
+import { newestFirst, pageOfOperation } from "../subjects";
+import { count, duration, moment } from "../units";
+import { byId, Listing } from "./Listing";
 import { Failure, Message } from "./Message";
 import { useSecond } from "./Time";
 
@@ -34,6 +37,28 @@ function lines(stretches: Schema["Stretch"][], from: number, to: number): Point[
   return all.filter((line) => line.length > 0);
 }
 
+interface Mark {
+  id: string;
+  time: string;
+  sort: "failover" | "test";
+  text: string;
+}
+
+/** Its failovers and tests. A plan's test deletes its own objects, so only the last one is known. */
+function marks(board: Board, of: Charted): Mark[] {
+  const all = board.operations.flatMap(({ id, subject, sort, startTime: time, title, targetCluster, verdict }) => {
+    const place = targetCluster ? ` ${sort === "test" ? "on" : "to"} ${targetCluster}` : "";
+    const text = `${title}${place}: ${verdict.state}`;
+    return subject === of.id && sort !== "other" && time ? { id, time, sort, text } : [];
+  });
+  const test = of.lastTest;
+  if (test?.id.startsWith("recoveryruns/"))
+    all.push({ ...test, sort: "test", text: "Test of a recovery plan: Passed" });
+  return all;
+}
+
+const SYMBOLS = { failover: "▲", test: "●" };
+
 export function RpoChart({ of }: { of: Charted }) {
   const [span, setSpan] = useState(SPANS["15 min"]);
   const { data, error } = useQuery({
@@ -41,7 +66,7 @@ export function RpoChart({ of }: { of: Charted }) {
     queryFn: () => history(of),
     placeholderData: keepPreviousData,
   });
-  const to = useSecond();
+  const [to, marked] = [useSecond(), marks(useBoard(), of)];
   if (!data)
     return error ? <Failure error={error} /> : <Skeleton height="12rem" screenreaderText="Loading the chart" />;
   const objective = "zone" in of ? of.rpoTargetSeconds : undefined;
@@ -49,6 +74,20 @@ export function RpoChart({ of }: { of: Charted }) {
   const peak = Math.max(0, ...drawn.flat().map(([, seconds]) => seconds));
   const top = Math.ceil(Math.max(10, peak * 1.1, (objective ?? 0) * 1.1) / 10) * 10;
   const y = (seconds: number) => 100 - (100 * seconds) / top;
+  const x = (time: string) => Math.min(100, 100 - (100 * (to - Date.parse(time) / 1000)) / span);
+  const shown = marked.filter(({ time }) => x(time) >= 0);
+  const counted = (sort: Mark["sort"]) => count(shown.filter((mark) => mark.sort === sort).length, sort);
+  const records = [
+    ...data
+      .map(({ time, seconds, note }, index) => ({
+        id: String(index),
+        time,
+        rpo: seconds === null ? "unknown" : duration(seconds),
+        text: note,
+      }))
+      .reverse(),
+    ...marked.map((mark) => ({ ...mark, rpo: null })),
+  ];
   const summary = drawn.length
     ? `Peak of ${duration(peak)} in the last ${duration(span)}.`
     : "No data for this period.";
@@ -56,7 +95,10 @@ export function RpoChart({ of }: { of: Charted }) {
     <>
       <div className="listing-tools">
         <p>
-          {summary} {objective !== undefined && `The dashed line is the target of ${duration(objective)}.`}
+          {summary} {objective !== undefined && `The dashed line is the target of ${duration(objective)}.`}{" "}
+          <span className="unbroken">
+            {SYMBOLS.failover} {counted("failover")}, {SYMBOLS.test} {counted("test")}.
+          </span>
         </p>
         <ToggleGroup isCompact aria-label="Time span">
           {Object.entries(SPANS).map(([name, seconds]) => (
@@ -64,13 +106,32 @@ export function RpoChart({ of }: { of: Charted }) {
           ))}
         </ToggleGroup>
       </div>
-      <div className="chart" role="img" aria-label={`RPO of ${of.name} over time. ${summary}`}>
-        <div className="y-axis">
+      <div className="chart">
+        <div className="marks">
+          {shown.map(({ id, time, sort, text }) => (
+            <Link
+              key={id}
+              to={pageOfOperation(id)}
+              style={{ left: `${x(time)}%` }}
+              title={`${text}, ${moment(time)}`}
+              aria-label={`${text}, ${moment(time)}`}
+            >
+              {SYMBOLS[sort]}
+            </Link>
+          ))}
+        </div>
+        <div className="y-axis" aria-hidden="true">
           {[top, top / 2, 0].map((seconds) => (
             <span key={seconds}>{duration(seconds)}</span>
           ))}
         </div>
-        <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
+        <svg
+          viewBox="0 0 100 100"
+          preserveAspectRatio="none"
+          role="img"
+          aria-label={`RPO of ${of.name} over time. ${summary}`}
+        >
+          <path className="mark" d={shown.map(({ time }) => `M${x(time)} 0V100`).join("")} />
           <path className="grid" d="M0 0H100M0 50H100M0 100H100" />
           {objective !== undefined && <path className="objective" d={`M0 ${y(objective)}H100`} />}
           <path
@@ -83,7 +144,7 @@ export function RpoChart({ of }: { of: Charted }) {
               .join("")}
           />
         </svg>
-        <div className="x-axis">
+        <div className="x-axis" aria-hidden="true">
           <span>{duration(span)} ago</span>
           <span>{duration(span / 2)} ago</span>
           <span>now</span>
@@ -93,13 +154,13 @@ export function RpoChart({ of }: { of: Charted }) {
         <Listing
           of="records"
           perPage={10}
-          rows={data.map((stretch, index) => ({ ...stretch, index })).reverse()}
-          id={(stretch) => String(stretch.index)}
-          text={(stretch) => [stretch.note]}
+          rows={newestFirst(records, (record) => record.time)}
+          id={byId}
+          text={(record) => [record.text]}
           columns={{
-            Time: (stretch) => moment(stretch.time),
-            RPO: (stretch) => (stretch.seconds === null ? "unknown" : duration(stretch.seconds)),
-            Event: (stretch) => <Message text={stretch.note} />,
+            Time: (record) => moment(record.time),
+            RPO: (record) => record.rpo,
+            Event: (record) => <Message text={record.text} />,
           }}
         />
       </ExpandableSection>

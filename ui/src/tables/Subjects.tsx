@@ -2,7 +2,9 @@
 
 import type { ReactNode } from "react";
 import { Link } from "react-router";
+import { useBoard } from "../api/board";
 import { FailoverButton } from "../dialogs/FailoverButton";
+import { LastTest } from "../parts/LastTest";
 import { byId, Listing } from "../parts/Listing";
 import { Facts } from "../parts/Screen";
 import { Exposure, Verdict } from "../parts/Verdict";
@@ -29,6 +31,11 @@ interface Props<T> {
 }
 
 export function Subjects<T extends Subject>({ rows, more, ...rest }: Props<T>) {
+  const sites = useBoard().pairs.flatMap((pair) => pair.sites);
+  const told = sites.filter(({ verdict }) => verdict.health === "critical").map(({ verdict }) => verdict.message);
+  // The banner has the cause of a lost site, and the dialog that of a split brain.
+  const verdictOf = ({ verdict }: T) =>
+    told.includes(verdict.message) || verdict.state === "SplitBrain" ? { ...verdict, message: null } : verdict;
   return (
     <Listing
       {...rest}
@@ -46,7 +53,7 @@ export function Subjects<T extends Subject>({ rows, more, ...rest }: Props<T>) {
             </div>
           </>
         ),
-        State: (row) => <Verdict verdict={row.verdict} brief />,
+        State: (row) => <Verdict verdict={verdictOf(row)} brief />,
         "Active on": (row) => row.activeCluster,
         "Data at risk": (row) => <Exposure of={row} />,
         ...more,
@@ -69,6 +76,7 @@ export function Summary({ of, more }: { of: Subject; more: Record<string, ReactN
           Standby: of.standbyCluster,
           "Data at risk": <Exposure of={of} />,
           ...more,
+          "Last tested": <LastTest of={of} />,
         }}
       />
     </>

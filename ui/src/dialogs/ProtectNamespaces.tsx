@@ -1,0 +1,107 @@
+// Protects namespaces with Testudo, by creating a DisasterInstance.
+
+import { Alert } from "@patternfly/react-core";
+import { useQuery } from "@tanstack/react-query";
+import { useState } from "react";
+import { useBoard } from "../api/board";
+import { answer, api, type Schema } from "../api/client";
+import { ofProtection } from "../obstacles";
+import { Field, Select } from "../parts/Field";
+import { Failure } from "../parts/Message";
+import { pageOf } from "../subjects";
+import { Dialog, Opener } from "./Dialog";
+
+/** The chart's documented namespace, for a user who may not read the operator's Lease. */
+const DEFAULT_NAMESPACE = "disaster-system";
+
+export function ProtectNamespacesButton() {
+  const { pairs, components, instances } = useBoard();
+  const namespace =
+    (components.find(({ engine }) => engine === "testudo") ?? instances[0])?.namespace ?? DEFAULT_NAMESPACE;
+  const configs = pairs.filter(({ engine }) => engine === "testudo");
+  const usable = configs.filter((pair) => !ofProtection(pair));
+  const obstacle = ofProtection(configs[0]) ?? "Create a DisasterConfig first. It pairs two clusters.";
+  return (
+    <Opener
+      variant="primary"
+      needs={["protectNamespace", namespace]}
+      unavailable={usable.length ? undefined : obstacle}
+      dialog={<ProtectNamespaces namespace={namespace} configs={usable} />}
+    >
+      Protect namespaces
+    </Opener>
+  );
+}
+
+function ProtectNamespaces({ namespace, configs }: { namespace: string; configs: Schema["Pair"][] }) {
+  const params = { path: { namespace } };
+  const { data, error } = useQuery({
+    queryKey: ["policies", namespace],
+    queryFn: () => answer(api.GET("/testudo/policies/{namespace}", { params })),
+    gcTime: 0,
+  });
+  const [config, setConfig] = useState(configs[0]?.name ?? "");
+  const [text, setText] = useState("");
+  const [name, setName] = useState("");
+  const [picked, setPicked] = useState<Record<string, string>>({});
+  const namespaces = [...new Set(text.split(/[ ,]+/).filter(Boolean))];
+  const schedule = (type: Schema["PolicyType"]) => {
+    const all = data?.filter((policy) => policy.type === type) ?? [];
+    return {
+      value: picked[type] ?? all[0]?.name ?? "",
+      options: all.map((policy): [string, string] => [policy.name, `${policy.name} (${policy.schedule})`]),
+      onChange: (policy: string) => setPicked({ ...picked, [type]: policy }),
+    };
+  };
+  const [ofData, ofResources] = [schedule("DataSync"), schedule("ResourceSync")];
+  const hasSchedules = !!ofData.value && !!ofResources.value;
+  const [source, target] = configs.find((pair) => pair.name === config)?.sites.map((site) => site.name) ?? [];
+  const body = {
+    name: name.trim() || (namespaces[0] ?? ""),
+    config,
+    namespaces,
+    dataSyncPolicy: ofData.value,
+    resourceSyncPolicy: ofResources.value,
+  };
+  return (
+    <Dialog
+      isWide
+      title="Protect namespaces"
+      verb="Protect"
+      isReady={namespaces.length > 0 && hasSchedules}
+      submit={() =>
+        answer(api.POST("/testudo/instances/{namespace}", { params, body })).then(({ id }) => pageOf(id) ?? "/testudo")
+      }
+    >
+      <Select
+        label="Clusters"
+        value={config}
+        onChange={setConfig}
+        options={configs.map((pair) => [
+          pair.name,
+          `${pair.sites.map((site) => site.name).join(" to ")} (${pair.name})`,
+        ])}
+      />
+      <div className="pair">
+        <Field label="Namespaces" value={text} onChange={setText} help={`Those of one application on ${source}.`} />
+        <Field label="Instance name" value={name} onChange={setName} help="The default is the first namespace." />
+      </div>
+      <Failure error={error} />
+      {data && !hasSchedules && (
+        <Alert isInline role="alert" variant="danger" component="p" title="A schedule is missing">
+          Create an enabled DisasterPolicy of the type DataSync, and one of the type ResourceSync, in {namespace}.
+        </Alert>
+      )}
+      {hasSchedules && (
+        <div className="pair">
+          <Select label="Data schedule" {...ofData} />
+          <Select label="Resource schedule" {...ofResources} />
+        </div>
+      )}
+      <Alert isInline variant="warning" component="p" title={`Each sync overwrites these namespaces on ${target}`}>
+        The application keeps running on {source}. A database needs backup hooks, which you add to the instance with
+        kubectl.
+      </Alert>
+    </Dialog>
+  );
+}

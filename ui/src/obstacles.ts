@@ -1,0 +1,76 @@
+// Why an action cannot work now. What only might not work is left to its plan, which you can overrule.
+
+import type { Board } from "./api/board";
+import type { Schema } from "./api/client";
+import { lostSites, type Subject, splitVms } from "./subjects";
+
+type Obstacle = string | undefined;
+
+/** The first of these clusters that the hub cannot reach. */
+function unreachable(board: Board, subject: Subject, ...needed: (string | null)[]): Obstacle {
+  const lost = lostSites(board, subject).find((name) => needed.includes(name));
+  return lost && `Cluster ${lost} is unreachable.`;
+}
+
+/** Only an unplanned failover replaces a planned one, and only the loss of the source calls for that. */
+function failingOver(board: Board, subject: Subject): Obstacle {
+  const isLost = !!unreachable(board, subject, subject.activeCluster);
+  const running = board.operations.find(
+    (one) => one.subject === subject.id && one.sort === "failover" && !one.ended && (one.unplanned || !isLost),
+  );
+  return running && `${running.title} ${running.name} has not ended.`;
+}
+
+export const ofGroupFailover = (board: Board, group: Schema["Group"]): Obstacle =>
+  unreachable(board, group, group.standbyCluster) ?? failingOver(board, group);
+
+/** A Ramen action that waits can be replaced by another, so only its target matters. */
+export const ofRamenAction = (board: Board, application: Schema["Application"], to: string): Obstacle =>
+  unreachable(board, application, to);
+
+export function ofInstanceOperation(
+  board: Board,
+  instance: Schema["Instance"],
+  type: Schema["OperationType"],
+): Obstacle {
+  const { activeCluster: primary, standbyCluster: standby, verdict } = instance;
+  const needed: Partial<Record<Schema["OperationType"], (string | null)[]>> = {
+    failover: [standby],
+    undo: [standby],
+    cancel: [primary],
+    reprotect: [primary, standby],
+    synconce: [primary, standby],
+  };
+  // The operator does not list a failover while the instance is paused or replaces another, but accepts it.
+  const isAccepted = type === "failover" && (instance.operations.includes("resume") || isSourceLost(board, instance));
+  if (!instance.operations.includes(type) && !isAccepted) return `This is not possible in the state ${verdict.state}.`;
+  return (
+    unreachable(board, instance, ...(needed[type] ?? [])) ??
+    (type === "failover" ? failingOver(board, instance) : undefined)
+  );
+}
+
+export const isSourceLost = (board: Board, subject: Subject) => !!unreachable(board, subject, subject.activeCluster);
+
+export function ofTest(board: Board, subject: Schema["Group"] | Schema["Instance"]): Obstacle {
+  const shared = unreachable(board, subject, subject.standbyCluster) ?? failingOver(board, subject);
+  if (shared) return shared;
+  if (!("members" in subject)) {
+    const canDrill = subject.operations.includes("pause") || subject.operations.includes("undo");
+    return canDrill ? undefined : `A drill is not possible in the state ${subject.verdict.state}.`;
+  }
+  if (splitVms(board, subject).length > 0) return "Resolve the split brain first.";
+  return subject.exposure.lost === "everything" ? "The standby has no usable replica." : undefined;
+}
+
+export const ofResolution = (board: Board, subject: Subject): Obstacle =>
+  unreachable(board, subject, subject.activeCluster, subject.standbyCluster);
+
+export const ofUnprotection = (vm: Schema["Vm"]): Obstacle =>
+  vm.group ? `Remove the VM from group ${vm.group} first.` : undefined;
+
+/** Protecting needs both clusters of a pair. */
+export function ofProtection(pair: Schema["Pair"] | undefined): Obstacle {
+  const lost = pair?.sites.find((site) => site.verdict.health === "critical");
+  return lost && `Cluster ${lost.name} is unreachable.`;
+}

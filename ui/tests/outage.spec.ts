@@ -1,0 +1,169 @@
+// One site with workloads of all engines is lost.
+
+import { expect, type Page } from "@playwright/test";
+import { confirm, go, isUnavailable, logIn, look, press, row, state, test, tile } from "./browser";
+import { apply, Lab, QUICK_PROBES } from "./lab";
+
+const lab = new Lab();
+let token: string;
+
+const onWest = (what: string) => lab.run(`kubectl --context west get ${what} -o name`);
+const tiles = (page: Page) => page.getByRole("group", { name: "Show only" }).getByRole("button");
+
+test.describe.configure({ mode: "serial" });
+test.beforeAll(async () => {
+  test.setTimeout(600_000);
+  await lab.start("--all");
+  // Group database has db01, group mail has web01, and the VMs of namespace spare are not protected.
+  const protection = (name: string, vmName: string) => {
+    const head = { apiVersion: "siterecovery.trilio.io/v1alpha1", metadata: { name, namespace: "dr-metro" } };
+    return `${apply({ ...head, kind: "ProtectionRequest", spec: { vmName, vmNamespace: "vms", sourceCluster: "east" } })}
+      ${apply({ ...head, kind: "ProtectionGroup", spec: { members: [{ protectionRequestRef: name }] } })}`;
+  };
+  await lab.run(`
+    kubectl create namespace dr-metro
+    for site in east west; do
+      kubectl -n dr-metro create secret generic $site-kubeconfig --from-file=kubeconfig=$LAB/zone-$site.kubeconfig
+    done
+    kubectl apply -f examples/site-recovery/1-zone.yaml
+    for name in vms spare; do sed s/shop/$name/ examples/site-recovery/2-vms.yaml | kubectl --context east apply -f -; done
+    ${apply(QUICK_PROBES)}
+    kubectl apply -f $LAB/testudo.yaml -f examples/testudo/1-config.yaml
+    kubectl apply -f examples/ramen/1-policy.yaml -f examples/ramen/2-apps.yaml -f examples/ramen/3-protection.yaml
+    kubectl --context east apply -f examples/testudo/2-shop.yaml
+    kubectl -n dr-metro wait --for=condition=Ready protectionzone/metro --timeout=180s
+    ${protection("database", "db01")}
+    ${protection("mail", "web01")}
+    kubectl --context east -n shop wait sts/db --for=jsonpath='{.status.readyReplicas}'=2 --timeout=3m`);
+  token = await lab.user("on-call", "farshore-console-operator");
+});
+test.afterAll(() => lab.stop());
+
+test("a namespace is protected with Testudo", async ({ page }) => {
+  await logIn(page, lab);
+  await go(page, "Instances and drills");
+  await page.getByRole("button", { name: "Protect namespaces" }).click();
+  await page.getByLabel("Namespaces", { exact: true }).fill("shop");
+  await expect(page.getByLabel("Data schedule")).toHaveValue("data-every-minute");
+  await look(page, "protect-namespaces");
+  await confirm(page, "Protect");
+  await expect(state(page)).toHaveText("Protected");
+  expect(await onWest("-n shop statefulsets")).toContain("db");
+});
+
+test("the first screen counts what is verified, and what is not protected", async ({ page }) => {
+  await logIn(page, lab);
+  await expect(tiles(page)).toHaveText([
+    "0 Protected and verified",
+    "5 Protected, not verified",
+    "0 At risk",
+    "2 Not protected",
+    "0 In operation",
+  ]);
+  await page.getByRole("link", { name: "mail", exact: true }).click();
+  await row(page, "readiness checks", "Never tested").getByRole("link", { name: "Start a test" }).click();
+  await page.getByRole("button", { name: "Test failover: mail" }).click();
+  await confirm(page, "Start the test");
+  await expect(state(page)).toHaveText("Running");
+  await page.getByRole("button", { name: "Clean up" }).click();
+  await confirm(page, "Clean up");
+  await expect(state(page)).toHaveText("Completed");
+  await go(page, "Overview");
+  await expect(tile(page, "1 Protected and verified")).toBeVisible();
+  await expect(row(page, "protected workloads", "mail")).toContainText("ago");
+  await expect(row(page, "protected workloads", "database")).toContainText("never");
+  await look(page, "overview");
+
+  await tile(page, "2 Not protected").click();
+  await expect(row(page, "VMs that are not replicated", "spare/")).toHaveCount(2);
+  await look(page, "not-protected");
+  await page.getByRole("button", { name: "Protect: spare/web01" }).click();
+  for (const step of ["Next", "Next"]) await page.getByRole("button", { name: step }).click();
+  await confirm(page, "Protect 1 VM");
+  await expect(row(page, "VMs that are not replicated", "spare/")).toHaveCount(1);
+  // It still cannot fail over.
+  await expect(page.getByRole("row").filter({ hasText: "No group" })).toBeVisible();
+  await expect(tile(page, "2 Not protected")).toBeVisible();
+});
+
+test("a user who cannot list the sites' VMs is told that the count is incomplete", async ({ page }) => {
+  await logIn(page, lab, token);
+  await tile(page, "1+ Not protected").click();
+  await expect(page.getByRole("main")).toContainText(
+    "You lack the permission to get the kubeconfig Secrets of zone metro.",
+  );
+});
+
+test("one banner, by keyboard, fails over all engines in the order of a plan, and names what it left out", async ({
+  page,
+}) => {
+  await lab.run(`
+    ${apply({
+      apiVersion: "farshore.io/v1alpha1",
+      kind: "RecoveryPlan",
+      metadata: { name: "store", namespace: "dr-plans" },
+      spec: {
+        primary: { name: "east", kubeconfigSecretRef: { name: "east" } },
+        recovery: { name: "west", kubeconfigSecretRef: { name: "west" } },
+        steps: [
+          { name: "db", protectionGroup: { namespace: "dr-metro", name: "database" } },
+          { name: "web", dependsOn: ["db"], disasterInstance: { namespace: "disaster-system", name: "shop" } },
+        ],
+      },
+    })}
+    kubectl -n dr-plans wait rplan/store --for=condition=Ready --timeout=3m`);
+  await logIn(page, lab, token);
+  await lab.fault("east down");
+  const [banner, dialog] = [page.getByRole("alert"), page.getByRole("dialog")];
+  await expect(banner).toContainText("It affects 6 workloads.");
+  await expect(tile(page, "5 At risk")).toBeVisible();
+  await expect(banner.locator(".pf-v6-c-alert")).toHaveCount(1);
+  await expect(banner.getByRole("button")).toHaveText(["Fail over 5 workloads"]);
+  for (const part of [banner, ...(await tiles(page).all())]) await expect(part).toBeInViewport({ ratio: 1 });
+  await look(page, "site-lost");
+
+  await press(page, banner.getByRole("button"));
+  await expect(dialog).toContainText("The source may still be running.");
+  await expect(row(page, "failovers", "Recovery plan: shop, database")).toContainText("web: The writes after");
+  await expect(row(page, "failovers", "Global group")).toContainText("app-1, app-2");
+  await expect(row(page, "failovers", "web01").first()).toContainText("The VM is in no group.");
+  const start = dialog.getByRole("button", { name: "Fail over 5 workloads" });
+  await expect(start).toBeDisabled();
+  await look(page, "site-plan");
+  await press(page, page.getByLabel("Type east to confirm"), "e");
+  await page.keyboard.type("ast");
+  await press(page, start);
+
+  await expect(page.getByRole("heading", { name: "Failover of cluster east" })).toBeFocused();
+  await expect(page.getByRole("status")).toContainText("1 of 4 failovers failed or did not start: web01");
+  for (const kind of ["Recovery plan:", "Protection group in"])
+    await expect(row(page, "failovers", kind)).toContainText("Completed");
+  await expect(page.getByRole("progressbar")).toHaveAttribute("aria-valuetext", "5 of 6");
+  await look(page, "site-failed-over");
+  expect(await onWest("-n vms vmi")).toMatch(/db01\n.*web01$/);
+  expect(await onWest("-n shop pods")).toContain("db-0");
+  expect(await lab.run("kubectl get placementdecisions -A -o jsonpath='{..clusterName}'")).toBe("west west");
+  const database = await lab.run(
+    `kubectl -n dr-metro get failoverrequests -o jsonpath='{.items[?(@.spec.protectionGroupRef.name=="database")].status.completionTime}'`,
+  );
+  const shop = await lab.run(
+    "kubectl -n disaster-system get disasteroperations -o jsonpath='{.items[?(@.spec.force)].metadata.creationTimestamp}'",
+  );
+  expect(Date.parse(shop)).toBeGreaterThanOrEqual(Date.parse(database));
+});
+
+test("nothing that needs the lost site is offered", async ({ page }) => {
+  await logIn(page, lab);
+  await isUnavailable(page, "Fail over 1 workload", "The VM is in no group. Put it into one first.");
+  for (const name of ["Fail back: mail", "Reprotect: shop", "Relocate: app-1"])
+    await isUnavailable(page, name, "Cluster east is unreachable.");
+  await page.getByRole("link", { name: "mail", exact: true }).click();
+  await isUnavailable(page, "Test failover: mail", "Cluster east is unreachable.");
+  await expect(page.getByRole("main")).toContainText("It was tested on west, which is now the primary.");
+  await page.getByRole("button", { name: "6 h" }).click();
+  await expect(page.getByRole("link", { name: /^Test failover on west: Completed, 20/ })).toBeVisible();
+  await page.getByRole("link", { name: /^Unplanned failover to west: Completed, 20/ }).scrollIntoViewIfNeeded();
+  await look(page, "group-after-a-loss");
+  await page.getByRole("link", { name: "vms/web01" }).first().click();
+  await isUnavailable(page, "Stop protecting", "Remove the VM from group mail first.");
+});
