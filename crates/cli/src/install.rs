@@ -5,6 +5,7 @@ pub mod credentials;
 pub mod health;
 pub mod rollout;
 pub mod site;
+pub mod webhook;
 
 use farshore_chart::record::Record;
 use farshore_chart::{Chart, Release};

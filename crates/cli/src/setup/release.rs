@@ -18,6 +18,7 @@ use crate::exit::Exit;
 use crate::install::component::{Component, Package};
 use crate::install::rollout::{Rollout, condition, obstacle};
 use crate::install::site::Site;
+use crate::install::webhook;
 use crate::wait::{self, Progress, line};
 use crate::{install, rest};
 
@@ -283,13 +284,10 @@ impl<'a> Change<'a> {
         Ok(())
     }
 
-    /// Waits until its pods are ready, its CRDs are served and its webhooks have a certificate.
+    /// Waits until its pods are ready, its CRDs are served and its webhook can be called.
     pub async fn await_ready(&self, timeout: Duration) -> anyhow::Result<()> {
-        self.until(timeout, "Starting", async || match self.unready().await? {
-            None => self.unserved().await,
-            waits => Ok(waits),
-        })
-        .await
+        self.until(timeout, "Starting", async || self.unready().await)
+            .await
     }
 
     async fn until(
@@ -339,15 +337,13 @@ impl<'a> Change<'a> {
                 return Ok(Some(why.unwrap_or_else(|| rollout.to_string())));
             }
         }
-        for manifest in self.manifests.iter().filter(|it| it["webhooks"].is_array()) {
-            let live = rest::get(client, &rest::path_of(manifest)).await?;
-            if items(&live["webhooks"]).any(|hook| hook["clientConfig"]["caBundle"].is_null()) {
-                return Ok(Some(format!(
-                    "webhook {} has no certificate yet",
-                    name(&live)
-                )));
-            }
+        match self.target.component {
+            // Its pod is ready before the API server trusts its certificate.
+            Component::Plans => match self.unserved().await? {
+                None => webhook::failure(client, Component::Plans, &self.release.namespace).await,
+                waits => Ok(waits),
+            },
+            _ => self.unserved().await,
         }
-        Ok(None)
     }
 }

@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 use farshore_api::meta::{WORKLOAD_NAMESPACE, labels};
 use farshore_common::object::{items, name, namespace, text};
 use farshore_common::{Cause, CauseKind, Seen};
-use farshore_runtime::rejection::{Rejection, classify};
 use futures::future::join_all;
 use jiff::Timestamp;
 use kube::Client;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::super::finding::Place;
 use super::super::read::{self, List, Server, all};
@@ -17,6 +16,7 @@ use crate::cluster::host;
 use crate::install::component::{CHART, Component, RAMEN_SITE};
 use crate::install::credentials::{self, Source};
 use crate::install::site::Site;
+use crate::install::webhook;
 use crate::rest;
 use crate::tsrctl::Kubeconfig;
 
@@ -323,35 +323,26 @@ async fn site_state(
     }
 }
 
-/// Asks the API server to create, as a dry run, a kind whose webhook it must call. Whether that allows it does not matter.
 async fn webhooks(hub: &Client, seen: &Observed) -> Vec<Webhook> {
-    let group = json!({ "apiVersion": SITE_RECOVERY, "kind": "ProtectionGroup", "spec": { "members": [{ "protectionRequestRef": "check" }] } });
-    let run = json!({ "apiVersion": PLANS, "kind": "RecoveryRun", "spec": { "mode": "Test", "planRef": { "name": "check" } } });
     let zones = seen.of_kind("ProtectionZone").iter().map(|zone| {
         let configuration = format!(
             "validatingwebhookconfigurations/site-recovery-manager-{}",
             name(zone)
         );
-        (
-            Component::SiteRecovery,
-            namespace(zone),
-            configuration,
-            group.clone(),
-        )
+        (Component::SiteRecovery, namespace(zone), configuration)
     });
     let plans = seen.operator(Component::Plans).map(|operator| {
         let configuration = format!(
             "mutatingwebhookconfigurations/{}",
             farshore_plan_api::OPERATOR
         );
-        (Component::Plans, namespace(operator), configuration, run)
+        (Component::Plans, namespace(operator), configuration)
     });
     let asked = zones
         .chain(plans)
-        .map(async |(component, home, configuration, mut object)| {
-            object["metadata"] = json!({ "generateName": "check-", "namespace": home });
+        .map(async |(component, home, configuration)| {
             let failure = match read::get(hub, &format!("{WEBHOOKS}/{configuration}")).await {
-                Seen::Present(_) => read::look(call(hub, &object)).await,
+                Seen::Present(_) => read::look(webhook::failure(hub, component, home)).await,
                 other => other.map_into(|_| None),
             };
             Webhook {
@@ -361,16 +352,4 @@ async fn webhooks(hub: &Client, seen: &Observed) -> Vec<Webhook> {
             }
         });
     join_all(asked).await
-}
-
-async fn call(hub: &Client, object: &Value) -> kube::Result<Option<String>> {
-    let path = rest::collection_of(object) + "?dryRun=All&timeout=5s";
-    let Err(error) = rest::create(hub, &path, object).await else {
-        return Ok(None);
-    };
-    match (classify(&error, "").0, &error) {
-        (Rejection::Denied, _) => Ok(None),
-        (Rejection::Unavailable, kube::Error::Api(status)) => Ok(Some(status.message.clone())),
-        _ => Err(error),
-    }
 }
