@@ -255,17 +255,14 @@ mod tests {
     #[test]
     fn a_lost_site_leads_with_the_warning_and_then_the_command() {
         let report = report(&[config_without("east"), instance("shop")]);
-        let text = of(&report, false, &|words| format!("kubectl dr {words}"));
+        let text = of(&report, false, &|words| words.into());
         let lines = Vec::from_iter(text.lines());
         assert!(
             lines[0].starts_with("Cluster east is unreachable"),
             "{text}"
         );
         assert!(lines[1].contains("only disconnected"), "{text}");
-        assert_eq!(
-            lines[2],
-            "  kubectl dr failover --from east --type unplanned --wait"
-        );
+        assert_eq!(lines[2], "  failover --from east --type unplanned --wait");
         assert_eq!(color(&report, lines[0]), Some(Color::Red));
         assert_eq!(color(&report, lines[5]), Some(Color::Red));
     }
