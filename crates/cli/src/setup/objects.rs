@@ -53,7 +53,7 @@ impl<'a> Objects<'a> {
             version => format!("/apis/{version}"),
         };
         if !self.served.borrow().contains_key(&api) {
-            let found = rest::get_opt(self.client, &api).await?.unwrap_or_default();
+            let found = get_if_served(self.client, &api).await?.unwrap_or_default();
             self.served.borrow_mut().insert(api.clone(), found);
         }
         let served = self.served.borrow();
@@ -123,6 +123,14 @@ impl Object {
             Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
             deleted => deleted.map(drop),
         }
+    }
+}
+
+/// As [`rest::get_opt`], but also `None` for an API that is not served, whose 404 is plain text.
+pub async fn get_if_served(client: &Client, path: &str) -> kube::Result<Option<Value>> {
+    match rest::get(client, path).await {
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
+        found => found.map(Some),
     }
 }
 

@@ -8,6 +8,7 @@ use farshore_api::{ProtectionZone, names};
 use farshore_common::object::{annotation, items, text};
 use serde_json::{Value, json};
 
+use super::objects::get_if_served;
 use crate::exit::Exit;
 use crate::install::rollout::condition;
 use crate::install::site::Site;
@@ -30,7 +31,7 @@ impl<'a> Zone<'a> {
     /// Only reads.
     pub async fn plan(name: &'a str, hub: &'a Site, sites: &'a [Site]) -> anyhow::Result<Self> {
         let home = names::zone_namespace(name);
-        let stored = rest::get_opt(
+        let stored = get_if_served(
             &hub.cluster.client,
             &rest::path::<ProtectionZone>(&home, name),
         )
