@@ -1,20 +1,23 @@
 # For the Prometheus operator. Apply it once on each cluster: the hub and both sites.
+# Generated from the charts. Run: UPDATE_DOCS=1 cargo test -p farshore-chart alert_files
+---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: site-recovery
 spec:
-  namespaceSelector: { any: true }
+  namespaceSelector:
+    any: true
+  podMetricsEndpoints:
+  - honorLabels: true
+    port: metrics
   selector:
     matchExpressions:
-      - key: app.kubernetes.io/name
-        operator: In
-        values:
-          - site-recovery-protectionzone-controller
-          - site-recovery-manager-control-plane
-          - site-recovery-workload-control-plane
-  podMetricsEndpoints:
-    - port: metrics
+    - key: app.kubernetes.io/name
+      operator: In
+      values:
+      - site-recovery-protectionzone-controller
+      - site-recovery-manager-control-plane
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -22,97 +25,187 @@ metadata:
   name: site-recovery
 spec:
   groups:
-    - name: site-recovery
-      rules:
-        - alert: SiteRecoveryReplicationDisconnected
-          expr: siterecovery_drbd_connected == 0
-          for: 5m
-          labels: { severity: warning }
-          annotations:
-            summary: "{{ $labels.namespace }}/{{ $labels.vm }}: disk {{ $labels.volume }} is not replicated"
-            description: "New writes are on one site only. See the ProtectionRequest's condition Connected."
-        - alert: SiteRecoveryRPOViolated
-          expr: siterecovery_rpo_violated == 1
-          for: 30s
-          labels: { severity: critical }
-          annotations:
-            summary: "ProtectionGroup {{ $labels.group }}: the RPO is violated"
-            description: "See status.vms of its ReplicationGroupStatus for the VM that is behind."
-        - alert: SiteRecoverySplitBrain
-          expr: siterecovery_drbd_split_brain == 1
-          labels: { severity: critical }
-          annotations:
-            summary: "{{ $labels.namespace }}/{{ $labels.vm }}: both sites wrote to its disks"
-            description: "Replication has stopped until you choose the side to keep. See docs/site-recovery/troubleshooting.md#split-brain."
-        - alert: SiteRecoveryFailoverStuck
-          expr: siterecovery_failover_budget_left_seconds < 0
-          labels: { severity: critical }
-          annotations:
-            summary: "FailoverRequest {{ $labels.failover }} has exceeded its timeout"
-            description: "Its status.message has the cause. See docs/site-recovery/troubleshooting.md#a-failover-is-stuck."
-        - alert: SiteRecoveryFailoverFailed
-          expr: increase(siterecovery_failover_total{result=~"Failed|Blocked"}[15m]) > 0
-          labels: { severity: critical }
-          annotations:
-            summary: "A failover of ProtectionGroup {{ $labels.group }} ended {{ $labels.result }}"
-            description: "The FailoverRequest has the cause. See docs/site-recovery/troubleshooting.md#a-failover-is-stuck."
-        - alert: SiteRecoveryZoneNotValidated
-          expr: siterecovery_zone_clusters_validated == 0
-          for: 10m
-          labels: { severity: warning }
-          annotations:
-            summary: "ProtectionZone {{ $labels.zone }}: a workload cluster does not pass its probes"
-            description: "See the zone's condition ClustersValidated."
-        - alert: SiteRecoveryManagerSilent
-          expr: siterecovery_zone_ready unless on (zone) siterecovery_ports_total
-          for: 5m
-          labels: { severity: critical }
-          annotations:
-            summary: "The manager of ProtectionZone {{ $labels.zone }} is down"
-            description: "Failover is unavailable and all statuses are stale. Check the pods in the zone's namespace."
-        - alert: SiteRecoveryZoneControllerSilent
-          expr: siterecovery_ports_total unless on (zone) siterecovery_zone_ready
-          for: 10m
-          labels: { severity: warning }
-          annotations:
-            summary: "The zone controller does not report on ProtectionZone {{ $labels.zone }}"
-            description: "See the pod of the protectionzone controller on the hub."
-        - alert: SiteRecoveryZoneNotReady
-          expr: siterecovery_zone_ready == 0
-          for: 10m
-          labels: { severity: warning }
-          annotations:
-            summary: "ProtectionZone {{ $labels.zone }} is not ready"
-            description: "A cluster is unreachable, or a component is not installed. See the zone's condition Ready."
-        - alert: SiteRecoveryPortsNearlyExhausted
-          expr: siterecovery_ports_in_use / siterecovery_ports_total > 0.9
-          labels: { severity: warning }
-          annotations:
-            summary: "ProtectionZone {{ $labels.zone }} has few unused ports left for replicated disks"
-            description: "Further disks share ports with disks on other nodes, so fewer nodes can take them."
-        - alert: SiteRecoveryNodeStuckNotReady
-          expr: siterecovery_node_ready == 0
-          for: 10m
-          labels: { severity: warning }
-          annotations:
-            summary: "Node {{ $labels.node }} is not ready for protected VMs"
-            description: "See the events of the node and the log of its drbd-node-agent."
-        - alert: SiteRecoveryCredentialExpiring
-          expr: siterecovery_credential_expiry_timestamp_seconds - time() < 15 * 24 * 3600
-          labels: { severity: warning }
-          annotations:
-            summary: "The credential of cluster {{ $labels.cluster }} in zone {{ $labels.zone }} expires within 15 days"
-            description: "Failover needs it. Run: tsrctl zone-credential rotate --zone {{ $labels.zone }} --cluster {{ $labels.cluster }}"
-        - alert: SiteRecoveryCertificateExpiring
-          expr: siterecovery_webhook_certificate_expiry_timestamp_seconds - time() < 15 * 24 * 3600
-          labels: { severity: warning }
-          annotations:
-            summary: "A webhook certificate of zone {{ $labels.zone }} expires within 15 days"
-            description: "It should have been renewed 15 days ago. See the zone's condition WebhookCertificatesReady."
-        - alert: SiteRecoveryAgentDown
-          expr: siterecovery_agent_ready == 0
-          for: 5m
-          labels: { severity: critical }
-          annotations:
-            summary: "The drbd-node-agent on node {{ $labels.node }} does not run"
-            description: "Replication continues, but its status is stale and a failover cannot change roles on that node."
+  - name: site-recovery
+    rules:
+    - alert: SiteRecoveryRPOViolated
+      annotations:
+        description: See status.vms of its ReplicationGroupStatus for the VM that is behind.
+        runbook_url: docs/operations/monitoring.md#replication-has-stopped
+        summary: "ProtectionGroup {{ $labels.group }}: the RPO is violated"
+      expr: siterecovery_rpo_violated == 1
+      for: 30s
+      labels:
+        severity: critical
+    - alert: SiteRecoveryFailoverStuck
+      annotations:
+        description: Its status.message has the cause.
+        runbook_url: docs/site-recovery/troubleshooting.md#a-failover-is-stuck
+        summary: FailoverRequest {{ $labels.failover }} has exceeded its timeout
+      expr: siterecovery_failover_budget_left_seconds < 0
+      labels:
+        severity: critical
+    - alert: SiteRecoveryFailoverFailed
+      annotations:
+        description: The FailoverRequest has the cause.
+        runbook_url: docs/site-recovery/troubleshooting.md#a-failover-is-stuck
+        summary: A failover of ProtectionGroup {{ $labels.group }} ended {{ $labels.result }}
+      expr: increase(siterecovery_failover_total{result=~"Failed|Blocked"}[15m]) > 0
+      labels:
+        severity: critical
+    - alert: SiteRecoveryZoneNotValidated
+      annotations:
+        description: See the zone's condition ClustersValidated.
+        runbook_url: docs/operations/monitoring.md#a-zone-is-not-ready
+        summary: "ProtectionZone {{ $labels.zone }}: a workload cluster does not pass its probes"
+      expr: siterecovery_zone_clusters_validated == 0
+      for: 10m
+      labels:
+        severity: warning
+    - alert: SiteRecoveryManagerSilent
+      annotations:
+        description: >-
+          Failover is unavailable and all statuses are stale. Check the pods in the
+          zone's namespace.
+        runbook_url: docs/operations/monitoring.md#a-process-is-down
+        summary: The manager of ProtectionZone {{ $labels.zone }} is down
+      expr: siterecovery_zone_ready unless on (zone) siterecovery_ports_total
+      for: 5m
+      labels:
+        severity: critical
+    - alert: SiteRecoveryZoneControllerSilent
+      annotations:
+        description: See the pod of the protectionzone controller on the hub.
+        runbook_url: docs/operations/monitoring.md#a-process-is-down
+        summary: The zone controller does not report on ProtectionZone {{ $labels.zone }}
+      expr: siterecovery_ports_total unless on (zone) siterecovery_zone_ready
+      for: 10m
+      labels:
+        severity: warning
+    - alert: SiteRecoveryZoneNotReady
+      annotations:
+        description: >-
+          A cluster is unreachable, or a component is not installed. See the zone's
+          condition Ready.
+        runbook_url: docs/operations/monitoring.md#a-zone-is-not-ready
+        summary: ProtectionZone {{ $labels.zone }} is not ready
+      expr: siterecovery_zone_ready == 0
+      for: 10m
+      labels:
+        severity: warning
+    - alert: SiteRecoveryPortsNearlyExhausted
+      annotations:
+        description: >-
+          Further disks share ports with disks on other nodes, so fewer nodes can take
+          them.
+        runbook_url: docs/operations/sizing.md#site-recovery
+        summary: ProtectionZone {{ $labels.zone }} has few unused ports left for replicated disks
+      expr: siterecovery_ports_in_use / siterecovery_ports_total > 0.9
+      labels:
+        severity: warning
+    - alert: SiteRecoveryCredentialExpiring
+      annotations:
+        description: "Failover needs it. Run: tsrctl zone-credential rotate --zone {{ $labels.zone }} --cluster {{ $labels.cluster }}"
+        runbook_url: docs/operations/security.md#rotate-a-credential
+        summary: >-
+          The credential of cluster {{ $labels.cluster }} in zone {{ $labels.zone }}
+          expires within 15 days
+      expr: siterecovery_credential_expiry_timestamp_seconds - time() < 15 * 24 * 3600
+      labels:
+        severity: warning
+    - alert: SiteRecoveryCertificateExpiring
+      annotations:
+        description: >-
+          It should have been renewed 15 days ago. See the zone's condition
+          WebhookCertificatesReady.
+        runbook_url: docs/operations/security.md#webhook-certificates
+        summary: A webhook certificate of zone {{ $labels.zone }} expires within 15 days
+      expr: >-
+        siterecovery_webhook_certificate_expiry_timestamp_seconds - time() < 15 * 24 *
+        3600
+      labels:
+        severity: warning
+    - alert: SiteRecoveryReconcileErrors
+      annotations:
+        description: Its log in namespace {{ $labels.namespace }} has the object and the cause.
+        runbook_url: docs/operations/monitoring.md#reconciles-fail
+        summary: "{{ $labels.process }} keeps failing to reconcile a {{ $labels.kind }}"
+      expr: >-
+        sum by (namespace, process, kind)
+        (rate(farshore_reconcile_errors_total{process=~"protectionzone|tsr-manager"}[5m])) > 0
+      for: 15m
+      labels:
+        severity: warning
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: site-recovery-workload
+spec:
+  namespaceSelector:
+    matchNames:
+    - trilio-site-recovery-system
+  podMetricsEndpoints:
+  - honorLabels: true
+    port: metrics
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: site-recovery-workload-control-plane
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: site-recovery-workload
+spec:
+  groups:
+  - name: site-recovery-workload
+    rules:
+    - alert: SiteRecoveryReplicationDisconnected
+      annotations:
+        description: >-
+          New writes are on one site only. See the ProtectionRequest's condition
+          Connected.
+        runbook_url: docs/operations/monitoring.md#replication-has-stopped
+        summary: "{{ $labels.namespace }}/{{ $labels.vm }}: disk {{ $labels.volume }} is not replicated"
+      expr: siterecovery_drbd_connected == 0
+      for: 5m
+      labels:
+        severity: warning
+    - alert: SiteRecoverySplitBrain
+      annotations:
+        description: Replication has stopped until you choose the side to keep.
+        runbook_url: docs/site-recovery/troubleshooting.md#split-brain
+        summary: "{{ $labels.namespace }}/{{ $labels.vm }}: both sites wrote to its disks"
+      expr: siterecovery_drbd_split_brain == 1
+      labels:
+        severity: critical
+    - alert: SiteRecoveryNodeStuckNotReady
+      annotations:
+        description: See the events of the node and the log of its drbd-node-agent.
+        runbook_url: docs/site-recovery/troubleshooting.md#drbd-problems-on-a-node
+        summary: Node {{ $labels.node }} is not ready for protected VMs
+      expr: siterecovery_node_ready == 0
+      for: 10m
+      labels:
+        severity: warning
+    - alert: SiteRecoveryAgentDown
+      annotations:
+        description: >-
+          Replication continues, but its status is stale and a failover cannot change
+          roles on that node.
+        runbook_url: docs/site-recovery/troubleshooting.md#drbd-problems-on-a-node
+        summary: The drbd-node-agent on node {{ $labels.node }} does not run
+      expr: siterecovery_agent_ready == 0
+      for: 5m
+      labels:
+        severity: critical
+    - alert: SiteRecoveryWorkloadReconcileErrors
+      annotations:
+        description: Its log in namespace {{ $labels.namespace }} has the object and the cause.
+        runbook_url: docs/operations/monitoring.md#reconciles-fail
+        summary: "{{ $labels.process }} keeps failing to reconcile a {{ $labels.kind }}"
+      expr: >-
+        sum by (namespace, process, kind)
+        (rate(farshore_reconcile_errors_total{process=~"workload-manager|drbd-node-agent"}[5m])) > 0
+      for: 15m
+      labels:
+        severity: warning

@@ -150,7 +150,9 @@ fn every_alert_is_in_the_manual_and_links_to_a_section_of_it() {
         let url = rule["annotations"]["runbook_url"].as_str().expect(name);
         let (path, anchor) = url.split_once('#').expect(name);
         let text = page(path);
-        let mut headings = text.lines().filter_map(|line| line.strip_prefix("## "));
+        let mut headings = text
+            .lines()
+            .filter_map(|line| line.strip_prefix("## ").or(line.strip_prefix("### ")));
         let is_linked =
             |heading: &str| heading.to_lowercase().replace('.', "").replace(' ', "-") == anchor;
         assert!(headings.any(is_linked), "{name}: {url}");
