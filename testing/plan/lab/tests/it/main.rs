@@ -2,6 +2,7 @@
 
 mod admission;
 mod combined;
+mod monitoring;
 mod probe;
 mod readiness;
 mod runs;
