@@ -1,5 +1,6 @@
 //! `farshore`: the lab. Three clusters, their simulators and every operator on one machine.
 
+mod examples;
 mod web_console;
 
 use std::io::Write;
@@ -8,7 +9,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::builder::PossibleValuesParser;
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use farshore_lab::faults::{WireArgs, short};
 use farshore_lab::lab::{Lab, LabOptions};
 use farshore_lab::processes::Program;
@@ -116,6 +117,11 @@ enum Command {
         #[arg(long, value_enum, default_value_t = ramen::Transport::Ocm)]
         transport: ramen::Transport,
     },
+    /// Print the completion script for a shell.
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
 }
 
 /// The fault that has options.
@@ -164,7 +170,7 @@ enum Story {
 
 #[derive(clap::Args)]
 struct LabArgs {
-    /// Folder for kubeconfigs and the control socket.
+    /// Folder for kubeconfigs, examples and the control socket.
     #[arg(long, default_value = ".farshore")]
     dir: PathBuf,
     /// The kind of API server.
@@ -295,6 +301,13 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             }
             Ok(ExitCode::SUCCESS)
         }
+        Command::Completion { shell } => {
+            // Not straight to stdout: the generator panics at a broken pipe.
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Cli::command(), "farshore", &mut script);
+            print(String::from_utf8_lossy(&script).trim_end());
+            Ok(ExitCode::SUCCESS)
+        }
     }
 }
 
@@ -316,24 +329,33 @@ async fn up(
             lab.cluster("hub").token
         ));
     }
-    let registration = format!(
-        "apply -f {}",
-        args.dir.join(testudo::REGISTRATION).display()
-    );
+    let examples = examples::folder(&args.dir);
+    let written = examples::write(&args.dir)
+        .with_context(|| format!("cannot write the examples into {}", examples.display()))
+        .inspect_err(|_| end(&args, &lab))?;
+    let about_examples = if written {
+        "has a folder for each engine. Follow its files in the order of their numbers."
+    } else {
+        "exists already, so none were written. To get them, choose another folder with --dir."
+    };
+    let apply = |file: PathBuf| format!("apply -f {}", file.display());
+    let registration = apply(args.dir.join(testudo::REGISTRATION));
+    let policy = apply(examples.join("ramen/1-policy.yaml"));
     let mut next = String::new();
     for (runs, command) in [
         (engines.site_recovery, "get pz,pr,pg,fr,rgs -A"),
         (engines.testudo, registration.as_str()),
-        (engines.ramen, "apply -f examples/ramen/1-policy.yaml"),
+        (engines.ramen, policy.as_str()),
     ] {
         if runs {
             next.extend(["\n  kubectl --context hub ", command]);
         }
     }
     print(&format!(
-        "lab is ready ({:.2} s)\n  export KUBECONFIG={}{next}",
+        "lab is ready ({:.2} s)\n  export KUBECONFIG={}{next}\nexamples: {} {about_examples}",
         begun.elapsed().as_secs_f64(),
-        args.dir.join("kubeconfig").display()
+        args.dir.join("kubeconfig").display(),
+        examples.display()
     ));
     interrupts.any().await;
     print("stopping");
@@ -444,6 +466,7 @@ fn clean(args: &LabArgs) {
     ] {
         let _ = std::fs::remove_file(args.dir.join(name));
     }
+    examples::remove(&args.dir);
     // Only if it is empty: it may hold files of the user.
     let _ = std::fs::remove_dir(&args.dir);
 }

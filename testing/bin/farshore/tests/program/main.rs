@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
 
 mod engine;
+mod installed;
 mod upgrade {
     mod interfaces;
     mod public_items;
