@@ -115,7 +115,11 @@ fn causes(inventory: &Inventory, object: &Object) -> Vec<Chain> {
         .as_ref()
         .filter(|_| object.kind.is_operation() && !object.ended);
     let subject = subject.and_then(|id| inventory.by_id(id));
-    for other in inventory.members(object).chain(subject) {
+    // A group of Site Recovery ends the chain: its own explanation also reads the sites.
+    let members = inventory
+        .members(object)
+        .filter(|member| member.vm.is_none());
+    for other in members.chain(subject) {
         below.extend(causes(inventory, other));
     }
     let mut chains: Vec<Chain> = Vec::new();

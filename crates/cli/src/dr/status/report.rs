@@ -90,7 +90,8 @@ impl Report {
             object.kind.is_operation() && !object.ended && is_shown
         });
         let problems = problems(inventory, &workloads, &plans, named.is_empty());
-        let unread = inventory.resources.unread.clone();
+        let mut unread = inventory.resources.unread.clone();
+        unread.sort_by_key(|unread| unread.cause.clone());
         Self {
             healthy: !workloads.is_empty()
                 && workloads.iter().all(Object::is_healthy)

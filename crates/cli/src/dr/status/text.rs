@@ -69,7 +69,12 @@ fn compose(report: &Report, rows: usize, problems: usize, wide: bool, command: C
 
     let mut lines = Vec::new();
     if !report.operations.is_empty() {
-        let one = |one: &Object| format!("{} ({})", one.reference, one.verdict.state);
+        let one = |one: &Object| match one.kind {
+            Kind::TestFailover | Kind::DisasterDrill if one.is_healthy() => {
+                format!("{} (its test copy runs)", one.reference)
+            }
+            _ => format!("{} ({})", one.reference, one.verdict.state),
+        };
         lines.push(format!(
             "In progress: {}.",
             words::list_by(&report.operations, one)
