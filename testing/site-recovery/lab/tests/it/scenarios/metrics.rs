@@ -87,7 +87,11 @@ async fn the_metrics_follow_a_group_through_its_night() {
             (name, _) => name.to_owned(),
         }));
     }
-    let all: BTreeSet<&str> = all.iter().map(String::as_str).collect();
+    let (shared, all): (BTreeSet<&str>, BTreeSet<&str>) = all
+        .iter()
+        .map(String::as_str)
+        .partition(|name| name.starts_with("farshore_"));
+    assert!(!shared.is_empty() && shared.iter().all(|name| DOCUMENTED.contains(name)));
     assert_eq!(all, named(DOCUMENTED));
     let unknown: Vec<_> = named(ALERTS).difference(&all).copied().collect();
     assert!(unknown.is_empty(), "{unknown:?}");
