@@ -96,6 +96,13 @@ pub(super) const PARTS: &[Part] = &[
         run: |shell| shell.tests(&["volumes::"], &["--include-ignored"]),
     },
     Part {
+        name: "monitoring",
+        about: "a real Prometheus scrapes the lab, alerts while the link is cut, and has data for every dashboard",
+        tools: &["prometheus"],
+        peer: None,
+        run: |shell| shell.tests(&["monitoring::"], &["--include-ignored"]),
+    },
+    Part {
         name: "upgrade",
         about: "today's operators on the state that each release has stored",
         tools: &["kubectl"],

@@ -10,7 +10,6 @@ use farshore_lab::scenario::{options, pass};
 use farshore_lab::simulators::crds;
 use farshore_lab::topology::SITES;
 use farshore_lab::wait::eventually;
-use farshore_needs::needs;
 use farshore_plan_lab::plans::Planner;
 use farshore_plan_lab::workloads::{GROUP, protect_application, protect_shop, protect_vm};
 use farshore_plan_lab::{CombinedLab, Engines, Options};
@@ -233,8 +232,8 @@ fn dashboard_queries(objects: &[(&str, Value)]) -> Result<Vec<String>> {
     Ok(queries)
 }
 
-#[needs(prometheus, promtool)]
 #[tokio::test]
+#[ignore = "takes minutes of real time: cargo xtask verify monitoring"]
 async fn prometheus_alerts_while_the_link_is_cut_and_has_data_for_every_panel() -> Result<()> {
     let folder = tempfile::tempdir()?;
     // With a folder the API servers listen on loopback.
