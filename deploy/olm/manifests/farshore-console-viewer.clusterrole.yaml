@@ -30,6 +30,7 @@ rules:
   - disasterconfigs
   - disasterinstances
   - disastergroups
+  - disasterpolicies
   - datasyncs
   - disasteroperations
   - disasterdrills

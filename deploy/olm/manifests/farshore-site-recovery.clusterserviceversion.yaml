@@ -398,6 +398,8 @@ spec:
                   valueFrom:
                     fieldRef:
                       fieldPath: metadata.namespace
+                - name: HEALTH_ADDRESS
+                  value: "[::]:8081"
                 - name: RUST_LOG
                   value: info
                 - name: WEBHOOKS
@@ -412,11 +414,28 @@ spec:
                   value: 0.0.0.0:8080
                 image: registry.example/farshore/protectionzone:0.1.0
                 imagePullPolicy: IfNotPresent
+                livenessProbe:
+                  failureThreshold: 10
+                  httpGet:
+                    path: /healthz
+                    port: health
+                  periodSeconds: 30
+                  timeoutSeconds: 20
                 name: protectionzone
                 ports:
                 - containerPort: 8080
                   name: metrics
                   protocol: TCP
+                - containerPort: 8081
+                  name: health
+                  protocol: TCP
+                readinessProbe:
+                  failureThreshold: 6
+                  httpGet:
+                    path: /readyz
+                    port: health
+                  periodSeconds: 5
+                  timeoutSeconds: 10
                 resources:
                   requests:
                     cpu: 50m
@@ -468,6 +487,8 @@ spec:
               automountServiceAccountToken: false
               containers:
               - env:
+                - name: HEALTH_ADDRESS
+                  value: "[::]:8081"
                 - name: RUST_LOG
                   value: warn,audit=info
                 - name: HUB_AUTHORITY
@@ -481,10 +502,20 @@ spec:
                     optional: true
                 image: registry.example/farshore/console:0.1.0
                 imagePullPolicy: IfNotPresent
+                livenessProbe:
+                  failureThreshold: 10
+                  httpGet:
+                    path: /healthz
+                    port: health
+                  periodSeconds: 30
+                  timeoutSeconds: 20
                 name: site-recovery-backend
                 ports:
                 - containerPort: 8443
                   name: console
+                  protocol: TCP
+                - containerPort: 8081
+                  name: health
                   protocol: TCP
                 readinessProbe:
                   tcpSocket:
