@@ -142,7 +142,9 @@ test("one banner, by keyboard, fails over all engines in the order of a plan, an
   await look(page, "site-failed-over");
   expect(await onWest("-n vms vmi")).toMatch(/db01\n.*web01$/);
   expect(await onWest("-n shop pods")).toContain("db-0");
-  expect(await lab.run("kubectl get placementdecisions -A -o jsonpath='{..clusterName}'")).toBe("west west");
+  expect(
+    await lab.run("kubectl get placementdecisions -A -o jsonpath='{.items[*].status.decisions[0].clusterName}'"),
+  ).toBe("west west");
   const database = await lab.run(
     `kubectl -n dr-metro get failoverrequests -o jsonpath='{.items[?(@.spec.protectionGroupRef.name=="database")].status.completionTime}'`,
   );

@@ -424,6 +424,104 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/outages/{cluster}/failover": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Fail the workloads of an unreachable cluster over */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    cluster: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["SiteFailover"];
+                };
+            };
+            responses: {
+                /** @description The result for each entry */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Outcome"][];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/outages/{cluster}/plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Plan the failover of everything that was active on an unreachable cluster */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    cluster: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description Plan the failover of everything that was active on an unreachable cluster */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["SitePlan"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/overview": {
         parameters: {
             query?: never;
@@ -1491,6 +1589,57 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/testudo/instances/{namespace}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Protect namespaces */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["NewInstance"];
+                };
+            };
+            responses: {
+                /** @description Accepted by the hub */
+                201: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/testudo/instances/{namespace}/{name}/drills": {
         parameters: {
             query?: never;
@@ -1674,6 +1823,98 @@ export interface paths {
                     };
                     content: {
                         "application/json": components["schemas"]["Stretch"][];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/testudo/policies/{namespace}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the enabled DisasterPolicies of a namespace */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description List the enabled DisasterPolicies of a namespace */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Schedule"][];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/unprotected": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the unprotected VMs of all zones */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path?: never;
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description List the unprotected VMs of all zones */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Unprotected"];
                     };
                 };
                 /** @description Error */
@@ -2185,6 +2426,58 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/zones/{zone}/groups/{group}/state": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Stop or start the VMs of a group */
+        put: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                    group: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["GroupState"];
+                };
+            };
+            responses: {
+                /** @description Accepted by the hub */
+                202: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/zones/{zone}/groups/{group}/test-failover": {
         parameters: {
             query?: never;
@@ -2416,6 +2709,88 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/zones/{zone}/split-brains": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List what each cluster wrote to the VMs that are in split brain */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description List what each cluster wrote to the VMs that are in split brain */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["SplitWrites"][];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        /** Resolve a split brain */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["Resolution"];
+                };
+            };
+            responses: {
+                /** @description The result for each entry */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Outcome"][];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/zones/{zone}/vms": {
         parameters: {
             query?: never;
@@ -2566,6 +2941,7 @@ export interface components {
         Application: {
             action: components["schemas"]["Action"] | null;
             activeCluster: string | null;
+            category: components["schemas"]["Category"];
             conditions: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Condition"][];
             /** @description What it contains, such as `2 VMs`. */
             contents: string;
@@ -2575,6 +2951,7 @@ export interface components {
             group: string | null;
             /** @description `<plural>/<namespace>/<name>` of its object on the hub. */
             id: string;
+            lastTest: components["schemas"]["LastTest"] | null;
             name: string;
             namespace: string;
             /** @description The id of its pair of clusters. */
@@ -2601,6 +2978,7 @@ export interface components {
             groups: components["schemas"]["Group"][];
             instances: components["schemas"]["Instance"][];
             operations: components["schemas"]["Operation"][];
+            outages: components["schemas"]["Outage"][];
             pairs: components["schemas"]["Pair"][];
             /** @description What is missing of `plans` and `runs`. It does not concern the other collections. */
             planGaps: components["schemas"]["Gap"][];
@@ -2625,6 +3003,8 @@ export interface components {
             /** @description KubeVirt's printable status. */
             state: string;
         };
+        /** @description Where the overview counts a workload. */
+        Category: "inOperation" | "verified" | "notVerified" | "atRisk" | "notProtected";
         /** @description Why data cannot be shown. */
         Cause: "unreachable" | "forbidden" | "partial" | "unreadable";
         /** @description One check of one step. */
@@ -2643,6 +3023,16 @@ export interface components {
          * @enum {string}
          */
         CheckResult: "Failed" | "Unknown" | "Warning" | "Passed";
+        /** @description A recovery. It is refused if its target or its recovery plan has changed. */
+        ChosenRecovery: {
+            id: string;
+            /**
+             * Format: int64
+             * @default null
+             */
+            planGeneration: number | null;
+            targetCluster: string;
+        };
         /** @description An operator on the hub, as reported by its Lease. */
         Component: {
             engine: components["schemas"]["Engine"];
@@ -2676,6 +3066,11 @@ export interface components {
              */
             seconds?: number | null;
         };
+        /**
+         * @description Whether the VMs of a group should be running or stopped.
+         * @enum {string}
+         */
+        DesiredState: "running" | "stopped";
         /** @description An operation with its steps and results. */
         Details: {
             /** @description Its conditions. */
@@ -2703,6 +3098,8 @@ export interface components {
             targetCluster: string | null;
             /** @description `Planned failover`, `Drill`. */
             title: string;
+            /** @description Whether it is a failover that does not wait for its source. */
+            unplanned: boolean;
             verdict: components["schemas"]["Verdict"];
             /** @description Changes whenever its details do. */
             version: string;
@@ -2860,6 +3257,7 @@ export interface components {
             activeCluster: string | null;
             /** @description Whether it is active on another cluster than before its first recorded failover. */
             canFailBack: boolean;
+            category: components["schemas"]["Category"];
             conditions: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Condition"][];
             /** @description What it contains, such as `2 VMs`. */
             contents: string;
@@ -2870,6 +3268,7 @@ export interface components {
             hooks: components["schemas"]["Hook"][];
             /** @description `<plural>/<namespace>/<name>` of its object on the hub. */
             id: string;
+            lastTest: components["schemas"]["LastTest"] | null;
             members: components["schemas"]["Member"][];
             name: string;
             namespace: string;
@@ -2900,6 +3299,10 @@ export interface components {
             /** Format: int64 */
             rpoTargetSeconds: number;
         };
+        /** @description Whether the VMs of a group should run. */
+        GroupState: {
+            desiredState: components["schemas"]["DesiredState"];
+        };
         /** @description The severity, worst first. */
         Health: "ok" | "critical" | "unknown" | "warning" | "busy";
         /** @description A Job that runs before or after a failover. */
@@ -2916,6 +3319,7 @@ export interface components {
         /** @description A DisasterInstance. */
         Instance: {
             activeCluster: string | null;
+            category: components["schemas"]["Category"];
             conditions: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Condition"][];
             /** @description What it contains, such as `2 VMs`. */
             contents: string;
@@ -2925,6 +3329,7 @@ export interface components {
             id: string;
             lastDataSync: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             lastResourceSync: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            lastTest: components["schemas"]["LastTest"] | null;
             name: string;
             namespace: string;
             namespaces: string[];
@@ -2952,6 +3357,15 @@ export interface components {
             operationType: components["schemas"]["OperationType"];
             /** @description The cluster that you expect to be the primary. An operation has no direction, so it is refused if the roles have changed. */
             primaryCluster: string;
+        };
+        /** @description The last test failover, drill or test of a recovery plan. For Ramen, the last completed failover or relocation. */
+        LastTest: {
+            /** @description Why it no longer applies; empty if it does. */
+            changes: string[];
+            /** @description The id of its operation or run. */
+            id: string;
+            passed: boolean;
+            time: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
         };
         /** @description A member of a group. */
         Member: {
@@ -2995,6 +3409,18 @@ export interface components {
             name: string;
             /** Format: int64 */
             rpoTargetSeconds: number;
+        };
+        /** @description A DisasterInstance to create. */
+        NewInstance: {
+            /** @description Name of the DisasterConfig. The application runs on its source cluster. */
+            config: string;
+            /** @description Name of a DisasterPolicy of the type DataSync. */
+            dataSyncPolicy: string;
+            name: string;
+            /** @description The namespaces to protect. */
+            namespaces: string[];
+            /** @description Name of a DisasterPolicy of the type ResourceSync. */
+            resourceSyncPolicy: string;
         };
         /** @description A run to start. */
         NewRun: {
@@ -3042,6 +3468,8 @@ export interface components {
             targetCluster: string | null;
             /** @description `Planned failover`, `Drill`. */
             title: string;
+            /** @description Whether it is a failover that does not wait for its source. */
+            unplanned: boolean;
             verdict: components["schemas"]["Verdict"];
             /** @description Changes whenever its details do. */
             version: string;
@@ -3051,6 +3479,24 @@ export interface components {
          * @enum {string}
          */
         OperationType: "failover" | "reprotect" | "undo" | "cancel" | "reset" | "pause" | "resume" | "synconce" | "syncdata" | "syncresource" | "drill" | "drill-cleanup";
+        /** @description A cluster that the hub cannot reach. */
+        Outage: {
+            /** @description The cluster's name. */
+            id: string;
+            /** @description Recovery plans first. No workload is in two of them. */
+            recoveries: components["schemas"]["Recovery"][];
+            /** @description Of the engine that noticed it first. */
+            verdict: components["schemas"]["Verdict"];
+        };
+        /** @description The result for one entry of a request. */
+        Outcome: {
+            /** @description The entry, as the request names it. */
+            entry: string;
+            /** @description Why it failed. */
+            error: components["schemas"]["Problem"] | null;
+            /** @description The id of the first object that was written; null if it failed. */
+            id: string | null;
+        };
         /** @description A primary and a standby cluster: a ProtectionZone, a DisasterConfig or a DRPolicy. */
         Pair: {
             engine: components["schemas"]["Engine"];
@@ -3109,6 +3555,31 @@ export interface components {
             name: string;
             steps: string[];
         };
+        /** @description A recovery with its engine's plan. */
+        PlannedRecovery: {
+            /** @description Why it cannot be requested. */
+            blocker: string | null;
+            engine: components["schemas"]["Engine"];
+            /** @description The id of the plan or workload; for a global group, `globalgroups/<name>`. */
+            id: string;
+            name: string;
+            /** @description Null if the engine has not answered in time. */
+            plan: components["schemas"]["Plan"] | null;
+            /** Format: int64 */
+            planGeneration: number | null;
+            /** @description The id of the run or operation that is already failing it over. */
+            running: string | null;
+            targetCluster: string | null;
+            /** @description Whether the engine of one of its workloads still reports the cluster as reachable. */
+            unconfirmed: boolean;
+            /** @description The ids of its workloads. */
+            workloads: string[];
+        };
+        /**
+         * @description What a policy schedules.
+         * @enum {string}
+         */
+        PolicyType: "AutoBackup" | "DataSync" | "ResourceSync";
         /** @description How long a run will take, by the measured steps of earlier ones. */
         Prediction: {
             /** @description The longest chain of steps. */
@@ -3143,6 +3614,24 @@ export interface components {
             syncMode: components["schemas"]["SyncMode"];
             vmName: string;
             vmNamespace: string;
+        };
+        /** @description One request that fails workloads over: the run of a recovery plan, or the failover of a group, instance or application. */
+        Recovery: {
+            /** @description Why it cannot be requested. */
+            blocker: string | null;
+            engine: components["schemas"]["Engine"];
+            /** @description The id of the plan or workload; for a global group, `globalgroups/<name>`. */
+            id: string;
+            name: string;
+            /** Format: int64 */
+            planGeneration: number | null;
+            /** @description The id of the run or operation that is already failing it over. */
+            running: string | null;
+            targetCluster: string | null;
+            /** @description Whether the engine of one of its workloads still reports the cluster as reachable. */
+            unconfirmed: boolean;
+            /** @description The ids of its workloads. */
+            workloads: string[];
         };
         /** @description A recovery plan, and whether it would work now. */
         RecoveryPlan: {
@@ -3208,6 +3697,8 @@ export interface components {
             targetCluster: string | null;
             /** @description `Planned failover`, `Drill`. */
             title: string;
+            /** @description Whether it is a failover that does not wait for its source. */
+            unplanned: boolean;
             verdict: components["schemas"]["Verdict"];
             /** @description Changes whenever its details do. */
             version: string;
@@ -3219,6 +3710,13 @@ export interface components {
              */
             writtenWith: string[];
         };
+        /** @description The side to keep. What the other side wrote since the split is discarded. */
+        Resolution: {
+            /** @description The cluster whose data is kept. */
+            keep: string;
+            /** @description Names of ProtectionRequests. */
+            vms: string[];
+        };
         /** @description Your permissions in a namespace. Each is null if granted; otherwise it names the missing permission. */
         Rights: {
             changeRun: string | null;
@@ -3229,6 +3727,8 @@ export interface components {
             operate: string | null;
             place: string | null;
             protect: string | null;
+            protectNamespace: string | null;
+            resolve: string | null;
             startRun: string | null;
             test: string | null;
         };
@@ -3391,6 +3891,12 @@ export interface components {
             startTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             state: components["schemas"]["State"];
         };
+        /** @description An enabled DisasterPolicy. */
+        Schedule: {
+            name: string;
+            schedule: string;
+            type: components["schemas"]["PolicyType"];
+        };
         /** @description A workload cluster, as the hub sees it. */
         Site: {
             /** @description Node counts and versions, as text. */
@@ -3398,8 +3904,43 @@ export interface components {
             name: string;
             verdict: components["schemas"]["Verdict"];
         };
+        /** @description The recoveries to request, as listed in the plan. */
+        SiteFailover: {
+            /**
+             * @description The reason, recorded with runs and with the failovers of groups.
+             * @default null
+             */
+            reason: string | null;
+            recoveries: components["schemas"]["ChosenRecovery"][];
+        };
+        /** @description What the failover of a lost cluster would do if it started now. */
+        SitePlan: {
+            cautions: string[];
+            /** @description Those that are not running yet. */
+            recoveries: components["schemas"]["PlannedRecovery"][];
+        };
         /** @description What an operation is for. */
         Sort: "failover" | "test" | "other";
+        /** @description Both clusters wrote to a VM's disks while they were disconnected. */
+        SplitBrain: {
+            /** @description The clusters whose data can be kept. */
+            choices: string[];
+            /** @description The cluster that was chosen. */
+            kept: string | null;
+            /** @description The zone manager's report, with the amount that each side wrote. */
+            message: string;
+        };
+        /** @description What one cluster wrote to the disks of a VM in split brain. */
+        SplitWrites: {
+            /**
+             * Format: int64
+             * @description The size of the blocks that it changed; null if the console cannot read the cluster.
+             */
+            bytes: number | null;
+            cluster: string;
+            /** @description Name of the ProtectionRequest. */
+            name: string;
+        };
         /**
          * @description The part of a run that an action belongs to.
          * @enum {string}
@@ -3449,12 +3990,14 @@ export interface components {
         /** @description A protected workload of any engine. */
         Subject: {
             activeCluster: string | null;
+            category: components["schemas"]["Category"];
             /** @description What it contains, such as `2 VMs`. */
             contents: string;
             engine: components["schemas"]["Engine"];
             exposure: components["schemas"]["Exposure"];
             /** @description `<plural>/<namespace>/<name>` of its object on the hub. */
             id: string;
+            lastTest: components["schemas"]["LastTest"] | null;
             name: string;
             namespace: string;
             /** @description The id of its pair of clusters. */
@@ -3477,6 +4020,21 @@ export interface components {
              */
             ttlSeconds?: number | null;
         };
+        /** @description The VMs of all zones that have no ProtectionRequest. */
+        Unprotected: {
+            /** @description Why the list is incomplete; empty if it is complete. */
+            unknown: string[];
+            vms: components["schemas"]["UnprotectedVm"][];
+        };
+        /** @description A VM without a ProtectionRequest, and where it is. */
+        UnprotectedVm: {
+            cluster: string;
+            name: string;
+            namespace: string;
+            /** @description KubeVirt's printable status. */
+            state: string;
+            zone: string;
+        };
         /** @description The health of an object. */
         Verdict: {
             health: components["schemas"]["Health"];
@@ -3489,6 +4047,7 @@ export interface components {
         /** @description A protected virtual machine. `name` is that of its ProtectionRequest. */
         Vm: {
             activeCluster: string | null;
+            category: components["schemas"]["Category"];
             /** @description What it contains, such as `2 VMs`. */
             contents: string;
             disks: components["schemas"]["Disk"][];
@@ -3497,11 +4056,13 @@ export interface components {
             group: string | null;
             /** @description `<plural>/<namespace>/<name>` of its object on the hub. */
             id: string;
+            lastTest: components["schemas"]["LastTest"] | null;
             name: string;
             namespace: string;
             node: string | null;
             /** @description The id of its pair of clusters. */
             pair: string;
+            splitBrain: components["schemas"]["SplitBrain"] | null;
             standbyCluster: string | null;
             standbyNode: string | null;
             /** @description Whether it runs, as its group reports. */

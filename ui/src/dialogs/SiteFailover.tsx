@@ -154,7 +154,7 @@ function SiteFailover({ cluster }: { cluster: string }) {
               columns={{
                 "Fail over": choose,
                 To: (one) => <span className="unbroken">{one.targetCluster}</span>,
-                Plan: (one) => <Effect of={one} />,
+                "Data at risk, and steps": (one) => <Effect of={one} />,
               }}
             />
           </div>

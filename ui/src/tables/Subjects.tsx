@@ -8,7 +8,7 @@ import { LastTest } from "../parts/LastTest";
 import { byId, Listing } from "../parts/Listing";
 import { Facts } from "../parts/Screen";
 import { Exposure, Verdict } from "../parts/Verdict";
-import { ENGINES, nameOf, pageOf, type Subject, worstFirst } from "../subjects";
+import { ENGINES, lostSites, nameOf, pageOf, type Subject, worstFirst } from "../subjects";
 
 /** The name of a row, which leads to its page. */
 export function Named({ id, text = nameOf(id) }: { id: string; text?: string }) {
@@ -31,11 +31,12 @@ interface Props<T> {
 }
 
 export function Subjects<T extends Subject>({ rows, more, ...rest }: Props<T>) {
-  const sites = useBoard().pairs.flatMap((pair) => pair.sites);
-  const told = sites.filter(({ verdict }) => verdict.health === "critical").map(({ verdict }) => verdict.message);
+  const board = useBoard();
   // The banner has the cause of a lost site, and the dialog that of a split brain.
-  const verdictOf = ({ verdict }: T) =>
-    told.includes(verdict.message) || verdict.state === "SplitBrain" ? { ...verdict, message: null } : verdict;
+  const isTold = (row: T) =>
+    row.verdict.state === "SplitBrain" ||
+    (row.verdict.state.endsWith(" unreachable") && lostSites(board, row).length > 0);
+  const verdictOf = (row: T) => (isTold(row) ? { ...row.verdict, message: null } : row.verdict);
   return (
     <Listing
       {...rest}
