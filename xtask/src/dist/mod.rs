@@ -28,7 +28,7 @@ const BESIDE_THE_PROGRAMS: &str =
 #[derive(clap::Parser)]
 #[command(name = "cargo xtask dist", bin_name = "cargo xtask dist")]
 pub struct Options {
-    /// The repository's home page. The krew manifest expects the files in <URL>/releases/download/v<version>/
+    /// The repository's home page. The krew manifest expects the files in URL/releases/download/vVERSION/
     #[arg(long, value_parser = home_page)]
     url: String,
     /// The folder for the files, which must be empty or new [default: target/dist]

@@ -38,7 +38,7 @@ struct Cli {
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES.replace("  gather", "  kubectl dr gather"))]
 pub struct Args {
-    /// Folder for the bundle [default: must-gather-<time>]
+    /// Folder for the bundle [default: must-gather-TIME]
     #[arg(long, env = "GATHER_DEST_DIR", value_name = "DIR")]
     dest_dir: Option<PathBuf>,
     /// Also pack the bundle into this .tar.gz
