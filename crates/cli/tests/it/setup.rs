@@ -19,8 +19,8 @@ kubectl dr install console --registry registry.example/dr -f console:console.yam
 /// The version of every object of the hub that an installation writes, but for the statuses of Deployments.
 fn versions(terminal: &Terminal) -> String {
     terminal.does(
-        "kubectl get secrets,serviceaccounts,clusterroles,clusterrolebindings,crds -A -o jsonpath='{..resourceVersion}'
-        kubectl get deployments -A -o jsonpath='{..generation}'",
+        "kubectl get secrets,serviceaccounts,clusterroles,clusterrolebindings,crds -A -o jsonpath='{.items[*].metadata.resourceVersion}'
+        kubectl get deployments -A -o jsonpath='{.items[*].metadata.generation}'",
     )
 }
 
