@@ -15,9 +15,10 @@ use crate::image::Image;
 /// After this, what has not happened is taken to have failed. Most takes seconds, also on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(180);
 
-/// With random addresses, QEMU would translate each program anew whenever it starts.
+/// With random addresses, QEMU would translate each program again whenever it starts. On a busy machine, the kernel would
+/// replace the TSC with the emulated HPET, which is far slower.
 const KERNEL_OPTIONS: &str =
-    "console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps";
+    "console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps tsc=reliable";
 
 /// Dropping it cuts its power.
 pub struct Machine {
