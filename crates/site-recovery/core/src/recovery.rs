@@ -157,13 +157,24 @@ fn zone_copy(site: &Site, warnings: &mut Vec<String>) -> Result<ZoneCopy, String
 
 fn requests(zone: &str, sites: &[Site], warnings: &mut Vec<String>) -> BTreeMap<VmRef, Value> {
     let mut pairs = BTreeMap::<VmRef, Vec<&DRBDResource>>::new();
-    for resource in sites
-        .iter()
-        .flat_map(|site| &site.resources)
-        .filter(|r| r.spec.zone == zone)
-    {
-        pairs.entry(vm_of(resource)).or_default().push(resource);
+    let mut known = BTreeSet::new();
+    for site in sites {
+        for resource in site.resources.iter().filter(|r| r.spec.zone == zone) {
+            pairs.entry(vm_of(resource)).or_default().push(resource);
+            if sites.iter().all(|it| it.record.epoch <= site.record.epoch) {
+                known.insert(vm_of(resource));
+            }
+        }
     }
+    // The later hub has unprotected these. A request would make their outdated replicas primary again.
+    let outdated = Vec::from_iter(pairs.keys().filter(|vm| !known.contains(vm)));
+    if !outdated.is_empty() {
+        warnings.push(format!(
+            "VM {} is left out: only the site of the earlier hub has a replica. That replica is unchanged, and the VM may still run there.",
+            words::list_by(&outdated, ToString::to_string)
+        ));
+    }
+    pairs.retain(|vm, _| known.contains(vm));
     let (mut all, mut unfinished) = (BTreeMap::new(), Vec::new());
     for (vm, pair) in pairs {
         match request(zone, &vm, &pair, warnings) {
@@ -260,7 +271,7 @@ fn groups(
         }
     }
     ranked.sort_by_key(|(rank, _)| Reverse(*rank));
-    let newest = ranked.first().map(|((epoch, _), _)| *epoch);
+    let newest = sites.iter().map(|(_, site)| site.record.epoch).max();
     let (mut all, mut seen, mut taken) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
     for ((epoch, _), mirror) in ranked {
         let name = meta::name(&mirror.metadata);

@@ -298,3 +298,20 @@ async fn a_group_that_a_failover_had_stopped_is_rebuilt_as_stopped() {
     assert!(group.is_interrupted);
     assert_eq!(group.manifest["spec"]["desiredState"], "stopped");
 }
+
+#[tokio::test(start_paused = true)]
+async fn what_a_later_hub_has_removed_is_not_rebuilt_from_a_site_that_returns() {
+    let (lab, _) = lab_with_group().await;
+    let (east, mut west) = (read(&lab, "east").await, read(&lab, "west").await);
+    west.record.epoch += 1;
+    west.mirrors.clear();
+    west.resources.retain(|it| it.spec.vm_ref.name == "db01");
+    let rebuilt = recovery::rebuild(&[east, west]).unwrap();
+    let vms = rebuilt.requests.iter().map(|it| &it["spec"]["vmName"]);
+    assert_eq!(Vec::from_iter(vms), ["db01"]);
+    assert_eq!(rebuilt.groups, []);
+    let warnings = rebuilt.warnings.join("\n");
+    for left_out in ["VM shop/web01 is left out", "shop is left out"] {
+        assert!(warnings.contains(left_out), "{warnings}");
+    }
+}
