@@ -184,7 +184,7 @@ fn add_findings(proposal: &mut Proposal, moving: &[Member], planned: bool) {
     };
     let unready = find(PEER_READY, false).or_else(|| find(PROTECTED, false).filter(|_| planned));
     match planned {
-        // A relocation that waits would stop the application at a time that nobody has chosen.
+        // A relocation that waits would stop the application at an unpredictable time.
         true => proposal
             .blockers
             .extend(unready.filter(|_| proposal.blockers.is_empty())),

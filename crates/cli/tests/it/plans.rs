@@ -40,7 +40,7 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
     says(
         &terminal.does("pgctl whatif --lose site east || true"),
         &[
-            "Plan dr-plans/shop fails over billing, db",
+            "Plan dr-plans/shop covers the steps billing, db",
             "--mode unplanned --to west",
         ],
     );

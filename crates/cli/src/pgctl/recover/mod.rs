@@ -119,7 +119,7 @@ impl Recover {
             words::list(&names),
             hub.cluster.server(),
             match stops {
-                true => "This stops what the warnings name.",
+                true => "This stops the workloads that are named in the warnings above.",
                 false => "No workload is started or stopped.",
             }
         ))?;

@@ -54,7 +54,7 @@ pub fn earlier_hub(engine: &str, section: &str) -> anyhow::Error {
 /// A site that has an engine's objects must not look like one without that engine.
 pub fn warn_of_missing_copy(site: &Cluster, what: &str, section: &str) {
     output::note(&format!(
-        "warning: {} has no readable copy of {what}, so that is not rebuilt from there. See docs/operations/losing-the-hub.md#{section}",
+        "warning: {} has no readable copy of {what}. It cannot be rebuilt from this site. See docs/operations/losing-the-hub.md#{section}",
         site.name
     ));
 }

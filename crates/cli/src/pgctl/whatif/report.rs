@@ -108,7 +108,7 @@ fn of_plan(run: &Run) -> String {
         None => "Its time is unknown.".into(),
     };
     format!(
-        "Plan {} fails over {} in order. {time} Instead of their failovers above, run:\n{}",
+        "Plan {} covers the steps {}. {time} To keep its order, run this instead of their failovers above:\n{}",
         run.plan,
         words::list(&run.steps),
         run.command
