@@ -87,7 +87,7 @@ fn the_hub_and_east_are_lost_and_west_alone_brings_the_vms_back() {
 #[test]
 fn a_failover_from_a_site_that_is_only_cut_off_ends_in_a_reported_split_brain() {
     let terminal = protected_shop();
-    let instances = "kubectl --context east -n shop get vmi -o jsonpath='{..uid}'";
+    let instances = "kubectl --context east -n shop get vmi -o jsonpath='{.items[*].metadata.uid}'";
     let before = terminal.does(instances);
     terminal.fault("link cut");
     for process in ["tsr-manager", "protectionzone"] {

@@ -4,7 +4,7 @@ use farshore_needs::needs;
 use serde_json::Value;
 
 use crate::reader::Reader;
-use crate::terminal::{Terminal, says};
+use crate::terminal::{Running, Terminal, says};
 
 const REGISTRY: &str = "--registry registry.example/dr";
 const ZONE: &str = "--zone metro --site east --site west";
@@ -162,9 +162,9 @@ fn helm_and_install_take_turns_on_a_release_and_wrong_input_changes_nothing() {
     let terminal = Terminal::open_with(&["--testudo", "--bare"]);
     terminal.does(
         "kubectl create clusterrole site-recovery-viewer --verb=get --resource=pods
-        kubectl create serviceaccount nobody
-        kubectl config set-credentials nobody --token=$(kubectl create token nobody)
-        kubectl config set-context nobody --cluster=hub --user=nobody",
+        kubectl create serviceaccount unprivileged
+        kubectl config set-credentials unprivileged --token=$(kubectl create token unprivileged)
+        kubectl config set-context unprivileged --cluster=hub --user=unprivileged",
     );
     let before = versions(&terminal);
     for (code, flags, words) in [
@@ -206,7 +206,7 @@ fn helm_and_install_take_turns_on_a_release_and_wrong_input_changes_nothing() {
         ),
         (
             4,
-            format!("testudo {REGISTRY} --context nobody"),
+            format!("testudo {REGISTRY} --context unprivileged"),
             "you may not create namespaces",
         ),
         (
@@ -280,10 +280,10 @@ fn helm_and_install_take_turns_on_a_release_and_wrong_input_changes_nothing() {
         .does("kubectl get deployments,clusterroles,validatingadmissionpolicies -A -o name");
     assert!(!left.contains("testudo"), "{left}");
 
-    let stuck =
-        format!("kubectl dr install testudo {REGISTRY} --set nodeSelector.no=where --timeout 2s");
+    let stuck = format!("kubectl dr install testudo {REGISTRY} --set nodeSelector.no=where");
+    Running::start(&terminal, &stuck).says("Unschedulable");
     says(
-        &terminal.exits(5, &stuck),
+        &terminal.exits(5, &format!("{stuck} --timeout 2s")),
         &["Unschedulable", "describe pods"],
     );
     assert!(terminal.close());

@@ -87,8 +87,7 @@ fn a_zone_in_a_new_namespace_takes_its_clusters_and_its_vm_over() {
     t.does("pgctl protect shop/db01 --online --wait");
     t.does("kubectl --context east -n shop wait --for=condition=Ready vm/db01 --timeout=60s");
     says(&t.does("pgctl zone take-over metro"), &["unchanged"]);
-    let site =
-        "kubectl --context east -n shop get vmi,drbdresources -o jsonpath='{..metadata.uid}'";
+    let site = "kubectl --context east -n shop get vmi,drbdresources -o jsonpath='{.items[*].metadata.uid}'";
     let before = t.does(site);
     t.does("gather --dest-dir bundle");
     says(

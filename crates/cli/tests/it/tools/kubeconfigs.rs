@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use farshore_needs::needs;
 use serde_json::{Value, json};
 
-use crate::terminal::{Terminal, says};
+use crate::terminal::{Running, Terminal, says};
 
 fn read(t: &Terminal, file: &str) -> Value {
     let text = std::fs::read_to_string(t.folder().join(".farshore").join(file)).unwrap();
@@ -145,7 +145,8 @@ fn a_certificate_error_of_the_hub_is_named_while_waiting(t: &Terminal) {
         3,
         "pgctl --kubeconfig another-ca status --wait --timeout 2s",
     );
-    says(&out, &["certificate check failed", "Retrying"]);
+    says(&out, &["certificate check failed"]);
+    Running::start(t, "pgctl --kubeconfig another-ca status --wait").says("kubeconfig. Retrying");
     assert!(!out.contains("is unreachable"), "{out}");
 }
 
