@@ -1,5 +1,5 @@
 #!/bin/sh
-# Process 1 of a node. The kernel's command line gives NODE, HOST, ADDRESS, GATEWAY, PODS, SERVER, TOKEN and SLACK.
+# Process 1 of a node. The kernel's command line gives NODE, HOST, ADDRESS, GATEWAY, PODS, SERVER and TOKEN.
 set -e
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 mount -t proc proc /proc
@@ -44,7 +44,8 @@ echo +cpu >/sys/fs/cgroup/cgroup.subtree_control
 echo 20 >/sys/fs/cgroup/system/cpu.weight
 echo $$ >/sys/fs/cgroup/system/cgroup.procs
 
-echo "$SLACK" >/proc/$$/timerslack_ns
+# Go's runtime sleeps for microseconds thousands of times a second, and an emulated context switch is slow.
+echo 2000000 >/proc/$$/timerslack_ns
 
 # Memory is cheap here, and emulated garbage collection is not.
 export GOGC=400

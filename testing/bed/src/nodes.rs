@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::layout::{Engine, GATEWAY, Node};
+use crate::layout::{GATEWAY, Node};
 use crate::{daemons, shell};
 
 pub async fn create_disks(node: Node) -> anyhow::Result<()> {
@@ -19,17 +19,12 @@ pub async fn create_disks(node: Node) -> anyhow::Result<()> {
 
 pub fn power_on(node: Node) -> anyhow::Result<()> {
     let host = node.hostname();
-    // Velero's Go runtime sleeps for microseconds thousands of times a second, and an emulated context switch is slow.
-    let timer_slack_ns = match Engine::current() {
-        Engine::Testudo => 2_000_000,
-        Engine::SiteRecovery | Engine::Ramen => 50_000,
-    };
     // With random addresses, QEMU would translate each program again whenever it starts. On a busy machine, the kernel
     // would replace the TSC with the emulated HPET, and an idle kubelet would then take a whole core.
     let kernel = format!(
         "console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps
          apparmor=0 audit=0 ipv6.disable=1 init_on_alloc=0 nowatchdog tsc=reliable
-         NODE={} HOST={host} ADDRESS={} GATEWAY={GATEWAY} PODS={} SERVER={} TOKEN={host} SLACK={timer_slack_ns}",
+         NODE={} HOST={host} ADDRESS={} GATEWAY={GATEWAY} PODS={} SERVER={} TOKEN={host}",
         node.name(),
         node.address(),
         node.pod_range(),

@@ -114,7 +114,7 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::Protect => {
             let protect = "pgctl protect shop/db01 shop/web01 --zone metro --source east";
             println!("{}", output(&format!("{protect} --dry-run")).await?);
-            command(&format!("{protect} --wait")).await?;
+            command(&format!("{protect} --wait --timeout 30m")).await?;
             command("pgctl group create shop --vm db01,web01").await?;
             protected_on(East).await?;
             for vm in VMS {
