@@ -4,7 +4,7 @@ metadata:
   name: shop
 ---
 # The shape of the RHEL 9 template of kubevirt/common-templates, with a small disk and a persistent TPM. Its owner keeps
-# it on the database nodes: east-2 and west-1.
+# it on the database nodes: the last node of each site.
 apiVersion: kubevirt.io/v1
 kind: VirtualMachine
 metadata:

@@ -47,6 +47,18 @@ impl Engine {
     }
 }
 
+/// Gives each cluster of a new bed one node, whose name is its hostname label. Release 0.1.0 needs that, and it leaves
+/// more of the processor to a site that also hosts a hub.
+pub fn select_single_nodes() -> std::io::Result<()> {
+    std::fs::write(state().join(SINGLE_NODES), "")
+}
+
+fn has_single_nodes() -> bool {
+    state().join(SINGLE_NODES).exists()
+}
+
+const SINGLE_NODES: &str = "single-nodes";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Cluster {
     Hub = 1,
@@ -76,7 +88,7 @@ impl Cluster {
 
     pub fn nodes(self) -> impl Iterator<Item = Node> {
         let count = match (Engine::current(), self) {
-            (Engine::SiteRecovery, Self::East) => 2,
+            (Engine::SiteRecovery, Self::East) if !has_single_nodes() => 2,
             (Engine::Testudo, Self::Hub) | (Engine::Ramen, Self::Hub | Self::West) => 0,
             _ => 1,
         };
@@ -126,8 +138,11 @@ impl Node {
         format!("{}-{}", self.cluster.name(), self.number)
     }
 
-    /// The name of the Node. It differs from the hostname label, as it does with most cloud providers.
+    /// The name of the Node. It usually differs from the hostname label, as it does with most cloud providers.
     pub fn name(self) -> String {
+        if has_single_nodes() {
+            return self.hostname();
+        }
         format!("{}.bed.example", self.hostname())
     }
 

@@ -153,7 +153,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
                 _ => Variant::Main,
             };
             let steps = stories::steps(build.engine, variant, from.as_deref())?;
-            test(build, steps, keep, from).await
+            test(build, variant, steps, keep, from).await
         }
         Command::Exec { command } => {
             let error = shell::in_bed(&command[0])
@@ -184,12 +184,16 @@ async fn run(command: Command) -> anyhow::Result<()> {
 
 async fn test(
     build: Build,
+    variant: Variant,
     steps: Vec<String>,
     keep: bool,
     from: Option<String>,
 ) -> anyhow::Result<()> {
     if from.is_none() {
         claim(build.engine).await?;
+        if variant == Variant::WorstNight {
+            layout::select_single_nodes()?;
+        }
     } else if network::path().exists() {
         ensure!(
             build.engine == Engine::current(),

@@ -93,14 +93,13 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
             reported(ZONE, "LinkHealthy", None, &["round trip", " ms"]).await
         }
         Step::StartVms => {
-            command(
-                "kubectl --context east label node east-2.bed.example --overwrite tier=database",
-            )
-            .await?;
-            command(
-                "kubectl --context west label node west-1.bed.example --overwrite tier=database",
-            )
-            .await?;
+            for node in BOTH.iter().filter_map(|site| site.nodes().last()) {
+                let (site, node) = (node.cluster.name(), node.name());
+                command(&format!(
+                    "kubectl --context {site} label node {node} --overwrite tier=database"
+                ))
+                .await?;
+            }
             command("kubectl --context east apply -f testing/bed/files/vms.yaml").await?;
             disks::burn(East).await?;
             checks::vms(VMS, East, BOTH, &[East]).await?;
