@@ -11,8 +11,8 @@ use tokio::process::Command;
 use crate::layout::{self, Engine};
 use crate::packages::{self, Packages};
 use crate::peers::{self, Peers, VELERO};
-use crate::release;
 use crate::shell::{progress, quote, run};
+use crate::{previous, release};
 
 /// The registry that `docs/install/` uses as its example. Nodes have the images already and never contact it.
 pub const REGISTRY: &str = "registry.example:5000/dr";
@@ -22,21 +22,17 @@ pub const LOADER: &str = "localhost/loader:1";
 const PRODUCT: &str =
     "protectionzone tsr-manager workload-manager drbd-node-agent anchor plan-operator";
 
-/// Builds the programs in release mode and returns their folder.
-pub async fn build_programs() -> anyhow::Result<PathBuf> {
+/// Builds a source tree's programs in release mode and returns their folder.
+pub async fn build_programs(source: &Path) -> anyhow::Result<PathBuf> {
     progress("Building the programs");
     let built = Command::new("cargo")
         .args("build --release --locked -p farshore-operator -p farshore-cli".split(' '))
-        .current_dir(layout::repository())
+        .current_dir(source)
         .kill_on_drop(true)
         .status()
         .await?;
     ensure!(built.success(), "the programs do not build");
-    let metadata = run(
-        layout::repository(),
-        "cargo metadata --no-deps --format-version 1",
-    )
-    .await?;
+    let metadata = run(source, "cargo metadata --no-deps --format-version 1").await?;
     let metadata: Value = serde_json::from_str(&metadata)?;
     let target = metadata["target_directory"]
         .as_str()
@@ -86,15 +82,17 @@ pub fn link_programs(programs: &Path, packages: &Packages, peers: &Peers) -> any
     Ok(())
 }
 
-/// The lines of the image script that build the guests, the module loader and the probes of plans.
+/// The lines of the image script that build the guests, the module loader, the probes of plans and an earlier release.
 async fn site_recovery_images() -> anyhow::Result<String> {
     let repository = quote(layout::repository());
     let busybox = busybox_image(REGISTRY).await?;
+    let previous = previous::images();
     Ok(format!(
         r#"(cd {repository} && rustc --edition 2024 -O -C strip=symbols -o "$OLDPWD/own/guest" testing/bed/src/guest.rs)
         own Containerfile launcher {LAUNCHER}
         own Containerfile loader {LOADER}
-        {busybox}"#
+        {busybox}
+        {previous}"#
     ))
 }
 

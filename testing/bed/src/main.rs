@@ -14,6 +14,7 @@ mod network;
 mod nodes;
 mod packages;
 mod peers;
+mod previous;
 mod ramen_bed;
 mod relay;
 mod release;
@@ -58,6 +59,9 @@ enum Command {
         /// Run Site Recovery's story of a lost hub in place of the main one
         #[arg(long, conflicts_with_all = ["slow", "benchmark"])]
         worst_night: bool,
+        /// Run Site Recovery's story of an upgrade from release 0.1.0 in place of the main one
+        #[arg(long, conflicts_with_all = ["slow", "worst_night", "benchmark"])]
+        upgrade: bool,
         /// Measure Ramen beside the original operator in place of the story
         #[arg(long, conflicts_with = "slow")]
         benchmark: bool,
@@ -142,13 +146,15 @@ async fn run(command: Command) -> anyhow::Result<()> {
             build,
             slow,
             worst_night,
+            upgrade,
             benchmark,
             keep,
             from,
         } => {
-            let variant = match (slow, worst_night, benchmark) {
+            let variant = match (slow, worst_night, upgrade, benchmark) {
                 (true, ..) => Variant::Slow,
-                (_, true, _) => Variant::WorstNight,
+                (_, true, ..) => Variant::WorstNight,
+                (.., true, _) => Variant::Upgrade,
                 (.., true) => Variant::Benchmark,
                 _ => Variant::Main,
             };
@@ -191,7 +197,7 @@ async fn test(
 ) -> anyhow::Result<()> {
     if from.is_none() {
         claim(build.engine).await?;
-        if variant == Variant::WorstNight {
+        if matches!(variant, Variant::WorstNight | Variant::Upgrade) {
             layout::select_single_nodes()?;
         }
     } else if network::path().exists() {
@@ -202,6 +208,10 @@ async fn test(
     }
     let result = interruptible(async {
         if from.is_none() {
+            // First, because both builds may use one target folder.
+            if variant == Variant::Upgrade {
+                previous::select().await?;
+            }
             up(build).await?;
         }
         run_inside(&[&["story".to_owned()], &steps[..]].concat()).await
@@ -240,7 +250,7 @@ async fn up(build: Build) -> anyhow::Result<()> {
             layout::release().join("bin")
         }
         (None, Some(folder)) => folder,
-        (None, None) => images::build_programs().await?,
+        (None, None) => images::build_programs(layout::repository()).await?,
     };
     fs::write(layout::state().join("summary"), summary)?;
     credentials::create()?;

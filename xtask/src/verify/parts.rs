@@ -132,7 +132,7 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part {
         name: "bed",
-        about: "Site Recovery on the test bed: its story, and a failover on slow clusters",
+        about: "Site Recovery on the test bed: its story, slow clusters, a lost hub, and an upgrade from 0.1.0",
         tools: &[],
         peer: None,
         run: bed,
@@ -307,5 +307,6 @@ fn bed(shell: &mut Shell) -> Result<()> {
         shell.set(UPSTREAM_CRDS, std::path::absolute(folder)?);
     }
     let test = "run --quiet -p farshore-bed -- test site-recovery";
-    run_each(["", " --slow", " --worst-night"].map(|flag| shell.cargo(&format!("{test}{flag}"))))
+    let stories = ["", " --slow", " --worst-night", " --upgrade"];
+    run_each(stories.map(|flag| shell.cargo(&format!("{test}{flag}"))))
 }

@@ -16,6 +16,7 @@ pub enum Variant {
     Main,
     Slow,
     WorstNight,
+    Upgrade,
     Benchmark,
 }
 
@@ -25,8 +26,11 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
         (Engine::SiteRecovery | Engine::Testudo, Variant::Benchmark) => {
             bail!("--benchmark: only Ramen has one")
         }
-        (Engine::Testudo | Engine::Ramen, Variant::Slow | Variant::WorstNight) => {
-            bail!("only Site Recovery has the stories --slow and --worst-night")
+        (
+            Engine::Testudo | Engine::Ramen,
+            Variant::Slow | Variant::WorstNight | Variant::Upgrade,
+        ) => {
+            bail!("only Site Recovery has the stories --slow, --worst-night and --upgrade")
         }
         (Engine::SiteRecovery, _) => names(site_recovery::steps(variant)),
         (Engine::Ramen, _) => names(ramen::steps(variant == Variant::Benchmark)),

@@ -16,8 +16,20 @@ pub async fn vms(
     alive: &[Cluster],
     replicas: &[Cluster],
 ) -> anyhow::Result<()> {
+    let mut all = disks::ALL.to_vec();
+    all.retain(|disk| vms.contains(&disk.vm));
+    disks(&all, active, alive, replicas).await
+}
+
+/// The same for these disks and their VMs.
+pub async fn disks(
+    disks: &[Disk],
+    active: Cluster,
+    alive: &[Cluster],
+    replicas: &[Cluster],
+) -> anyhow::Result<()> {
     let before = ledger::read().unwrap_or_default();
-    for disk in disks::ALL.into_iter().filter(|disk| vms.contains(&disk.vm)) {
+    for &disk in disks {
         let (vm, name) = (disk.vm, disk.name());
         let written = before.get(&name).filter(|_| disk != CD_ROM);
         let earlier = written.map_or(0, |disk| disk.acknowledged);

@@ -18,16 +18,11 @@ pub struct Disk {
     volume: &'static str,
 }
 
+pub const ROOT_DISK: Disk = Disk::new("db01", "rootdisk");
 pub const TPM: Disk = Disk::new("db01", "tpm");
 pub const CD_ROM: Disk = Disk::new("web01", "cdrom");
 pub const IMAGE: Disk = Disk::new("web01", "data");
-pub const ALL: [Disk; 5] = [
-    Disk::new("db01", "rootdisk"),
-    TPM,
-    Disk::new("web01", "root"),
-    IMAGE,
-    CD_ROM,
-];
+pub const ALL: [Disk; 5] = [ROOT_DISK, TPM, Disk::new("web01", "root"), IMAGE, CD_ROM];
 
 /// The logical volume that holds a disk's data on one site.
 pub struct Backing {

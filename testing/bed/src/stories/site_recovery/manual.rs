@@ -9,31 +9,32 @@ const PAGES: &str = concat!(
     include_str!("../../../docs/install/upgrade.md"),
 );
 
-const PLANS: &str = include_str!("../../../docs/install/plans.md");
+pub const PLANS_PAGE: &str = include_str!("../../../docs/install/plans.md");
+pub const QUICK_PAGE: &str = include_str!("../../../docs/install/quick-install.md");
 
-/// Runs the code block of the page on plans that begins with these words.
-pub async fn follow_plans(beginning: &str) -> anyhow::Result<()> {
-    command(plans_block(beginning)?).await
-}
-
-fn plans_block(beginning: &str) -> anyhow::Result<&'static str> {
-    let mut blocks = PLANS
+/// The code block of a page that begins with these words.
+pub fn block(page: &'static str, beginning: &str) -> anyhow::Result<&'static str> {
+    let mut blocks = page
         .split("```")
         .filter_map(|block| block.strip_prefix("sh\n"));
     let block = blocks.find(|block| block.starts_with(beginning));
-    block
-        .with_context(|| format!("docs/install/plans.md has no block that begins with {beginning}"))
+    block.with_context(|| format!("docs/install/ has no block that begins with {beginning}"))
 }
 
 /// Runs the first code block below a heading, line by line.
 pub async fn follow(heading: &str) -> anyhow::Result<()> {
-    for line in commands(PAGES, heading)? {
+    for line in section(heading)? {
         command(&line).await?;
     }
     Ok(())
 }
 
-fn commands(page: &str, heading: &str) -> anyhow::Result<Vec<String>> {
+/// The lines of that block.
+pub fn section(heading: &str) -> anyhow::Result<Vec<String>> {
+    commands(PAGES, heading)
+}
+
+pub fn commands(page: &str, heading: &str) -> anyhow::Result<Vec<String>> {
     let section = page
         .split("\n## ")
         .find(|section| section.lines().next() == Some(heading));
@@ -56,6 +57,8 @@ fn commands(page: &str, heading: &str) -> anyhow::Result<Vec<String>> {
 pub const CONTROLLER: &str = "2. Install the controller";
 pub const ZONE: &str = "3. Create a zone";
 pub const PLAN_OPERATOR: [&str; 2] = ["helm install", "kubectl create namespace"];
+pub const QUICK_INSTALL: [&str; 2] = ["kubectl dr check --pre", "kubectl dr protect"];
+pub const UPGRADE: &str = "Upgrade Site Recovery";
 pub const UNINSTALL: &str = "Uninstall Site Recovery";
 
 #[cfg(test)]
@@ -65,7 +68,17 @@ mod tests {
     #[test]
     fn the_installation_page_has_the_sections_that_the_bed_follows() {
         let page = PAGES;
-        assert!(PLAN_OPERATOR.iter().all(|words| plans_block(words).is_ok()));
+        assert!(
+            PLAN_OPERATOR
+                .iter()
+                .all(|words| block(PLANS_PAGE, words).is_ok())
+        );
+        assert!(
+            QUICK_INSTALL
+                .iter()
+                .all(|words| block(QUICK_PAGE, words).is_ok())
+        );
+        assert!(section(UPGRADE).unwrap()[2].ends_with("--wait"));
         assert!(commands(page, CONTROLLER).unwrap()[0].starts_with("helm install"));
         assert!(commands(page, ZONE).unwrap()[0].starts_with("tsrctl"));
         assert!(

@@ -8,6 +8,7 @@ mod module;
 mod specs;
 mod standby;
 mod strict;
+mod upgrade;
 mod user;
 mod worst_night;
 
@@ -15,7 +16,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 
-use self::user::{ZONE, command, output, reported};
+use self::user::{ZONE, command, reported, show};
 use super::Variant;
 use crate::api::Api;
 use crate::layout::Cluster::{self, East, West};
@@ -49,6 +50,12 @@ pub enum Step {
     Recover,
     HubReturns,
     PlanFailback,
+    InstallPrevious,
+    ProtectWithPrevious,
+    Upgrade,
+    UpgradedRoundTrip,
+    UninstallUpgraded,
+    QuickInstall,
 }
 
 pub fn steps(variant: Variant) -> &'static [Step] {
@@ -64,6 +71,14 @@ pub fn steps(variant: Variant) -> &'static [Step] {
             Recover,
             HubReturns,
             PlanFailback,
+        ],
+        Variant::Upgrade => &[
+            InstallPrevious,
+            ProtectWithPrevious,
+            Upgrade,
+            UpgradedRoundTrip,
+            UninstallUpgraded,
+            QuickInstall,
         ],
         _ => &[
             Install,
@@ -112,7 +127,7 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::LoadModule => module::load().await,
         Step::Protect => {
             let protect = "pgctl protect shop/db01 shop/web01 --zone metro --source east";
-            println!("{}", output(&format!("{protect} --dry-run")).await?);
+            show(&format!("{protect} --dry-run")).await?;
             command(&format!("{protect} --wait --timeout 30m")).await?;
             command("pgctl group create shop --vm db01,web01").await?;
             protected_on(East).await?;
@@ -196,6 +211,12 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::Recover => worst_night::recover().await,
         Step::HubReturns => worst_night::hub_returns().await,
         Step::PlanFailback => worst_night::fail_back().await,
+        Step::InstallPrevious => upgrade::install_previous().await,
+        Step::ProtectWithPrevious => upgrade::protect_with_previous().await,
+        Step::Upgrade => upgrade::upgrade().await,
+        Step::UpgradedRoundTrip => upgrade::round_trip().await,
+        Step::UninstallUpgraded => upgrade::uninstall().await,
+        Step::QuickInstall => upgrade::start_afresh().await,
         Step::LimitCpu => limit_cpu().await,
         Step::SlowFailover => {
             progress("  Every API server answers 3 s late");

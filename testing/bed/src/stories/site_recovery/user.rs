@@ -20,6 +20,12 @@ pub async fn output(line: &str) -> anyhow::Result<String> {
     shell::user(&format!("export REGISTRY={REGISTRY}\n{line}")).await
 }
 
+/// The same, and shows what it printed.
+pub async fn show(line: &str) -> anyhow::Result<()> {
+    println!("{}", output(line).await?);
+    Ok(())
+}
+
 /// Waits until an object of the zone has a condition with these words in its message and this status, if any, and shows that.
 pub async fn reported(
     object: &str,

@@ -1,6 +1,6 @@
 //! The hub and east are lost together, and a recovery plan brings the VMs back from west alone.
 
-use super::user::{command, output};
+use super::user::{command, show};
 use super::{BOTH, VMS, checks, manual, specs};
 use crate::clusters;
 use crate::layout::Cluster::{East, Hub, West};
@@ -11,7 +11,7 @@ const ON_WEST: &str = "pgctl --context west";
 /// Installs the plan operator, and waits until both sites have a copy of the plan.
 pub async fn plan() -> anyhow::Result<()> {
     for beginning in manual::PLAN_OPERATOR {
-        manual::follow_plans(beginning).await?;
+        command(manual::block(manual::PLANS_PAGE, beginning)?).await?;
     }
     command("kubectl apply -f testing/bed/files/plan.yaml").await?;
     for condition in ["Ready", "Copied"] {
@@ -64,10 +64,5 @@ pub async fn fail_back() -> anyhow::Result<()> {
     for vm in VMS {
         specs::kept(East, vm).await?;
     }
-    Ok(())
-}
-
-async fn show(line: &str) -> anyhow::Result<()> {
-    println!("{}", output(line).await?);
     Ok(())
 }
