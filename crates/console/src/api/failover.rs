@@ -15,8 +15,9 @@ use serde_json::{Value, json};
 use super::Call;
 use super::endpoints::Written;
 use super::plan::{Plan, Planned, snapshot_if_ready};
-use crate::board::Board;
+use crate::board::operations::TESTED_SPEC;
 use crate::board::rows::{Group, Member};
+use crate::board::{Board, tested_spec};
 use crate::error::{ApiError, Result};
 use crate::hub::{collection, typed};
 
@@ -216,11 +217,11 @@ pub async fn abort(call: Call) -> Result<Written> {
 
 pub async fn start_test(call: Call, asked: Test) -> Result<Written> {
     let group = call.name("group");
-    call.hub()
-        .get::<ProtectionGroup>(&call.namespace(), group)
-        .await?;
+    let tested: ProtectionGroup = call.hub().get(&call.namespace(), group).await?;
+    let mut metadata = call.metadata(&format!("{group}-test"));
+    metadata["annotations"][TESTED_SPEC] = tested_spec(&tested.spec).into();
     let spec = json!({"protectionGroupRef": {"name": group}, "ttlSeconds": asked.ttl_seconds, "networkIsolation": asked.network_isolation});
-    let test = json!({"metadata": call.metadata(&format!("{group}-test")), "spec": spec});
+    let test = json!({"metadata": metadata, "spec": spec});
     Ok(vec![
         call.hub()
             .create::<TestFailover>(&call.namespace(), test)

@@ -9,6 +9,7 @@ use http::StatusCode;
 use kube::ResourceExt;
 
 use super::Call;
+use super::plan::snapshot_if_ready;
 use super::report::evidence::find;
 use crate::board::Board;
 use crate::board::history::{self, Stretch};
@@ -177,7 +178,15 @@ pub async fn operations(call: Call) -> Result<Vec<Operation>> {
 }
 
 pub async fn operation(call: Call) -> Result<Details> {
-    Ok(find(&call, call.name("kind")).await?.0)
+    let (details, _) = find(&call, call.name("kind")).await?;
+    Ok(with_prediction(&call, details).await)
+}
+
+async fn with_prediction(call: &Call, mut details: Details) -> Details {
+    if let Some(snapshot) = snapshot_if_ready(call).await {
+        details.predict(&snapshot.board.operations);
+    }
+    details
 }
 
 pub async fn operation_of_zone(call: Call) -> Result<Details> {
@@ -185,7 +194,7 @@ pub async fn operation_of_zone(call: Call) -> Result<Details> {
         Err(error) if error.is(StatusCode::NOT_FOUND) => find(&call, "testfailovers").await,
         found => found,
     };
-    Ok(found?.0)
+    Ok(with_prediction(&call, found?.0).await)
 }
 
 pub async fn rpo_of_group(call: Call) -> Result<Vec<Stretch>> {

@@ -19,6 +19,8 @@ use super::Call;
 use super::endpoints::Written;
 use super::plan::{BoardSummary, Plan, Planned};
 use crate::board::objects::id_of;
+use crate::board::operations::TESTED_SPEC;
+use crate::board::tested_spec;
 use crate::error::{ApiError, Result};
 
 /// An operation on a DisasterInstance.
@@ -248,7 +250,10 @@ pub async fn start(call: Call, asked: InstanceOperation) -> Result<Written> {
 pub async fn start_drill(call: Call, asked: Drill) -> Result<Written> {
     let name = call.name("name");
     let spec = json!({"instanceName": name, "namespaceMapping": asked.namespace_mapping, "confirmed": true});
-    let drill = json!({"metadata": call.metadata(&format!("{name}-drill")), "spec": spec});
+    let tested: DisasterInstance = call.hub().get(&call.namespace(), name).await?;
+    let mut metadata = call.metadata(&format!("{name}-drill"));
+    metadata["annotations"][TESTED_SPEC] = tested_spec(&tested.spec).into();
+    let drill = json!({"metadata": metadata, "spec": spec});
     Ok(vec![
         call.hub()
             .create::<DisasterDrill>(&call.namespace(), drill)

@@ -3,6 +3,7 @@
 pub mod history;
 pub(crate) mod objects;
 pub mod operations;
+mod outage_progress;
 pub mod outages;
 pub mod plans;
 mod processes;
@@ -31,6 +32,7 @@ use rows::{
 use runs::Run;
 pub use verdict::{Health, Verdict};
 pub(crate) use verdict::{met, unmet};
+pub(crate) use verification::tested_spec;
 
 use crate::schema::response_types;
 

@@ -8,6 +8,7 @@ use farshore_plan_api::plan::Mode;
 use kube::ResourceExt;
 
 use super::objects::id_of;
+use super::outage_progress::{self, OutageFailover};
 use super::rows::{Engine, Site, Subject};
 use super::{Board, Health, HubObjects, Verdict, plans};
 use crate::schema::response_types;
@@ -21,6 +22,8 @@ response_types! {
         pub verdict: Verdict,
         /// Recovery plans first. No workload is in two of them.
         pub recoveries: Vec<Recovery>,
+        /// The failovers away from it since it was lost, with their results.
+        pub failovers: Vec<OutageFailover>,
     }
 
     /// One request that fails workloads over: the run of a recovery plan, or the failover of a group, instance or application.
@@ -57,6 +60,7 @@ pub(super) fn all(objects: &HubObjects, board: &Board) -> Vec<Outage> {
         id: site.name.clone(),
         verdict: site.verdict.clone(),
         recoveries: Loss::of(board, &site.name).recoveries(objects),
+        failovers: outage_progress::of(objects, board, site),
     };
     lost.into_iter().map(outage).collect()
 }
@@ -131,8 +135,7 @@ impl<'a> Loss<'a> {
 
     fn covered_by(&self, objects: &HubObjects, plan: &RecoveryPlan) -> BTreeSet<&'a str> {
         let mut covered = BTreeSet::new();
-        let steps = plan.spec.steps.iter();
-        for step in steps.filter(|s| s.modes.is_empty() || s.modes.contains(&Mode::Unplanned)) {
+        for step in plans::steps_in(plan, Mode::Unplanned) {
             let named = plans::workloads(objects, step);
             // Any instance of its namespace may be in a group that this user cannot read.
             let unread = (step.disaster_group.as_ref()).filter(|at| {

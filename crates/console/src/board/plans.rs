@@ -6,8 +6,10 @@ use farshore_api::testudo::{DisasterGroup, DisasterInstance};
 use farshore_common::conditions;
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{
-    Check, CheckResult, Mode, ObjectRef, Prediction, RecoveryPlanStatus, Step, condition, reason,
+    Change, Check, CheckResult, Mode, ObjectRef, Prediction, RecoveryPlanStatus, Step, condition,
+    reason,
 };
+use farshore_plan_core::graph::is_in;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Resource, ResourceExt};
 
@@ -37,6 +39,8 @@ response_types! {
         pub last_verified: Option<PassedTest>,
         /// The steps that were added, changed or removed since that test, or whose workload has changed.
         pub changed_since_verified: Vec<String>,
+        /// What differs in each of them.
+        pub changes: Vec<Change>,
         pub next_test_time: Option<Time>,
         /// For an unplanned run.
         pub prediction: Option<Prediction>,
@@ -64,6 +68,17 @@ response_types! {
         pub workloads: Vec<String>,
         /// The runs that have this step; empty for the default.
         pub modes: Vec<Mode>,
+        /// Null unless it is an approval.
+        pub approval: Option<ApprovalTerms>,
+    }
+
+    /// Who has to approve a step, and how soon.
+    pub struct ApprovalTerms {
+        /// Empty before a run if the step names none: the run's requester then owns it.
+        pub owners: Vec<String>,
+        pub timeout_seconds: i32,
+        /// Set once it waits.
+        pub deadline: Option<Time>,
     }
 
     /// A kind of run, and its target.
@@ -83,6 +98,7 @@ pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
         };
         of_reason(&found.reason).because(found.message.clone())
     };
+    let changed = status.changed_since_verified.iter();
     PlanRow {
         id: id_of(plan),
         namespace: namespace.into(),
@@ -99,7 +115,8 @@ pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
             time: last.time,
         }),
         target_cluster: status.target_cluster,
-        changed_since_verified: status.changed_since_verified,
+        changed_since_verified: changed.map(|change| change.step.clone()).collect(),
+        changes: status.changed_since_verified,
         next_test_time: status.next_schedule_time,
         prediction: status.prediction,
     }
@@ -176,6 +193,10 @@ fn named(step: &Step) -> Vec<String> {
     all.concat()
 }
 
+pub(super) fn steps_in(plan: &RecoveryPlan, mode: Mode) -> impl Iterator<Item = &Step> {
+    plan.spec.steps.iter().filter(move |step| is_in(step, mode))
+}
+
 /// The ids of what a step fails over, with the members of its DisasterGroup if that can be read.
 pub(super) fn workloads(objects: &HubObjects, step: &Step) -> Vec<String> {
     let mut all = named(step);
@@ -219,5 +240,10 @@ fn step(step: &Step) -> PlanStep {
         description,
         workloads: named(step),
         modes: step.modes.clone(),
+        approval: step.approval.as_ref().map(|approval| ApprovalTerms {
+            owners: approval.owners(),
+            timeout_seconds: step.timeout_seconds,
+            deadline: None,
+        }),
     }
 }

@@ -7,6 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
 use kube::ResourceExt;
 
 use super::objects::{id, id_of, namespace_of};
+use super::plans::ApprovalTerms;
 use super::{Health, HubObjects, Verdict};
 use crate::schema::response_types;
 
@@ -71,6 +72,8 @@ response_types! {
         pub end_time: Option<Time>,
         pub milliseconds: Option<i64>,
         pub predicted_milliseconds: Option<i64>,
+        /// Null unless it is an approval.
+        pub approval: Option<ApprovalTerms>,
         /// The writes that the target lacks.
         pub data_loss: Option<DataLoss>,
     }
@@ -166,6 +169,11 @@ impl RunStep {
             end_time: time(task.end_time.as_ref()),
             milliseconds: task.milliseconds,
             predicted_milliseconds: task.predicted_milliseconds,
+            approval: task.timeout_seconds.map(|timeout_seconds| ApprovalTerms {
+                owners: task.owners.clone(),
+                timeout_seconds,
+                deadline: task.deadline(),
+            }),
             data_loss: task.data_loss.clone(),
         }
     }

@@ -2,14 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::TestFailover;
-use farshore_api::testudo::DisasterDrill;
-use farshore_common::words;
-use farshore_plan_api::plan::Mode;
+use farshore_api::testudo::{DisasterDrill, DisasterInstance};
+use farshore_api::{ProtectionGroup, TestFailover};
+use farshore_common::{meta, words};
+use farshore_plan_api::plan::{Fingerprint, Mode};
+use farshore_plan_api::run::{Action, Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_plan_core::changes;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use serde::Serialize;
+use serde_json::json;
 
 use super::objects::{id, id_of, namespace_of};
-use super::operations::{Operation, Sort};
+use super::operations::{Operation, Sort, TESTED_SPEC};
 use super::rows::{Category, Engine, Exposure, LastTest, Subject};
 use super::{Board, Health, HubObjects, plans};
 
@@ -19,6 +24,13 @@ struct Tests {
     of_plans: BTreeMap<String, LastTest>,
     /// The VMs or namespaces that each test started, by the test's id.
     covered: BTreeMap<String, Vec<String>>,
+    /// How the workload differs from the one that each test saw, by the test's id.
+    edits: BTreeMap<String, Vec<String>>,
+}
+
+/// The value of [`TESTED_SPEC`] for a workload's spec.
+pub(crate) fn tested_spec(spec: &impl Serialize) -> String {
+    json!(changes::of_specs(&[json!(spec)])).to_string()
 }
 
 pub(super) fn show(objects: &HubObjects, board: &mut Board) {
@@ -26,6 +38,7 @@ pub(super) fn show(objects: &HubObjects, board: &mut Board) {
         own: own_tests(&board.operations),
         of_plans: tests_of_plans(objects),
         covered: covered(objects),
+        edits: edits(objects),
     };
     for group in &mut board.groups {
         let vms = Vec::from_iter(group.members.iter().map(|member| member.vm.clone()));
@@ -63,6 +76,7 @@ impl Tests {
                         .then(|| format!("The test did not include {}.", words::list(&new))),
                 );
             }
+            changes.extend(self.edits.get(&test.id).into_iter().flatten().cloned());
             let site = test.target_cluster.as_ref();
             changes.extend(site.and_then(|site| moved(subject, site)));
             Some(LastTest {
@@ -123,39 +137,96 @@ fn covered(objects: &HubObjects) -> BTreeMap<String, Vec<String>> {
     of_vms.chain(of_namespaces).collect()
 }
 
-/// A plan deletes the TestFailovers and drills of its tests, so only its own status records them.
+fn edits(objects: &HubObjects) -> BTreeMap<String, Vec<String>> {
+    let of_groups = objects.all::<TestFailover>().filter_map(|test| {
+        let name = &test.spec.protection_group_ref.name;
+        let group = objects.find::<ProtectionGroup>(namespace_of(test), name)?;
+        let edits = edited(&test.metadata, &group.metadata, &group.spec);
+        Some((id_of(test), edits))
+    });
+    let of_instances = objects.all::<DisasterDrill>().filter_map(|drill| {
+        let name = drill.spec.instance_name.as_ref()?;
+        let instance = objects.find::<DisasterInstance>(namespace_of(drill), name)?;
+        let edits = edited(&drill.metadata, &instance.metadata, &instance.spec);
+        Some((id_of(drill), edits))
+    });
+    of_groups.chain(of_instances).collect()
+}
+
+fn edited(test: &ObjectMeta, workload: &ObjectMeta, spec: &impl Serialize) -> Vec<String> {
+    if workload.creation_timestamp > test.creation_timestamp {
+        return vec!["It was recreated.".into()];
+    }
+    let Ok(then) = serde_json::from_str::<Fingerprint>(meta::annotation(test, TESTED_SPEC)) else {
+        return Vec::new();
+    };
+    let phrases = changes::between(&then, &changes::of_specs(&[json!(spec)]));
+    phrases.into_iter().map(|phrase| phrase + ".").collect()
+}
+
+/// A plan deletes the TestFailovers and drills of its tests, so only its own status and its runs record them.
 fn tests_of_plans(objects: &HubObjects) -> BTreeMap<String, LastTest> {
+    let passed = objects.all().flat_map(|plan| passed_in(objects, plan));
+    let failed = objects.all().flat_map(|run| failed_in(objects, run));
+    let mut all = Vec::from_iter(passed.chain(failed));
+    all.sort_by_key(|(_, test)| test.time.0);
+    all.into_iter().collect()
+}
+
+fn passed_in(objects: &HubObjects, plan: &RecoveryPlan) -> Vec<(String, LastTest)> {
+    let status = plan.status.as_ref();
+    let Some((status, last)) = status.and_then(|s| Some((s, s.last_verified.as_ref()?))) else {
+        return Vec::new();
+    };
+    let site = &last.target_cluster;
+    let moved = (status.target_cluster.as_ref() != Some(site))
+        .then(|| format!("It was tested on {site}, which is no longer the plan's target."));
     let mut all = Vec::new();
-    for plan in objects.all::<RecoveryPlan>() {
-        let Some(status) = &plan.status else { continue };
-        let Some(last) = &status.last_verified else {
-            continue;
-        };
-        let is_moved = status.target_cluster.as_ref() != Some(&last.target_cluster);
-        let tested = plan.spec.steps.iter().filter(|step| {
-            (step.modes.is_empty() || step.modes.contains(&Mode::Test))
-                && last.fingerprints.contains_key(&step.name)
-                && !last.not_tested.contains(&step.name)
-        });
-        for step in tested {
-            let changes = [
-                (status.changed_since_verified.contains(&step.name))
-                    .then(|| format!("Step {} or its workload has changed.", step.name)),
-                is_moved.then(|| {
-                    let site = &last.target_cluster;
-                    format!("It was tested on {site}, which is no longer the plan's target.")
-                }),
-            ];
+    for step in plans::steps_in(plan, Mode::Test) {
+        for workload in plans::workloads(objects, step) {
+            // Each member of a DisasterGroup is a step of the run.
+            let name = match (&step.disaster_group, workload.rsplit_once('/')) {
+                (Some(_), Some((_, member))) => format!("{}.{member}", step.name),
+                _ => step.name.clone(),
+            };
+            if !last.fingerprints.contains_key(&name) || last.not_tested.contains(&name) {
+                continue;
+            }
+            let changed = status.changed_since_verified.iter();
+            let changed = changed.filter(|change| change.step == name);
+            let changed = changed.map(|change| format!("Step {name}: {}", change.message));
             let test = LastTest {
                 id: id::<RecoveryRun>(namespace_of(plan), &last.run),
                 time: last.time.clone(),
                 passed: true,
-                changes: changes.into_iter().flatten().collect(),
+                changes: changed.chain(moved.clone()).collect(),
             };
-            let workloads = plans::workloads(objects, step).into_iter();
-            all.extend(workloads.map(|workload| (workload, test.clone())));
+            all.push((workload, test));
         }
     }
-    all.sort_by_key(|(_, test)| test.time.0);
-    all.into_iter().collect()
+    all
+}
+
+/// A test that failed, by a probe too, counts against each workload that it has tried to start.
+fn failed_in(objects: &HubObjects, run: &RecoveryRun) -> Vec<(String, LastTest)> {
+    let has_failed = run.spec.mode == Mode::Test && run.phase() == Some(Phase::Failed);
+    let status = run.status.as_ref().filter(|_| has_failed);
+    let Some((plan, end)) = status.and_then(|s| s.plan.as_ref().zip(s.completion_time.as_ref()))
+    else {
+        return Vec::new();
+    };
+    let tried = plan.steps.iter().filter(|step| {
+        run.tasks().iter().any(|task| {
+            (&task.step, task.action) == (&step.name, Action::Test)
+                && matches!(task.state, State::Completed | State::Failed)
+        })
+    });
+    let test = LastTest {
+        id: id_of(run),
+        time: Time(end.0),
+        passed: false,
+        changes: Vec::new(),
+    };
+    let workloads = tried.flat_map(|step| plans::workloads(objects, step));
+    workloads.map(|id| (id, test.clone())).collect()
 }

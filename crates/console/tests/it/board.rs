@@ -490,3 +490,38 @@ fn a_group_is_verified_only_while_its_last_test_has_passed_and_still_applies() {
         assert_eq!(category(tests), Category::NotVerified, "{tests:?}");
     }
 }
+
+#[test]
+fn the_test_of_a_plan_counts_for_each_member_with_its_changes_until_a_later_one_fails() {
+    use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+    let mut objects = HubObjects::default();
+    let instance = json!({"config": "c", "namespaces": ["n"]});
+    for path in ["t/cart", "t/web"] {
+        let status = json!({"fsmState": "Protected"});
+        add::<DisasterInstance>(&mut objects, path, instance.clone(), status);
+    }
+    let levels = json!({"levels": [["cart"], ["web"]]});
+    add::<farshore_api::testudo::DisasterGroup>(&mut objects, "t/store", levels, Value::Null);
+    let plan = |step: Value| json!({"primary": {"name": "east"}, "recovery": {"name": "west"}, "steps": [step]});
+    let store = json!({"name": "store", "disasterGroup": {"namespace": "t", "name": "store"}});
+    let status = json!({
+        "targetCluster": "west", "changedSinceVerified": [{"step": "store.web", "message": "spec.config changed."}],
+        "lastVerified": {"run": "good", "time": THEN, "targetCluster": "west", "probes": 0, "fingerprints": {"store.cart": {}, "store.web": {}}},
+    });
+    add::<RecoveryPlan>(&mut objects, "p/shop", plan(store), status);
+    let tests = |objects: &HubObjects| {
+        let all = board(objects).instances.into_iter();
+        let all = all.filter_map(|row| row.subject.last_test);
+        Vec::from_iter(all.map(|test| (test.passed, test.changes.concat())))
+    };
+    let changed = (true, "Step store.web: spec.config changed.".to_owned());
+    assert_eq!(tests(&objects), [(true, String::new()), changed.clone()]);
+
+    let cart =
+        json!({"name": "store.cart", "disasterInstance": {"namespace": "t", "name": "cart"}});
+    let task = json!({"name": "test/store.cart", "step": "store.cart", "action": "Test", "stage": "Recover", "state": "Failed"});
+    let failed = json!({"phase": "Failed", "plan": plan(cart), "steps": [task], "completionTime": "2026-01-01T00:05:00.000000Z"});
+    let spec = json!({"planRef": {"name": "shop"}, "mode": "Test"});
+    add::<RecoveryRun>(&mut objects, "p/bad", spec, failed);
+    assert_eq!(tests(&objects), [(false, String::new()), changed]);
+}

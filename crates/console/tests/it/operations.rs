@@ -320,3 +320,77 @@ async fn a_report_claims_no_loss_of_zero_that_nobody_measured_and_its_signatures
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn each_step_of_a_failover_has_its_measured_time_and_the_median_of_earlier_ones() {
+    let setting = Setting::new().await;
+    let at = |second: u32| format!("2020-01-01T00:00:{second:02}Z");
+    let done = |name: &str, took: u32| json!({"name": name, "state": "Done", "startTime": at(0), "endTime": at(took)});
+    let request = async |name: &str, kind: &str, status: Value| {
+        let spec = json!({"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": kind});
+        setting.of_zone("FailoverRequest", name, spec, status).await;
+    };
+    for (name, state, took) in [
+        ("a", "Completed", 10),
+        ("b", "Completed", 50),
+        ("c", "Completed", 12),
+        ("d", "Failed", 59),
+    ] {
+        let steps = [done("StoppingOnSource", 4), done("StartingOnTarget", took)];
+        let status = json!({"state": state, "steps": steps, "completionTime": at(59)});
+        request(name, "planned", status).await;
+    }
+    let running = json!({"state": "StoppingOnSource", "steps": [done("StoppingOnSource", 7)]});
+    request("now", "planned", running.clone()).await;
+    request("lost", "unplanned", running).await;
+    let vera = setting.user("vera", "farshore-console-viewer").await;
+    for (name, is_alike) in [("now", true), ("lost", false)] {
+        let path = format!("/api/v1/operations/failoverrequests/dr-metro/{name}");
+        let details = setting.get(&vera, &path).await.json;
+        let steps = details["steps"].as_array().unwrap().iter();
+        let steps = steps.map(|s| json!([s["name"], s["endTime"], s["predictedSeconds"]]));
+        assert_eq!(
+            Value::from_iter(steps),
+            json!([
+                ["StoppingOnSource", at(7), 4],
+                ["PromotingTarget", null, null],
+                ["StartingOnTarget", null, 12]
+            ])
+        );
+        let basis = details["predictedFrom"].as_str().unwrap();
+        assert_eq!(!basis.contains("may differ"), is_alike, "{basis}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_test_from_the_console_names_each_field_of_the_group_that_has_changed_since() {
+    let setting = Setting::new().await;
+    let group = format!("{SITE_RECOVERY}/protectiongroups/shop");
+    let edit = async |spec: Value| setting.kube("PATCH", &group, json!({"spec": spec})).await;
+    edit(json!({"sla": {"rpoTargetSeconds": 5}})).await;
+    let olga = setting.user("olga", "farshore-console-operator").await;
+    let shop = "/api/v1/zones/metro/groups/shop";
+    let path = format!("{shop}/test-failover");
+    let started = setting.ask(&olga, "POST", &path, json!({})).await;
+    let name = started.json["name"].as_str().expect(&started.text);
+    let vm = json!({"vmNamespace": "shop", "vmName": "db01", "phase": "Running", "endTime": "2026-01-01T00:00:00Z"});
+    let status =
+        json!({"status": {"phase": "Completed", "targetCluster": "west", "vmStatuses": [vm]}});
+    let path = format!("{SITE_RECOVERY}/testfailovers/{name}/status");
+    setting.kube("PATCH", &path, status).await;
+    let changes = async |user: &str| {
+        let who = setting.user(user, "farshore-console-viewer").await;
+        setting.get(&who, shop).await.json["lastTest"]["changes"].take()
+    };
+    edit(json!({"desiredState": "stopped"})).await;
+    assert_eq!(changes("a").await, json!([]));
+    let members = json!([{"protectionRequestRef": "db01", "startOrder": 2}]);
+    edit(json!({"sla": {"rpoTargetSeconds": 9}, "members": members})).await;
+    assert_eq!(
+        changes("b").await,
+        json!([
+            "spec.members changed.",
+            "spec.sla.rpoTargetSeconds changed from 5 to 9."
+        ])
+    );
+}

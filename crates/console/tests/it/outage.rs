@@ -85,6 +85,51 @@ async fn one_request_fails_over_more_groups_than_the_rate_limit_allows_and_none_
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_site_failover_outlives_its_client_and_another_user_sees_each_result() {
+    let setting = Setting::new().await;
+    for n in 0..40 {
+        group(&setting, &format!("group-{n}"), "east").await;
+    }
+    let spec = json!({"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "unplanned"});
+    let ended = json!({"state": "Failed", "completionTime": "2025-01-01T00:00:00Z"});
+    setting.of_zone("FailoverRequest", "old", spec, ended).await;
+    lose(&setting, &["east"]).await;
+    let olga = setting.user("olga", OPERATOR).await;
+    let failovers = async |who: &Who| {
+        let mut board = setting.get(who, "/api/v1/board").await.json;
+        serde_json::from_value::<Vec<Value>>(board["outages"][0]["failovers"].take()).unwrap()
+    };
+    assert!(failovers(&olga).await.is_empty());
+    let old = format!("{SITE_RECOVERY}/failoverrequests/old");
+    setting.kube("DELETE", &old, Value::Null).await;
+
+    let asked = all_of(&setting.get(&olga, PLAN).await);
+    // Polled once, and dropped: the browser was closed.
+    let sent = setting.ask(&olga, "POST", START, asked);
+    assert!(futures::FutureExt::now_or_never(sent).is_none());
+    tokio::time::sleep(std::time::Duration::from_secs(30)).await;
+    let made = setting.failovers().await;
+    assert_eq!(made.len(), 41);
+
+    let name = made[0]["metadata"]["name"].as_str().unwrap();
+    let path = format!("{SITE_RECOVERY}/failoverrequests/{name}/status");
+    let status =
+        json!({"state": "Failed", "message": "No node.", "completionTime": "2026-01-01T00:05:00Z"});
+    setting
+        .kube("PATCH", &path, json!({"status": status}))
+        .await;
+    let mut seen = failovers(&setting.user("vera", "farshore-console-viewer").await).await;
+    assert_eq!(seen.len(), 41);
+    seen.retain(|one| one["verdict"]["state"] != "Pending");
+    assert_eq!(seen.len(), 1);
+    assert_eq!(seen[0]["verdict"]["message"], "No node.");
+    assert_eq!(
+        seen[0]["record"],
+        format!("failoverrequests/dr-metro/{name}")
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_workloads_of_a_recovery_plan_fail_over_only_through_its_run() {
     let setting = Setting::new().await;
     crate::plans::install(&setting).await;

@@ -215,7 +215,8 @@ pub struct Http {
     pub tls: bool,
 }
 
-/// An approval. Without users and groups, any user who may patch the run can give it.
+/// An approval, which its users and groups own. Without them, the run's requester owns it, and any user who may patch the
+/// run can give it.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Approval {
     /// What the approver should check.
@@ -227,6 +228,14 @@ pub struct Approval {
     /// The groups whose members may approve.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<String>,
+}
+
+impl Approval {
+    /// Its users, and then its groups as `group <name>`.
+    pub fn owners(&self) -> Vec<String> {
+        let groups = self.groups.iter().map(|name| format!("group {name}"));
+        self.users.iter().cloned().chain(groups).collect()
+    }
 }
 
 /// Whether the plan would work now, and when that was last tested.
@@ -253,7 +262,7 @@ pub struct RecoveryPlanStatus {
     pub last_verified: Option<Verification>,
     /// The steps that were added, changed or removed since that test, or whose workload's spec has changed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub changed_since_verified: Vec<String>,
+    pub changed_since_verified: Vec<Change>,
     /// The last time at which a test was due.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_schedule_time: Option<Time>,
@@ -314,9 +323,21 @@ pub struct Verification {
     pub not_tested: Vec<String>,
     /// The number of probes and Jobs that passed.
     pub probes: i32,
-    /// A hash of each step and its workload's spec at that time.
+    /// For each step, the value or hash of each of its fields, and of its workload's, at that time.
     #[serde(default)]
-    pub fingerprints: BTreeMap<String, String>,
+    pub fingerprints: BTreeMap<String, Fingerprint>,
+}
+
+/// The value or hash of each field.
+pub type Fingerprint = BTreeMap<String, String>;
+
+/// A step that differs from the one that was tested.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Change {
+    /// The step.
+    pub step: String,
+    /// The fields that differ. Those that begin with `spec.` are its workload's.
+    pub message: String,
 }
 
 /// Types of a plan's conditions.

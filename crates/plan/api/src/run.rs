@@ -1,14 +1,15 @@
 //! RecoveryRun: one execution of a plan, and its record.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use farshore_common::{LocalRef, string_enum};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::plan::{Check, Mode, Prediction, RecoveryPlanSpec};
+use crate::plan::{Check, Fingerprint, Mode, Prediction, RecoveryPlanSpec};
 
 /// Executes a RecoveryPlan once, with the permissions of the user who created the run. When it has ended, it is the record.
 /// Only paused, abort and approvals can change.
@@ -120,9 +121,9 @@ pub struct RecoveryRunStatus {
     /// The plan when the run began, with a step for each member of a DisasterGroup. Later changes of the plan do not apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<RecoveryPlanSpec>,
-    /// A hash of each step and its workload's spec when the run began.
+    /// In a test: for each step, the value or hash of each of its fields, and of its workload's, when the run began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fingerprints: Option<BTreeMap<String, String>>,
+    pub fingerprints: Option<BTreeMap<String, Fingerprint>>,
     /// What the run does, in an order in which it can be done.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steps: Option<Vec<Task>>,
@@ -186,6 +187,12 @@ pub struct Task {
     /// The median duration in earlier runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub predicted_milliseconds: Option<i64>,
+    /// Of an approval: the users and groups that it waits for. If the step names none, the user who requested the run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub owners: Vec<String>,
+    /// Of an approval: the seconds from its start until it fails.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout_seconds: Option<i32>,
     /// Whether its request or Job was seen to exist. It is not created a second time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub requested: bool,
@@ -195,6 +202,14 @@ pub struct Task {
     /// In a test: the copy of each namespace of the workload.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub test_namespaces: BTreeMap<String, String>,
+}
+
+impl Task {
+    /// When an approval that has begun times out.
+    pub fn deadline(&self) -> Option<Time> {
+        let timeout = Duration::from_secs(self.timeout_seconds?.try_into().ok()?);
+        Some(Time(self.start_time.as_ref()?.0.checked_add(timeout).ok()?))
+    }
 }
 
 string_enum! {

@@ -1,12 +1,9 @@
 //! The checks of all steps, as one list.
 
-use std::collections::BTreeMap;
-
 use farshore_common::{Cause, Seen, object, words};
 use farshore_plan_api::plan::{Check, CheckResult, Mode, RecoveryPlanSpec, Site, Step};
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 use crate::facts::{DRPC, Facts, GROUP, INSTANCE, Key, LEVELS, Settings};
 use crate::graph::is_in;
@@ -95,15 +92,6 @@ pub(crate) fn unreadable<'a>(
         Seen::Unknown(cause) => Some((key, cause)),
         _ => None,
     })
-}
-
-/// For each step, a hash of it and of its workload's spec.
-pub(crate) fn fingerprints(plan: &RecoveryPlanSpec, facts: &Facts) -> BTreeMap<String, String> {
-    let hashed = plan.steps.iter().map(|step| {
-        let all = json!([step, steps::configuration(step, facts)]).to_string();
-        (step.name.clone(), format!("{:.12x}", Sha256::digest(all)))
-    });
-    hashed.collect()
 }
 
 /// The checks of each group and application in a namespace, or in all, whether or not it is in a plan. A kind that cannot be

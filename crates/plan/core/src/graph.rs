@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::Seen;
-use farshore_plan_api::plan::{Mode, ObjectRef, RecoveryPlanSpec, Step};
+use farshore_plan_api::plan::{Approval, Mode, ObjectRef, RecoveryPlanSpec, Step};
 use farshore_plan_api::run::{Action, Stage, State, Task};
 use farshore_testudo_api::DisasterGroup;
 
@@ -77,7 +77,7 @@ pub(crate) fn is_workload(step: &Step) -> bool {
 }
 
 /// Whether a run of this mode has the step. What could reach production must be named for a test.
-pub(crate) fn is_in(step: &Step, mode: Mode) -> bool {
+pub fn is_in(step: &Step, mode: Mode) -> bool {
     match &step.modes[..] {
         [] if mode == Mode::Test => {
             is_workload(step) || (step.probe.is_some() && site_namespace(step).is_some())
@@ -105,6 +105,8 @@ pub(crate) fn task(action: Action, step: &str, stage: Stage, depends_on: Vec<Str
         end_time: None,
         milliseconds: None,
         predicted_milliseconds: None,
+        owners: Vec::new(),
+        timeout_seconds: None,
         requested: false,
         data_loss: None,
         test_namespaces: BTreeMap::new(),
@@ -173,7 +175,12 @@ pub fn tasks(plan: &RecoveryPlanSpec, mode: Mode) -> Vec<Task> {
         let waits_for_own = node.action == Action::Start || node.after.is_empty();
         let after = waits_for_own.then_some(first).into_iter();
         let after = after.chain(node.after.iter().cloned()).collect();
-        task(node.action, &node.step.name, stage, after)
+        let approval = node.step.approval.as_ref();
+        Task {
+            owners: approval.map(Approval::owners).unwrap_or_default(),
+            timeout_seconds: approval.map(|_| node.step.timeout_seconds),
+            ..task(node.action, &node.step.name, stage, after)
+        }
     };
     let names = |tasks: &[Task]| Vec::from_iter(tasks.iter().map(|task| task.name.clone()));
     let instances = || {

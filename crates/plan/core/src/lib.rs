@@ -5,6 +5,7 @@
 
 mod access;
 pub mod admission;
+pub mod changes;
 pub mod checks;
 pub mod copies;
 mod facts;
@@ -17,4 +18,5 @@ mod steps;
 pub mod validate;
 
 pub use facts::{Command, Facts, Key, Query, Settings};
+pub use predict::{SAMPLES, median};
 pub use steps::job::PROBE;

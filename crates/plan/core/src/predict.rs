@@ -11,7 +11,7 @@ use crate::facts::{Facts, RUN};
 use crate::graph;
 
 /// The median of this many hides one outlier, and follows a workload that grows.
-const SAMPLES: usize = 3;
+pub const SAMPLES: usize = 3;
 
 /// The runs of a plan. Without them there is only no prediction.
 pub(crate) fn history(plan: &RecoveryPlan, facts: &Facts) -> Vec<RecoveryRun> {
@@ -126,8 +126,8 @@ fn alike(action: Action) -> Vec<Action> {
     }
 }
 
-/// Of the first few times.
-fn median(mut times: Vec<i64>) -> Option<i64> {
+/// The median of the first [`SAMPLES`] times.
+pub fn median(mut times: Vec<i64>) -> Option<i64> {
     times.truncate(SAMPLES);
     times.sort_unstable();
     let (low, high) = (times.len().checked_sub(1)? / 2, times.len() / 2);

@@ -1,6 +1,5 @@
 //! A plan's status: its checks, its last test, and the next one.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth};
@@ -16,7 +15,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
-use crate::{checks, copies, graph, predict};
+use crate::{changes, checks, copies, graph, predict};
 
 /// The engines' objects are watched; this is for the sites.
 const POLL: Duration = Duration::from_secs(30);
@@ -164,12 +163,8 @@ fn verified(
     status.last_verified = all.max_by_key(|last| last.time.clone());
     let last = status.last_verified.as_ref();
     if let Some(last) = last.filter(|_| checks::unreadable(resolved, facts).next().is_none()) {
-        let (then, current) = (&last.fingerprints, checks::fingerprints(resolved, facts));
-        let steps = BTreeSet::from_iter(then.keys().chain(current.keys()));
-        let changed = steps
-            .into_iter()
-            .filter(|step| then.get(*step) != current.get(*step));
-        status.changed_since_verified = changed.cloned().collect();
+        let current = changes::of_plan(resolved, facts);
+        status.changed_since_verified = changes::of_steps(&last.fingerprints, &current);
     }
     let since = last.map(|last| last.time.0 + Duration::from_secs(1));
     if let Some(failed) = newest(Phase::Failed).filter(|run| ended_at(run) >= since) {
@@ -186,7 +181,7 @@ fn verified(
         );
     };
     if !status.changed_since_verified.is_empty() {
-        let changed = words::list(&status.changed_since_verified);
+        let changed = words::list_by(&status.changed_since_verified, |c| c.step.clone());
         return (
             false,
             reason::CHANGED,

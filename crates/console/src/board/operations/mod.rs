@@ -1,8 +1,11 @@
 //! Failovers, tests and drills of all engines in one shape, with their steps.
 
+mod prediction;
 mod ramen;
 mod site_recovery;
 mod testudo;
+
+use std::collections::BTreeMap;
 
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::{DisasterDrill, DisasterOperation};
@@ -21,6 +24,8 @@ pub const REQUESTED_BY: &str = "farshore/requested-by";
 pub const REQUESTED_GENERATION: &str = "farshore/requested-generation";
 /// Annotation of a DRPC: its `lastGroupSyncTime` when a failover was asked for. The new primary overwrites that.
 pub const RECOVERY_POINT: &str = "farshore/recovery-point";
+/// Annotation of a test that the console has started: the fingerprint of its workload's spec, as JSON.
+pub const TESTED_SPEC: &str = "farshore/tested-spec";
 
 response_types! {
     /// What an operation is for.
@@ -61,6 +66,9 @@ response_types! {
         pub creation_time: Option<Time>,
         pub start_time: Option<Time>,
         pub end_time: Option<Time>,
+        /// The time of each step that is done, by its name.
+        #[serde(skip)]
+        pub step_seconds: BTreeMap<String, i64>,
     }
 
     /// An operation with its steps and results.
@@ -68,6 +76,8 @@ response_types! {
         #[serde(flatten)]
         pub operation: Operation,
         pub steps: Vec<Step>,
+        /// What the steps' predicted times rest on; null if they have none, as in a report.
+        pub predicted_from: Option<String>,
         /// The VMs; for the other engines, the application.
         pub workloads: Vec<Workload>,
         /// Further details, such as the lock, the safety check and the reason.
@@ -82,6 +92,8 @@ response_types! {
         pub state: StepState,
         pub start_time: Option<Time>,
         pub end_time: Option<Time>,
+        /// The median of the workload's last three operations of this type.
+        pub predicted_seconds: Option<i64>,
         pub message: Option<String>,
     }
 
@@ -119,7 +131,7 @@ pub(super) fn all(objects: &HubObjects) -> Vec<Operation> {
     fn of<K: OperationRecord>(objects: &HubObjects) -> impl Iterator<Item = Operation> {
         objects
             .all::<K>()
-            .filter_map(|object| Some(object.details()?.operation))
+            .filter_map(|object| Some(object.details()?.into_row()))
     }
     let mut all: Vec<Operation> = of::<FailoverRequest>(objects)
         .chain(of::<TestFailover>(objects))
@@ -169,6 +181,7 @@ impl Operation {
             creation_time: object.creation_timestamp(),
             start_time: None,
             end_time: None,
+            step_seconds: BTreeMap::new(),
         }
     }
 
@@ -204,6 +217,7 @@ fn untimed(names: &[&str], at: usize, state: StepState) -> Vec<Step> {
         },
         start_time: None,
         end_time: None,
+        predicted_seconds: None,
         message: None,
     };
     names.iter().enumerate().map(step).collect()

@@ -122,6 +122,7 @@ impl OperationRecord for DRPlacementControl {
         let (ended, state) =
             back.map_or((ended, StepState::Running), |_| (true, StepState::Failed));
         Some(Details {
+            predicted_from: None,
             steps: untimed(names, at, state),
             workloads: vec![Workload {
                 name: path(&self.metadata),

@@ -93,7 +93,10 @@ impl OperationRecord for FailoverRequest {
         });
         let group = id::<ProtectionGroup>(namespace_of(self), &spec.protection_group_ref.name);
         Some(Details {
-            steps: status.steps.iter().map(step).collect(),
+            predicted_from: None,
+            steps: (status.steps.iter().map(step))
+                .chain(ahead(&status.steps).into_iter().filter(|_| !ended))
+                .collect(),
             workloads: status.vm_statuses.iter().map(workload).collect(),
             facts: facts([
                 ("Reason", spec.reason.clone()),
@@ -132,6 +135,22 @@ impl OperationRecord for FailoverRequest {
     }
 }
 
+/// The steps that every failover has, and this one has not reached. The status lists only those that have begun.
+fn ahead(passed: &[failover_request::FailoverStep]) -> Vec<Step> {
+    use FailoverState::{Blocked, PromotingTarget, StartingOnTarget, StoppingOnSource, Validating};
+    let reached = passed.iter().map(|step| step.name);
+    let reached = reached.filter(|state| *state != Blocked).max();
+    let all = [
+        Validating,
+        StoppingOnSource,
+        PromotingTarget,
+        StartingOnTarget,
+    ];
+    let names = all.into_iter().filter(|state| Some(*state) > reached);
+    let names = Vec::from_iter(names.map(FailoverState::as_str));
+    untimed(&names, 0, StepState::Pending)
+}
+
 fn step(step: &failover_request::FailoverStep) -> Step {
     Step {
         name: step.name.to_string(),
@@ -142,6 +161,7 @@ fn step(step: &failover_request::FailoverStep) -> Step {
         },
         start_time: Some(step.start_time.clone()),
         end_time: step.end_time.clone(),
+        predicted_seconds: None,
         message: step.message.clone(),
     }
 }
@@ -216,6 +236,7 @@ impl OperationRecord for TestFailover {
         };
         let group = id::<ProtectionGroup>(namespace_of(self), &self.spec.protection_group_ref.name);
         Some(Details {
+            predicted_from: None,
             steps,
             workloads: status.vm_statuses.iter().map(copy).collect(),
             facts: facts([

@@ -73,6 +73,7 @@ impl OperationRecord for DisasterOperation {
             .flat_map(|group| &group.level_statuses)
             .map(level);
         Some(Details {
+            predicted_from: None,
             steps: status
                 .steps
                 .iter()
@@ -147,6 +148,7 @@ impl OperationRecord for DisasterDrill {
             .flat_map(|group| &group.level_statuses)
             .map(level);
         Some(Details {
+            predicted_from: None,
             steps: status.steps.iter().map(step).chain(levels).collect(),
             workloads: copy.collect(),
             facts: facts([
@@ -206,6 +208,7 @@ fn step(step: &StepStatus) -> Step {
         },
         start_time: step.start_time.clone(),
         end_time: step.completion_time.clone(),
+        predicted_seconds: None,
         message: step.message.clone(),
     }
 }
@@ -221,6 +224,7 @@ fn level(level: &operation::LevelStatus) -> Step {
         },
         start_time: level.start_time.clone(),
         end_time: level.completion_time.clone(),
+        predicted_seconds: None,
         message: Some(list(&level.instances)),
     }
 }

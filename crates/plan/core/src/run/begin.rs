@@ -2,7 +2,7 @@
 
 use farshore_common::{Note, Seen, meta};
 use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Site};
-use farshore_plan_api::run::Phase;
+use farshore_plan_api::run::{Action, Phase};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use super::{Decision, end};
 use crate::facts::{Facts, Key, LEVELS, PLAN};
 use crate::steps::request::unreadable;
-use crate::{checks, graph, predict};
+use crate::{changes, checks, graph, predict};
 
 /// The site that a run goes to.
 pub(crate) fn target<'a>(
@@ -89,6 +89,11 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
     let target = target(&plan, spec.mode, spec.target_cluster.as_deref(), facts)?;
     let mut tasks = graph::tasks(&plan, spec.mode);
     let user = spec.requested_by.clone().unwrap_or_default().username;
+    for task in &mut tasks {
+        if task.action == Action::Approval && task.owners.is_empty() {
+            task.owners.push(user.clone());
+        }
+    }
     let message = format!("{} run to {}, requested by {user}.", spec.mode, target.name);
     out.notes.push(Note::normal("Started", &message));
     let status = &mut out.status;
@@ -96,7 +101,7 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
     status.message = Some(message);
     status.target_cluster = Some(target.name.clone());
     status.prediction = Some(predict::predict(&mut tasks, &measured));
-    status.fingerprints = Some(checks::fingerprints(&plan, facts));
+    status.fingerprints = (spec.mode == Mode::Test).then(|| changes::of_plan(&plan, facts));
     status.steps = Some(tasks);
     status.plan = Some(plan);
     Ok(())

@@ -12,7 +12,7 @@ mod order;
 
 use std::time::Duration;
 
-use farshore_common::{Cause, Note, meta};
+use farshore_common::{Cause, Note, meta, words};
 use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Step};
 use farshore_plan_api::run::{Action, RecoveryRunStatus, Stage, State, Task};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
@@ -295,6 +295,11 @@ impl<'a> Round<'a> {
 }
 
 fn timed_out(task: &Task, seconds: i32, waiting: &str, last_error: Option<&Cause>) -> String {
+    // Its last message has the command to approve, which would be refused now.
+    if task.action == Action::Approval {
+        let owners = words::list(&task.owners);
+        return format!("Timed out after {seconds} s without an approval by {owners}.");
+    }
     let continues = match task.action {
         Action::Start
         | Action::Failover

@@ -6,12 +6,11 @@ mod instance;
 pub(crate) mod job;
 pub(crate) mod request;
 
-use farshore_common::{Cause, Problem, Seen};
+use farshore_common::{Cause, Problem, Seen, words};
 use farshore_plan_api::plan::{Check, CheckResult, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_testudo_api::DisasterGroup;
 pub(crate) use request::{Context, Halt, Outcome, Scope};
-use serde_json::Value;
 
 use crate::facts::{Facts, Key, LEVELS};
 
@@ -58,29 +57,6 @@ pub(crate) fn location(step: &Step, facts: &Facts) -> Option<String> {
     }
 }
 
-/// The part of the workload's spec that neither a failover nor a start or stop changes.
-pub(crate) fn configuration(step: &Step, facts: &Facts) -> Vec<Value> {
-    let specs = crate::validate::workloads(step)
-        .into_iter()
-        .map(|(_, key)| {
-            let object = facts.get::<Value>(&key);
-            let spec = object
-                .present()
-                .and_then(|o| o["spec"].as_object().cloned());
-            let mut spec = spec.unwrap_or_default();
-            for field in [
-                "desiredState",
-                "action",
-                "preferredCluster",
-                "failoverCluster",
-            ] {
-                spec.remove(field);
-            }
-            spec.into()
-        });
-    specs.collect()
-}
-
 /// What an unplanned failover of the workload would lose now.
 pub(crate) fn data_at_risk(scope: &Scope, step: &Step) -> Option<DataLoss> {
     match (&step.protection_group, &step.disaster_instance) {
@@ -102,21 +78,25 @@ pub(crate) fn advance(cx: &mut Context, task: &mut Task) -> Outcome {
     } else if !step.dr_placement_controls.is_empty() {
         drpc::advance(cx, task, &step.dr_placement_controls)
     } else if task.action == Action::Approval {
-        approval(cx)
+        approval(cx, task)
     } else {
         job::advance(cx, task)
     }
 }
 
-fn approval(cx: &Context) -> Outcome {
+fn approval(cx: &Context, task: &Task) -> Outcome {
     let (run, step) = (cx.run, cx.step);
     let given = run.spec.approvals.iter().find(|a| a.step == step.name);
     if let Some(by) = given.and_then(|given| given.by.as_ref()) {
         return Ok(format!("Approved by {by}."));
     }
     let question = step.approval.as_ref().and_then(|a| a.message.as_deref());
+    let until = task.deadline();
+    let until = until.map(|time| format!(" until {}", words::moment(time.0)));
     Err(Halt::Wait(format!(
-        "Waiting for approval. {}Run: pgctl -n {} run approve {} {}",
+        "Waiting for approval by {}{}. {}Run: pgctl -n {} run approve {} {}",
+        words::list(&task.owners),
+        until.unwrap_or_default(),
         question.map_or(String::new(), |text| format!("{} ", text.trim())),
         cx.scope.namespace,
         farshore_common::meta::name(&run.metadata),

@@ -71,7 +71,13 @@ async fn a_scheduled_test_probes_the_copies_cleans_up_and_notes_what_changes_aft
         )
         .await?;
     let status = reports(&planner, "Verified", "Changed").await?;
-    assert_eq!(status["changedSinceVerified"], json!(["db"]));
+    let change = &status["changedSinceVerified"][0];
+    assert_eq!(change["step"], "db");
+    let diff = text(&change["message"]);
+    assert!(
+        diff.starts_with("spec.sla.rpoTargetSeconds changed from ") && diff.ends_with(" to 9."),
+        "{diff}"
+    );
     let pods = lab
         .lab
         .objects("hub", "Pod", "farshore-system")

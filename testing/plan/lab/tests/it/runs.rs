@@ -236,13 +236,12 @@ async fn earlier_runs_predict_the_next() -> Result<()> {
     planner.plan(json!(steps)).await?;
     let first = planner.run("Planned").await?.status.unwrap();
     assert_eq!(first.prediction.unwrap().rto_seconds, None);
-    let second = planner
-        .run("Failback")
-        .await?
-        .status
-        .unwrap()
-        .prediction
-        .unwrap();
+    let second = planner.run("Failback").await?;
+    for measured in first.steps.iter().flatten().filter(|t| !t.step.is_empty()) {
+        let predicted = task(&second, &measured.name)?.predicted_milliseconds;
+        assert!(predicted.is_some() && predicted == measured.milliseconds);
+    }
+    let second = second.status.unwrap().prediction.unwrap();
     assert_eq!(second.critical_path, ["stop/db", "start/db", "job/slow"]);
     assert_eq!(second.rto_seconds, first.rto_seconds);
     Ok(())

@@ -202,6 +202,48 @@ async fn each_failure_policy_decides_what_still_runs() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_approval_has_an_owner_and_a_deadline_after_which_the_run_fails() -> Result<()> {
+    let (_lab, planner) = lab(NONE).await?;
+    let owned =
+        json!({ "timeoutSeconds": 120, "approval": { "users": ["ann"], "groups": ["dba"] } });
+    planner
+        .plan(json!([
+            step("open", &[], approval()),
+            step("ask", &["open"], owned),
+            step("dns", &["ask"], job(0, 1))
+        ]))
+        .await?;
+    let name = planner.start("Planned").await?;
+    planner.approve(&name, "open").await?;
+    pass(30).await;
+    let run = planner
+        .reaches(&name, "approval/ask", State::Running)
+        .await?;
+    let requester = run.spec.requested_by.clone().unwrap().username;
+    assert_eq!(task(&run, "approval/open")?.owners, [requester]);
+    let deadline = task(&run, "approval/ask")?.deadline().unwrap();
+    let waits = message(&run);
+    assert!(
+        waits.starts_with("Waiting for approval by ann") && waits.contains("group dba until 2"),
+        "{waits}"
+    );
+
+    let run = planner.ends(&name, Phase::Failed).await?;
+    assert_eq!(
+        states(&run),
+        "approval/open=Completed approval/ask=Failed job/dns=Skipped"
+    );
+    assert!(task(&run, "approval/ask")?.end_time.as_ref().unwrap().0 >= deadline.0);
+    let ended = message(&run);
+    assert!(
+        ended.contains("Timed out after 120 s without an approval by ann")
+            && !ended.contains("Run:"),
+        "{ended}"
+    );
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_second_run_does_not_start_beside_the_first() -> Result<()> {
     let (_lab, planner) = lab(NONE).await?;
     planner.plan(json!([step("ask", &[], approval())])).await?;
