@@ -13,6 +13,8 @@ pub enum Exit {
     Refused = 4,
     /// The wait timed out; the operation continues.
     Timeout = 5,
+    /// `check --fail-on-warning` found warnings, and no failure.
+    Warning = 6,
     /// Ctrl-C ended the wait; the operation continues.
     Interrupted = 130,
 }

@@ -35,6 +35,7 @@ pub fn collection_of(manifest: &Value) -> String {
     };
     let plural = match kind.strip_suffix('y') {
         Some(stem) => format!("{stem}ies"),
+        None if kind.ends_with('s') => kind + "es",
         None => kind + "s",
     };
     format!("/{root}/{api_version}{scope}/{plural}")

@@ -22,6 +22,9 @@ pub enum Outcome {
 #[derive(Clone, Debug, Serialize)]
 pub struct Finding {
     pub cluster: String,
+    /// The workload that it is about, if it is not about the installation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workload: Option<String>,
     /// Which check it is. Scripts select by it.
     pub check: &'static str,
     pub result: Outcome,
@@ -56,11 +59,20 @@ impl Check<'_> {
     ) -> Finding {
         Finding {
             cluster: self.place.name.clone(),
+            workload: None,
             check: self.name,
             result,
             message: message.as_ref().trim_end_matches(['.', ':', ' ']).into(),
             fix: (result != Outcome::Passed).then(|| fix.into()),
             exit: matches!(result, Outcome::Failed | Outcome::Unknown).then_some(Exit::Error),
+        }
+    }
+
+    /// An operator's message. If it ends with a command, that is the fix; else `otherwise` is.
+    pub fn told(self, result: Outcome, message: &str, otherwise: String) -> Finding {
+        match message.rsplit_once(" Run: ") {
+            Some((fact, command)) => self.finding(result, fact, format!("Run: {command}")),
+            None => self.finding(result, message, otherwise),
         }
     }
 
@@ -124,6 +136,11 @@ impl Finding {
         }
     }
 
+    /// Its workload, or else its cluster.
+    pub fn subject(&self) -> &str {
+        self.workload.as_ref().unwrap_or(&self.cluster)
+    }
+
     /// Whether it makes the command fail.
     pub fn is_problem(&self) -> bool {
         self.exit.is_some()
@@ -155,8 +172,12 @@ impl Report {
         order.find(|exit| self.checks.iter().any(|it| it.exit == Some(*exit)))
     }
 
+    pub fn count(&self, result: Outcome) -> usize {
+        self.checks.iter().filter(|it| it.result == result).count()
+    }
+
     pub fn totals(&self) -> String {
-        let of = |result| self.checks.iter().filter(|it| it.result == result).count();
+        let of = |result| self.count(result);
         format!(
             "{} passed, {}, {} failed, {} unknown",
             of(Outcome::Passed),
@@ -166,19 +187,25 @@ impl Report {
         )
     }
 
-    /// The findings by cluster, in the order of their first appearance.
-    pub fn text(&self) -> String {
-        let mut clusters = Vec::<&str>::new();
+    /// The findings by subject, in the order of their first appearance.
+    pub fn sections(&self) -> Vec<(&str, Vec<&Finding>)> {
+        let mut sections = Vec::<(&str, Vec<&Finding>)>::new();
         for finding in &self.checks {
-            if !clusters.contains(&finding.cluster.as_str()) {
-                clusters.push(&finding.cluster);
+            let subject = finding.subject();
+            match sections.iter_mut().rfind(|(own, _)| *own == subject) {
+                Some((_, findings)) => findings.push(finding),
+                None => sections.push((subject, vec![finding])),
             }
         }
+        sections
+    }
+
+    pub fn text(&self) -> String {
         let one_line = farshore_common::text::line;
         let mut text = String::new();
-        for cluster in clusters {
-            text += &format!("{}\n", one_line(cluster));
-            for finding in self.checks.iter().filter(|it| it.cluster == cluster) {
+        for (subject, findings) in self.sections() {
+            text += &format!("{}\n", one_line(subject));
+            for finding in findings {
                 let mark = match finding.result {
                     Outcome::Passed => "ok",
                     Outcome::Warning => "WARNING",

@@ -3,15 +3,17 @@
 
 mod after;
 mod before;
-mod finding;
+pub(crate) mod finding;
+mod folder;
 mod read;
 mod server;
 
 use std::cell::RefCell;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use self::finding::{Outcome, Report};
-use crate::cluster::Access;
+use crate::cluster::{Access, Cluster, host};
 use crate::exit::Exit;
 use crate::install::component::Component;
 use crate::install::site::{self, Site, SiteFlag};
@@ -22,7 +24,7 @@ use crate::wait::{self, Progress, line};
 /// Pause between two rounds of `--wait`. One round is dozens of requests.
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Check that the installation works or, with --pre, that the clusters are fit for one
+// The flags of `kubectl dr check`.
 #[derive(clap::Args)]
 #[command(after_help = HELP)]
 pub struct Args {
@@ -37,10 +39,16 @@ pub struct Args {
     site: Vec<SiteFlag>,
     /// Repeat the checks until none fails
     #[arg(long)]
-    wait: bool,
+    pub(crate) wait: bool,
     /// How long to wait
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = time::duration, requires = "wait")]
     timeout: Duration,
+    /// Also write report.yaml, report.html and report.txt to this folder
+    #[arg(long, value_name = "DIR")]
+    report: Option<PathBuf>,
+    /// Exit with 6 if there are warnings and no check fails
+    #[arg(long)]
+    fail_on_warning: bool,
     /// Output format
     #[arg(
         short,
@@ -56,6 +64,7 @@ const HELP: &str = "Examples:
   kubectl dr check --pre site-recovery --site east --site west
   kubectl dr check --wait
   kubectl dr check ramen --site east --site west -o json
+  kubectl dr check --workload pg/shop --report shop-report --fail-on-warning
 
 Exit codes:
   0  no check failed; there may be warnings
@@ -63,7 +72,8 @@ Exit codes:
   2  wrong usage
   3  a cluster is unreachable
   4  you lack a permission that a check needs
-  5  the wait timed out";
+  5  the wait timed out
+  6  with --fail-on-warning: there are warnings";
 
 /// Runs the command against the hub that `access` names.
 pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
@@ -71,41 +81,64 @@ pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
         site::hub(access).await?,
         site::connect(&args.site, access).await?,
     );
-    let round = async || match args.pre {
-        true => Box::pin(before::report(&hub, &sites, &args.components)).await,
-        false => Box::pin(after::report(&hub, &sites, &args.components)).await,
+    let round = async || {
+        Ok(match args.pre {
+            true => Box::pin(before::report(&hub, &sites, &args.components)).await,
+            false => Box::pin(after::report(&hub, &sites, &args.components)).await,
+        })
     };
-    let last = RefCell::new(round().await);
-    let waited = match args.wait && last.borrow().exit().is_some() {
-        true => {
-            let poll = async || {
-                tokio::time::sleep(PAUSE).await;
-                let report = round().await;
-                let lines = report
-                    .problems()
-                    .map(|it| line(&it.cluster, it.check, Some(it.message.clone())));
-                let progress = Progress {
-                    lines: lines.collect(),
-                    end: report.exit().is_none().then_some(()),
-                };
-                last.replace(report);
-                Ok(progress)
-            };
-            wait::until(&hub.cluster, args.timeout, "The report has the fixes", poll).await
-        }
-        false => Ok(()),
-    };
-    let report = last.into_inner();
-    args.output.print(&report, &report.text())?;
-    waited?;
-    verdict(&report)
+    args.repeat(&hub.cluster, round).await
 }
 
-fn verdict(report: &Report) -> anyhow::Result<()> {
-    let count = farshore_common::words::count(report.problems().count(), "check");
-    report.exit().map_or(Ok(()), |exit| {
-        Err(exit.because(format!("{count} did not pass")))
-    })
+impl Args {
+    /// Runs one round of checks or, with `--wait`, as many as it takes. Reports the last.
+    pub(crate) async fn repeat(
+        &self,
+        hub: &Cluster,
+        round: impl AsyncFn() -> anyhow::Result<Report>,
+    ) -> anyhow::Result<()> {
+        self.report.as_deref().map_or(Ok(()), folder::prepare)?;
+        let last = RefCell::new(round().await?);
+        let poll = async || {
+            tokio::time::sleep(PAUSE).await;
+            let report = round().await?;
+            let lines = report
+                .problems()
+                .map(|it| line(it.subject(), it.check, Some(it.message.clone())));
+            let progress = Progress {
+                lines: lines.collect(),
+                end: report.exit().is_none().then_some(()),
+            };
+            last.replace(report);
+            Ok(progress)
+        };
+        let next = "The report has the fixes. To wait again, repeat this command";
+        let waited = match self.wait && last.borrow().exit().is_some() {
+            true => wait::until(hub, self.timeout, next, poll).await,
+            false => Ok(()),
+        };
+        let report = last.into_inner();
+        self.output.print(&report, &report.text())?;
+        if let Some(path) = &self.report {
+            folder::write(path, &report, host::clock().now())?;
+        }
+        waited?;
+        verdict(&report, self.fail_on_warning)
+    }
+}
+
+fn verdict(report: &Report, fail_on_warning: bool) -> anyhow::Result<()> {
+    let count = farshore_common::words::count;
+    match (report.exit(), report.count(Outcome::Warning)) {
+        (Some(exit), _) => {
+            let checks = count(report.problems().count(), "check");
+            Err(exit.because(format!("{checks} did not pass")))
+        }
+        (None, warnings @ 1..) if fail_on_warning => {
+            Err(Exit::Warning.because(format!("the checks have {}", count(warnings, "warning"))))
+        }
+        (None, _) => Ok(()),
+    }
 }
 
 /// Prints the warnings of `check --pre`, and fails with its problems.

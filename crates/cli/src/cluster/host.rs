@@ -23,46 +23,70 @@ pub struct Host {
     pub print: Arc<dyn Fn(&str) + Send + Sync>,
 }
 
+/// A [`Host`] without the terminal: what a support bundle replaces.
+pub(crate) struct Machine {
+    pub kubeconfig: Kubeconfig,
+    pub connect: Box<Connect>,
+    pub connector: Connector,
+    pub clock: Clock,
+}
+
 tokio::task_local! {
-    // A command spawns no task, so all of it sees this.
-    static HOST: Host;
+    // A command spawns no task, so all of it sees these.
+    static MACHINE: Machine;
+    static PRINT: Arc<dyn Fn(&str) + Send + Sync>;
+}
+
+impl Machine {
+    pub async fn run<T>(self, command: impl Future<Output = T>) -> T {
+        MACHINE.scope(self, command).await
+    }
 }
 
 impl Host {
     pub(crate) async fn run<T>(self, command: impl Future<Output = T>) -> T {
-        HOST.scope(self, command).await
+        let machine = Machine {
+            kubeconfig: self.kubeconfig,
+            connect: self.connect,
+            connector: self.connector,
+            clock: self.clock,
+        };
+        machine.run(PRINT.scope(self.print, command)).await
     }
 }
 
 /// The host's kubeconfig, if there is a host.
 pub fn kubeconfig() -> Option<Kubeconfig> {
-    HOST.try_with(|host| host.kubeconfig.clone()).ok()
+    MACHINE.try_with(|host| host.kubeconfig.clone()).ok()
 }
 
 /// A client. Nothing is sent yet.
 pub fn client(config: &Config, user_agent: &str) -> Result<Client, ConnectError> {
-    HOST.try_with(|host| (host.connect)(config))
+    MACHINE
+        .try_with(|host| (host.connect)(config))
         .unwrap_or_else(|_| farshore_runtime::client(config.clone(), user_agent))
 }
 
 /// Makes the clients of stored kubeconfigs.
 pub fn connector() -> Connector {
-    HOST.try_with(|host| host.connector.clone())
+    MACHINE
+        .try_with(|host| host.connector.clone())
         .unwrap_or_else(|_| Connector::network())
 }
 
 /// Passes text to the host. Returns false if there is none.
 pub fn print(text: &str) -> bool {
-    HOST.try_with(|host| (host.print)(text)).is_ok()
+    PRINT.try_with(|print| print(text)).is_ok()
 }
 
 /// The time.
 pub fn clock() -> Clock {
-    HOST.try_with(|host| host.clock.clone())
+    MACHINE
+        .try_with(|host| host.clock.clone())
         .unwrap_or_else(|_| Clock::system())
 }
 
 /// Whether there is a host. The terminal and its signals are then the host's.
 pub fn is_present() -> bool {
-    HOST.try_with(|_| ()).is_ok()
+    PRINT.try_with(|_| ()).is_ok()
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::{Arg, Command};
 
 use super::inventory::Inventory;
+use super::object::{Kind, Object};
 use super::resources::Resources;
 use crate::cluster::{Access, host};
 use crate::output;
@@ -21,6 +22,9 @@ const NO_FILES: &str = ":4";
 enum Expected {
     Words(Vec<String>),
     Names,
+    /// Site Recovery's groups or VMs, as the commands of pgctl name them.
+    Groups,
+    Vms,
     Clusters,
     Namespaces,
     Contexts,
@@ -49,7 +53,7 @@ pub async fn run(command: Command, arguments: &[OsString]) -> anyhow::Result<()>
             let read = tokio::time::timeout(TIMEOUT, read(&access)).await;
             let inventory = read.ok().and_then(Result::ok);
             inventory
-                .map(|inventory| candidates(&inventory, &of_hub))
+                .map(|inventory| candidates(&inventory, &of_hub, partial))
                 .unwrap_or_default()
         }
     };
@@ -114,7 +118,10 @@ fn expected(mut command: Command, before: &[&str], partial: &str) -> Expected {
         ("context", _) => Expected::Contexts,
         ("namespace", _) => Expected::Namespaces,
         (_, Some("CLUSTER")) => Expected::Clusters,
-        (_, Some("FILE" | "KUBECONFIG")) => Expected::Files,
+        ("group", _) => Expected::Groups,
+        (_, Some("WORKLOAD")) => Expected::Names,
+        ("vm", _) | (_, Some("VM")) => Expected::Vms,
+        (_, Some("DIR" | "FILE" | "KUBECONFIG")) => Expected::Files,
         (_, Some("NAME")) if arg.is_positional() && is_own_verb => Expected::Names,
         _ => Expected::Words(
             arg.get_possible_values()
@@ -125,7 +132,7 @@ fn expected(mut command: Command, before: &[&str], partial: &str) -> Expected {
     }
 }
 
-fn candidates(inventory: &Inventory, expected: &Expected) -> Vec<String> {
+fn candidates(inventory: &Inventory, expected: &Expected, partial: &str) -> Vec<String> {
     let objects = inventory.all().iter().filter(|object| !object.ended);
     match expected {
         Expected::Clusters => {
@@ -137,6 +144,50 @@ fn candidates(inventory: &Inventory, expected: &Expected) -> Vec<String> {
                 objects.flat_map(|o| o.protected_namespaces.iter().chain([&o.namespace]));
             namespaces.cloned().collect()
         }
-        _ => objects.map(|object| object.reference.clone()).collect(),
+        Expected::Groups => {
+            let groups = objects.filter(|object| object.kind == Kind::ProtectionGroup);
+            groups.map(|group| group.name.clone()).collect()
+        }
+        Expected::Vms => {
+            let vms = objects.filter_map(|object| object.vm.as_ref());
+            vms.map(|(namespace, name)| format!("{namespace}/{name}"))
+                .collect()
+        }
+        // A name alone is offered where the word begins no kind.
+        _ if objects.clone().any(|it| it.reference.starts_with(partial)) => {
+            objects.map(|object| object.reference.clone()).collect()
+        }
+        _ => {
+            let name = |it: &Object| it.vm.as_ref().map_or(&it.name, |vm| &vm.1).clone();
+            objects.map(name).collect()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fixtures::*;
+    use super::*;
+
+    #[test]
+    fn groups_and_vms_are_completed_as_each_verb_names_them() {
+        let inventory = inventory(&[group("shop", 2), vec![config(), instance("wiki")]].concat());
+        for (typed, offered) in [
+            ("status p", "pg/shop"),
+            ("status w", "wiki"),
+            ("explain vm/", "vm/shop/vm-0 vm/shop/vm-1"),
+            ("check --workload d", "di/wiki"),
+            ("group show ", "shop"),
+            ("group remove shop --vm s", "shop/vm-0 shop/vm-1"),
+            ("split-brain resolve ", "shop/vm-0 shop/vm-1"),
+            ("failover shop --to w", "west"),
+        ] {
+            let words = Vec::from_iter(typed.split(' '));
+            let (partial, before) = words.split_last().unwrap();
+            let expected = expected(super::super::command(), before, partial);
+            let all = BTreeSet::from_iter(candidates(&inventory, &expected, partial));
+            let found = all.into_iter().filter(|word| word.starts_with(partial));
+            assert_eq!(Vec::from_iter(found).join(" "), offered, "{typed}");
+        }
     }
 }

@@ -192,6 +192,18 @@ fn paths<'a>(namespaces: impl IntoIterator<Item = &'a str>) -> Vec<String> {
 }
 
 impl Events {
+    /// Keeps what was asked for, the oldest first. Events of one second keep their order.
+    fn arrange(&self, events: &mut Vec<Event>, subjects: &Subjects) {
+        events.retain(|event| {
+            subjects.has(event)
+                && (!self.warnings || event.type_ == WARNING)
+                && self
+                    .since
+                    .is_none_or(|since| time::since(event.time) < since.as_secs())
+        });
+        events.sort_by_key(|event| event.time);
+    }
+
     pub async fn run(self, access: &Access) -> anyhow::Result<()> {
         let cx = Context::new(access, &self.scope, &self.selector).await?;
         let (hub, inventory) = (&cx.hub, cx.read().await?);
@@ -221,14 +233,7 @@ impl Events {
                 )),
             }
         }
-        events.retain(|event| {
-            subjects.has(event)
-                && (!self.warnings || event.type_ == WARNING)
-                && self
-                    .since
-                    .is_none_or(|since| time::since(event.time) < since.as_secs())
-        });
-        events.sort_by_key(|event| event.time);
+        self.arrange(&mut events, &subjects);
         if events.is_empty() && matches!(hub.format, Format::Table | Format::Wide) {
             output::note("No events found.");
             return Ok(());
@@ -302,5 +307,41 @@ mod tests {
             let event = Event::of(cluster, &event).unwrap();
             assert_eq!(subjects.has(&event), is_own, "{event:?}");
         }
+    }
+
+    #[test]
+    fn the_events_of_the_hub_and_of_both_sites_come_in_one_time_order() {
+        let inventory = inventory(&group("shop", 1));
+        let shop = inventory.find(&"shop".parse().unwrap()).unwrap();
+        let (own, vm) = (
+            ("ProtectionGroup", "dr-metro", "shop"),
+            ("VirtualMachineInstance", "shop", "vm-0"),
+        );
+        let listed = [
+            (HUB, own, "lastTimestamp", "01Z"),
+            (HUB, own, "lastTimestamp", "09Z"),
+            ("east", vm, "lastTimestamp", "03Z"),
+            ("east", (vm.0, "shop", "other"), "lastTimestamp", "04Z"),
+            ("west", vm, "eventTime", "05.250000Z"),
+            ("west", vm, "lastTimestamp", "00Z"),
+        ];
+        let mut events = Vec::from(listed.map(
+            |(cluster, (kind, namespace, name), field, second)| {
+                let about = json!({ "kind": kind, "namespace": namespace, "name": name });
+                let event =
+                    json!({ "involvedObject": about, field: format!("2026-01-01T00:00:{second}") });
+                Event::of(cluster, &event).unwrap()
+            },
+        ));
+        let command = Events {
+            names: Vec::new(),
+            since: None,
+            warnings: false,
+            selector: Selector::default(),
+            scope: Scope::everything(),
+        };
+        command.arrange(&mut events, &Subjects::of(&inventory, &[shop]));
+        let order = Vec::from_iter(events.iter().map(|event| &*event.cluster));
+        assert_eq!(order, ["west", HUB, "east", "west", HUB]);
     }
 }

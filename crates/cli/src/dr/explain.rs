@@ -145,10 +145,7 @@ fn shared_causes(inventory: &Inventory, object: &Object) -> Vec<Link> {
     };
     let board = &inventory.board;
     let is_bad = |verdict: &Verdict| matches!(verdict.health, Health::Critical | Health::Warning);
-    let down = board
-        .components
-        .iter()
-        .filter(|c| c.engine == engine && is_bad(&c.verdict));
+    let down = inventory.operators(object).filter(|c| is_bad(&c.verdict));
     let mut links = Vec::from_iter(down.map(|operator| {
         let look = format!("kubectl -n {} get pods -o wide", operator.namespace);
         link(

@@ -82,3 +82,70 @@ pub fn plan(name: &str, instance: &str) -> Value {
         "spec": { "primary": site("east"), "recovery": site("west"), "steps": [step] }, "status": { "targetCluster": "west" },
     })
 }
+
+const SITE_RECOVERY: &str = "siterecovery.trilio.io/v1alpha1";
+
+/// The zone metro, a group and its monitor, and then the group's VMs, `shop/vm-0` and so on, each with two disks.
+pub fn group(name: &str, vms: usize) -> Vec<Value> {
+    let object = |kind: &str, name: &str, spec: Value, status: Value| json!({ "apiVersion": SITE_RECOVERY, "kind": kind, "metadata": { "name": name, "namespace": "dr-metro" }, "spec": spec, "status": status });
+    let holds = |type_| [condition(type_, "True", type_, "")];
+    let sites = ["east", "west"]
+        .map(|name| json!({ "name": name, "kubeconfigSecretRef": { "name": name } }));
+    let probes = ["east", "west"].map(|name| json!({ "name": name, "reachable": true, "leaseHeld": true, "nodesReady": 1, "nodesTotal": 1, "lastProbeTime": TIME }));
+    let names = Vec::from_iter((0..vms).map(|n| format!("vm-{n}")));
+    let members = Vec::from_iter(names.iter().map(|vm| json!({ "protectionRequestRef": vm })));
+    let disks = ["root", "data"].map(|name| json!({
+        "name": name, "pvc": name, "sizeBytes": 1, "port": 7000, "outOfSyncBytes": 0, "connectionState": "Connected",
+        "diskState": { "source": "UpToDate", "target": "UpToDate" },
+    }));
+    let mut all = vec![
+        object(
+            "ProtectionZone",
+            "metro",
+            json!({ "clusters": sites }),
+            json!({ "phase": "Ready", "clusters": probes, "conditions": holds("Ready") }),
+        ),
+        object(
+            "ProtectionGroup",
+            name,
+            json!({ "members": members }),
+            json!({ "activeCluster": "east", "currentState": "running", "conditions": holds("Ready") }),
+        ),
+        object(
+            "ReplicationGroupStatus",
+            name,
+            json!({ "protectionGroupRef": { "name": name } }),
+            json!({ "rpoStatus": "Compliant" }),
+        ),
+    ];
+    all.extend(names.iter().map(|vm| {
+        let spec = json!({ "vmName": vm, "vmNamespace": "shop", "sourceCluster": "east" });
+        let status = json!({
+            "phase": "Protected", "roleEpoch": 3, "sourceNode": "e1", "targetNode": "w1", "lastInSyncTime": TIME,
+            "volumes": disks, "conditions": holds("Protected"),
+        });
+        object("ProtectionRequest", vm, spec, status)
+    }));
+    all
+}
+
+/// Disconnects a VM's second disk, which is then so far behind.
+pub fn degrade(vm: &mut Value, bytes: i64) {
+    let why = format!(
+        "Disk data of {} is disconnected.",
+        farshore_common::object::name(vm)
+    );
+    vm["status"]["phase"] = json!("Degraded");
+    vm["status"]["conditions"] = json!([condition("Protected", "False", "Disconnected", &why)]);
+    let disk = &mut vm["status"]["volumes"][1];
+    disk["connectionState"] = json!("Connecting");
+    disk["diskState"]["target"] = json!("Outdated");
+    disk["outOfSyncBytes"] = json!(bytes);
+}
+
+pub fn expired_manager() -> Value {
+    json!({
+        "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": { "name": "tsr-manager", "namespace": "dr-metro" },
+        "spec": { "renewTime": "2025-12-31T23:00:00.000000Z", "leaseDurationSeconds": 15 },
+    })
+}

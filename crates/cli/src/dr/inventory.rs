@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_api::meta::MANAGER_LEASE;
 use farshore_api::ramen::DRPlacementControl;
 use farshore_common::words;
 use farshore_console::board::operations::Sort;
+use farshore_console::board::rows::{Component, Engine};
 use farshore_console::board::{Board, Health, Verdict};
 use jiff::Timestamp;
 use kube::Resource;
@@ -92,6 +94,16 @@ impl Inventory {
     {
         let found = self.resources.get(&of.namespace, &of.name);
         found.ok_or_else(|| anyhow::anyhow!("{} is no {}", of.reference, K::kind(&())))
+    }
+
+    /// The operators that write an object's status.
+    pub fn operators<'a>(&'a self, of: &'a Object) -> impl Iterator<Item = &'a Component> {
+        self.board.components.iter().filter(|it| match of.kind {
+            Kind::DisasterInstance | Kind::DisasterGroup => it.engine == Engine::Testudo,
+            Kind::Drpc => it.engine == Engine::Ramen,
+            Kind::RecoveryPlan => it.engine == Engine::Plans,
+            _ => it.name == MANAGER_LEASE && it.namespace == of.namespace,
+        })
     }
 
     /// The clusters that some engine cannot reach. The engines notice at different times, so one is enough.

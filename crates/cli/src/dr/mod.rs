@@ -3,6 +3,7 @@
 //! `inventory` reads the hub, and judges it with the console's board, so both report the same. `name` finds the objects that a
 //! command is about. Site Recovery and plans are then operated by `pgctl`'s code; `testudo` and `ramen` make a `proposal`.
 
+mod check;
 mod complete;
 mod context;
 mod events;
@@ -28,7 +29,7 @@ mod unprotect;
 mod wait;
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
@@ -46,6 +47,9 @@ const PROGRAM: &str = "kubectl-dr";
 struct Cli {
     #[command(flatten)]
     access: Access,
+    /// Read a support bundle instead of the clusters: for status, tree, explain, events, whatif, readiness and check --workload
+    #[arg(long, global = true, value_name = "FILE", help_heading = "Connection")]
+    bundle: Option<PathBuf>,
     #[command(subcommand)]
     command: Command,
 }
@@ -64,7 +68,9 @@ const NAMES: &str = "Names:
 /// Each subcommand's help shows the lines that begin with its words.
 const EXAMPLES: &str = "kubectl dr status
 kubectl dr status pg/shop --watch
+kubectl dr status pg/shop -v
 kubectl dr status -n shop -o wide
+kubectl dr status --bundle bundle.tar.gz
 kubectl dr protect shop/db01 shop/web01 --group shop --wait
 kubectl dr protect namespace/shop --wait
 kubectl dr protect placement/billing -n billing-ns --policy policy-5m --source east
@@ -162,7 +168,8 @@ enum Command {
     Whatif(WithArgs<pgctl::whatif::WhatIf>),
     /// Rebuild a lost hub from the sites that are left, on any cluster
     Recover(WithArgs<pgctl::recover::Recover>),
-    Check(crate::check::Args),
+    /// Check the installation, or workloads; with --pre, that the clusters are fit for an installation
+    Check(check::Check),
     Install(crate::setup::Args),
     Gather(crate::gather::Args),
     /// Show the checks of all plans and workloads, with the fix for each failure
@@ -211,7 +218,29 @@ pub async fn main() -> ExitCode {
         return command_line::finish(complete::run(command(), &arguments).await);
     }
     let arguments = std::iter::once(called).chain(verb_first(arguments));
-    command_line::finish(run(command_line::parse_from(command(), arguments)).await)
+    let cli: Cli = command_line::parse_from(command(), arguments);
+    command_line::finish(match cli.bundle.clone() {
+        Some(bundle) => run_offline(&bundle, cli).await,
+        None => Box::pin(run(cli)).await,
+    })
+}
+
+async fn run_offline(bundle: &Path, cli: Cli) -> anyhow::Result<()> {
+    let is_one_reading = match &cli.command {
+        Command::Status(status) => !status.watch,
+        Command::Check(check) => check.is_one_reading(),
+        Command::Tree(_) | Command::Explain(_) | Command::Events(_) => true,
+        Command::Whatif(_) | Command::Readiness(_) => true,
+        _ => false,
+    };
+    let why = if !is_one_reading {
+        "a bundle is read only by status, tree, explain, events, whatif, readiness and check --workload, without --watch or --wait"
+    } else if cli.access.context.is_some() || cli.access.kubeconfig.is_some() {
+        "--bundle cannot be combined with --kubeconfig or --context"
+    } else {
+        return crate::gather::offline::run(bundle, Box::pin(run(cli))).await;
+    };
+    Err(exit::Exit::Usage.because(why))
 }
 
 /// Moves the verb before kubectl's flags, which may be typed first. They are not global here, since `install` and `gather` give
@@ -221,7 +250,7 @@ fn verb_first(mut arguments: Vec<OsString>) -> Vec<OsString> {
     while let Some(word) = arguments.get(at).and_then(|word| word.to_str()) {
         match word {
             "-n" | "--namespace" | "-o" | "--output" | "-l" | "--selector" | "-z" | "--zone"
-            | "--context" | "--kubeconfig" => at += 2,
+            | "--context" | "--kubeconfig" | "--bundle" => at += 2,
             flag if flag.starts_with('-') => at += 1,
             _ => {
                 arguments[..=at].rotate_right(1);
@@ -232,7 +261,11 @@ fn verb_first(mut arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }
 
-async fn run(Cli { access, command }: Cli) -> anyhow::Result<()> {
+async fn run(
+    Cli {
+        access, command, ..
+    }: Cli,
+) -> anyhow::Result<()> {
     use pgctl::Command as Pgctl;
     let (scope, command) = match command {
         Command::Status(status) => return status.run(&access).await,
@@ -245,7 +278,7 @@ async fn run(Cli { access, command }: Cli) -> anyhow::Result<()> {
         Command::Tree(tree) => return tree.run(&access).await,
         Command::Events(events) => return events.run(&access).await,
         Command::Wait(wait) => return wait.run(&access).await,
-        Command::Check(args) => return crate::check::run(args, &access).await,
+        Command::Check(check) => return check.run(&access).await,
         Command::Install(args) => return crate::setup::run(args, &access).await,
         Command::Gather(args) => return crate::gather::run(args, &access).await,
         Command::Version { output } => return output::version(PROGRAM, output),

@@ -199,6 +199,21 @@ impl Object {
         }
     }
 
+    /// Which writes the standby has, as words that follow "its replica".
+    pub fn replica(&self) -> String {
+        match &self.exposure {
+            Some(Exposure::Nothing) => "has every acknowledged write".into(),
+            Some(Exposure::Moments) => "has all but the writes in flight".into(),
+            Some(Exposure::Since { time }) => {
+                let (moment, age) = (words::moment(time.0), age(time));
+                format!("has the writes until {moment} ({age} ago)")
+            }
+            Some(Exposure::Everything) => "is missing or incomplete".into(),
+            Some(Exposure::Untold) => "has an age that the storage does not report".into(),
+            Some(Exposure::Unknown) | None => "has an unknown age".into(),
+        }
+    }
+
     /// The kubectl command that shows it.
     pub fn describe(&self) -> String {
         let (kind, name) = (self.kind.plural(), &self.name);

@@ -194,8 +194,7 @@ pub async fn follow(
             end: all.iter().all(|(_, _, end)| end.is_some()).then_some(all),
         })
     };
-    let next = format!("Nothing was cancelled. Run: {}", hub.command(again));
-    let all = wait::until(&hub.cluster, limit, &next, poll).await?;
+    let all = wait::follow(&hub.cluster, limit, &hub.command(again), poll).await?;
     let items = Vec::from_iter(all.iter().map(|(object, ..)| object));
     let text = wait::text(all.iter().map(|(_, line, _)| line.clone()));
     hub.print(

@@ -219,9 +219,7 @@ async fn report(
     let objects = Vec::from_iter(written.into_iter().map(|(object, _)| object));
     let again = again(&objects);
     if waiting.wait {
-        output::note(&format!(
-            "{lines}\nCtrl-C ends the wait, not the operation."
-        ));
+        output::note(&lines);
         return progress::follow(hub, &objects, waiting.timeout, &again).await;
     }
     hub.print(

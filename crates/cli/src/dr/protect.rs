@@ -15,7 +15,7 @@ use super::proposal::{Proposal, Submission, submit};
 use super::scope::{Scope, Selector};
 use super::{ramen, testudo};
 use crate::cluster::{Access, name};
-use crate::exit::Exit;
+use crate::exit::{Exit, advise};
 use crate::output;
 use crate::pgctl::protect::ProtectOptions;
 use crate::pgctl::session::Hub;
@@ -204,7 +204,16 @@ impl Protect {
         let hub = Hub::connect(globals).await?;
         let done = async {
             let session = hub.session().await?;
-            protect.run(&session).await?;
+            protect.run(&session).await.map_err(|error| {
+                match (&self.group, Exit::of(&error)) {
+                    // The engine continues with the VMs, but only this command would group them.
+                    (Some(group), Exit::Timeout | Exit::Interrupted) => advise(
+                        &error,
+                        &format!("The VMs are not in the group {group} yet. To add them, repeat this command"),
+                    ),
+                    _ => error,
+                }
+            })?;
             if dry_run {
                 return Ok(());
             }

@@ -239,7 +239,10 @@ impl Resources {
     pub fn of(manifests: &[Value]) -> Self {
         let mut all = Self::default();
         for source in engines().iter().flatten() {
-            let is_own = |m: &&Value| rest::collection_of(m).ends_with(&source.plural);
+            let is_own = |m: &&Value| {
+                rest::collection_of(m).ends_with(&source.plural)
+                    && source.name.is_none_or(|name| name == object::name(m))
+            };
             let own = manifests.iter().filter(is_own).cloned().collect();
             all.take(source, Ok((own, None))).unwrap();
         }

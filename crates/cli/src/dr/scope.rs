@@ -47,6 +47,16 @@ fn not_empty(text: &str) -> Result<String, &'static str> {
 }
 
 impl Scope {
+    /// For a command that has none of these flags.
+    pub fn everything() -> Self {
+        Self {
+            output: Format::Table,
+            namespace: None,
+            all_namespaces: true,
+            zone: None,
+        }
+    }
+
     pub fn namespace(&self) -> Option<&str> {
         self.namespace.as_deref().filter(|_| !self.all_namespaces)
     }

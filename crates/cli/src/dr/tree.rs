@@ -255,4 +255,24 @@ cluster/west  Reachable"
         );
         assert_eq!(draw(&roots, true).lines().count(), 1005);
     }
+
+    #[test]
+    fn a_thousand_healthy_vms_are_one_line_and_each_other_has_its_reason_age_and_disks() {
+        let mut all = group("shop", 1002);
+        degrade(&mut all[3], 4096);
+        degrade(&mut all[4], 0);
+        let age = age(&serde_json::from_value(all[3]["status"]["lastInSyncTime"].clone()).unwrap());
+        let text = draw(&clusters(&inventory(&all)), false);
+        assert_eq!(
+            text.replace(&age, "AGE"),
+            "cluster/east  Reachable
+└─pg/shop  Degraded (AGE)
+  ├─vm/shop/vm-0  Degraded (AGE): Disk data of vm-0 is disconnected.
+  │ └─disk/data  Connecting, standby Outdated, 4.0 KiB out of sync
+  ├─vm/shop/vm-1  Degraded (AGE): Disk data of vm-1 is disconnected.
+  │ └─disk/data  Connecting, standby Outdated
+  └─1000 VMs  Protected
+cluster/west  Reachable"
+        );
+    }
 }

@@ -20,7 +20,7 @@ use crate::cluster::{Access, name};
 use crate::exit::Exit;
 use crate::pgctl::options::WaitOptions;
 use crate::pgctl::test_failover::{self, TestRef};
-use crate::pgctl::{Command, InZone, run};
+use crate::pgctl::{Command, InZone, failover_status, run};
 use crate::time;
 use crate::wait::{self, Progress, line};
 
@@ -85,7 +85,7 @@ impl Wait {
             Context::new(access, &self.scope, &self.selector).await?,
             Instant::now(),
         );
-        let (hub, again) = (&cx.hub, "Run this command again.");
+        let (hub, again) = (&cx.hub, "Nothing was cancelled. Run this command again.");
         let left = || {
             self.timeout
                 .saturating_sub(Duration::from_secs(began.elapsed().as_secs()))
@@ -222,7 +222,15 @@ async fn complete(
                 .delegate(operation, Command::InZone(InZone::Test(verb)))
                 .await;
         }
-        Kind::FailoverRequest => json!(inventory.resource::<FailoverRequest>(operation)?),
+        // The view of `failover --wait`, with each VM.
+        Kind::FailoverRequest => {
+            let followed = async {
+                let session = cx.hub.session_in(&operation.namespace).await?;
+                let request = inventory.resource::<FailoverRequest>(operation)?;
+                failover_status::report(&session, request.clone(), waiting).await
+            };
+            return followed.await.map_err(|error| cx.hub.failed(error));
+        }
         Kind::DisasterOperation => json!(inventory.resource::<DisasterOperation>(operation)?),
         Kind::DisasterDrill => json!(inventory.resource::<DisasterDrill>(operation)?),
         _ => json!(inventory.resource::<DRPlacementControl>(operation)?),

@@ -149,6 +149,12 @@ pub async fn run(cli: Args, access: &Access) -> anyhow::Result<()> {
         told += &format!(" and {}", archive.display());
     }
     output::print(&told)?;
+    if files.contains_key("manager/cluster-version.yaml") {
+        let folder = farshore_common::text::shell(&folder.display().to_string());
+        output::note(&format!(
+            "To read it without the clusters, run: kubectl dr status --bundle {folder}"
+        ));
+    }
     if options.stop.is_cancelled() {
         return Err(Exit::Interrupted.because("interrupted: the bundle is incomplete"));
     }

@@ -1,7 +1,7 @@
 //! The support bundle: objects, logs and DRBD state of the hub and of the workload clusters of every engine.
 //!
 //! `reader` is the only code here that sends requests of its own, and it can only GET. Everything enters the
-//! [`Bundle`] through `redact`.
+//! [`Bundle`] through `redact`. `offline` reads a bundle back.
 
 mod bundle;
 mod command;
@@ -9,6 +9,7 @@ mod engines;
 mod findings;
 mod hub;
 mod logs;
+pub(crate) mod offline;
 mod reader;
 mod redact;
 mod secrets;

@@ -12,6 +12,16 @@ pub struct SiteFlag {
     context: String,
 }
 
+/// As it is typed into a shell.
+impl std::fmt::Display for SiteFlag {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.name == self.context {
+            true => f.write_str(&self.name),
+            false => write!(f, "{}={}", self.name, shell(&self.context)),
+        }
+    }
+}
+
 /// Reads `NAME[=CONTEXT]`.
 pub fn parse(text: &str) -> Result<SiteFlag, String> {
     let (site, context) = text.split_once('=').unwrap_or((text, text));

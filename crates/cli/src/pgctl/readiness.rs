@@ -20,11 +20,11 @@ pub struct Readiness {
 }
 
 #[derive(Serialize)]
-struct Entry {
-    kind: &'static str,
-    namespace: String,
-    name: String,
-    checks: Vec<Check>,
+pub struct Entry {
+    pub kind: &'static str,
+    pub namespace: String,
+    pub name: String,
+    pub checks: Vec<Check>,
 }
 
 fn of_plan(plan: RecoveryPlan) -> Entry {
@@ -66,19 +66,23 @@ fn of_plan(plan: RecoveryPlan) -> Entry {
     }
 }
 
+/// The checks of all plans and workloads in the namespace of `-n`, or in all.
+pub async fn entries(hub: &Hub) -> anyhow::Result<Vec<Entry>> {
+    let plans = plans::list_if_served(hub).await?.unwrap_or_default();
+    let (namespace, now) = (hub.namespace().unwrap_or_default(), host::clock().now());
+    let workloads = plans::decide(hub, |facts| checks::of_workloads(namespace, facts, now)).await;
+    let workloads = workloads.into_iter().map(|(key, checks)| Entry {
+        kind: key.kind.kind,
+        namespace: key.namespace,
+        name: key.name,
+        checks,
+    });
+    Ok(plans.into_iter().map(of_plan).chain(workloads).collect())
+}
+
 impl Readiness {
     pub async fn run(self, hub: &Hub) -> anyhow::Result<()> {
-        let plans = plans::list_if_served(hub).await?.unwrap_or_default();
-        let (namespace, now) = (hub.namespace().unwrap_or_default(), host::clock().now());
-        let workloads =
-            plans::decide(hub, |facts| checks::of_workloads(namespace, facts, now)).await;
-        let workloads = workloads.into_iter().map(|(key, checks)| Entry {
-            kind: key.kind.kind,
-            namespace: key.namespace,
-            name: key.name,
-            checks,
-        });
-        let mut entries = Vec::from_iter(plans.into_iter().map(of_plan).chain(workloads));
+        let mut entries = entries(hub).await?;
         if let Some(name) = &self.name {
             // An entry without a name is a kind that cannot be listed.
             entries.retain(|entry| entry.name == *name || entry.name.is_empty());

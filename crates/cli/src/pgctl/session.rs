@@ -356,15 +356,15 @@ impl<'a> Session<'a> {
         .await
     }
 
-    /// [`wait::until`], with the command `again` as the way on.
+    /// [`wait::follow`], with the command `again` as the way on.
     pub async fn until<T>(
         &self,
         waiting: WaitOptions,
         again: &str,
         poll: impl AsyncFn() -> anyhow::Result<Progress<T>>,
     ) -> anyhow::Result<T> {
-        let next = format!("Nothing was cancelled. Run: {}", self.hub.command(again));
-        wait::until(&self.hub.cluster, waiting.timeout, &next, async || {
+        let again = self.hub.command(again);
+        wait::follow(&self.hub.cluster, waiting.timeout, &again, async || {
             let mut progress = poll().await?;
             for why in progress.lines.iter_mut().flat_map(|line| &mut line.why) {
                 *why = self.hub.in_context(why);

@@ -1,11 +1,13 @@
 //! `kubectl dr install`: installs or upgrades the embedded charts as Helm releases. Everything is read and checked on all
 //! clusters before the first write.
 
+mod access;
 mod history;
 mod objects;
 mod ramen;
 mod release;
 mod schema;
+mod testudo;
 mod values;
 mod zone;
 
@@ -15,6 +17,7 @@ use std::time::Duration;
 use farshore_chart::Chart;
 use serde_json::json;
 
+use self::access::{Grant, PLANS_NAMESPACE};
 use self::release::{Change, Options, Target};
 use self::zone::Zone;
 use crate::cluster::{Access, name};
@@ -39,6 +42,9 @@ pub struct Args {
     /// Site Recovery: create this zone from the two sites, with their credentials
     #[arg(long, value_name = "NAME", value_parser = name, requires = "site")]
     zone: Option<String>,
+    /// Testudo and plans: create their ServiceAccounts on the sites, and store the tokens on the hub
+    #[arg(long, requires = "site")]
+    grant_access: bool,
     /// Set a Helm value, in every chart that has it or in one component's; can be repeated
     #[arg(long, value_name = "[COMPONENT:]KEY=VALUE")]
     set: Vec<String>,
@@ -68,6 +74,7 @@ pub struct Args {
 const EXAMPLES: &str = "Examples:
   kubectl dr install site-recovery --registry registry.example/dr --zone metro --site east --site west
   kubectl dr install testudo plans console --registry registry.example/dr --set console:ingress.host=dr.example
+  kubectl dr install testudo --registry registry.example/dr --site east --site west --grant-access
   kubectl dr install ramen --registry registry.example/dr --site east --site west -f ramen.yaml
   kubectl dr install site-recovery --dry-run";
 
@@ -93,8 +100,13 @@ impl Args {
             "a zone has two sites. Give --site twice, the primary first"
         } else if has_sites && !has_zone && self.has(Component::SiteRecovery) {
             "with --site, site-recovery needs the name of the sites' zone. Add --zone NAME"
-        } else if has_sites && !has_zone && !self.has(Component::Ramen) {
-            "only site-recovery and ramen install anything on a site. Omit --site"
+        } else if self.grant_access && !self.has(Component::Testudo) && !self.has(Component::Plans)
+        {
+            "--grant-access is only for testudo and plans"
+        } else if self.grant_access && self.site.len() != 2 {
+            "--grant-access is for two sites. Give --site twice, the primary first"
+        } else if has_sites && self.components.iter().all(|it| *it == Component::Console) {
+            "the console has nothing on a site. Omit --site"
         } else {
             return Ok(());
         };
@@ -154,20 +166,30 @@ impl Args {
             Some(name) => Some(Zone::plan(name, hub, &sites).await?),
             None => None,
         };
+        let mut grants = Vec::new();
+        for change in changes.iter().filter(|_| self.grant_access) {
+            for site in &sites {
+                grants.extend(Grant::plan(change, site).await?);
+            }
+        }
         match self.dry_run {
-            true => output::print(&preview(&changes, zone.as_ref())),
-            false => self.apply(&changes, zone.as_ref(), hub).await,
+            true => output::print(&preview(&changes, &grants, zone.as_ref())),
+            false => self.apply(&changes, &grants, zone.as_ref(), hub).await,
         }
     }
 
     async fn apply(
         &self,
         changes: &[Change<'_>],
+        grants: &[Grant<'_>],
         zone: Option<&Zone<'_>>,
         hub: &Site,
     ) -> anyhow::Result<()> {
         if let Some(zone) = zone {
             zone.grant().await?;
+        }
+        for grant in grants {
+            grant.apply().await?;
         }
         let direct = changes.iter().find(|change| ramen::is_direct(change));
         for change in changes {
@@ -178,6 +200,10 @@ impl Args {
                 ramen::store_credential(hub, change).await?;
             }
         }
+        for grant in grants {
+            grant.store().await?;
+            output::print(&grant.outcome())?;
+        }
         for change in changes.iter().filter(|_| !self.no_wait) {
             change.await_ready(self.timeout).await?;
         }
@@ -187,7 +213,15 @@ impl Args {
             zone.await_ready(self.timeout).await?;
         }
         for step in changes.iter().filter_map(|change| self.next_step(change)) {
-            output::note(step);
+            output::note(&step);
+        }
+        let is_testudo = |component| component == Component::Testudo;
+        let of_testudo = Vec::from_iter(grants.iter().filter(|it| is_testudo(it.component)));
+        if let Some(release) = changes.iter().find(|it| is_testudo(it.target.component))
+            && let [primary, standby] = of_testudo[..]
+            && !(primary.is_registered && standby.is_registered)
+        {
+            output::print(&testudo::next_commands(release, [primary, standby]))?;
         }
         let state = if self.no_wait {
             "The operators are starting"
@@ -202,41 +236,53 @@ impl Args {
     }
 
     /// What the user still has to do after a first installation.
-    fn next_step(&self, change: &Change<'_>) -> Option<&'static str> {
+    fn next_step(&self, change: &Change<'_>) -> Option<String> {
         let target = change.target;
         if !change.is_new() || target.package.chart == RAMEN_SITE.chart {
             return None;
         }
+        let sites = match self.site.as_slice() {
+            [] => " --site PRIMARY --site STANDBY".into(),
+            sites => String::from_iter(sites.iter().map(|site| format!(" --site {site}"))),
+        };
+        let again = |flags: &str| {
+            let words = format!("install {}{sites}{flags}", target.component.name());
+            format!("Run: {}", target.site.place.command(&words))
+        };
         Some(match target.component {
             Component::SiteRecovery if self.zone.is_some() => return None,
-            Component::SiteRecovery => {
-                "Site Recovery has no zone yet. To create one, repeat this command with --zone NAME --site PRIMARY --site STANDBY"
-            }
-            Component::Testudo => {
-                "Next, register Testudo's clusters and bucket: docs/install/testudo.md, from step 3"
-            }
-            Component::Ramen if self.site.is_empty() => {
-                "Ramen also runs on the sites. Repeat this command with --site for each"
-            }
+            Component::SiteRecovery => format!("Site Recovery has no zone yet. {}", again(" --zone NAME")),
+            Component::Testudo if self.grant_access => return None,
+            Component::Testudo => format!("Next, give Testudo access to the sites. {}", again(" --grant-access")),
+            Component::Ramen if self.site.is_empty() => format!("Ramen also runs on the sites. {}", again("")),
             Component::Ramen => {
-                "Next, create the Secrets of Ramen's stores and label the storage classes: docs/install/ramen.md"
+                "Next, create the Secrets of Ramen's stores and label the storage classes: docs/install/ramen.md".into()
             }
-            Component::Plans => {
-                "Next, give the plans access to the sites: docs/install/plans.md, from step 2"
+            Component::Plans if self.grant_access => {
+                format!("Next, write a plan in the namespace {PLANS_NAMESPACE}: docs/plans.md")
             }
+            Component::Plans => format!(
+                "Next, give the plans access to the sites. It lets them create Jobs in every namespace. {}",
+                again(" --grant-access")
+            ),
             Component::Console => {
-                "Next, set up the console's login and its users: docs/install/console.md"
+                "Next, set up the console's login and its users: docs/install/console.md".into()
             }
         })
     }
 }
 
-fn preview(changes: &[Change<'_>], zone: Option<&Zone<'_>>) -> String {
+fn preview(changes: &[Change<'_>], grants: &[Grant<'_>], zone: Option<&Zone<'_>>) -> String {
     let mut lines = Vec::new();
     for change in changes {
         lines.push(format!("{} (dry run)", change.outcome()));
         lines.extend(change.details().iter().map(|line| format!("  {line}")));
     }
+    lines.extend(
+        grants
+            .iter()
+            .map(|it| format!("{} (dry run)", it.outcome())),
+    );
     if let Some(zone) = zone {
         lines.push(format!("{} (dry run)", zone.outcome()));
         lines.push("  apply the zone's ServiceAccount and permissions on both sites".into());

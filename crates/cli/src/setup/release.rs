@@ -300,7 +300,9 @@ impl<'a> Change<'a> {
         let look = site
             .place
             .run(&format!("-n {} describe pods", self.release.namespace));
-        let next = format!("Fix the cause, and repeat this command. {look}");
+        let next = format!(
+            "What was applied is kept. Fix the cause if there is one, and repeat this command. {look}"
+        );
         wait::until(&site.cluster, timeout, &next, async || {
             let waits = waits().await?;
             Ok(Progress {

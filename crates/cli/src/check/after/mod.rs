@@ -71,7 +71,7 @@ fn decide(seen: &Observed, chosen: &[Component]) -> Report {
         (has(Component::Console), "The console's login."),
         (
             true,
-            "Whether each workload is protected. Run: kubectl dr status",
+            "Whether each workload is protected. Run: kubectl dr check --workload",
         ),
     ];
     Report {

@@ -71,7 +71,7 @@ fn first_step(component: Component, kind: &str) -> Option<&'static str> {
             "Repeat `kubectl dr install site-recovery` with --zone NAME --site PRIMARY --site STANDBY"
         }
         (Component::Testudo, "Cluster") => {
-            "Register both clusters: docs/install/testudo.md#5-register-both-clusters"
+            "Register both clusters. Run: kubectl dr install testudo --site PRIMARY --site STANDBY --grant-access"
         }
         (Component::Testudo, "StorageRepository") => {
             "Register the bucket: docs/install/testudo.md#6-register-the-bucket-and-pair-the-clusters"
@@ -132,13 +132,9 @@ impl Judge<'_> {
         findings
     }
 
-    /// An operator's message. If it ends with a command, that is shown as the fix.
     fn told(&self, check: Check<'_>, result: Outcome, message: &str) -> Finding {
-        let (fact, fix) = match message.rsplit_once(" Run: ") {
-            Some((fact, command)) => (fact, format!("Run: {command}")),
-            None => (message, self.describe.clone()),
-        };
-        check.finding(result, format!("{}: {fact}", self.title), fix)
+        let message = format!("{}: {message}", self.title);
+        check.told(result, &message, self.describe.clone())
     }
 
     fn link(&self, link: &Value) -> Finding {

@@ -1,6 +1,8 @@
-//! `kubectl dr status`: `report` decides what to say, and `text` fits it on a screen.
+//! `kubectl dr status`: `report` decides what to say, `text` fits all workloads on a screen, and `screen` one.
 
+mod detail;
 mod report;
+mod screen;
 mod text;
 
 use self::report::Report;
@@ -15,12 +17,15 @@ use crate::wait;
 
 #[derive(clap::Args)]
 pub struct Status {
-    /// Show only these, with their members
+    /// Show only these; a single workload with its sites, disks and next action
     #[arg(value_name = "NAME")]
     names: Vec<Name>,
     /// Keep refreshing until Ctrl-C
     #[arg(short, long)]
-    watch: bool,
+    pub(super) watch: bool,
+    /// Show all disks, with their nodes, and the conditions and latest operations
+    #[arg(short, long, requires = "names")]
+    verbose: bool,
     #[command(flatten)]
     selector: Selector,
     #[command(flatten)]
@@ -60,7 +65,13 @@ impl Status {
         let command = |words: &str| hub.command(words);
         let unprotected = sites::unprotected(inventory, sites);
         let report = Report::of(inventory, &named, unprotected, &cx.flags(), &command);
-        let text = text::of(&report, hub.format == Format::Wide, &command);
+        let wide = hub.format == Format::Wide;
+        let is_one = matches!(named[..], [one] if one.is_workload() || one.vm.is_some());
+        let text = match (is_one, self.verbose) {
+            (true, verbose) => screen::of(&report, verbose || wide),
+            (false, true) if !report.details.is_empty() => screen::of(&report, true),
+            (false, _) => text::of(&report, wide, &command),
+        };
         let text = hub.format.render(&report, &hub.in_context(&text))?;
         Ok((report, text))
     }

@@ -8,6 +8,7 @@ use farshore_console::board::{Health, Verdict};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
 
+use super::detail::Detail;
 use crate::dr::inventory::Inventory;
 use crate::dr::object::{Kind, Object};
 use crate::dr::resources::Unread;
@@ -23,6 +24,8 @@ pub struct Report {
     pub healthy: bool,
     pub lost_sites: Vec<LostSite>,
     pub workloads: Vec<Object>,
+    /// Of the workloads that were named, and of those of a named plan or Testudo group.
+    pub details: Vec<Detail>,
     pub plans: Vec<Object>,
     /// Those that have not ended.
     pub operations: Vec<Object>,
@@ -71,6 +74,16 @@ impl Report {
         };
         let mut ids = BTreeSet::new();
         shown.retain(|object| ids.insert(object.id.clone()));
+        let is_named = |object: &Object| named.iter().any(|it| it.id == object.id);
+        let has_details = |object: &&&Object| match object.vm {
+            Some(_) => is_named(object),
+            None => !named.is_empty() && object.is_workload(),
+        };
+        let details = shown.iter().filter(has_details);
+        let details = Vec::from_iter(details.map(|it| Detail::of(inventory, it, command)));
+        // A VM is recovered with its group.
+        let vms = named.iter().filter(|object| object.vm.is_some());
+        ids.extend(vms.filter_map(|vm| vm.parent.clone()));
         let (plans, workloads): (Vec<&Object>, Vec<&Object>) = shown.into_iter().partition(is_plan);
 
         let rest = named.is_empty().then_some(flags);
@@ -102,6 +115,7 @@ impl Report {
                 && unread.iter().all(|unread| unread.forbidden),
             lost_sites,
             workloads,
+            details,
             plans,
             operations: operations.cloned().collect(),
             problems,

@@ -12,7 +12,7 @@ use crate::table::{cell, table};
 
 const COLUMNS: usize = 80;
 /// One is left for the prompt.
-const ROWS: usize = 23;
+pub const ROWS: usize = 23;
 const PROBLEMS_SHOWN: usize = 3;
 /// The workloads that are listed even if the problems then do not fit.
 const WORKLOADS_SHOWN: usize = 4;
@@ -35,7 +35,7 @@ pub fn of(report: &Report, wide: bool, command: Command) -> String {
     fitting.unwrap_or_else(|| compose(report, least, 1, false, command))
 }
 
-fn height(text: &str) -> usize {
+pub fn height(text: &str) -> usize {
     let rows = |line: &str| line.chars().count().div_ceil(COLUMNS).max(1);
     let of = |line: &str| wrapped(line, COLUMNS).split('\n').map(rows).sum::<usize>();
     text.lines().map(of).sum()
@@ -81,16 +81,21 @@ fn compose(report: &Report, rows: usize, problems: usize, wide: bool, command: C
         ));
     }
     lines.extend(not_protected(report, wide, command));
-    for alike in report.unread.chunk_by(|one, next| one.cause == next.cause) {
-        let kinds = words::list_by(alike, |unread| unread.kind.clone());
-        lines.push(format!("Not shown: {kinds}: {}.", alike[0].cause));
-    }
+    lines.extend(unread(report));
     parts.push(lines.join("\n"));
     parts.retain(|part| !part.is_empty());
     parts.join("\n\n")
 }
 
-fn lost_site(site: &LostSite) -> String {
+pub fn unread(report: &Report) -> impl Iterator<Item = String> {
+    let causes = report.unread.chunk_by(|one, next| one.cause == next.cause);
+    causes.map(|alike| {
+        let kinds = words::list_by(alike, |unread| unread.kind.clone());
+        format!("Not shown: {kinds}: {}.", alike[0].cause)
+    })
+}
+
+pub fn lost_site(site: &LostSite) -> String {
     let cluster = &site.cluster;
     let since = site
         .since
@@ -136,21 +141,24 @@ fn workloads(report: &Report, rows: usize, wide: bool) -> String {
     text
 }
 
-fn row(object: &Object) -> Vec<String> {
-    let tested = match &object.last_test {
+pub fn tested(object: &Object) -> String {
+    match &object.last_test {
         Some(test) if !test.passed => format!("failed {} ago", age(&test.time)),
         Some(test) if !test.changes.is_empty() => format!("{} ago, outdated", age(&test.time)),
         Some(test) => format!("{} ago", age(&test.time)),
         None if object.kind == Kind::DisasterGroup => "-".into(),
         None => "never".into(),
-    };
+    }
+}
+
+fn row(object: &Object) -> Vec<String> {
     vec![
         object.reference.clone(),
         object.verdict.state.clone(),
         cell(object.verdict.since.as_ref().map(age)),
         cell(object.active_cluster.as_ref()),
         object.rpo(),
-        tested,
+        tested(object),
         cell(object.standby_cluster.as_ref()),
         object.kind.engine().into(),
         object.namespace.clone(),
@@ -158,7 +166,7 @@ fn row(object: &Object) -> Vec<String> {
     ]
 }
 
-fn problem(problem: &Problem, wide: bool) -> String {
+pub fn problem(problem: &Problem, wide: bool) -> String {
     // Testudo has a line for each finding.
     let mut lines = problem.message.lines();
     let mut message = text::line(lines.next().unwrap_or_default());

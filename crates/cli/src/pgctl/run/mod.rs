@@ -270,7 +270,6 @@ async fn follow(hub: &Hub, mut run: RecoveryRun, waiting: WaitOptions) -> anyhow
             path(&run),
             format!("run status {} --wait", meta::name(&run.metadata)),
         );
-        let next = format!("Nothing was cancelled. Run: {}", hub.command(&again));
         let poll = async || {
             let run: RecoveryRun = rest::typed(rest::get(&hub.cluster.client, &own).await?)?;
             let begun = run
@@ -294,7 +293,7 @@ async fn follow(hub: &Hub, mut run: RecoveryRun, waiting: WaitOptions) -> anyhow
                 end: run.has_ended().then_some(run),
             })
         };
-        run = wait::until(&hub.cluster, waiting.timeout, &next, poll).await?;
+        run = wait::follow(&hub.cluster, waiting.timeout, &hub.command(&again), poll).await?;
     }
     hub.print(&run, &report::run(&run))?;
     match run.phase() {

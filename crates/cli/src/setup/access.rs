@@ -1,0 +1,147 @@
+//! `--grant-access`: the ServiceAccounts of Testudo and of plans on a site, and their tokens on the hub.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_common::object::{name, namespace};
+use serde_json::{Value, json};
+
+use super::objects::get_if_served;
+use super::release::Change;
+use crate::install::component::Component;
+use crate::install::site::Site;
+use crate::pgctl::recover::restore::token;
+use crate::{install, rest};
+
+/// Where the installation guide puts the plans and their Secrets.
+pub const PLANS_NAMESPACE: &str = "dr-plans";
+/// Velero's namespace in the manifests.
+pub const VELERO_NAMESPACE: &str = "velero";
+
+/// One component's access to one site.
+pub struct Grant<'a> {
+    hub: &'a Site,
+    pub site: &'a Site,
+    pub component: Component,
+    manifests: Vec<Value>,
+    /// The Secret on the hub, without its data.
+    secret: Value,
+    /// The hub has a credential already, which is kept.
+    is_stored: bool,
+    /// Testudo has a Cluster of this name.
+    pub is_registered: bool,
+    /// The namespace of the Velero that the site has, or that its Cluster names.
+    pub velero: Option<String>,
+}
+
+impl<'a> Grant<'a> {
+    /// Only reads. None for a component that gets its access in another way.
+    pub async fn plan(release: &Change<'a>, site: &'a Site) -> anyhow::Result<Option<Self>> {
+        let (hub, component, own) = (
+            release.target.site,
+            release.target.component,
+            &site.place.name,
+        );
+        let (manifests, home, secret) = match component {
+            Component::Testudo => (
+                include_str!("../../charts/testudo-access.yaml"),
+                release.release.namespace.as_str(),
+                format!("{own}-kubeconfig"),
+            ),
+            Component::Plans => (
+                include_str!("../../charts/plan-access.yaml"),
+                PLANS_NAMESPACE,
+                own.clone(),
+            ),
+            _ => return Ok(None),
+        };
+        let secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "namespace": home, "name": secret } });
+        let stored = rest::get_opt(&hub.cluster.client, &rest::path_of(&secret)).await?;
+        let mut grant = Self {
+            hub,
+            site,
+            component,
+            manifests: serde_saphyr::from_multiple(manifests)?,
+            secret,
+            is_stored: stored.is_some(),
+            is_registered: false,
+            velero: None,
+        };
+        if component == Component::Testudo {
+            grant.find_velero().await?;
+        }
+        Ok(Some(grant))
+    }
+
+    /// Moves Testudo's Role to Velero's namespace. A Cluster that exists has its own credential.
+    async fn find_velero(&mut self) -> anyhow::Result<()> {
+        let (site, api) = (self.site, farshore_api::testudo::API_VERSION);
+        let path = format!("/apis/{api}/clusters/{}", site.place.name);
+        let cluster = get_if_served(&self.hub.cluster.client, &path).await?;
+        let path = "/apis/apps/v1/deployments?fieldSelector=metadata.name%3Dvelero";
+        let found = rest::list(&site.cluster.client, path).await;
+        let found = found.map_err(|error| site.cluster.failed(error))?;
+        self.is_registered = cluster.is_some();
+        self.is_stored |= self.is_registered;
+        self.velero = match &cluster {
+            Some(cluster) => cluster["spec"]["veleroNamespace"]
+                .as_str()
+                .or(Some(VELERO_NAMESPACE)),
+            None => found.first().map(namespace),
+        }
+        .map(Into::into);
+        let home = self.velero.as_deref().unwrap_or(VELERO_NAMESPACE);
+        for manifest in &mut self.manifests {
+            if namespace(manifest) == VELERO_NAMESPACE {
+                manifest["metadata"]["namespace"] = home.into();
+            }
+        }
+        Ok(())
+    }
+
+    pub fn secret_name(&self) -> &str {
+        name(&self.secret)
+    }
+
+    pub fn outcome(&self) -> String {
+        let credential = match self.is_stored {
+            true => "its credential is kept".into(),
+            false => format!(
+                "its token is in Secret {}/{}",
+                namespace(&self.secret),
+                self.secret_name()
+            ),
+        };
+        let (component, site) = (self.component.name(), &self.site.place.name);
+        format!("access of {component} to cluster {site} granted; {credential}")
+    }
+
+    /// Comes before the operator's upgrade, because a new version may need more permissions.
+    pub async fn apply(&self) -> anyhow::Result<()> {
+        let site = &self.site.cluster;
+        let applied = async {
+            for manifest in &self.manifests {
+                if manifest["kind"] == "Role" {
+                    install::namespace(site, namespace(manifest)).await?;
+                }
+                let path = rest::path_of(manifest) + "?fieldManager=kubectl-dr&force=true";
+                rest::apply(&site.client, &path, manifest).await?;
+            }
+            kube::Result::<()>::Ok(())
+        };
+        applied.await.map_err(|error| site.failed(error))
+    }
+
+    /// Stores a new token, unless the hub has a credential. The administrator's access is never stored.
+    pub async fn store(&self) -> anyhow::Result<()> {
+        let accounts = self.manifests.iter();
+        let mut accounts = accounts.filter(|it| it["kind"] == "ServiceAccount");
+        let Some(account) = accounts.next().filter(|_| !self.is_stored) else {
+            return Ok(());
+        };
+        let file = token(&self.site.cluster, namespace(account), name(account)).await?;
+        let (hub, mut secret) = (&self.hub.cluster, self.secret.clone());
+        secret["data"] = json!({ "kubeconfig": BASE64_STANDARD.encode(file) });
+        install::namespace(hub, namespace(&secret)).await?;
+        rest::create(&hub.client, &rest::collection_of(&secret), &secret).await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,83 @@
+//! The commands that remain after Testudo has got access to its sites. They need passwords, so the user runs them.
+
+use farshore_common::text::shell;
+
+use super::access::{Grant, VELERO_NAMESPACE};
+use super::release::Change;
+
+/// A shell script, from Velero to the policies. `sites` are the primary and the standby.
+pub fn next_commands(release: &Change<'_>, sites: [&Grant<'_>; 2]) -> String {
+    let (hub, home) = (&release.target.site.place, &release.release.namespace);
+    let kubectl = format!("kubectl{}", hub.context_flag);
+    let [primary, standby] = sites.map(|it| &it.site.place.name);
+    let registry = &release.values["image"]["registry"];
+    let mut script = String::from(
+        "# To finish Testudo's setup, run the commands below. First set S3_ENDPOINT,\n\
+         # S3_REGION, S3_BUCKET, S3_ACCESS_KEY and S3_SECRET_KEY.\n",
+    );
+    let mut clusters = String::new();
+    for grant in sites.into_iter().filter(|it| !it.is_registered) {
+        let place = &grant.site.place;
+        let velero = match &grant.velero {
+            Some(namespace) => format!("veleroNamespace: \"{namespace}\""),
+            None => {
+                let kubectl = format!("kubectl{}", place.context_flag);
+                script += &format!(
+                    r#"# Cluster {} has no Velero. Set VELERO_PASSWORD, and keep it outside both clusters.
+# The third command makes Testudo an administrator there, to install Velero.
+{kubectl} label namespace {VELERO_NAMESPACE} pod-security.kubernetes.io/enforce=privileged
+{kubectl} -n {VELERO_NAMESPACE} create secret generic velero-repo-credentials --from-literal=repository-password="${{VELERO_PASSWORD:?}}"
+{kubectl} apply -f charts/testudo-velero-installer.yaml
+"#,
+                    place.name
+                );
+                format!("veleroInstall: {{imageRegistry: {registry}}}")
+            }
+        };
+        clusters += &format!(
+            r#"apiVersion: testudo.softcdata.com/v1
+kind: Cluster
+metadata: {{name: "{}"}}
+spec:
+  kubeConfigSecretRef: {{name: {}}}
+  {velero}
+---
+"#,
+            place.name,
+            grant.secret_name()
+        );
+    }
+    let (home, check) = (shell(home), hub.command("check testudo --wait"));
+    script
+        + &format!(
+            r#"{kubectl} -n {home} create secret generic s3-keys --from-literal=accessKey="${{S3_ACCESS_KEY:?}}" --from-literal=secretKey="${{S3_SECRET_KEY:?}}"
+{kubectl} -n {home} apply -f - <<'END'
+{clusters}apiVersion: testudo.softcdata.com/v1
+kind: DisasterConfig
+metadata: {{name: {primary}-{standby}}}
+spec: {{sourceCluster: "{primary}", targetCluster: "{standby}", storageRepository: default}}
+---
+apiVersion: testudo.softcdata.com/v1
+kind: DisasterPolicy
+metadata: {{name: data}}
+spec: {{type: DataSync, schedule: "*/15 * * * *", state: Enabled}}
+---
+apiVersion: testudo.softcdata.com/v1
+kind: DisasterPolicy
+metadata: {{name: resources}}
+spec: {{type: ResourceSync, schedule: "*/15 * * * *", state: Enabled}}
+END
+{kubectl} -n {home} apply -f - <<END
+apiVersion: testudo.softcdata.com/v1
+kind: StorageRepository
+metadata: {{name: default}}
+spec:
+  storageType: S3
+  endpoint: "${{S3_ENDPOINT:?}}"
+  region: "${{S3_REGION:?}}"
+  bucket: "${{S3_BUCKET:?}}"
+  credentialSecretRef: {{name: s3-keys}}
+END
+{check}"#
+        )
+}
