@@ -1,10 +1,11 @@
 //! `kubectl dr check`: whether the clusters are fit before an installation, and whether it works afterwards. Each part
-//! observes first, and then judges in a pure function. Nothing is changed.
+//! observes first, and then judges in a pure function. Only `--link` writes anything.
 
 mod after;
 mod before;
 pub(crate) mod finding;
 mod folder;
+pub mod link;
 mod read;
 mod server;
 
@@ -34,6 +35,9 @@ pub struct Args {
     /// Check the clusters before anything is installed
     #[arg(long)]
     pre: bool,
+    /// Measure Site Recovery's link between the two clusters of --site, on all nodes or on these
+    #[arg(long, value_name = "NODE", num_args = 0.., require_equals = true, value_delimiter = ',', conflicts_with_all = ["pre", "wait", "components", "workload"])]
+    link: Option<Vec<String>>,
     /// A workload cluster, read with a context of your kubeconfig [default: NAME]; can be repeated
     #[arg(long, value_name = "NAME[=CONTEXT]", value_parser = site::parse)]
     site: Vec<SiteFlag>,
@@ -63,6 +67,7 @@ pub struct Args {
 const HELP: &str = "Examples:
   kubectl dr check --pre site-recovery --site east --site west
   kubectl dr check --wait
+  kubectl dr check --link --site east --site west
   kubectl dr check ramen --site east --site west -o json
   kubectl dr check --workload pg/shop --report shop-report --fail-on-warning
 
@@ -81,6 +86,11 @@ pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
         site::hub(access).await?,
         site::connect(&args.site, access).await?,
     );
+    if let Some(nodes) = &args.link {
+        let sites = Vec::from_iter(sites.iter().map(link::Api::from));
+        let round = async || Box::pin(link::report(&(&hub).into(), &sites, nodes)).await;
+        return args.repeat(&hub.cluster, round).await;
+    }
     let round = async || {
         Ok(match args.pre {
             true => Box::pin(before::report(&hub, &sites, &args.components)).await,

@@ -10,13 +10,14 @@ use farshore_api::zone_settings::annotations::VALIDATE;
 use farshore_api::{DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, VmRef, names};
 use farshore_common::{conditions, words};
 use farshore_runtime::dry_run;
+use farshore_site_recovery_core::drbd::link_test;
 use farshore_site_recovery_core::protection::policy;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde_json::json;
 
 use super::options::{GlobalOptions, WaitOptions};
-use super::protect_plan::{Objects, Plan};
+use super::protect_plan::{Limits, Objects, Plan};
 use super::session::{Session, age, title, unreadable};
 use super::zone;
 use crate::cluster::name;
@@ -375,8 +376,11 @@ impl Protect {
                 };
                 let request = self.request(session, vm, all)?;
                 let policy = policy::governing(&policies, &session.zone, &request);
-                let rate = policy.map_or(0, |policy| policy.spec.resync_rate.max_kibps);
-                plans.push(Plan::of(&request.spec, target, objects, rate));
+                let limits = Limits {
+                    max_kibps: policy.map_or(0, |policy| policy.spec.resync_rate.max_kibps),
+                    link: link_test::throughputs(&session.zone).remove(source),
+                };
+                plans.push(Plan::of(&request.spec, target, objects, limits));
             }
         }
         Ok(plans)

@@ -7,6 +7,7 @@ use farshore_api::meta::annotations::ORIGINAL_VOLUMES;
 use farshore_api::protection_request::{ProtectionRequestSpec, SyncMode};
 use farshore_common::object::{self, text};
 use farshore_common::{Cause, quantity, words};
+use farshore_site_recovery_core::drbd::link_test::Throughput;
 use farshore_site_recovery_core::protection::volumes::{self, Fate, Planned};
 use farshore_site_recovery_core::vm;
 use kube::Client;
@@ -20,7 +21,7 @@ use crate::{rest, time};
 const DEFAULT_GRACE_SECONDS: u64 = 30;
 /// Assumed for attaching the disks and starting the VM's pod.
 const SWITCH_SECONDS: u64 = 30;
-/// Assumed where the policy sets no maximum: about a link of 1 Gbit/s.
+/// Assumed where the policy sets no maximum and the link was not measured: about a link of 1 Gbit/s.
 const ASSUMED_KIB_PER_SECOND: i64 = 100 * 1024;
 
 /// The VMs and claims of one namespace, by name.
@@ -65,6 +66,36 @@ impl Objects {
     }
 }
 
+/// What limits a first sync.
+#[derive(Clone, Copy)]
+pub struct Limits {
+    /// The policy's maximum in KiB per second; 0 is unlimited.
+    pub max_kibps: i64,
+    /// What `kubectl dr check --link` has measured.
+    pub link: Option<Throughput>,
+}
+
+impl Limits {
+    /// Bytes per second, and where that figure is from.
+    fn rate(self) -> (i64, String) {
+        let maximum = (self.max_kibps > 0).then(|| self.max_kibps.saturating_mul(1024));
+        match (self.link, maximum) {
+            (Some(link), _) if maximum.is_none_or(|it| link.bytes_per_second < it) => (
+                link.bytes_per_second,
+                format!(
+                    "the link's throughput at {}; slower disks take longer",
+                    words::moment(link.measured_at)
+                ),
+            ),
+            (_, Some(maximum)) => (maximum, "the policy's maximum".into()),
+            (_, None) => (
+                ASSUMED_KIB_PER_SECOND * 1024,
+                "the policy sets no maximum, and `kubectl dr check --link` has not measured the link".into(),
+            ),
+        }
+    }
+}
+
 /// The plan for one VM.
 #[derive(Serialize)]
 pub struct Plan {
@@ -84,12 +115,11 @@ impl Plan {
         }
     }
 
-    /// `max_rate` is the policy's, in KiB per second; 0 is unlimited.
     pub fn of(
         spec: &ProtectionRequestSpec,
         target: &str,
         objects: &Objects,
-        max_rate: i64,
+        limits: Limits,
     ) -> Self {
         let mut plan = Self {
             vm: format!("{}/{}", spec.vm_namespace, spec.vm_name),
@@ -125,7 +155,7 @@ impl Plan {
         }
         if plan.refused.is_empty() {
             plan.plan
-                .extend(downtime(vm, spec.sync_mode, bytes, max_rate));
+                .extend(downtime(vm, spec.sync_mode, bytes, limits));
             plan.plan.push("Warning: VirtualMachineSnapshots of a protected VM hold none of its replicated disks".into());
         }
         plan
@@ -191,12 +221,8 @@ impl Plan {
     }
 }
 
-fn downtime(vm: &Value, mode: SyncMode, bytes: i64, max_rate: i64) -> Vec<String> {
-    let (rate, origin) = match max_rate {
-        ..=0 => (ASSUMED_KIB_PER_SECOND, "the policy sets no maximum"),
-        rate => (rate, "the policy's maximum"),
-    };
-    let rate = rate.saturating_mul(1024);
+fn downtime(vm: &Value, mode: SyncMode, bytes: i64, limits: Limits) -> Vec<String> {
+    let (rate, origin) = limits.rate();
     let sync = bytes.unsigned_abs().div_ceil(rate.unsigned_abs());
     let syncing = format!(
         "a first sync of {} at {}/s ({origin})",
@@ -253,7 +279,7 @@ mod tests {
         json!({"name": name, "persistentVolumeClaim": {"claimName": name}})
     }
 
-    fn plan(vms: &[(&str, &Value)], mode: &str, max_rate: i64) -> Plan {
+    fn plan(vms: &[(&str, &Value)], mode: &str, max_kibps: i64) -> Plan {
         let sized = |name: &str, size: &str| {
             (
                 name.to_owned(),
@@ -272,7 +298,10 @@ mod tests {
             &serde_json::from_value(spec).unwrap(),
             "west",
             &objects,
-            max_rate,
+            Limits {
+                max_kibps,
+                link: None,
+            },
         )
     }
 
@@ -306,6 +335,16 @@ mod tests {
             online.contains("about 3m (without --online: about 13m)"),
             "{online}"
         );
+    }
+
+    #[test]
+    fn a_sync_is_as_fast_as_the_slower_of_the_measured_link_and_the_policy() {
+        let link = Some(Throughput {
+            bytes_per_second: 500 << 20,
+            measured_at: jiff::Timestamp::UNIX_EPOCH,
+        });
+        let rate = |max_kibps| Limits { max_kibps, link }.rate().0 >> 20;
+        assert_eq!([0, 10 << 10, 900 << 10].map(rate), [500, 10, 500]);
     }
 
     #[test]

@@ -4,6 +4,7 @@
 
 mod dr;
 mod helm;
+mod link;
 mod lost_hub;
 mod plans;
 mod quickstart;

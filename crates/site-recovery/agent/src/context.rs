@@ -6,6 +6,7 @@ use std::sync::Arc;
 use farshore_runtime::frame::Frame;
 
 use crate::kernel::SharedKernel;
+use crate::link_state::LinkState;
 use crate::memory::Memory;
 use crate::recent::Recent;
 
@@ -17,6 +18,7 @@ pub(crate) struct Agent {
     pub memory: Arc<Memory>,
     /// Of the resource that is being reconciled.
     pub recent: Arc<Recent>,
+    pub link: Arc<LinkState>,
 }
 
 impl Deref for Agent {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
+use farshore_site_recovery_core::drbd::link_test::Received;
 use farshore_site_recovery_core::drbd::model::{
     Conflict, Disk, ResourceConfig, ResourceState, Series,
 };
@@ -153,7 +154,24 @@ pub trait Network {
         from: Option<IpAddr>,
         to: SocketAddr,
     ) -> BoxFuture<'_, Result<Duration, String>>;
+
+    /// Listens for the transfer of the link test `id`, from this address only. The port is free again when the result is dropped.
+    ///
+    /// # Errors
+    /// Why it cannot listen.
+    fn receive(&self, local: SocketAddr, from: IpAddr, id: &str) -> Result<Transfer, String>;
+
+    /// Sends that transfer, and returns the path's MTU. Only a greeting is sent unless the test's receiver responds.
+    fn send<'a>(
+        &'a self,
+        from: IpAddr,
+        to: SocketAddr,
+        id: &'a str,
+    ) -> BoxFuture<'a, Result<u32, String>>;
 }
+
+/// A transfer that is awaited.
+pub type Transfer = BoxFuture<'static, Result<Received, String>>;
 
 /// Long enough for a lost SYN to be sent again.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use farshore_common::kind::{Kind, NODE};
 use farshore_common::object::{items, text};
+use farshore_runtime::frame::lock;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{annotations, components, labels};
 use farshore_site_recovery_api::names;
@@ -25,6 +26,8 @@ const LEASE: Kind = Kind {
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// Pause after a renewal that failed.
 const RETRY: Duration = Duration::from_secs(2);
+/// Pause during a link test, whose steps wait for each other.
+const TESTING: Duration = Duration::from_secs(1);
 /// The round trip is the shortest of so many.
 const PROBES: usize = 3;
 
@@ -34,9 +37,30 @@ struct Held {
     node: Value,
 }
 
+/// The request for a link test as it was seen last, and when.
+#[derive(Default)]
+struct Inbox(Option<(String, Instant)>);
+
+impl Inbox {
+    /// Passes a changed request on, and returns whether there is a new one. A request that was made while the agent was down
+    /// or disconnected may be hours old, and its ports in use by now, so it is ignored.
+    fn take(&mut self, agent: &Agent, request: &str) -> bool {
+        let before = self.0.replace((request.into(), Instant::now()));
+        let Some((_, seen)) = before.filter(|(old, _)| old != request) else {
+            return false;
+        };
+        let request = serde_json::from_str(request).ok();
+        let request = request.filter(|_| seen.elapsed() < EXPIRY);
+        let is_asked = request.is_some();
+        agent.link.request.send_replace(request);
+        is_asked
+    }
+}
+
 /// Never returns.
 pub(crate) async fn renew(agent: &Agent) {
     let (mut held, mut report, mut told) = (None, NodeReport::default(), None);
+    let mut inbox = Inbox::default();
     loop {
         let began = Instant::now();
         if let Ok(module) = timeout(TIMEOUT, agent.kernel.module()).await {
@@ -47,15 +71,21 @@ pub(crate) async fn renew(agent: &Agent) {
         let pause = match written.unwrap_or_else(|_| Err(ReconcileError::new("timed out"))) {
             Ok(written) => {
                 let all = &written.lease["metadata"]["annotations"];
+                let is_asked = inbox.take(agent, text(&all[annotations::LINK_TEST]));
+                let is_testing = is_asked || all[annotations::LINK_TEST_RESULT].is_string();
                 let target = all[annotations::PROBE_TARGET].as_str();
                 let is_new = target != report.link.as_ref().map(|l| l.target.as_str());
                 report.link = match target {
+                    // The faster renewals must not probe a port more often that DRBD may have.
+                    Some(_) if is_testing && !is_new => report.link.take(),
                     Some(target) => Some(measure(agent, target).await),
                     None => None,
                 };
                 (held, told) = (Some(written), None);
                 if is_new {
                     Duration::ZERO
+                } else if is_testing {
+                    TESTING
                 } else {
                     RENEW_INTERVAL
                 }
@@ -114,6 +144,13 @@ async fn store(
     let metadata = &mut lease["metadata"];
     metadata["labels"][labels::COMPONENT] = json!(components::DRBD_NODE_AGENT);
     metadata["annotations"][annotations::NODE_REPORT] = json!(json!(report).to_string());
+    if let Some(all) = metadata["annotations"].as_object_mut() {
+        let key = annotations::LINK_TEST_RESULT;
+        match &*lock(&agent.link.response) {
+            Some(response) => all.insert(key.into(), json!(json!(response).to_string())),
+            None => all.remove(key),
+        };
+    }
     metadata["ownerReferences"] =
         json!([{"apiVersion": "v1", "kind": "Node", "name": agent.node, "uid": node["uid"]}]);
     let exists = metadata["resourceVersion"].is_string();

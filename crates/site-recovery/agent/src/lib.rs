@@ -9,6 +9,8 @@ mod frontend;
 pub mod host;
 pub mod kernel;
 mod lease;
+mod link_state;
+mod link_test;
 mod memory;
 mod observe;
 mod recent;
@@ -112,6 +114,7 @@ async fn body(process: Process, kernel: SharedKernel) -> Result<(), ProcessError
         kernel,
         memory: Arc::default(),
         recent: Arc::default(),
+        link: Arc::default(),
     };
     let kernel_changes = process
         .shutdown
@@ -120,7 +123,8 @@ async fn body(process: Process, kernel: SharedKernel) -> Result<(), ProcessError
         .shutdown
         .run_until_cancelled(startup::guard(&agent, config.startup_deadline));
     let controller = frame::run(&agent, vec![reconcile::controller(&agent)]);
-    let lease = process.shutdown.run_until_cancelled(lease::renew(&agent));
+    let lease = futures::future::join(lease::renew(&agent), link_test::serve(&agent));
+    let lease = process.shutdown.run_until_cancelled(lease);
     let work = futures::future::join5(
         lease,
         kernel_changes,

@@ -97,6 +97,13 @@ impl Memory {
         self.lock().claims.contains_key(key)
     }
 
+    /// Whether a resource of this node has this port, or will.
+    pub(crate) fn has_port(&self, port: u16) -> bool {
+        let inner = self.lock();
+        let mut all = inner.claims.values();
+        all.any(|(_, claimed)| claimed.ports.contains(&port.into()))
+    }
+
     /// A resource is gone.
     pub(crate) fn forgets(&self, key: &Key) {
         let mut inner = self.lock();

@@ -60,6 +60,7 @@ async fn reconcile(agent: &Agent, resource: DRBDResource) -> Result<Requeue, Rec
             return Ok(Requeue::Change);
         };
         agent.memory.knows(&resource);
+        agent.link.free_ports_of(&resource);
         let mut seen = observe::observe(agent, resource).await?;
         let now = agent.now();
         let decision = node::decide(&seen, now);

@@ -90,6 +90,12 @@ pub mod annotations {
     pub const NODE_REPORT: &str = "siterecovery.trilio.io/node-report";
     /// On a node agent's Lease: the `address:port` on the other cluster to which the agent measures the link.
     pub const PROBE_TARGET: &str = "siterecovery.trilio.io/probe-target";
+    /// On a node agent's Lease: JSON of a measurement that `kubectl dr check --link` asks for.
+    pub const LINK_TEST: &str = "siterecovery.trilio.io/link-test";
+    /// On a node agent's Lease: JSON of the agent's response to that.
+    pub const LINK_TEST_RESULT: &str = "siterecovery.trilio.io/link-test-result";
+    /// On a ProtectionZone: JSON of the last measured throughput from each cluster to the other.
+    pub const LINK_THROUGHPUT: &str = "siterecovery.trilio.io/link-throughput";
     /// On a zone's namespace, after a hand-over: the UID of the earlier namespace, which is part of the replicas' names.
     pub const ZONE_IDENTITY: &str = "siterecovery.trilio.io/zone-identity";
     /// On a DRBDResource in split brain: name of the cluster whose data is kept. The other side's

@@ -219,7 +219,7 @@ async fn ask(
     let nodes = nodes.json(NODE, "").wake_on(&["/metadata/uid"]);
     let number = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
     looked.nodes = Some(
-        answer(nodes.filter_map("", |n| Some(node(&n))).await).map(|all| {
+        answer(nodes.filter_map("", |n| Some(Node::of(&n))).await).map(|all| {
             details.nodes = all;
             details.nodes.sort_by(|a, b| a.name.cmp(&b.name));
             let ready = details.nodes.iter().filter(|node| node.ready);
@@ -231,17 +231,6 @@ async fn ask(
         claim
     }));
     details
-}
-
-fn node(node: &Value) -> Node {
-    let status = &node["status"];
-    let internal = items(&status["addresses"]).find(|a| a["type"] == "InternalIP");
-    Node {
-        name: text(&node["metadata"]["name"]).into(),
-        ready: items(&status["conditions"]).any(|c| c["type"] == "Ready" && c["status"] == "True"),
-        internal_ip: internal.map(|a| text(&a["address"]).into()),
-        report: None,
-    }
 }
 
 async fn claim(client: &ClusterClient, namespace_uid: &str) -> Answer<(Claim, Record)> {

@@ -16,6 +16,7 @@ mod report;
 mod state;
 pub mod status;
 mod store;
+mod transfer;
 mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -11,8 +11,8 @@ use futures::future::BoxFuture;
 use tokio::net::TcpSocket;
 use tokio::time::{Instant, timeout};
 
-use super::Host;
-use crate::kernel::{Network, PROBE_TIMEOUT};
+use super::{Host, transfer};
+use crate::kernel::{Network, PROBE_TIMEOUT, Transfer};
 
 /// kube-proxy in IPVS mode gives a node the address of every Service, and an annotation's size is limited.
 const MOST_ADDRESSES: usize = 1000;
@@ -61,6 +61,25 @@ impl Network for Host {
                 Err(_) => Err("timed out".into()),
             }
         })
+    }
+
+    fn receive(&self, local: SocketAddr, from: IpAddr, id: &str) -> Result<Transfer, String> {
+        let listener = socket(local).and_then(|socket| transfer::listen(socket, local));
+        let (listener, id) = (listener.map_err(|e| e.to_string())?, id.to_owned());
+        Ok(Box::pin(async move {
+            let received = transfer::receive(listener, from, &id).await;
+            received.map_err(|e| e.to_string())
+        }))
+    }
+
+    fn send<'a>(
+        &'a self,
+        from: IpAddr,
+        to: SocketAddr,
+        id: &'a str,
+    ) -> BoxFuture<'a, Result<u32, String>> {
+        let sent = async move { transfer::send(socket(to)?, from, to, id).await };
+        sent.map(|sent| sent.map_err(|e| e.to_string())).boxed()
     }
 }
 

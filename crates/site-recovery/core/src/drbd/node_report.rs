@@ -12,6 +12,8 @@ use super::model::Series;
 pub const RENEW_INTERVAL: Duration = Duration::from_secs(10);
 /// An agent counts as down when its Lease was not seen to change for this long. Clocks of two machines are never compared.
 pub const EXPIRY: Duration = Duration::from_secs(35);
+/// The longest round trip that suits synchronous replication.
+pub const ROUND_TRIP_LIMIT_MILLIS: u64 = 50;
 
 /// The report.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

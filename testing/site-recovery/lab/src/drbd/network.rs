@@ -3,11 +3,15 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use farshore_agent::kernel::{Network, PROBE_TIMEOUT};
+use farshore_agent::kernel::{Network, PROBE_TIMEOUT, Transfer};
+use farshore_site_recovery_core::drbd::link_test::{Received, TRANSFER_BYTES, TRANSFER_TIME};
 use farshore_site_recovery_core::drbd::model::Conflict;
 use futures::future::BoxFuture;
+use tokio::sync::oneshot;
 
 use super::kernel::NodeKernel;
+
+const MTU: u32 = 1500;
 
 impl Network for NodeKernel {
     fn addresses(&self) -> Vec<IpAddr> {
@@ -19,8 +23,9 @@ impl Network for NodeKernel {
         let conflict = if state.status(&self.place).iter().any(|s| s.minor == minor) {
             Some(Conflict::Minor)
         } else {
+            let is_tested = state.listeners.get(&local).is_some_and(|l| !l.is_closed());
             let ports = &state.node(&self.place).ports;
-            ports.contains(&local.port()).then_some(Conflict::Port)
+            (is_tested || ports.contains(&local.port())).then_some(Conflict::Port)
         };
         Box::pin(std::future::ready(conflict))
     }
@@ -36,6 +41,39 @@ impl Network for NodeKernel {
         Box::pin(async move {
             tokio::time::sleep(round_trip.unwrap_or(PROBE_TIMEOUT)).await;
             round_trip.ok_or_else(|| "timed out".into())
+        })
+    }
+
+    fn receive(&self, local: SocketAddr, _: IpAddr, _: &str) -> Result<Transfer, String> {
+        let mut state = self.shared.lock();
+        if state.node(&self.place).ports.contains(&local.port()) {
+            return Err("Address already in use (os error 98)".into());
+        }
+        let (listener, received) = oneshot::channel();
+        state.listeners.insert(local, listener);
+        Ok(Box::pin(async {
+            received.await.map_err(|_| "connection reset".into())
+        }))
+    }
+
+    /// The link is as fast as a sync.
+    fn send<'a>(
+        &'a self,
+        from: IpAddr,
+        to: SocketAddr,
+        _: &'a str,
+    ) -> BoxFuture<'a, Result<u32, String>> {
+        Box::pin(async move {
+            self.probe(Some(from), to).await?;
+            let listener = self.shared.lock().listeners.remove(&to);
+            let listener = listener.filter(|l| !l.is_closed());
+            let listener = listener.ok_or("Connection refused (os error 111)")?;
+            let rate = self.shared.lock().options.sync_bytes_per_second;
+            let bytes = TRANSFER_BYTES.min(rate * TRANSFER_TIME.as_secs());
+            let micros = bytes * 1_000_000 / rate;
+            tokio::time::sleep(Duration::from_micros(micros)).await;
+            let _ = listener.send(Received { bytes, micros });
+            Ok(MTU)
         })
     }
 }

@@ -1,15 +1,16 @@
 //! The state of every resource and connection, and the commands on one side.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use farshore_agent::kernel::KernelError;
 use farshore_lab::storage::{BLOCK_BYTES, Volume};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_core::drbd::link_test::Received;
 use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use super::Options;
@@ -127,6 +128,8 @@ pub(crate) struct State {
     pub(crate) options: Options,
     pub(crate) link_up: bool,
     pub(super) blocked_ports: Option<RangeInclusive<u16>>,
+    /// The receivers of link tests.
+    pub(super) listeners: BTreeMap<SocketAddr, oneshot::Sender<Received>>,
     pub(super) nodes: BTreeMap<Place, Node>,
     pub(crate) resources: BTreeMap<Key, Resource>,
     pub(crate) connections: BTreeMap<u64, Connection>,
@@ -139,6 +142,7 @@ impl State {
             options,
             link_up: true,
             blocked_ports: None,
+            listeners: BTreeMap::new(),
             nodes: BTreeMap::new(),
             resources: BTreeMap::new(),
             connections: BTreeMap::new(),

@@ -6,9 +6,8 @@ use farshore_site_recovery_api::conditions::zone as types;
 
 use super::super::settings;
 use super::{NewCondition, Writer};
+use crate::drbd::node_report::ROUND_TRIP_LIMIT_MILLIS as LIMIT;
 
-/// The longest round trip that suits synchronous replication, in milliseconds.
-const LIMIT: u64 = 50;
 /// The warning ends at this round trip, so that a link at the limit does not flap.
 const RECOVERED: u64 = 45;
 /// Longer than any probe waits.

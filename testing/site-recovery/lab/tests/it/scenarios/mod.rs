@@ -19,6 +19,7 @@ mod explain;
 mod failover;
 mod gather;
 mod interruption;
+mod link_check;
 mod links;
 mod lost_hub;
 mod metrics;
