@@ -90,7 +90,7 @@ USER 65532:65532
 ENTRYPOINT ["/usr/bin/gather"]
 
 FROM ${BASE} AS olm-files
-ARG REGISTRY
+ARG REGISTRY=""
 COPY deploy/olm/ /bundle/
 COPY charts/site-recovery-protectionzone-controller/crds/ /bundle/manifests/
 RUN sed -i "s#registry.example/farshore#${REGISTRY:?name the registry of the images with --build-arg}#" /bundle/manifests/*
