@@ -326,7 +326,18 @@ spec:
                   The steps that were added, changed or removed since that test, or whose
                   workload's spec has changed.
                 items:
-                  type: string
+                  description: A step that differs from the one that was tested.
+                  properties:
+                    message:
+                      description: The fields that differ. Those that begin with `spec.` are its workload's.
+                      type: string
+                    step:
+                      description: The step.
+                      type: string
+                  required:
+                  - message
+                  - step
+                  type: object
                 type: array
               checks:
                 description: The checks of all steps.
@@ -418,9 +429,13 @@ spec:
                 properties:
                   fingerprints:
                     additionalProperties:
-                      type: string
+                      additionalProperties:
+                        type: string
+                      type: object
                     default: {}
-                    description: A hash of each step and its workload's spec at that time.
+                    description: >-
+                      For each step, the value or hash of each of its fields, and of its workload's,
+                      at that time.
                     type: object
                   notTested:
                     description: The steps that it could not test.

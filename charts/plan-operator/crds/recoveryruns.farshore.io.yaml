@@ -244,8 +244,10 @@ spec:
                 x-kubernetes-list-type: map
               fingerprints:
                 additionalProperties:
-                  type: string
-                description: A hash of each step and its workload's spec when the run began.
+                  additionalProperties:
+                    type: string
+                  type: object
+                description: "In a test: for each step, the value or hash of each of its fields, and of its workload's, when the run began."
                 nullable: true
                 type: object
               message:
@@ -639,6 +641,11 @@ spec:
                     name:
                       description: Such as `check` or `stop/db`.
                       type: string
+                    owners:
+                      description: "Of an approval: the users and groups that it waits for. If the step names none, the user who requested the run."
+                      items:
+                        type: string
+                      type: array
                     predictedMilliseconds:
                       description: The median duration in earlier runs.
                       format: int64
@@ -678,6 +685,13 @@ spec:
                         type: string
                       description: "In a test: the copy of each namespace of the workload."
                       type: object
+                    timeoutSeconds:
+                      description: "Of an approval: the seconds from its start until it fails."
+                      format: int32
+                      maximum: 2147483647.0
+                      minimum: -2147483648.0
+                      nullable: true
+                      type: integer
                   required:
                   - action
                   - name
