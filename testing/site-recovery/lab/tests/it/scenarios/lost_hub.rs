@@ -1,6 +1,7 @@
 //! The hub is lost together with a site, and may come back. `pgctl recover` itself is tested with the manual's page.
 
 use farshore_lab::objects::condition;
+use farshore_lab::wait::eventually;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::zone_settings::annotations::{CLAIM_EPOCH, HUB_COPY};
@@ -188,9 +189,16 @@ async fn a_hub_that_never_reached_the_primary_site_fails_over_and_adopts_it_late
     for vm in &vms {
         user(&lab).unprotect(vm).await.unwrap();
     }
-    pass(20).await;
-    let left: Vec<Value> = all(&lab, "west", "PersistentVolumeClaim", "shop").await;
-    assert_eq!(left, [Value::Null; 0]);
+    // The claims go once the returned site's garbage collector has deleted the anchor pods.
+    eventually("the standby's claims to be gone", || async {
+        let pods: Vec<Value> = all(&lab, "west", "Pod", "shop").await;
+        let pods = Vec::from_iter(pods.iter().map(|pod| pod["metadata"].to_string()));
+        anyhow::ensure!(pods.is_empty(), "pods are left: {pods:?}");
+        let left: Vec<Value> = all(&lab, "west", "PersistentVolumeClaim", "shop").await;
+        Ok(left.is_empty().then_some(()))
+    })
+    .await
+    .unwrap();
     assert_no_data_loss(&lab, "east", &vms).await;
 }
 
