@@ -2,6 +2,7 @@
 
 import { Alert, type AlertProps, Button, Form } from "@patternfly/react-core";
 import { type ReactNode, useState } from "react";
+import { Link } from "react-router";
 import { useBoard, useGaps, useLive } from "./api/board";
 import { answer, api, type Schema } from "./api/client";
 import { useSessionChange } from "./api/session";
@@ -53,7 +54,7 @@ export function Alarms({ namespaces }: { namespaces: string[] }) {
 }
 
 function Outage({ outage }: { outage: Schema["Outage"] }) {
-  const { id, verdict, recoveries } = outage;
+  const { id, verdict, recoveries, failovers } = outage;
   const [all, running] = [workloadCount(recoveries), workloadCount(recoveries.filter((one) => one.running))];
   const title = (
     <>
@@ -73,6 +74,11 @@ function Outage({ outage }: { outage: Schema["Outage"] }) {
             {all ? `It affects ${count(all, "workload")}.` : "No protected workload is active on it."}
             {running > 0 && ` Failing over: ${running}.`}
           </strong>{" "}
+          {failovers.length > 0 && (
+            <>
+              <Link to={`/outages/${id}`}>Follow the failovers</Link>.{" "}
+            </>
+          )}
           <Message text={verdict.message} />
         </div>
         <SiteFailoverButton outage={outage} />

@@ -98,6 +98,14 @@ export async function isReadOnly(page: Page, buttons = 0) {
   await expect(page.getByRole("alert")).toBeEmpty();
 }
 
+/** This readiness check does not pass, and each that does not has a cause and a link. */
+export async function hasFixes(page: Page, check: string) {
+  const open = row(page, "readiness checks", "").filter({ has: page.locator(".pf-v6-c-label:not(.pf-m-success)") });
+  await expect(open.filter({ has: page.getByText(check, { exact: true }) })).toHaveCount(1);
+  await expect(open.filter({ hasNot: page.getByRole("link") })).toHaveText([]);
+  await expect(open.filter({ hasNot: page.locator(".message") })).toHaveText([]);
+}
+
 export function figure(type: string, description: string) {
   test.info().annotations.push({ type, description });
   console.log(`      ${type}: ${description}`);
@@ -123,10 +131,9 @@ export async function look(page: Page, name: string) {
     if (process.env.UPDATE_DOCS && IN_DOCS.includes(picture))
       copyFileSync(path, join(ROOT, `docs/images/${picture}.png`));
     const { violations } = await new AxeBuilder({ page }).setLegacyMode().analyze();
-    const serious = violations.filter(({ impact }) => impact === "serious" || impact === "critical");
     expect
       .soft(
-        serious.map(({ id, nodes }) => `${id}: ${nodes[0]?.html} ${nodes[0]?.failureSummary}`),
+        violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html} ${nodes[0]?.failureSummary}`),
         picture,
       )
       .toEqual([]);

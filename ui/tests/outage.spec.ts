@@ -1,7 +1,7 @@
 // One site with workloads of all engines is lost.
 
 import { expect, type Page } from "@playwright/test";
-import { confirm, go, isUnavailable, logIn, look, press, row, state, test, tile } from "./browser";
+import { confirm, go, hasFixes, isUnavailable, logIn, look, press, row, state, test, tile } from "./browser";
 import { apply, Lab, QUICK_PROBES } from "./lab";
 
 const lab = new Lab();
@@ -70,7 +70,7 @@ test("the first screen counts what is verified, and what is not protected", asyn
   await expect(state(page)).toHaveText("Completed");
   await go(page, "Overview");
   await expect(tile(page, "1 Protected and verified")).toBeVisible();
-  await expect(row(page, "protected workloads", "mail")).toContainText("ago");
+  await expect(row(page, "protected workloads", "mail")).toContainText(/Verified.*ago/);
   await expect(row(page, "protected workloads", "database")).toContainText("never");
   await look(page, "overview");
 
@@ -86,6 +86,22 @@ test("the first screen counts what is verified, and what is not protected", asyn
   await expect(tile(page, "2 Not protected")).toBeVisible();
 });
 
+test("the badge of a test names what has changed since, until that is undone", async ({ page }) => {
+  const order = (startOrder: number) =>
+    lab.run(
+      `kubectl -n dr-metro patch pg mail --type merge -p '${JSON.stringify({ spec: { members: [{ protectionRequestRef: "mail", startOrder }] } })}'`,
+    );
+  await logIn(page, lab);
+  await order(1);
+  await expect(row(page, "protected workloads", "mail")).toContainText(/Changed.*ago/);
+  await expect(tile(page, "0 Protected and verified")).toBeVisible();
+  await page.getByRole("link", { name: "mail", exact: true }).click();
+  await expect(page.getByRole("main")).toContainText(/Last testedChanged .*agospec.members changed\./);
+  await look(page, "changed-since-the-test");
+  await order(0);
+  await expect(row(page, "readiness checks", "Last test")).toContainText("Verified");
+});
+
 test("a user who cannot list the sites' VMs is told that the count is incomplete", async ({ page }) => {
   await logIn(page, lab, token);
   await tile(page, "1+ Not protected").click();
@@ -96,6 +112,7 @@ test("a user who cannot list the sites' VMs is told that the count is incomplete
 
 test("one banner, by keyboard, fails over all engines in the order of a plan, and names what it left out", async ({
   page,
+  context,
 }) => {
   await lab.run(`
     ${apply({
@@ -120,6 +137,7 @@ test("one banner, by keyboard, fails over all engines in the order of a plan, an
   await expect(banner.locator(".pf-v6-c-alert")).toHaveCount(1);
   await expect(banner.getByRole("button")).toHaveText(["Fail over 5 workloads"]);
   for (const part of [banner, ...(await tiles(page).all())]) await expect(part).toBeInViewport({ ratio: 1 });
+  expect(await page.getByRole("main").evaluate((main) => main.scrollTop + window.scrollY)).toBe(0);
   await look(page, "site-lost");
 
   await press(page, banner.getByRole("button"));
@@ -135,11 +153,19 @@ test("one banner, by keyboard, fails over all engines in the order of a plan, an
   await press(page, start);
 
   await expect(page.getByRole("heading", { name: "Failover of cluster east" })).toBeFocused();
-  await expect(page.getByRole("status")).toContainText("1 of 4 failovers failed or did not start: web01");
+  await expect(page.getByRole("status")).toContainText("failed or did not start: web01");
+  // The rest is seen by another user, after this one has gone.
+  await page.close();
+  await context.clearCookies();
+  const later = await context.newPage();
+  await logIn(later, lab);
+  await later.getByRole("link", { name: "Follow the failovers" }).click();
   for (const kind of ["Recovery plan:", "Protection group in"])
-    await expect(row(page, "failovers", kind)).toContainText("Completed");
-  await expect(page.getByRole("progressbar")).toHaveAttribute("aria-valuetext", "5 of 6");
-  await look(page, "site-failed-over");
+    await expect(row(later, "failovers", kind)).toContainText("Completed");
+  await expect(later.getByRole("status")).toContainText("1 of 5 failovers failed or did not start: web01");
+  await expect(row(later, "failovers", "Not started")).toContainText("The VM is in no group.");
+  await expect(later.getByRole("progressbar")).toHaveAttribute("aria-valuetext", "5 of 6");
+  await look(later, "site-failed-over");
   expect(await onWest("-n vms vmi")).toMatch(/db01\n.*web01$/);
   expect(await onWest("-n shop pods")).toContain("db-0");
   expect(
@@ -162,6 +188,7 @@ test("nothing that needs the lost site is offered", async ({ page }) => {
   await page.getByRole("link", { name: "mail", exact: true }).click();
   await isUnavailable(page, "Test failover: mail", "Cluster east is unreachable.");
   await expect(page.getByRole("main")).toContainText("It was tested on west, which is now the primary.");
+  await hasFixes(page, "Cluster east");
   await page.getByRole("button", { name: "6 h" }).click();
   await expect(page.getByRole("link", { name: /^Test failover on west: Completed, 20/ })).toBeVisible();
   await page.getByRole("link", { name: /^Unplanned failover to west: Completed, 20/ }).scrollIntoViewIfNeeded();

@@ -5,6 +5,8 @@ import { apply, Lab, QUICK_PROBES } from "./lab";
 const lab = new Lab();
 const ON_CALL = "system:serviceaccount:default:on-call";
 let token: string;
+let auditor: string;
+let previewed: string[];
 
 const vmRunsOn = async (site: string) =>
   (await lab.run(`kubectl --context ${site} -n database get vmi -o name`)).includes("db01");
@@ -54,6 +56,7 @@ test.beforeAll(async () => {
     kubectl --context east -n shop wait sts/db --for=jsonpath='{.status.readyReplicas}'=2 --timeout=3m
     kubectl apply -f examples/testudo/3-instance.yaml -f examples/plans/shop.yaml`);
   token = await lab.user("on-call", "farshore-console-operator");
+  auditor = await lab.user("auditor", "farshore-console-viewer");
 });
 test.afterAll(() => lab.stop());
 
@@ -107,10 +110,24 @@ test("a test verifies the plan and predicts its time, until the plan changes", a
   await expect(page.getByRole("main")).toContainText("Changed sinceNothing");
   await look(page, "recovery-plan");
   await patchPlan("add", "/spec/steps/5/approval/users", [ON_CALL]);
-  await expect(page.getByRole("main")).toContainText("Changed sincego-live");
+  await expect(page.getByRole("main")).toContainText(`Changed sincego-live: approval.users was set to ["${ON_CALL}"].`);
 });
 
-test("a planned run is paused, approved by an approver only, resumed and reported", async ({ page, browser }) => {
+test("an auditor reads the steps of a run, with the owner and timeout of its approval", async ({ page }) => {
+  await openPlan(page, auditor);
+  await expect(step(page, "go-live")).toContainText(`Owner: ${ON_CALL}Times out after 1 h`);
+  await page.getByLabel("Type of run").selectOption("Planned failover to west");
+  await expect(row(page, "steps", "Owner")).toContainText(`approval/go-liveOwner: ${ON_CALL}Times out after 1 h`);
+  previewed = await page.getByRole("table", { name: "steps" }).locator(".name").allTextContents();
+  expect(previewed).toContain("stop/db");
+  await page.getByRole("table", { name: "steps" }).scrollIntoViewIfNeeded();
+  await look(page, "steps-of-a-run");
+});
+
+test("a planned run has exactly those steps, and is paused, approved by an approver only, resumed and reported", async ({
+  page,
+  browser,
+}) => {
   await openPlan(page);
   await choose(page, "Planned failover to west");
   await expect(page.getByRole("radio", { name: /Failback/ })).toHaveCount(0);
@@ -120,6 +137,8 @@ test("a planned run is paused, approved by an approver only, resumed and reporte
   await expect(state(page)).toHaveText("Waiting for approval");
   await expect(step(page, "start/db")).toContainText("Completed");
   await expect(step(page, "job/dns")).toContainText("Pending");
+  await expect(step(page, "start/db")).toContainText(/\d\ss, predicted \d/);
+  await expect(page.getByRole("main")).toContainText(`Owner: ${ON_CALL}Times out at 20`);
   await look(page, "run-waiting");
 
   const other = await browser.newPage();
@@ -144,6 +163,7 @@ test("a planned run is paused, approved by an approver only, resumed and reporte
     requestedBy: ON_CALL,
     rtoSeconds: expect.any(Number),
     rpoSeconds: 0,
+    steps: previewed.map((name) => ({ name })),
   });
   const opened = page.waitForEvent("popup");
   await page.getByRole("link", { name: "Report", exact: true }).click();
@@ -204,7 +224,7 @@ test("after the loss of a site, only the unplanned run can start, with a warning
 
 test("a viewer cannot start a run, and a user without plans is told so on their pages only", async ({ page }) => {
   await lab.fault("east up");
-  await openPlan(page, await lab.user("auditor", "farshore-console-viewer"));
+  await openPlan(page, auditor);
   await expect(page.getByRole("table", { name: "runs" }).getByRole("link")).toHaveCount(4);
   await isReadOnly(page, 1);
   await page.getByRole("button", { name: "Log out" }).click();

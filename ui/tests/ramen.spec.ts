@@ -1,5 +1,5 @@
 import { expect } from "@playwright/test";
-import { confirm, figure, go, isReadOnly, logIn, look, row, state, test, tile } from "./browser";
+import { confirm, figure, go, hasFixes, isReadOnly, logIn, look, row, state, test, tile } from "./browser";
 import { Lab } from "./lab";
 
 const lab = new Lab();
@@ -21,6 +21,9 @@ test("the page says who waits for whom, and asks the rest of the group", async (
   await logIn(page, lab, token);
   await go(page, "Groups and applications");
   await expect(row(page, "applications", "Not reported by the storage")).toHaveCount(2);
+  await page.getByRole("link", { name: "app-1", exact: true }).click();
+  await hasFixes(page, "Last test");
+  await page.getByRole("link", { name: "Relocate it" }).click();
   const died = Date.now();
   await lab.fault("east down");
   await page.getByText("Cluster east is unreachable").first().waitFor({ timeout: 180_000 });

@@ -1,6 +1,19 @@
 import { createHash } from "node:crypto";
 import { expect } from "@playwright/test";
-import { confirm, figure, go, isReadOnly, isUnavailable, logIn, look, press, row, state, test } from "./browser";
+import {
+  confirm,
+  figure,
+  go,
+  hasFixes,
+  isReadOnly,
+  isUnavailable,
+  logIn,
+  look,
+  press,
+  row,
+  state,
+  test,
+} from "./browser";
 import { Lab } from "./lab";
 
 const lab = new Lab();
@@ -120,7 +133,7 @@ test("three clicks fail a group over, past its plan, and yield a report", SMOKE,
   await test.info().attach("report", { body: await printed.pdf(), contentType: "application/pdf" });
 });
 
-test("the keyboard alone fails it back", async ({ page }) => {
+test("the keyboard alone fails it back, and each step has its measured and predicted time", async ({ page }) => {
   await logIn(page, lab);
   await expect(row(page, "protected workloads", "shop")).toContainText("Protected");
   await press(page, page.getByRole("button", { name: "Fail back: shop" }));
@@ -128,6 +141,10 @@ test("the keyboard alone fails it back", async ({ page }) => {
   await press(page, page.getByRole("dialog").getByRole("button", { name: "Fail back", exact: true }));
   await expect(page.getByRole("heading", { name: "Failback of shop" })).toBeFocused();
   await expect(state(page)).toHaveText("Completed");
+  for (const step of ["StoppingOnSource", "PromotingTarget", "StartingOnTarget"])
+    await expect(page.getByRole("listitem", { name: `${step}: done` })).toContainText(/\d\ss, predicted \d+\ss/);
+  await expect(page.getByRole("main")).toContainText("Predicted from shop-planned-");
+  await look(page, "failback");
   expect([await runningOn("east"), await runningOn("west")]).toEqual([expect.stringMatching(BOTH), ""]);
 });
 
@@ -232,6 +249,25 @@ test("an open page tells that a site has died, and moves the group away", async 
   await go(page, "Replication");
   await expect(page.getByRole("img", { name: /RPO of shop over time. Peak of [1-9]/ })).toBeVisible();
   await look(page, "rpo-after-a-loss");
+});
+
+test("the checks of an open group's page follow a cut link, each with its cause and fix", async ({ page }) => {
+  await logIn(page, lab);
+  await page.getByRole("link", { name: "shop", exact: true }).click();
+  await expect(row(page, "readiness checks", "VMs")).toContainText("Protected");
+  const cut = Date.now();
+  await lab.fault("link cut");
+  await hasFixes(page, "VMs");
+  figure("from a cut link to the failing check", `${((Date.now() - cut) / 1000).toFixed(1)} s`);
+  await hasFixes(page, "Link");
+  await page.getByRole("table", { name: "readiness checks" }).scrollIntoViewIfNeeded();
+  await look(page, "checks");
+  await page.getByRole("link", { name: "Open shop/db01" }).click();
+  await expect(state(page)).toHaveText("Degraded");
+  await page.goBack();
+  await lab.fault("link heal");
+  await expect(row(page, "readiness checks", "Link")).toContainText("3 disks connected");
+  await expect(state(page)).toHaveText("Protected");
 });
 
 test("a failover that would wait says so, and can be aborted", async ({ page }) => {

@@ -1,5 +1,5 @@
 import { expect } from "@playwright/test";
-import { confirm, figure, go, isReadOnly, logIn, look, row, state, test } from "./browser";
+import { confirm, figure, go, hasFixes, isReadOnly, logIn, look, row, state, test } from "./browser";
 import { apply, Lab, QUICK_PROBES } from "./lab";
 
 const lab = new Lab();
@@ -62,6 +62,11 @@ test("it is failed over and reprotected", async ({ page }) => {
   expect([await pods("east", "shop"), await pods("west", "shop")]).toEqual(["", expect.stringContaining("db-0")]);
   await go(page, "Overview");
   await expect(row(page, "protected workloads", "shop")).toContainText("No usable replica");
+  await page.getByRole("link", { name: "shop", exact: true }).click();
+  await hasFixes(page, "Replica");
+  await row(page, "readiness checks", "Recoverable").getByRole("link", { name: "Read its events" }).click();
+  await expect(row(page, "events", "disaster-system/shop").first()).toBeVisible();
+  await go(page, "Overview");
   await page.getByRole("button", { name: "Reprotect: shop" }).click();
   await expect(page.getByRole("dialog")).toContainText("is overwritten");
   await confirm(page, "Reprotect", "shop");

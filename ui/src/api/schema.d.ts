@@ -2968,6 +2968,15 @@ export interface components {
         Approval: {
             step: string;
         };
+        /** @description Who has to approve a step, and how soon. */
+        ApprovalTerms: {
+            /** @description Set once it waits. */
+            deadline: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /** @description Empty before a run if the step names none: the run's requester then owns it. */
+            owners: string[];
+            /** Format: int32 */
+            timeoutSeconds: number;
+        };
         /** @description Everything that one user can see. Each row has an `id`. */
         Board: {
             applications: components["schemas"]["Application"][];
@@ -3007,6 +3016,13 @@ export interface components {
         Category: "inOperation" | "verified" | "notVerified" | "atRisk" | "notProtected";
         /** @description Why data cannot be shown. */
         Cause: "unreachable" | "forbidden" | "partial" | "unreadable";
+        /** @description A step that differs from the one that was tested. */
+        Change: {
+            /** @description The fields that differ. Those that begin with `spec.` are its workload's. */
+            message: string;
+            /** @description The step. */
+            step: string;
+        };
         /** @description One check of one step. */
         Check: {
             /** @description The problem, its cause and its fix. */
@@ -3086,6 +3102,8 @@ export interface components {
             id: string;
             name: string;
             namespace: string;
+            /** @description What the steps' predicted times rest on; null if they have none, as in a report. */
+            predictedFrom: string | null;
             requestedBy: string | null;
             sort: components["schemas"]["Sort"];
             sourceCluster: string | null;
@@ -3481,12 +3499,27 @@ export interface components {
         OperationType: "failover" | "reprotect" | "undo" | "cancel" | "reset" | "pause" | "resume" | "synconce" | "syncdata" | "syncresource" | "drill" | "drill-cleanup";
         /** @description A cluster that the hub cannot reach. */
         Outage: {
+            /** @description The failovers away from it since it was lost, with their results. */
+            failovers: components["schemas"]["OutageFailover"][];
             /** @description The cluster's name. */
             id: string;
             /** @description Recovery plans first. No workload is in two of them. */
             recoveries: components["schemas"]["Recovery"][];
             /** @description Of the engine that noticed it first. */
             verdict: components["schemas"]["Verdict"];
+        };
+        /** @description The newest unplanned run of a recovery plan, or the newest unplanned failover of a workload outside of such a run. */
+        OutageFailover: {
+            engine: components["schemas"]["Engine"];
+            /** @description The id of the plan or workload. */
+            id: string;
+            name: string;
+            /** @description The id of the run or operation. */
+            record: string;
+            targetCluster: string | null;
+            verdict: components["schemas"]["Verdict"];
+            /** @description The ids of its workloads. */
+            workloads: string[];
         };
         /** @description The result for one entry of a request. */
         Outcome: {
@@ -3540,6 +3573,8 @@ export interface components {
         };
         /** @description A step of a recovery plan. */
         PlanStep: {
+            /** @description Null unless it is an approval. */
+            approval: components["schemas"]["ApprovalTerms"] | null;
             dependsOn: string[];
             /** @description What it is, such as `Protection group` or `TCP probe of db01:5432`. */
             description: string;
@@ -3637,6 +3672,8 @@ export interface components {
         RecoveryPlan: {
             /** @description The steps that were added, changed or removed since that test, or whose workload has changed. */
             changedSinceVerified: string[];
+            /** @description What differs in each of them. */
+            changes: components["schemas"]["Change"][];
             /** @description The worst first. */
             checks: components["schemas"]["Check"][];
             /** @description The runs that make sense where the workloads are now. A dry run shows whether one can start. */
@@ -3683,6 +3720,8 @@ export interface components {
             id: string;
             name: string;
             namespace: string;
+            /** @description What the steps' predicted times rest on; null if they have none, as in a report. */
+            predictedFrom: string | null;
             /** @description The Ed25519 key that checks the signatures, in base64; absent if the console has none. */
             publicKey: string | null;
             requestedBy: string | null;
@@ -3875,6 +3914,8 @@ export interface components {
         };
         /** @description One action of a run. A step of the plan may have several. */
         RunStep: {
+            /** @description Null unless it is an approval. */
+            approval: components["schemas"]["ApprovalTerms"] | null;
             /** @description The writes that the target lacks. */
             dataLoss: components["schemas"]["DataLoss"] | null;
             dependsOn: string[];
@@ -3966,6 +4007,11 @@ export interface components {
             endTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             message: string | null;
             name: string;
+            /**
+             * Format: int64
+             * @description The median of the workload's last three operations of this type.
+             */
+            predictedSeconds: number | null;
             startTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             state: components["schemas"]["StepState"];
         };

@@ -16,14 +16,8 @@ import { Dialog, DialogButton } from "./Dialog";
 
 type Planned = Schema["PlannedRecovery"];
 
-/** What became of one recovery, for the page that follows. */
-export interface Requested {
-  recovery: Schema["Recovery"];
-  /** The id of its operation or run. */
-  id?: string | null;
-  /** Why it was not started. */
-  refusal?: string;
-}
+/** For the page that follows: why each recovery was not started, by its id; null if it was. */
+export type Refusals = Partial<Record<string, string | null>>;
 
 const PERMISSIONS: Record<Schema["Engine"], Permission> = {
   siteRecovery: "failOver",
@@ -42,7 +36,7 @@ const KINDS: Record<Schema["Engine"], string> = {
 export const workloadCount = (all: Schema["Recovery"][]) => all.reduce((sum, one) => sum + one.workloads.length, 0);
 
 /** What a recovery is, and what it contains if that is more than itself. */
-export function describe({ id, engine, workloads }: Schema["Recovery"]) {
+export function describe({ id, engine, workloads }: Pick<Schema["Recovery"], "id" | "engine" | "workloads">) {
   if (id.startsWith("protectionrequests/")) return `VM in ${namespaceOf(id)}`;
   return workloads.includes(id)
     ? `${KINDS[engine]} in ${namespaceOf(id)}`
@@ -94,11 +88,11 @@ function SiteFailover({ cluster }: { cluster: string }) {
   async function submit() {
     const body = { recoveries, reason: reason.trim() || null };
     const outcomes = await answer(api.POST("/outages/{cluster}/failover", { params, body }));
-    const state = all.map(({ plan, ...recovery }): Requested => {
-      const outcome = outcomes.find(({ entry }) => entry === recovery.id);
-      const refusal = outcome ? outcome.error?.message : plan?.blockers.join("\n") || "You left it out.";
-      return { recovery, id: outcome?.id, refusal };
-    });
+    const refusal = ({ id, plan }: Planned) => {
+      const outcome = outcomes.find(({ entry }) => entry === id);
+      return outcome ? (outcome.error?.message ?? null) : plan?.blockers.join("\n") || "You left it out.";
+    };
+    const state: Refusals = Object.fromEntries(all.map((one) => [one.id, refusal(one)]));
     return { to: `/outages/${cluster}`, state };
   }
   const choose = (one: Planned) => (

@@ -1,17 +1,16 @@
 // Starts the run of a recovery plan, after its dry run.
 
 import { Alert, Spinner, Title } from "@patternfly/react-core";
-import { useQuery } from "@tanstack/react-query";
 import { type ReactNode, useState } from "react";
 import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
 import { Choice, Field } from "../parts/Field";
-import { byName, Listing } from "../parts/Listing";
 import { Failure, Message, Sentences } from "../parts/Message";
 import { Prediction } from "../parts/Prediction";
 import { Facts } from "../parts/Screen";
 import { Checks } from "../tables/Checks";
-import { duration, few, stepTime } from "../units";
+import { RunSteps, useDryRun } from "../tables/RunSteps";
+import { duration } from "../units";
 import { Dialog, Opener, toOperation } from "./Dialog";
 
 type Plan = Schema["RecoveryPlan"];
@@ -24,7 +23,7 @@ const MODES: Record<Schema["Mode"], [string, string, string]> = {
   Test: ["Test on", "Starts copies, probes them and deletes them. Production keeps running.", "Start the test"],
 };
 
-const label = ({ mode, targetCluster }: Schema["RunChoice"]) => `${MODES[mode][0]} ${targetCluster}`;
+export const label = ({ mode, targetCluster }: Schema["RunChoice"]) => `${MODES[mode][0]} ${targetCluster}`;
 
 export function StartRunButton({ plan, isSmall }: { plan: Plan; isSmall?: boolean }) {
   const sites = useBoard().pairs.flatMap((pair) => pair.sites);
@@ -50,15 +49,7 @@ function StartRun({ plan, first }: { plan: Plan; first: Schema["RunChoice"] }) {
   const [choice, choose] = useState(first);
   const [reason, setReason] = useState("");
   const params = { path: { namespace: plan.namespace, name: plan.name } };
-  const { data, error, isPending } = useQuery({
-    queryKey: ["dry-run", plan.id, choice],
-    queryFn: () =>
-      answer(
-        api.POST("/plans/{namespace}/{name}/dry-run", { params, body: choice, signal: AbortSignal.timeout(60_000) }),
-      ),
-    gcTime: 0,
-    refetchInterval: 5000,
-  });
+  const { data, error, isPending } = useDryRun(plan, choice);
   const dryRun = error ? undefined : data;
   const start = () => {
     const body = { ...choice, planGeneration: dryRun?.planGeneration ?? 0, reason: reason.trim() || null };
@@ -141,16 +132,7 @@ function DryRun({ of }: { of: Schema["DryRun"] }) {
         </Part>
       )}
       <Part title="Steps">
-        <Listing
-          of="steps"
-          rows={of.steps}
-          id={byName}
-          columns={{
-            Step: byName,
-            After: (step) => (step.stage === "Finish" ? "all others" : few(step.dependsOn) || null),
-            Predicted: (step) => stepTime(step.predictedMilliseconds),
-          }}
-        />
+        <RunSteps of={of.steps} />
       </Part>
     </>
   );

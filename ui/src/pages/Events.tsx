@@ -1,4 +1,5 @@
 import { useState } from "react";
+import { useSearchParams } from "react-router";
 import { useBoard } from "../api/board";
 import { Tick } from "../parts/Field";
 import { byId, Listing } from "../parts/Listing";
@@ -10,10 +11,13 @@ import { newestFirst } from "../subjects";
 
 export function Events() {
   const [warnings, setWarnings] = useState(false);
-  const events = useBoard().events.filter((event) => event.warning || !warnings);
+  const about = useSearchParams()[0].get("about");
+  const events = useBoard().events.filter(
+    (event) => (event.warning || !warnings) && (!about || event.object.includes(` ${about}`)),
+  );
   return (
     <Screen
-      title="Events"
+      title={about ? `Events of ${about}` : "Events"}
       about="The 300 most recent events on the hub. Kubernetes keeps an event for about an hour."
       actions={<Tick label="Only warnings" value={warnings} onChange={setWarnings} />}
     >

@@ -49,6 +49,7 @@ export function OperationPage() {
         {data.steps.length > 0 && (
           <Section title="Steps">
             <Timeline steps={data.steps} />
+            {data.predictedFrom && <p className="subtle message">{data.predictedFrom}</p>}
           </Section>
         )}
         <div className="screen">
@@ -90,12 +91,7 @@ function Timeline({ steps }: { steps: Schema["Step"][] }) {
           aria-label={`${step.name}: ${step.state}`}
           description={
             <>
-              {step.startTime && (
-                <div>
-                  {moment(step.startTime).slice(11)}, <Took of={step} />
-                  {step.state === "skipped" && ", skipped"}
-                </div>
-              )}
+              <Times of={step} />
               <Message text={step.message} />
             </>
           }
@@ -104,6 +100,17 @@ function Timeline({ steps }: { steps: Schema["Step"][] }) {
         </ProgressStep>
       ))}
     </ProgressStepper>
+  );
+}
+
+function Times({ of: step }: { of: Schema["Step"] }) {
+  const predicted = step.predictedSeconds !== null && duration(step.predictedSeconds);
+  if (!step.startTime) return predicted && <div>Predicted {predicted}</div>;
+  return (
+    <div>
+      {moment(step.startTime).slice(11)}, <Took of={step} />
+      {step.state === "skipped" ? ", skipped" : predicted && `, predicted ${predicted}`}
+    </div>
   );
 }
 

@@ -1,52 +1,68 @@
 // The failover of a lost cluster: what was started, how far it is, and what was not started.
 
 import { Alert, Progress } from "@patternfly/react-core";
-import { Link, Navigate, useLocation, useParams } from "react-router";
+import { Link, useLocation, useParams } from "react-router";
 import { useBoard } from "../api/board";
 import type { Schema } from "../api/client";
-import { describe, type Requested, workloadCount } from "../dialogs/SiteFailover";
-import { Listing } from "../parts/Listing";
+import { describe, type Refusals } from "../dialogs/SiteFailover";
+import { byId, Listing } from "../parts/Listing";
 import { Screen } from "../parts/Screen";
 import { Verdict } from "../parts/Verdict";
-import { pageOfOperation, rank, subjects, worstFirst } from "../subjects";
+import { pageOfOperation, subjects, worstFirst } from "../subjects";
 import { count, few } from "../units";
 
-const PENDING: Schema["Verdict"] = { health: "busy", state: "Pending", message: null, since: null };
+type Row = Omit<Schema["OutageFailover"], "record"> & { record?: string };
+
+/** What is still active on the cluster, and has no failover. Only the tab that sent a request knows why it was refused. */
+function notStarted({ recoveries, failovers }: Schema["Outage"], refusals: Refusals): Row[] {
+  const started = new Set(failovers.flatMap((one) => one.workloads));
+  return recoveries.flatMap((recovery) => {
+    const workloads = recovery.workloads.filter((id) => !started.has(id));
+    const refusal = refusals[recovery.id];
+    const verdict: Schema["Verdict"] =
+      refusal === null
+        ? { health: "busy", state: "Pending", message: null, since: null }
+        : { health: "critical", state: "Not started", message: recovery.blocker ?? refusal ?? UNKNOWN, since: null };
+    return workloads.length > 0 ? [{ ...recovery, workloads, verdict }] : [];
+  });
+}
+
+const UNKNOWN = "It was not requested, or was refused. The button in the banner checks it again.";
 
 export function OutagePage() {
   const [board, { cluster }] = [useBoard(), useParams()];
-  // The browser's history keeps the results. The hub records only what was started.
-  const requested: Requested[] | null = useLocation().state;
-  if (!requested) return <Navigate to="/operations" replace />;
-  const records = new Map([...board.operations, ...board.runs].map((record) => [record.id, record]));
-  const verdictOf = ({ recovery, id, refusal }: Requested): Schema["Verdict"] => {
-    if (!id) return { ...PENDING, health: "critical", state: "Not started", message: refusal ?? null };
-    // A Ramen application is the record of its own failover.
-    const own = (recovery.engine === "ramen" ? recovery.workloads : [id]).flatMap((one) => records.get(one) ?? []);
-    return worstFirst(own)[0]?.verdict ?? PENDING;
-  };
-  const rows = requested.map((one) => ({ ...one, verdict: verdictOf(one) }));
+  const refusals: Refusals = useLocation().state ?? {};
+  const outage = board.outages.find(({ id }) => id === cluster);
+  const title = `Failover of cluster ${cluster}`;
+  if (!outage)
+    return (
+      <Screen title={title}>
+        <p>
+          No engine reports this cluster as unreachable now. Its failovers are under{" "}
+          <Link to="/operations">Operations</Link>.
+        </p>
+      </Screen>
+    );
+  const rows: Row[] = [...outage.failovers, ...notStarted(outage, refusals)];
   const failed = rows.filter(({ verdict }) => verdict.health === "critical" || /Failed|Aborted/.test(verdict.state));
   const active = new Map(subjects(board).map((subject) => [subject.id, subject.activeCluster]));
-  const moved = requested.flatMap(({ recovery }) =>
-    recovery.workloads.filter((id) => active.get(id) === recovery.targetCluster),
-  ).length;
-  const total = workloadCount(requested.map(({ recovery }) => recovery));
+  const workloads = [...new Set(rows.flatMap((row) => row.workloads))];
+  const [moved, total] = [workloads.filter((id) => (active.get(id) ?? cluster) !== cluster).length, workloads.length];
   return (
-    <Screen title={`Failover of cluster ${cluster}`} about="The failovers continue when you close this page.">
+    <Screen title={title} about="The failovers continue when you close this page. The banner links back to it.">
       <div role="status" className="section">
         {failed.length > 0 && (
           <Alert
             isInline
             variant="danger"
             component="p"
-            title={`${failed.length} of ${count(rows.length, "failover")} failed or did not start: ${few(failed.map(({ recovery }) => recovery.name))}`}
+            title={`${failed.length} of ${count(rows.length, "failover")} failed or did not start: ${few(failed.map(({ name }) => name))}`}
           />
         )}
         <Progress
           title="Workloads that are active on their target"
           value={moved}
-          max={total}
+          max={total || 1}
           label={`${moved} of ${total}`}
           valueText={`${moved} of ${total}`}
         />
@@ -54,23 +70,23 @@ export function OutagePage() {
       <div>
         <Listing
           of="failovers"
-          rows={rows.toSorted((a, b) => rank(a.verdict) - rank(b.verdict))}
-          id={({ recovery }) => recovery.id}
+          rows={worstFirst(rows)}
+          id={byId}
           text={({ verdict }) => [verdict.state]}
           columns={{
-            Failover: ({ recovery, id }) => (
+            Failover: (row) => (
               <>
-                {id ? (
-                  <Link to={pageOfOperation(id)} className="name">
-                    {recovery.name}
+                {row.record ? (
+                  <Link to={pageOfOperation(row.record)} className="name">
+                    {row.name}
                   </Link>
                 ) : (
-                  <span className="name">{recovery.name}</span>
+                  <span className="name">{row.name}</span>
                 )}
-                <div className="subtle">{describe(recovery)}</div>
+                <div className="subtle">{describe(row)}</div>
               </>
             ),
-            To: ({ recovery }) => recovery.targetCluster,
+            To: (row) => row.targetCluster,
             State: ({ verdict }) => <Verdict verdict={verdict} />,
           }}
         />

@@ -1,11 +1,15 @@
 // Recovery plans: whether each would work now, and when that was last tested.
 
-import { Fragment } from "react";
+import { Spinner } from "@patternfly/react-core";
+import { Fragment, useState } from "react";
 import { useBoard, useLive } from "../api/board";
 import type { Schema } from "../api/client";
-import { StartRunButton } from "../dialogs/StartRun";
+import { label, StartRunButton } from "../dialogs/StartRun";
+import { ApprovalTerms } from "../parts/Approval";
+import { Select } from "../parts/Field";
 import { Graph } from "../parts/Graph";
 import { byId, Listing } from "../parts/Listing";
+import { Failure } from "../parts/Message";
 import { Prediction, predicted } from "../parts/Prediction";
 import { Facts, Missing, Screen, Section, useNamed } from "../parts/Screen";
 import { Ago } from "../parts/Time";
@@ -13,6 +17,7 @@ import { State, Verdict } from "../parts/Verdict";
 import { nameOf, worstFirst } from "../subjects";
 import { Checks, RESULTS } from "../tables/Checks";
 import { RunList } from "../tables/RunList";
+import { RunSteps, useDryRun } from "../tables/RunSteps";
 import { Named } from "../tables/Subjects";
 import { count, moment } from "../units";
 
@@ -100,6 +105,7 @@ export function PlanPage() {
           </Section>
         </div>
       </div>
+      {plan.choices.length > 0 && <Preview of={plan} />}
       <Section title="Runs">
         <RunList rows={runs} hint="Start a test to verify the plan and to measure its time." />
       </Section>
@@ -107,8 +113,38 @@ export function PlanPage() {
   );
 }
 
+/** For those who read a plan and may not start it, too. A dry run reads every workload, so it waits to be asked for. */
+function Preview({ of: plan }: { of: Schema["RecoveryPlan"] }) {
+  const [chosen, choose] = useState("");
+  const choice = plan.choices.find((one) => label(one) === chosen);
+  return (
+    <Section title="What a run does">
+      <div className="inline-form">
+        <Select
+          label="Type of run"
+          value={choice ? chosen : ""}
+          onChange={choose}
+          options={[["", "Choose one"], ...plan.choices.map((one): [string, string] => [label(one), label(one)])]}
+        />
+      </div>
+      {choice && <PreviewSteps plan={plan} choice={choice} />}
+    </Section>
+  );
+}
+
+function PreviewSteps({ plan, choice }: { plan: Schema["RecoveryPlan"]; choice: Schema["RunChoice"] }) {
+  const { data, error } = useDryRun(plan, choice);
+  if (error) return <Failure error={error} />;
+  return data ? <RunSteps of={data.steps} /> : <Spinner size="md" aria-label="Dry run" />;
+}
+
 function Verification({ of: plan, runs }: { of: Schema["RecoveryPlan"]; runs: Schema["Run"][] }) {
   const last = plan.lastVerified;
+  const changes = plan.changes.map(({ step, message }) => (
+    <div key={step} className="message">
+      <strong>{step}:</strong> {message}
+    </div>
+  ));
   return (
     <>
       <Verdict verdict={plan.verification} />
@@ -116,7 +152,7 @@ function Verification({ of: plan, runs }: { of: Schema["RecoveryPlan"]; runs: Sc
         of={{
           "Last verified": <Ago time={last?.time ?? null} otherwise="Never" />,
           "By test": last && (runs.some((run) => run.id === last.run) ? <Named id={last.run} /> : nameOf(last.run)),
-          "Changed since": last && (plan.changedSinceVerified.join(", ") || "Nothing"),
+          "Changed since": last && (changes.length > 0 ? changes : "Nothing"),
           "Next test": plan.nextTestTime ? moment(plan.nextTestTime) : "Not scheduled",
         }}
       />
@@ -149,6 +185,7 @@ function Steps({ of: plan }: { of: Schema["RecoveryPlan"] }) {
               <Named id={id} />
             </Fragment>
           ))}
+          <ApprovalTerms of={step.approval} />
           {step.modes.length > 0 && <div>Only in: {step.modes.join(", ")}</div>}
         </div>
       )}

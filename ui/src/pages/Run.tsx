@@ -6,6 +6,7 @@ import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
 import { useDetails } from "../api/details";
 import { ApproveButton, RunControls } from "../dialogs/RunControls";
+import { ApprovalTerms } from "../parts/Approval";
 import { Graph } from "../parts/Graph";
 import { Failure, Message } from "../parts/Message";
 import { Prediction } from "../parts/Prediction";
@@ -58,6 +59,7 @@ export function RunPage() {
           actionLinks={<ApproveButton run={run} approval={approval} />}
         >
           <Message text={[approval.message, approval.refusal].filter(Boolean).join("\n")} />
+          <ApprovalTerms of={run.steps.find(({ name }) => name === `approval/${approval.step}`)?.approval} />
         </Alert>
       ))}
       <Facts
@@ -110,6 +112,7 @@ function Steps({ title, of, mode }: { title: string; of: Schema["RunStep"][]; mo
         details={(step) => (
           <>
             <Times of={step} />
+            {step.state === "Pending" && <ApprovalTerms of={step.approval} />}
             <Message text={step.message} />
             {step.dataLoss && step.dataLoss.seconds !== 0 && (
               <div>

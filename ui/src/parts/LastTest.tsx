@@ -2,17 +2,35 @@ import { Link } from "react-router";
 import type { Schema } from "../api/client";
 import { pageOfOperation } from "../subjects";
 import { Ago } from "./Time";
+import { State } from "./Verdict";
 
-/** When a workload was last tested, and why that no longer counts. `brief` leaves the details out. */
-export function LastTest({ of: { lastTest: test }, brief }: { of: Schema["Subject"]; brief?: boolean }) {
+/** The result of a workload's last test, and whether that still applies. */
+export function testState({ lastTest: test }: Schema["Subject"]): Pick<Schema["Verdict"], "health" | "state"> {
+  if (!test) return { health: "warning", state: "Never tested" };
+  if (!test.passed) return { health: "critical", state: "Test failed" };
+  return test.changes.length > 0 ? { health: "warning", state: "Changed" } : { health: "ok", state: "Verified" };
+}
+
+/** The badge of a workload's last test, its time, and what has changed since. `brief` leaves the changes out. */
+export function LastTest({ of, brief }: { of: Schema["Subject"]; brief?: boolean }) {
+  const test = of.lastTest;
   if (!test) return "never";
   const time = <Ago time={test.time} />;
-  const changes = brief ? "Changed since" : test.changes.join(" ");
   return (
     <>
-      {brief ? time : <Link to={pageOfOperation(test.id)}>{time}</Link>}
-      {(!test.passed || test.changes.length > 0) && (
-        <div className="subtle">{test.passed ? changes : "Did not pass"}</div>
+      <State verdict={testState(of)} />
+      {brief ? (
+        <div className="subtle">{time}</div>
+      ) : (
+        <>
+          {" "}
+          <Link to={pageOfOperation(test.id)}>{time}</Link>
+          {test.changes.map((change) => (
+            <div key={change} className="subtle message">
+              {change}
+            </div>
+          ))}
+        </>
       )}
     </>
   );

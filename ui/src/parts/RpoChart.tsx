@@ -53,7 +53,7 @@ function marks(board: Board, of: Charted): Mark[] {
   });
   const test = of.lastTest;
   if (test?.id.startsWith("recoveryruns/"))
-    all.push({ ...test, sort: "test", text: "Test of a recovery plan: Passed" });
+    all.push({ ...test, sort: "test", text: `Test of a recovery plan: ${test.passed ? "Passed" : "Failed"}` });
   return all;
 }
 
