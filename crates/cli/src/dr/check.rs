@@ -10,6 +10,7 @@ use super::inventory::Inventory;
 use super::name::Name;
 use super::object::{Kind, Object, age};
 use super::scope::{Scope, Selector};
+use super::testudo;
 use crate::check::finding::{Finding, Outcome, Place, Report};
 use crate::check::{self, Args};
 use crate::cluster::Access;
@@ -129,15 +130,21 @@ impl Judge<'_> {
             // An entry without a name is a kind that cannot be listed.
             Kind::parse(entry.kind) == Some(object.kind) && (is_it || entry.name.is_empty())
         };
-        let checks = entries.iter().filter(is_own).flat_map(|it| &it.checks);
-        findings.extend(checks.map(|check| self.readiness(check)));
+        let checks = Vec::from_iter(entries.iter().filter(is_own).flat_map(|it| &it.checks));
+        findings.extend(checks.iter().map(|check| self.readiness(check)));
 
         let state = self.verdict("state", "state", &object.verdict);
         let message = object.verdict.message.as_deref().unwrap_or_default();
         let (cause, _) = message.split_once(" Run: ").unwrap_or((message, ""));
         let cause = cause.trim_end_matches('.');
         let has_cause = |it: &Finding| it.is_problem() && it.message.contains(cause);
-        if cause.is_empty() || !findings.iter().any(has_cause) {
+        // A plan's state quotes its first check that does not pass.
+        let is_quoted = |it: &&plan::Check| {
+            it.result == CheckResult::Failed
+                && !it.message.is_empty()
+                && message.contains(&it.message)
+        };
+        if cause.is_empty() || !(findings.iter().any(has_cause) || checks.iter().any(is_quoted)) {
             findings.push(state);
         }
         findings.extend(self.replica());
@@ -195,6 +202,10 @@ impl Judge<'_> {
         let object = self.object;
         let exposure = object.exposure.as_ref()?;
         let (result, fix) = match exposure {
+            _ if testudo::reprotect(self.inventory, object).is_some() => {
+                let fix = format!("Run: kubectl dr protect {} --wait", object.reference);
+                (Outcome::Failed, fix)
+            }
             Exposure::Everything => (Outcome::Failed, self.explain()),
             Exposure::Unknown => (Outcome::Unknown, self.explain()),
             Exposure::Untold => (Outcome::Warning, "Check the storage's own report".into()),
@@ -278,6 +289,33 @@ mod tests {
         let mut all = group("shop", 2);
         all.push(expired_manager());
         assert_eq!(open(&report(&all, "shop")), [("operator", Outcome::Failed)]);
+    }
+
+    #[test]
+    fn a_plan_that_is_not_ready_reports_its_cause_once() {
+        let why = "DisasterInstance disaster-system/shop is not Protected. Run: kubectl get di";
+        let mut site = plan("site", "shop");
+        site["status"]["conditions"] = json!([condition(
+            "Ready",
+            "False",
+            "CheckFailed",
+            &format!("Step web: {why}")
+        )]);
+        let inventory = inventory(&[config(), instance("shop"), site]);
+        let object = inventory.find(&"site".parse().unwrap()).unwrap();
+        let check =
+            json!({ "name": "Protected", "step": "web", "result": "Failed", "message": why });
+        let entry = Entry {
+            kind: "RecoveryPlan",
+            namespace: object.namespace.clone(),
+            name: object.name.clone(),
+            checks: vec![serde_json::from_value(check).unwrap()],
+        };
+        assert_eq!(open(&decide(&inventory, &[object], &[]))[0].0, "state");
+        assert_eq!(
+            open(&decide(&inventory, &[object], &[entry])),
+            [("readiness", Outcome::Failed)]
+        );
     }
 
     #[test]

@@ -10,7 +10,7 @@ use farshore_common::object::{items, name, namespace, text};
 use farshore_runtime::Connector;
 use farshore_site_recovery_core::explain::ZoneObjects;
 use kube::Client;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::bundle::Topic;
 use super::reader::{APPS, CORE, OURS, Reader, WEBHOOKS, why};
@@ -66,6 +66,7 @@ pub async fn collect(
         zones.insert(key, zone(hub, object, connector).await);
     }
     hub.copy_list(&format!("{CORE}/nodes"), "nodes.yaml").await;
+    identity(hub).await;
     // Logs come last: a node that does not answer takes its time.
     let controller = components::PROTECTIONZONE_CONTROLLER;
     let has_no_zone = listed.as_ref().is_ok_and(Vec::is_empty);
@@ -92,6 +93,15 @@ pub async fn collect(
         .await;
     }
     (zones, listed.err())
+}
+
+/// By this UID, `whatif` knows whether a site hosts the hub. It reports when that is unknown, so a refusal is no gap.
+async fn identity(hub: &Reader<'_>) {
+    if let Ok(system) = hub.get(&format!("{CORE}/namespaces/kube-system")).await {
+        let metadata = json!({ "name": name(&system), "uid": system["metadata"]["uid"] });
+        let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata });
+        hub.keep("identity.yaml", namespace);
+    }
 }
 
 async fn list_zones(hub: &Reader<'_>) -> anyhow::Result<Vec<Value>> {

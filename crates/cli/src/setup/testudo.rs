@@ -15,6 +15,7 @@ pub fn next_commands(release: &Change<'_>, sites: [&Grant<'_>; 2]) -> String {
         "# To finish Testudo's setup, run the commands below. First set S3_ENDPOINT,\n\
          # S3_REGION, S3_BUCKET, S3_ACCESS_KEY and S3_SECRET_KEY.\n",
     );
+    script += &password(sites);
     let mut clusters = String::new();
     for grant in sites.into_iter().filter(|it| !it.is_registered) {
         let place = &grant.site.place;
@@ -23,8 +24,7 @@ pub fn next_commands(release: &Change<'_>, sites: [&Grant<'_>; 2]) -> String {
             None => {
                 let kubectl = format!("kubectl{}", place.context_flag);
                 script += &format!(
-                    r#"# Cluster {} has no Velero. Set VELERO_PASSWORD, and keep it outside both clusters.
-# The third command makes Testudo an administrator there, to install Velero.
+                    r#"# Cluster {} has no Velero. The third command makes Testudo an administrator there, to install it.
 {kubectl} label namespace {VELERO_NAMESPACE} pod-security.kubernetes.io/enforce=privileged
 {kubectl} -n {VELERO_NAMESPACE} create secret generic velero-repo-credentials --from-literal=repository-password="${{VELERO_PASSWORD:?}}"
 {kubectl} apply -f charts/testudo-velero-installer.yaml
@@ -80,4 +80,24 @@ spec:
 END
 {check}"#
         )
+}
+
+/// The standby can restore the primary's volumes only if both Veleros have the same password.
+fn password(sites: [&Grant<'_>; 2]) -> String {
+    let found = sites.map(|it| Some((&it.site.place, it.velero.as_deref()?)));
+    match found {
+        [None, None] => "# Set VELERO_PASSWORD too, and keep it outside both clusters.\n".into(),
+        [Some(_), Some(_)] => {
+            "# Both Veleros must have the same password in their Secret velero-repo-credentials.\n"
+                .into()
+        }
+        [Some((place, namespace)), None] | [None, Some((place, namespace))] => format!(
+            r#"# The new Velero needs the password of the one on {}.
+VELERO_PASSWORD=$(kubectl{} -n {} get secret velero-repo-credentials -o jsonpath='{{.data.repository-password}}' | base64 -d)
+"#,
+            place.name,
+            place.context_flag,
+            shell(namespace)
+        ),
+    }
 }

@@ -37,6 +37,122 @@ fn places(terminal: &Terminal) -> Vec<String> {
     all
 }
 
+/// Starts an operation with too short a wait, and then runs the command that is offered to follow it again.
+fn again_after_a_timeout(t: &Terminal, command: &str) -> String {
+    let out = t.exits(5, &format!("{command} --wait --timeout 1s"));
+    let (_, again) = out.split_once("Nothing was cancelled. Run: ").expect(&out);
+    t.does(again)
+}
+
+fn one_workload_is_shown_and_checked(t: &Terminal, page: &mut Reader<'_>) {
+    for (name, lines) in [
+        (
+            "database",
+            [
+                "database/db01  root  1      Connected  UpToDate",
+                "run: kubectl dr test pg/database",
+            ],
+        ),
+        (
+            "di/shop",
+            ["Synced:  data ", "run: kubectl dr test di/shop"],
+        ),
+        (
+            "billing",
+            [
+                "Ramen, 1 PVC\n",
+                "run: kubectl dr failover drpc/billing --dry-run",
+            ],
+        ),
+        ("database -v", ["east/east-", "CONDITION"]),
+    ] {
+        let out = t.does(&format!("kubectl dr status {name}"));
+        says(&out, &lines);
+        says(
+            &out,
+            &["Primary east is reachable. Standby west is reachable."],
+        );
+    }
+
+    t.does("kubectl dr check --workload --wait");
+    let check = page.take("check --workload");
+    let warning = "it was never tested";
+    says(&t.exits(6, &check), &[warning, "1 warning, 0 failed"]);
+    for format in ["yaml", "html", "txt"] {
+        says(&t.does(&format!("cat report/report.{format}")), &[warning]);
+    }
+    says(&t.exits(2, &check), &["already exists"]);
+}
+
+fn a_bundle_gives_the_reports_of_its_clusters(t: &Terminal, page: &mut Reader<'_>) {
+    page.follow("dr gather", &["This is the state of", "no problem found"]);
+    for command in [
+        "status database",
+        "tree",
+        "readiness",
+        "check --workload database",
+    ] {
+        let out = |flags: &str| t.does(&format!("kubectl dr {command} {flags} 2>/dev/null"));
+        assert_eq!(
+            out("--bundle bundle.tar.gz"),
+            out("--context hub"),
+            "{command}"
+        );
+    }
+    let offline =
+        |words: &str| format!("KUBECONFIG=none kubectl dr {words} --bundle bundle.tar.gz");
+    says(&t.does(&offline("events database")), &["(hub)"]);
+    let out = t.does(&offline("whatif --lose site east"));
+    assert_eq!(out.matches(" Recoverable ").count(), 3, "{out}");
+    says(
+        &t.exits(2, &offline("failover database --yes")),
+        &["a bundle is read only by"],
+    );
+    says(
+        &t.exits(2, "kubectl dr status --bundle report"),
+        &["cannot read the bundle"],
+    );
+}
+
+fn testudo_fails_over_and_a_plan_brings_it_back(t: &Terminal, page: &mut Reader<'_>) {
+    says(
+        &again_after_a_timeout(t, "kubectl dr failover di/shop --yes"),
+        &["Cluster west is the primary"],
+    );
+    let protect = page.take("protect di/shop");
+    says(&t.does("kubectl dr status di/shop"), &[protect.trim()]);
+    says(
+        &t.exits(1, "kubectl dr check --workload di/shop"),
+        &[protect.trim()],
+    );
+    says(&confirm(t, &protect), &["overwrites its volumes on east"]);
+
+    t.does("kubectl dr wait && kubectl apply -f examples/plans/shop.yaml");
+    t.does("kubectl -n dr-plans wait recoveryplan/shop --for=condition=Copied --timeout=2m");
+    says(
+        &t.exits(2, "kubectl dr status shop"),
+        &["di/shop, plan/shop"],
+    );
+    says(
+        &t.does("kubectl dr status plan/shop -v"),
+        &["plan/shop  ", "pg/database  "],
+    );
+    says(
+        &confirm(t, &page.take("failback plan/shop")),
+        &["Critical path", "created"],
+    );
+    t.does("kubectl -n dr-plans wait recoveryrun --all --for=jsonpath='{.status.phase}'=WaitingForApproval --timeout=5m");
+    says(
+        &t.does("kubectl dr run approve shop && kubectl dr wait plan/shop --for completed"),
+        &["On east: db, billing, web."],
+    );
+    t.does("kubectl -n dr-plans delete recoveryruns,recoveryplans --all && kubectl dr wait");
+    assert_eq!(
+        places(t),
+        ["di/shop east", "drpc/billing east", "pg/database east"]
+    );
+}
+
 #[needs(kubectl, script)]
 #[test]
 fn kubectl_dr_protects_and_fails_over_with_each_engine() {
@@ -80,11 +196,16 @@ fn kubectl_dr_protects_and_fails_over_with_each_engine() {
         &["kubectl dr failover pg/database"],
     );
 
+    one_workload_is_shown_and_checked(&t, &mut page);
+    a_bundle_gives_the_reports_of_its_clusters(&t, &mut page);
+
     page.follow("kubectl_complete-dr", &[]);
     for (typed, offered) in [
         ("failo", "failover\n"),
         ("failover d", "di/shop\ndrpc/billing\n"),
         ("failover shop --to w", "west\n"),
+        ("group show d", "database\n"),
+        ("split-brain resolve d", "database/db01\n"),
     ] {
         let out = t.does(&format!(
             "PATH=~/.local/bin:$PATH; kubectl __complete dr {typed}"
@@ -117,7 +238,11 @@ fn kubectl_dr_protects_and_fails_over_with_each_engine() {
         places(&t),
         ["di/shop east", "drpc/billing east", "pg/database west"]
     );
-    t.does("kubectl dr failback database --yes --wait && kubectl dr wait");
+    says(
+        &again_after_a_timeout(&t, "kubectl dr failback database --yes"),
+        &["The group is running on east", "database/db01  Running"],
+    );
+    testudo_fails_over_and_a_plan_brings_it_back(&t, &mut page);
 
     t.fault("east down");
     t.does("n=0; until kubectl dr status | grep -q '3 active workloads'; do test $((n += 1)) -lt 180; sleep 1; done");
@@ -127,6 +252,23 @@ fn kubectl_dr_protects_and_fails_over_with_each_engine() {
         "{status}"
     );
     says(&status, &[command.trim()]);
+    says(
+        &t.does("kubectl dr status database"),
+        &["3 active workloads; 1 shown", "all values are at least"],
+    );
+    says(
+        &t.exits(1, "kubectl dr check --workload database"),
+        &["FAILED   "],
+    );
+    t.does("kubectl dr gather --dest-dir lost");
+    says(
+        &t.does("kubectl dr status --bundle lost"),
+        &["Cluster east is unreachable", command.trim()],
+    );
+    says(
+        &t.does("kubectl dr explain database --bundle lost"),
+        &["cluster east is unreachable"],
+    );
     let colored = |prefix: &str| {
         t.does(&on_tty(80, "", &format!("{prefix} kubectl dr status")))
             .contains('\x1b')

@@ -35,6 +35,28 @@ fn with_result(report: &str, result: &str) -> Vec<String> {
         .collect()
 }
 
+/// Runs the commands that `install --grant-access` has printed. Only east has a Velero, whose password west needs.
+fn the_granted_access_protects_a_namespace(terminal: &Terminal, printed: &str) {
+    let last = "kubectl dr check testudo --wait";
+    let script = &printed[printed.find("# To finish").unwrap()..printed.find(last).unwrap()];
+    terminal.does(&format!(
+        r#"lab() {{ sed -n "s/^ *$1: //p" .farshore/testudo.yaml; }}
+S3_ENDPOINT=$(lab endpoint) S3_REGION=$(lab region) S3_BUCKET=$(lab bucket) S3_ACCESS_KEY=$(lab accessKey) S3_SECRET_KEY=$(lab secretKey)
+{script}{last}
+sed 's/: shop/: store/' examples/testudo/2-shop.yaml | kubectl --context east apply -f -
+kubectl --context east -n store wait sts/db --for=jsonpath='{{.status.readyReplicas}}'=2 --timeout=2m
+kubectl dr protect namespace/store --yes --wait --timeout 3m"#
+    ));
+    says(
+        &terminal.does(
+            "kubectl -n dr-plans get secret west -o jsonpath='{.data.kubeconfig}' | base64 -d > plans.kubeconfig
+            kubectl --kubeconfig plans.kubeconfig auth can-i create jobs -n shop
+            kubectl --kubeconfig plans.kubeconfig auth can-i delete nodes -A || true",
+        ),
+        &["yes\nno"],
+    );
+}
+
 #[needs(kubectl, helm)]
 #[test]
 fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds_what_breaks() {
@@ -63,10 +85,12 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
             "works, and expires in 36",
         ],
     );
-    page.follow(
+    terminal.does("kubectl --context west delete namespace velero");
+    let printed = page.follow(
         "install ramen",
         &["release ramen-system/ramen on cluster west installed"],
     );
+    the_granted_access_protects_a_namespace(&terminal, &printed);
     page.follow(
         "helm list",
         &[
@@ -80,7 +104,6 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
         r#"for site in east west; do
           printf 'apiVersion: ramendr.openshift.io/v1alpha1\nkind: DRCluster\nmetadata: {name: %s}\nspec: {s3ProfileName: NoS3}\n' $site | kubectl apply -f -
         done
-        kubectl apply -f .farshore/testudo.yaml
         kubectl dr check --wait"#,
     );
     let passed = with_result(&page.follow("-o json", &[]), "Passed");
@@ -102,8 +125,13 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
 
     let before = versions(&terminal);
     let again = terminal.does(&format!(
-        "kubectl dr install site-recovery testudo ramen plans console {ZONE}"
+        "kubectl dr install site-recovery testudo ramen plans console {ZONE} --grant-access"
     ));
+    assert_eq!(
+        again.matches("its credential is kept").count(),
+        4,
+        "{again}"
+    );
     assert_eq!(again.matches(" unchanged").count(), 8, "{again}");
     assert_eq!(versions(&terminal), before);
     for (namespace, release) in [

@@ -67,7 +67,7 @@ impl<'a> Path<'a> {
         };
         let left_out = match used {
             0 => String::new(),
-            used => format!("; {used} that disks have were left out"),
+            used => format!("; not probed: {used} in use by disks"),
         };
         let ports = match probed.blocked.len() {
             0 => check.passed(self.say(format!(

@@ -32,7 +32,7 @@ fn ports_round_trip_and_loss_are_judged_apart_and_each_problem_has_its_fix() {
         (
             probed(&[], Some(50_000), 0),
             &[Passed, Passed, Passed][..],
-            "3 that disks have were left out",
+            "not probed: 3 in use by disks",
         ),
         (
             probed(&[7001, 7002, 7003, 7500], Some(900), 0),

@@ -22,7 +22,7 @@ pub struct Detail {
     pub reference: String,
     /// The primary, and then the standby.
     pub sides: Vec<Side>,
-    /// Ramen's count of promotions. Each VM has its own, and Testudo has none.
+    /// Ramen's, which grows with each promotion and is no count. Each VM has its own, and Testudo has none.
     pub epoch: Option<i64>,
     /// Set if the values have not been confirmed since then.
     pub stale: Option<Stale>,

@@ -40,6 +40,8 @@ pub struct LostSite {
     pub since: Option<Time>,
     /// The workloads that are active there.
     pub workloads: Vec<String>,
+    /// How many more are, which were not asked for.
+    pub others: usize,
     /// What cannot fail over, and why.
     pub blocked: Vec<String>,
     /// What recovers the others, in order. Empty while all are failing over.
@@ -198,9 +200,11 @@ fn lost_site(
         _ => commands.push(format!("failover {}", names.join(" "))),
     }
     let unplanned = |words: &String| command(&format!("{words} --type unplanned --wait"));
+    let all = outage.recoveries.iter().flat_map(|it| &it.workloads);
     LostSite {
         cluster: cluster.clone(),
         since: outage.verdict.since.clone(),
+        others: all.filter(|id| !shown.contains(*id)).count(),
         workloads,
         blocked,
         commands: commands.iter().map(unplanned).collect(),

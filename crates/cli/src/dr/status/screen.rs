@@ -19,14 +19,23 @@ pub fn of(report: &Report, verbose: bool) -> String {
         Some((all.find(|it| it.reference == detail.reference)?, detail))
     });
     if verbose {
+        let plans = report.plans.iter().map(|plan| {
+            let own = state(&plan.verdict.state, plan.verdict.since.as_ref());
+            text::line(&format!(
+                "{}  {own}; tested: {}",
+                plan.reference,
+                tested(plan)
+            ))
+            .to_string()
+        });
         let sections = workloads.map(|(object, detail)| in_full(object, detail));
-        return compose(report, sections.collect(), usize::MAX);
+        return compose(report, plans.chain(sections).collect(), usize::MAX);
     }
     let Some((object, detail)) = workloads.next() else {
         return String::new();
     };
     let with = |rows: &[&Disk]| {
-        let parts = vec![head(object, detail), disks(detail, rows, false)];
+        let parts = vec![head(object, detail, false), disks(detail, rows, false)];
         compose(report, parts, 1)
     };
     let (all, worst) = (Vec::from_iter(&detail.disks), worst_of_each_vm(detail));
@@ -67,9 +76,12 @@ fn side(side: &Side) -> String {
     format!("{} {} is {}", side.role, side.cluster, own.to_lowercase())
 }
 
-fn head(object: &Object, detail: &Detail) -> String {
+fn head(object: &Object, detail: &Detail, verbose: bool) -> String {
     let verdict = &object.verdict;
-    let epoch = detail.epoch.map(|epoch| format!(", epoch {epoch}"));
+    let epoch = detail
+        .epoch
+        .filter(|_| verbose)
+        .map(|epoch| format!(", epoch {epoch}"));
     let mut lines = vec![format!(
         "{}  {}; {}, {}{}",
         object.reference,
@@ -152,7 +164,7 @@ fn disks(detail: &Detail, shown: &[&Disk], wide: bool) -> String {
 
 fn in_full(object: &Object, detail: &Detail) -> String {
     let all = Vec::from_iter(&detail.disks);
-    let mut parts = vec![head(object, detail), disks(detail, &all, true)];
+    let mut parts = vec![head(object, detail, true), disks(detail, &all, true)];
     if !detail.conditions.is_empty() {
         let rows = detail.conditions.iter().map(|it| {
             let age = age(&it.last_transition_time);

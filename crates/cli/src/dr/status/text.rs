@@ -102,9 +102,13 @@ pub fn lost_site(site: &LostSite) -> String {
         .as_ref()
         .map(|since| format!(" (for {})", age(since)));
     let mut text = format!("Cluster {cluster}{LOST}{}. ", since.unwrap_or_default());
-    text += &match site.workloads.len() {
-        0 => "No workload is active there, and none is replicated to it until it is back.".into(),
-        count => format!("It has {}.", words::count(count, "active workload")),
+    let all = words::count(site.workloads.len() + site.others, "active workload");
+    text += &match (site.workloads.len(), site.others) {
+        (0, 0) => {
+            "No workload is active there, and none is replicated to it until it is back.".into()
+        }
+        (_, 0) => format!("It has {all}."),
+        (shown, _) => format!("It has {all}; {shown} shown."),
     };
     if !site.commands.is_empty() {
         text += &format!(
@@ -263,6 +267,27 @@ mod tests {
 
         let wide = of(&report, true, &|words| words.into());
         assert!(wide.contains("di/app-989") && wide.contains("Sync 9 failed"));
+    }
+
+    #[test]
+    fn a_lost_site_counts_the_workloads_that_were_not_named_too() {
+        let mut all = [
+            config_without("east"),
+            instance("a"),
+            instance("b"),
+            instance("moved"),
+        ];
+        all[3]["status"]["primaryCluster"] = "west".into();
+        let inventory = inventory(&all);
+        for (name, shown) in [("a", 1), ("moved", 0)] {
+            let named = [inventory.find(&name.parse().unwrap()).unwrap()];
+            let report = Report::of(&inventory, &named, Vec::new(), "", &|words| words.into());
+            let text = lost_site(&report.lost_sites[0]);
+            assert!(
+                text.contains(&format!("It has 2 active workloads; {shown} shown.")),
+                "{text}"
+            );
+        }
     }
 
     #[test]

@@ -55,7 +55,13 @@ pub async fn run(
 
 fn is_wanted(path: &str) -> bool {
     let is_cluster = path.starts_with("manager/") || path.starts_with("workload/");
-    let parts = ["/crs/", "/leases/", "/events.yaml", "/nodes.yaml"];
+    let parts = [
+        "/crs/",
+        "/leases/",
+        "/events.yaml",
+        "/nodes.yaml",
+        "/identity.yaml",
+    ];
     ["timestamp", "errors.txt", "manager/cluster-version.yaml"].contains(&path)
         || (is_cluster && parts.iter().any(|part| path.contains(part)))
 }
@@ -114,7 +120,11 @@ fn hub(files: &Files) -> Server {
 fn site(files: &Files, hub: &Server, zone: &Value, cluster: &str) -> Server {
     let folder = format!("workload/{}/{cluster}", name(zone));
     if !files.contains_key(&format!("{folder}/nodes.yaml")) {
-        return Server::default();
+        let errors = files.get("errors.txt").map_or("", String::as_str);
+        let prefix = format!("{folder}: ");
+        let why = errors.lines().find_map(|line| line.strip_prefix(&prefix));
+        // The rest is advice for `gather`.
+        return Server::unread(why.and_then(|why| why.split(". ").next()));
     }
     let vms = hub.all("ProtectionRequest");
     let events = vms.filter(|vm| namespace(vm) == namespace(zone)).map(|vm| {

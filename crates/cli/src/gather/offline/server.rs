@@ -19,6 +19,8 @@ pub struct Server {
     pub collected: BTreeSet<String>,
     /// Why objects are missing from lists that were collected, by the plural of their kind.
     pub gaps: BTreeMap<String, String>,
+    /// Why nothing of the cluster was collected.
+    unread: Option<String>,
 }
 
 /// The parts of a request's path.
@@ -51,6 +53,14 @@ impl<'a> Target<'a> {
 type Refusal = (StatusCode, String);
 
 impl Server {
+    /// A cluster that `gather` could not read.
+    pub fn unread(why: Option<&str>) -> Self {
+        Self {
+            unread: why.map(Into::into),
+            ..Self::default()
+        }
+    }
+
     /// Adds an object, or the items of a list.
     pub fn add(&mut self, object: &Value) {
         let all = items(&object["items"]).chain([object]);
@@ -89,6 +99,9 @@ impl Server {
         if method != Method::GET {
             let why = "a bundle can only be read";
             return Err((StatusCode::METHOD_NOT_ALLOWED, why.into()));
+        }
+        if let Some(why) = &self.unread {
+            return Err((StatusCode::GONE, format!("gather could not read it: {why}")));
         }
         let unknown = |what: &str| (StatusCode::GONE, format!("the bundle does not hold {what}"));
         let target = Target::of(uri.path()).ok_or_else(|| unknown(uri.path()))?;

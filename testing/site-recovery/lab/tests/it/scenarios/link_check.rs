@@ -62,7 +62,7 @@ async fn responds(lab: &SiteRecoveryLab, n: usize, words: &str) {
 async fn the_link_is_measured_beside_protected_vms_and_each_fault_is_named_in_virtual_time() {
     let (lab, _) = lab_with_group().await;
     let healthy = [
-        "east-1 to west-1: all 998 free ports are reachable; 3 that disks have were left out",
+        "east-1 to west-1: all 998 free ports are reachable; not probed: 3 in use by disks",
         "west-2 to east-2: no loss in 998 handshakes",
         "east-1 to west-1: throughput 100 MiB/s",
         "west-1 to east-1: MTU 1500",
