@@ -98,7 +98,7 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
 
 #[needs(kubectl, helm)]
 #[test]
-fn testudos_chart_is_installed_and_upgraded_as_documented() {
+fn testudos_chart_is_installed_upgraded_and_uninstalled_as_documented() {
     let terminal = Terminal::open_with(&["--testudo", "--bare"]);
     let mut pages = Reader::of(
         &terminal,
@@ -143,7 +143,33 @@ fn testudos_chart_is_installed_and_upgraded_as_documented() {
         &["role.rbac.authorization.k8s.io/testudo created"],
     );
     pages.finish();
+    uninstalling_testudo_leaves_the_application_running(&terminal);
     assert!(terminal.close());
+}
+
+/// The steps of "Uninstall Testudo or Ramen" in docs/install/upgrade.md.
+fn uninstalling_testudo_leaves_the_application_running(terminal: &Terminal) {
+    let application = || {
+        terminal.does(
+            "kubectl --context east -n shop get pods,pvc --no-headers -o custom-columns=\\
+:.metadata.name,:.metadata.uid,:.metadata.deletionTimestamp,:.status.phase,:.status.containerStatuses[*].restartCount",
+        )
+    };
+    let before = application();
+    assert_eq!(before.matches("Running").count(), 3, "{before}");
+    terminal.does(
+        "kubectl delete disasterinstances --all -A --timeout=3m
+        kubectl delete disasterconfigs,storagerepositories,clusters.testudo.softcdata.com --all -A --timeout=3m
+        for cluster in east west; do
+          kubectl --context $cluster delete -f charts/testudo-velero-installer.yaml -f charts/testudo-access.yaml --timeout=3m
+        done
+        helm uninstall testudo -n disaster-system --wait
+        kubectl -n disaster-system wait --for=delete pod --all --timeout=2m",
+    );
+    assert_eq!(application(), before);
+    // No operator is left that would remove a finalizer.
+    terminal.does("kubectl delete namespace disaster-system --timeout=1m");
+    terminal.does("kubectl --context east -n velero get deployment/velero daemonset/node-agent");
 }
 
 fn roles_allow_what_the_page_says(terminal: &Terminal) {

@@ -27,6 +27,7 @@ mod steps;
 mod stores;
 mod story;
 mod takeover;
+mod uninstall;
 
 use anyhow::Result;
 use farshore_ramen_lab::{Options, User};

@@ -1,0 +1,106 @@
+//! The steps of "Uninstall Testudo or Ramen" in docs/install/upgrade.md.
+
+use anyhow::Result;
+use farshore_chart::{Chart, Release};
+use farshore_lab::objects::{is_deleting, name_of, text, uid_of};
+use farshore_lab::scenario::assert_no_restarts;
+use farshore_ramen_lab::{App, NAMESPACE, SITES, Transport, classes};
+use serde_json::{Value, json};
+
+use super::steps::{on_both_transports, registered};
+use super::{CheckedUser, pass};
+
+on_both_transports!(applications_keep_running_where_they_are);
+
+/// The UIDs of an application's pods and claims that are not being deleted.
+async fn parts(user: &CheckedUser, app: &App, site: &str) -> Result<Vec<String>> {
+    let mut all = Vec::new();
+    for kind in ["Pod", "PersistentVolumeClaim"] {
+        let found = user
+            .objects(site, kind, app.site_namespace())
+            .list("")
+            .await?;
+        let staying = found.iter().filter(|it| !is_deleting(it));
+        all.extend(staying.map(|it| uid_of(it).to_owned()));
+    }
+    Ok(all)
+}
+
+/// What `helm uninstall` does.
+async fn uninstall(user: &CheckedUser, cluster: &str, chart: &str, values: Value) -> Result<()> {
+    user.set_operator(cluster, false).await?;
+    let release = Release {
+        name: chart.into(),
+        namespace: NAMESPACE.into(),
+    };
+    for manifest in Chart::embedded(chart)?.render(&release, &values)? {
+        // Helm leaves these.
+        if manifest["kind"] != "CustomResourceDefinition" {
+            let objects = user.objects(cluster, text(&manifest["kind"]), NAMESPACE);
+            objects.delete(name_of(&manifest)).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn applications_keep_running_where_they_are(transport: Transport) -> Result<()> {
+    let user = registered(transport).await?;
+    let apps = [App::global("stays"), App::of("moved", classes::VOLUME)];
+    user.protect(&apps).await?;
+    user.relocate(&apps[1..], "west").await?;
+    let places = Vec::from_iter(apps.iter().zip(SITES));
+    let mut before = Vec::new();
+    for (app, site) in &places {
+        before.push(parts(&user, app, site).await?);
+    }
+
+    user.disable(&apps).await?;
+    for kind in ["DRPolicy", "DRCluster"] {
+        let objects = user.objects("hub", kind, "");
+        for object in objects.list("").await? {
+            objects.delete(name_of(&object)).await?;
+            user.until(objects.clone(), name_of(&object), Value::is_null)
+                .await?;
+        }
+    }
+    let direct = transport == Transport::Direct;
+    let transport = if direct { "direct" } else { "ocm" };
+    uninstall(&user, "hub", "ramen-hub", json!({ "transport": transport })).await?;
+    for site in SITES {
+        uninstall(
+            &user,
+            site,
+            "ramen-dr-cluster",
+            json!({ "directAccess": direct }),
+        )
+        .await?;
+    }
+
+    let written = |app, site| user.records(site, app).map(|records| records.count());
+    let counts = Vec::from_iter(places.iter().map(|(app, site)| written(app, site)));
+    pass(120).await;
+    for (n, (app, site)) in places.iter().enumerate() {
+        assert_eq!(parts(&user, app, site).await?, before[n]);
+        assert_eq!(before[n].len(), 2);
+        assert!(
+            written(app, site) > counts[n],
+            "{} no longer writes",
+            app.name
+        );
+        user.are_released(&apps[n..=n], site).await?;
+    }
+    assert_no_restarts(&user.lab, &SITES).await?;
+    user.are_clean(&SITES).await?;
+    // No operator is left that would remove their finalizers.
+    for (cluster, kind) in [
+        ("hub", "DRGlobalGroup"),
+        ("east", "DRClusterConfig"),
+        ("west", "DRClusterConfig"),
+    ] {
+        assert_eq!(
+            user.objects(cluster, kind, "").list("").await?,
+            [Value::Null; 0]
+        );
+    }
+    Ok(())
+}
