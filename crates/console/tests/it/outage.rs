@@ -104,8 +104,10 @@ async fn a_site_failover_outlives_its_client_and_another_user_sees_each_result()
     setting.kube("DELETE", &old, Value::Null).await;
 
     let asked = all_of(&setting.get(&olga, PLAN).await);
+    let token = setting.server.issue_token("olga", &[]);
+    let (browser, _) = setting.log_in(&Who::default(), &token).await;
     // Polled once, and dropped: the browser was closed.
-    let sent = setting.ask(&olga, "POST", START, asked);
+    let sent = setting.ask(&browser, "POST", START, asked);
     assert!(futures::FutureExt::now_or_never(sent).is_none());
     tokio::time::sleep(std::time::Duration::from_secs(30)).await;
     let made = setting.failovers().await;
