@@ -33,8 +33,10 @@ pub fn config_without(cluster: &str) -> Value {
         "ClientError",
         "timed out",
     );
+    let peer = if cluster == "east" { "west" } else { "east" };
+    let ready = condition(&format!("ClusterReady.{peer}"), "True", "Ready", "");
     config["status"] =
-        json!({ "status": "NotReady", "message": "timed out", "conditions": [lost] });
+        json!({ "status": "NotReady", "message": "timed out", "conditions": [lost, ready] });
     config
 }
 

@@ -268,7 +268,7 @@ cluster/west  Reachable"
             "cluster/east  Reachable
 └─pg/shop  Degraded (AGE)
   ├─vm/shop/vm-0  Degraded (AGE): Disk data of vm-0 is disconnected.
-  │ └─disk/data  Connecting, standby Outdated, 4.0 KiB out of sync
+  │ └─disk/data  Connecting, standby Outdated, 4 KiB out of sync
   ├─vm/shop/vm-1  Degraded (AGE): Disk data of vm-1 is disconnected.
   │ └─disk/data  Connecting, standby Outdated
   └─1000 VMs  Protected

@@ -93,11 +93,7 @@ fn a_bundle_gives_the_reports_of_its_clusters(t: &Terminal, page: &mut Reader<'_
         "check --workload database",
     ] {
         let out = |flags: &str| t.does(&format!("kubectl dr {command} {flags} 2>/dev/null"));
-        assert_eq!(
-            out("--bundle bundle.tar.gz"),
-            out("--context hub"),
-            "{command}"
-        );
+        assert_eq!(out("--bundle bundle.tar.gz"), out(""), "{command}");
     }
     let offline =
         |words: &str| format!("KUBECONFIG=none kubectl dr {words} --bundle bundle.tar.gz");

@@ -62,8 +62,9 @@ fn decide(seen: &Observed, chosen: &[Component]) -> Report {
         ),
         (
             has(Component::SiteRecovery),
-            "The link's throughput and MTU, its ports other than the zone's last, and the sites' webhooks.",
+            "The link's throughput, loss and MTU, and its ports other than the zone's last. Run: kubectl dr check --link --site PRIMARY --site STANDBY",
         ),
+        (has(Component::SiteRecovery), "The sites' webhooks."),
         (
             has(Component::Testudo) || has(Component::Ramen),
             "Whether the sites reach the S3 stores. Their state above is the hub's.",

@@ -48,7 +48,7 @@ fn decide(clusters: &[Observed], components: &[Component]) -> Report {
         ),
         (
             has(Component::SiteRecovery),
-            "The DRBD module, and the ports and round trip between the sites. `check` reports them once a zone's agents run.",
+            "The DRBD module, and the ports and round trip between the sites. `check` and `check --link` report them once a zone's agents run.",
         ),
         (
             has(Component::Testudo) || has(Component::Ramen),

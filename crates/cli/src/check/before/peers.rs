@@ -94,6 +94,7 @@ fn kubevirt(place: &Place, facts: &Facts) -> Finding {
             text(&own["status"]["phase"]),
         );
         match phase {
+            "Deployed" if version.is_empty() => check.passed("KubeVirt is deployed"),
             "Deployed" => check.passed(format!("KubeVirt {version} is deployed")),
             _ => check.warning(
                 format!("KubeVirt {} is not in the phase Deployed", path(own)),

@@ -238,7 +238,7 @@ shop/vm-0  data  3      Connected  UpToDate  0 B"
             degrade(vm, (n as i64 + 1) << 20);
         }
         let text = fits(&all);
-        assert!(rows(&text)[0].ends_with("data  3      Connecting  Outdated  10.0 MiB"));
+        assert!(rows(&text)[0].ends_with("data  3      Connecting  Outdated  10 MiB"));
         assert!(text.contains("has the writes until 2026-01-01T00:00:00Z"));
         assert!(text.contains("run: kubectl dr explain pg/shop"));
 

@@ -161,7 +161,7 @@ fn uninstalling_testudo_leaves_the_application_running(terminal: &Terminal) {
         "kubectl delete disasterinstances --all -A --timeout=3m
         kubectl delete disasterconfigs,storagerepositories,clusters.testudo.softcdata.com --all -A --timeout=3m
         for cluster in east west; do
-          kubectl --context $cluster delete -f charts/testudo-velero-installer.yaml -f charts/testudo-access.yaml --timeout=3m
+          kubectl --context $cluster delete --ignore-not-found -f charts/testudo-velero-installer.yaml -f charts/testudo-access.yaml --timeout=3m
         done
         helm uninstall testudo -n disaster-system --wait
         kubectl -n disaster-system wait --for=delete pod --all --timeout=2m",
