@@ -158,8 +158,10 @@ fn uninstalling_testudo_leaves_the_application_running(terminal: &Terminal) {
     let before = application();
     assert_eq!(before.matches("Running").count(), 3, "{before}");
     terminal.does(
-        "kubectl delete disasterinstances --all -A --timeout=3m
-        kubectl delete disasterconfigs,storagerepositories,clusters.testudo.softcdata.com --all -A --timeout=3m
+        "for kinds in disasterdrills,disastergroups disasterinstances apprestores,appbackups \
+          disasterpolicies,disasterconfigs,storagerepositories,clusters.testudo.softcdata.com; do
+          kubectl delete $kinds --all -A --timeout=3m
+        done
         for cluster in east west; do
           kubectl --context $cluster delete --ignore-not-found -f charts/testudo-velero-installer.yaml -f charts/testudo-access.yaml --timeout=3m
         done
