@@ -4,7 +4,7 @@ use farshore_needs::needs;
 use serde_json::Value;
 
 use crate::reader::Reader;
-use crate::terminal::{Terminal, on_tty, page, says};
+use crate::terminal::{Running, Terminal, on_tty, page, says};
 
 /// The lab of the plans page, in which nothing is protected yet.
 fn lab() -> Terminal {
@@ -74,7 +74,11 @@ fn one_workload_is_shown_and_checked(t: &Terminal, page: &mut Reader<'_>) {
         );
     }
 
-    t.does("kubectl dr check --workload --wait");
+    t.does(
+        "kubectl -n disaster-system wait di/shop --for=condition=Recoverable --timeout=2m
+        kubectl -n dr-metro wait pg/database --for=condition=Recoverable --timeout=2m
+        kubectl dr check --workload --wait",
+    );
     let check = page.take("check --workload");
     let warning = "it was never tested";
     says(&t.exits(6, &check), &[warning, "1 warning, 0 failed"]);
@@ -89,7 +93,7 @@ fn a_bundle_gives_the_reports_of_its_clusters(t: &Terminal, page: &mut Reader<'_
     for command in [
         "status database",
         "tree",
-        "readiness",
+        "readiness database",
         "check --workload database",
     ] {
         let out = |flags: &str| t.does(&format!("kubectl dr {command} {flags} 2>/dev/null"));
@@ -111,8 +115,12 @@ fn a_bundle_gives_the_reports_of_its_clusters(t: &Terminal, page: &mut Reader<'_
 }
 
 fn testudo_fails_over_and_a_plan_brings_it_back(t: &Terminal, page: &mut Reader<'_>) {
+    let mut failover = Running::start(t, "kubectl dr failover di/shop --yes --wait");
+    failover.says("not the operation. To follow it again, run: kubectl dr wait do/");
+    failover.interrupt();
+    failover.exits(130);
     says(
-        &again_after_a_timeout(t, "kubectl dr failover di/shop --yes"),
+        &t.does("kubectl dr wait di/shop --for completed"),
         &["Cluster west is the primary"],
     );
     let protect = page.take("protect di/shop");
@@ -125,6 +133,7 @@ fn testudo_fails_over_and_a_plan_brings_it_back(t: &Terminal, page: &mut Reader<
 
     t.does("kubectl dr wait && kubectl apply -f examples/plans/shop.yaml");
     t.does("kubectl -n dr-plans wait recoveryplan/shop --for=condition=Copied --timeout=2m");
+    t.does("kubectl dr check --workload plan/shop --wait");
     says(
         &t.exits(2, "kubectl dr status shop"),
         &["di/shop, plan/shop"],
@@ -248,6 +257,8 @@ fn kubectl_dr_protects_and_fails_over_with_each_engine() {
         "{status}"
     );
     says(&status, &[command.trim()]);
+    // Another engine may have been the first to notice.
+    t.does("kubectl -n dr-metro wait pg/database --for=condition=Ready=False --timeout=3m");
     says(
         &t.does("kubectl dr status database"),
         &["3 active workloads; 1 shown", "all values are at least"],
@@ -263,7 +274,7 @@ fn kubectl_dr_protects_and_fails_over_with_each_engine() {
     );
     says(
         &t.does("kubectl dr explain database --bundle lost"),
-        &["cluster east is unreachable"],
+        &["cluster east is unreachable (gather could not read it: "],
     );
     let colored = |prefix: &str| {
         t.does(&on_tty(80, "", &format!("{prefix} kubectl dr status")))
