@@ -18,7 +18,7 @@ use farshore_api::{
 };
 use farshore_common::{Problem, words};
 use farshore_site_recovery_core::explain::{symptom, unreachable_since};
-use farshore_site_recovery_core::zone::access::kubeconfig_fault;
+use farshore_site_recovery_core::zone::access::{kubeconfig_fault, left_out_since};
 use kube::ResourceExt;
 
 use super::objects::{id_of, namespace_of};
@@ -97,6 +97,10 @@ fn zone_row(zone: &ProtectionZone) -> Zone {
     }
 }
 
+fn both_clusters(zone: &ProtectionZone) -> String {
+    Vec::from_iter(zone.spec.clusters.iter().map(|cluster| &*cluster.name)).join(" ")
+}
+
 fn site(objects: &HubObjects, zone: &ProtectionZone, name: &str) -> Site {
     let namespace = namespace_of(zone);
     let probes = zone.status.iter().flat_map(|status| &status.clusters);
@@ -113,6 +117,14 @@ fn site(objects: &HubObjects, zone: &ProtectionZone, name: &str) -> Site {
     );
     let nodes = probe.nodes_ready.zip(probe.nodes_total);
     let verdict = match (missed, nodes) {
+        _ if let Some(since) = left_out_since(zone, name) => {
+            let what = format!("The state of the VMs on {name} is unknown");
+            let problem = Problem::new(what, "the hub was rebuilt without it")
+                .advise("When it is back, add it")
+                .run(format!("pgctl recover --from {}", both_clusters(zone)));
+            let verdict = Health::Critical.is("Unreachable");
+            verdict.because(problem.to_string()).since(since)
+        }
         _ if kubeconfig_fault(zone, name).is_some() => {
             Health::Warning.is("Not usable").because(probe.message)
         }

@@ -6,6 +6,7 @@ use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::conditions::zone::{
     AUTHENTICATION_FAILED, CLUSTER_UNREACHABLE, KUBECONFIG_INVALID, KUBECONFIG_SECRET_NOT_FOUND,
 };
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::Fault;
@@ -37,6 +38,15 @@ pub fn kubeconfig_fault(zone: &ProtectionZone, cluster: &str) -> Option<Fault> {
         }
         _ => None,
     }
+}
+
+/// Since when a rebuilt hub has run the zone without this cluster, which it has never reached and has no credential for.
+pub fn left_out_since(zone: &ProtectionZone, cluster: &str) -> Option<Timestamp> {
+    let failed = failed_probe(zone, cluster).filter(|c| c.reason == KUBECONFIG_SECRET_NOT_FOUND)?;
+    // A new zone records no cluster's identity before both have passed their probes.
+    let probes = zone.status.iter().flat_map(|status| &status.clusters);
+    let known = Vec::from_iter(probes.filter(|probe| probe.cluster_uid.is_some()));
+    matches!(known[..], [other] if other.name != cluster).then_some(failed.last_transition_time.0)
 }
 
 /// Whether a cluster has a [`kubeconfig_fault`], and no other is unreachable.
