@@ -100,9 +100,11 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
         ],
     );
     terminal.does(CONSOLE);
+    terminal
+        .does("kubectl dr install ramen --site east --site west -f .farshore/ramen-values.yaml");
     terminal.does(
         r#"for site in east west; do
-          printf 'apiVersion: ramendr.openshift.io/v1alpha1\nkind: DRCluster\nmetadata: {name: %s}\nspec: {s3ProfileName: NoS3}\n' $site | kubectl apply -f -
+          printf 'apiVersion: ramendr.openshift.io/v1alpha1\nkind: DRCluster\nmetadata: {name: %s}\nspec: {s3ProfileName: s3-%s}\n' $site $site | kubectl apply -f -
         done
         kubectl dr check --wait"#,
     );

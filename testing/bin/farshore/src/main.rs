@@ -462,6 +462,7 @@ fn clean(args: &LabArgs) {
         "zone-east.kubeconfig",
         "zone-west.kubeconfig",
         testudo::REGISTRATION,
+        ramen::VALUES,
         "control.sock",
     ] {
         let _ = std::fs::remove_file(args.dir.join(name));

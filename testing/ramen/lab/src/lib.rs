@@ -29,6 +29,8 @@ pub use user::User;
 pub const NAMESPACE: &str = "ramen-system";
 /// The bucket in both object stores.
 pub const BUCKET: &str = "ramen";
+/// The file in the lab's folder with the Helm values that name its stores.
+pub const VALUES: &str = "ramen-values.yaml";
 /// The global group of the class `sc-global`, and the name of its VGRs.
 pub const GROUP: &str = "global-replication-group-01";
 /// The label that names the global group of a VRG or DRPC.

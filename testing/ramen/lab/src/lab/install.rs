@@ -100,6 +100,8 @@ impl Ramen {
                 .await?;
         }
         let oracle = Oracle::start(lab, array.clone(), stores.clone());
+        let values = json!({ "config": { "s3StoreProfiles": profiles } });
+        lab.write_file(crate::VALUES, &serde_saphyr::to_string(&values)?)?;
         if options.operators {
             operators(lab, &options, profiles).await?;
         }
