@@ -19,6 +19,7 @@ use crate::exit::Exit;
 use crate::install::component::Component;
 use crate::install::site::{self, Site, SiteFlag};
 use crate::output::{self, Format};
+use crate::pgctl::plugin::commands_in;
 use crate::time;
 use crate::wait::{self, Progress, line};
 
@@ -88,16 +89,30 @@ pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
     );
     if let Some(nodes) = &args.link {
         let sites = Vec::from_iter(sites.iter().map(link::Api::from));
-        let round = async || Box::pin(link::report(&(&hub).into(), &sites, nodes)).await;
+        let round = async || {
+            let report = Box::pin(link::report(&(&hub).into(), &sites, nodes)).await?;
+            Ok(in_context(report, access))
+        };
         return args.repeat(&hub.cluster, round).await;
     }
     let round = async || {
-        Ok(match args.pre {
+        let report = match args.pre {
             true => Box::pin(before::report(&hub, &sites, &args.components)).await,
             false => Box::pin(after::report(&hub, &sites, &args.components)).await,
-        })
+        };
+        Ok(in_context(report, access))
     };
     args.repeat(&hub.cluster, round).await
+}
+
+/// The commands in a report reach the hub that was checked, also if that is not the current context.
+fn in_context(mut report: Report, access: &Access) -> Report {
+    for finding in &mut report.checks {
+        for text in std::iter::once(&mut finding.message).chain(&mut finding.fix) {
+            *text = commands_in(text, access.context.as_deref(), true);
+        }
+    }
+    report
 }
 
 impl Args {

@@ -3,11 +3,13 @@
 use farshore_common::text::shell;
 
 use super::inventory::Inventory;
+use super::name::Name;
 use super::object::Object;
 use super::resources::Resources;
 use super::scope::{Scope, Selector};
 use crate::cluster::{Access, host};
 use crate::exit::{Exit, advise};
+use crate::output;
 use crate::pgctl::options::GlobalOptions;
 use crate::pgctl::session::Hub;
 use crate::pgctl::{self, Command};
@@ -55,6 +57,20 @@ impl Context {
             ),
             _ => error,
         })
+    }
+
+    /// As [`Self::read`], for a command that takes all objects unless it is given names. Warns of those that are missing.
+    pub async fn read_for(&self, names: &[Name]) -> anyhow::Result<Inventory> {
+        let inventory = self.read().await?;
+        if names.is_empty() {
+            if inventory.all().is_empty() {
+                inventory.ensure_complete()?;
+            }
+            for gap in inventory.gaps() {
+                output::note(&format!("warning: {gap}"));
+            }
+        }
+        Ok(inventory)
     }
 
     /// Runs a command of `pgctl` in the namespace of an object.

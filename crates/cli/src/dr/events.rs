@@ -206,7 +206,7 @@ impl Events {
 
     pub async fn run(self, access: &Access) -> anyhow::Result<()> {
         let cx = Context::new(access, &self.scope, &self.selector).await?;
-        let (hub, inventory) = (&cx.hub, cx.read().await?);
+        let (hub, inventory) = (&cx.hub, cx.read_for(&self.names).await?);
         let roots = match inventory.find_all(&self.names, |_| true)? {
             named if named.is_empty() => inventory
                 .selected()

@@ -134,7 +134,7 @@ fn without_members<'a>(inventory: &'a Inventory, mut objects: Vec<&'a Object>) -
 impl Failover {
     pub async fn run(self, access: &Access) -> anyhow::Result<()> {
         let cx = Context::new(access, &self.scope, &self.selector).await?;
-        let inventory = cx.read().await?;
+        let inventory = cx.read_for(&self.names).await?;
         let objects = match self.names.as_slice() {
             [] => self.selected(&inventory)?,
             names => inventory.find_all(names, fails_over)?,
@@ -160,6 +160,9 @@ impl Failover {
             }
             [group] if group.kind == Kind::ProtectionGroup => {
                 let (name, to) = (group.name.clone(), target_of(group, to.as_deref())?);
+                if !dry_run {
+                    check_target(&inventory, group, &to, &start)?;
+                }
                 let command = match dry_run {
                     true => InZone::Plan(pgctl::failover::Plan {
                         group: name,
@@ -193,17 +196,6 @@ impl Failover {
     }
 
     fn selected<'a>(&self, inventory: &'a Inventory) -> anyhow::Result<Vec<&'a Object>> {
-        for unread in inventory
-            .resources
-            .unread
-            .iter()
-            .filter(|u| Kind::parse(&u.kind).is_some_and(fails_over))
-        {
-            output::note(&format!(
-                "warning: some {} may be left out: {}.",
-                unread.kind, unread.cause
-            ));
-        }
         let from = self.from.as_deref();
         let is_left = |vm: &&Object| {
             vm.vm.is_some() && from.is_none_or(|from| vm.active_cluster.as_deref() == Some(from))
@@ -252,6 +244,9 @@ impl Failback {
                     .await;
             }
             Kind::ProtectionGroup => {
+                if let Some(to) = &object.standby_cluster {
+                    check_target(&inventory, object, to, &start)?;
+                }
                 let failback = pgctl::failover::Failback {
                     group: object.name.clone(),
                     start,
@@ -305,6 +300,22 @@ fn target_of(group: &Object, to: Option<&str>) -> anyhow::Result<String> {
     target.ok_or_else(|| Exit::Usage.because(why()))
 }
 
+/// The manager would wait for a lost target, and move the group if that returned in time.
+fn check_target(
+    inventory: &Inventory,
+    group: &Object,
+    to: &str,
+    start: &StartOptions,
+) -> anyhow::Result<()> {
+    if start.skip_plan || !inventory.lost_sites_of(group).contains(&to) {
+        return Ok(());
+    }
+    Err(Exit::Refused.because(format!(
+        "the target {to} of {} is unreachable. To request the failover anyway, add --skip-plan",
+        group.reference
+    )))
+}
+
 /// Shows the plans of all, asks once, and starts them side by side.
 async fn fail_over(
     cx: &Context,
@@ -317,7 +328,7 @@ async fn fail_over(
     let (planned, is_checked) = (start.is_planned(), !start.skip_plan);
     let proposals = stream::iter(objects).map(|object| async move {
         let proposal = match object.kind {
-            Kind::ProtectionGroup => of_group(cx, object, to, start).await,
+            Kind::ProtectionGroup => of_group(cx, inventory, object, to, start).await,
             Kind::Drpc => ramen::failover(inventory, object, to, planned, is_checked),
             _ => Ok(testudo::failover(
                 inventory, object, to, planned, is_checked,
@@ -355,6 +366,7 @@ async fn fail_over(
 /// The zone manager's own plan.
 async fn of_group(
     cx: &Context,
+    inventory: &Inventory,
     group: &Object,
     to: Option<&str>,
     start: &StartOptions,
@@ -363,6 +375,7 @@ async fn of_group(
         cx.hub.session_in(&group.namespace).await?,
         target_of(group, to)?,
     );
+    check_target(inventory, group, &to, start)?;
     let review = start.review(&session, &group.name, &to).await?;
     let mut proposal = Proposal::new(
         &group.reference,
@@ -370,6 +383,8 @@ async fn of_group(
     );
     proposal.steps = review.steps;
     match review.verdict {
+        // The others would move without it.
+        Ok(Some(why)) if start.is_planned() && !start.queues() => proposal.blockers.push(why),
         Ok(warning) => proposal.warnings.extend(warning),
         Err(why) => proposal.blockers.push(format!("{why:#}")),
     }

@@ -137,12 +137,16 @@ impl Inventory {
         self.find_among(name, |_| true)
     }
 
-    /// As [`Self::find`]. Of several objects, only those count that the verb `takes`.
+    /// As [`Self::find`]. What the verb `takes` counts before an operation, and before its own group or member.
     pub fn find_among(&self, name: &Name, takes: impl Fn(Kind) -> bool) -> anyhow::Result<&Object> {
         let mut found = Vec::from_iter(self.selected().filter(|object| name.matches(object)));
-        if found.iter().any(|object| takes(object.kind)) {
-            found.retain(|object| takes(object.kind));
-        }
+        let taken = Vec::from_iter(found.iter().copied().filter(|object| takes(object.kind)));
+        let is_in = |member: &Object, group: &Object| member.parent.as_ref() == Some(&group.id);
+        found.retain(|other| {
+            let yields =
+                |one: &&Object| other.kind.is_operation() || is_in(one, other) || is_in(other, one);
+            takes(other.kind) || !taken.iter().any(yields)
+        });
         // A group of one VM often has its name, and then stands for it.
         let ids = BTreeSet::from_iter(found.iter().map(|object| object.id.as_str()));
         found.retain(|object| !object.parent.as_deref().is_some_and(|id| ids.contains(id)));
@@ -201,17 +205,31 @@ impl Inventory {
         Ok(all)
     }
 
-    /// Fails if a kind could not be read for another cause than the user's permissions.
+    /// Fails if a kind could not be read. The user's permissions are a cause only if nothing was found.
     pub fn ensure_complete(&self) -> anyhow::Result<()> {
-        match self
-            .resources
-            .unread
-            .iter()
-            .find(|unread| !unread.forbidden)
-        {
-            Some(unread) => anyhow::bail!("{} cannot be listed: {}", unread.kind, unread.cause),
-            None => Ok(()),
+        let mut unread = self.resources.unread.iter();
+        let (exit, missing) = match unread.clone().find(|unread| !unread.forbidden) {
+            None if self.objects.is_empty() => (Exit::Refused, unread.next()),
+            broken => (Exit::Error, broken),
+        };
+        missing.map_or(Ok(()), |unread| {
+            Err(exit.because(format!(
+                "{} cannot be listed: {}",
+                unread.kind, unread.cause
+            )))
+        })
+    }
+
+    /// A sentence for each cause for which some kinds were not read.
+    pub fn gaps(&self) -> Vec<String> {
+        let mut kinds = BTreeMap::<&str, Vec<&str>>::new();
+        for unread in &self.resources.unread {
+            kinds.entry(&unread.cause).or_default().push(&unread.kind);
         }
+        let gap = |(cause, kinds): (&str, Vec<&str>)| {
+            format!("some {} may be left out: {cause}.", words::list(&kinds))
+        };
+        kinds.into_iter().map(gap).collect()
     }
 }
 
@@ -244,6 +262,36 @@ mod tests {
         assert_eq!(found(&all, "di/web"), Err(Exit::Usage));
         assert_eq!(found(&all, "team/web"), Ok("di/team/web".into()));
         assert_eq!(found(&all, "pg/shop"), Err(Exit::Error));
+    }
+
+    #[test]
+    fn a_verb_guesses_only_between_a_group_and_its_own_vm() {
+        let all = [group("vm-0", 2), vec![config(), instance("vm-1")]].concat();
+        let all = inventory(&all);
+        let found = |name: &str, takes: Kind| {
+            let found = all.find_among(&name.parse().unwrap(), |kind| kind == takes);
+            found.map(|o| o.kind).map_err(|e| Exit::of(&e))
+        };
+        for kind in [Kind::ProtectionGroup, Kind::ProtectionRequest] {
+            assert_eq!(found("vm-0", kind), Ok(kind));
+        }
+        assert_eq!(found("vm-1", Kind::DisasterInstance), Err(Exit::Usage));
+    }
+
+    #[test]
+    fn a_user_who_may_list_nothing_is_not_told_that_nothing_exists() {
+        let exit = |manifests: &[serde_json::Value]| {
+            let mut all = inventory(manifests);
+            all.resources.unread.push(Unread {
+                kind: "protectiongroups".into(),
+                cause: "you lack the permission".into(),
+                forbidden: true,
+            });
+            assert_eq!(all.gaps().len(), 1);
+            all.ensure_complete().map_err(|error| Exit::of(&error))
+        };
+        assert_eq!(exit(&[]), Err(Exit::Refused));
+        assert_eq!(exit(&[config(), instance("shop")]), Ok(()));
     }
 
     #[test]

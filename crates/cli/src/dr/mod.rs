@@ -14,6 +14,7 @@ mod fixtures;
 mod inventory;
 mod name;
 mod object;
+mod overlap;
 mod progress;
 mod proposal;
 mod protect;

@@ -1,11 +1,13 @@
 //! `kubectl dr protect`. The kind of what is named chooses the engine.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use farshore_api::VmRef;
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::{self as testudo_api, DisasterPolicy};
-use farshore_api::{ProtectionGroup, VmRef};
 use farshore_common::words;
+use kube::ResourceExt;
 
 use super::context::Context;
 use super::inventory::Inventory;
@@ -13,7 +15,7 @@ use super::name::Name;
 use super::object::Kind;
 use super::proposal::{Proposal, Submission, submit};
 use super::scope::{Scope, Selector};
-use super::{ramen, testudo};
+use super::{overlap, ramen, sites, testudo};
 use crate::cluster::{Access, name};
 use crate::exit::{Exit, advise};
 use crate::output;
@@ -202,8 +204,31 @@ impl Protect {
         let vms = Vec::from_iter(protect.vms.iter().map(VmRef::to_string));
         let (waiting, dry_run) = (protect.options.waiting, protect.options.dry_run);
         let hub = Hub::connect(globals).await?;
+        // Only advice: a user of one engine need not be allowed to read the others.
+        let cx = Context::new(access, &self.scope, &Selector::default()).await?;
+        if let Ok(inventory) = cx.read().await {
+            let namespaces = BTreeSet::from_iter(protect.vms.iter().map(|vm| &vm.namespace));
+            for namespace in namespaces {
+                for warning in overlap::warnings(&inventory, namespace, Kind::ProtectionRequest) {
+                    output::note(&format!("warning: {warning}"));
+                }
+            }
+        }
         let done = async {
             let session = hub.session().await?;
+            let mut exists = false;
+            if let Some(group) = &self.group {
+                let (groups, requests) = futures::try_join!(session.list(), session.list())?;
+                let source = protect.source(&session);
+                let obstacle =
+                    overlap::with_groups(&groups, &requests, group, &protect.vms, source);
+                if let Some(why) = obstacle {
+                    return Err(Exit::Refused.because(format!("{why}. Nothing was changed")));
+                }
+                exists = groups.iter().any(|other| other.name_any() == *group);
+                // A member that is not protected yet would keep the others from failing over.
+                protect.options.waiting.wait |= exists;
+            }
             protect.run(&session).await.map_err(|error| {
                 match (&self.group, Exit::of(&error)) {
                     // The engine continues with the VMs, but only this command would group them.
@@ -224,7 +249,6 @@ impl Protect {
                 ));
                 return Ok(());
             };
-            let exists = session.get_opt::<ProtectionGroup>(&group).await?.is_some();
             let members = group::Members {
                 group,
                 vms,
@@ -283,6 +307,12 @@ impl Protect {
                     rest::list(client, &rest::collection::<DisasterPolicy>(hub_namespace)).await,
                     "Testudo",
                 )?;
+                if policies.is_empty() && hub_namespace != testudo_api::meta::NAMESPACE {
+                    return Err(Exit::Usage.because(format!(
+                        "the hub's namespace {hub_namespace} has no DisasterPolicy. Here -n names the namespace for the instance on the hub; leave it out for {}",
+                        testudo_api::meta::NAMESPACE
+                    )));
+                }
                 let new = testudo::NewInstance {
                     hub_namespace,
                     namespace,
@@ -292,7 +322,10 @@ impl Protect {
                         self.resource_sync_policy.as_deref(),
                     ],
                 };
-                testudo::protect(inventory, &rest::all_typed(policies)?, &new).map(Some)
+                let mut proposal = testudo::protect(inventory, &rest::all_typed(policies)?, &new)?;
+                let sites = sites::contents(&cx.hub, inventory, Some(namespace)).await;
+                overlap::check_namespace(inventory, &sites, namespace, &mut proposal);
+                Ok(Some(proposal))
             }
             Target::Placement(Name {
                 namespace, name, ..
@@ -328,7 +361,10 @@ impl Protect {
                     source: self.options.source.as_deref(),
                     pvc_labels: self.pvc_selector.iter().cloned().collect(),
                 };
-                ramen::protect(inventory, &new).map(Some)
+                let mut proposal = ramen::protect(inventory, &new)?;
+                let warnings = overlap::warnings(inventory, namespace, Kind::Drpc);
+                proposal.warnings.extend(warnings);
+                Ok(Some(proposal))
             }
         }
     }

@@ -2,17 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::ProtectionZone;
 use farshore_api::meta::{annotations, labels};
 use farshore_api::testudo::DisasterDrill;
+use farshore_api::{ProtectionRequest, ProtectionZone};
 use farshore_common::object::{self, annotation, label};
-use farshore_site_recovery_core::vm::is_halted;
+use farshore_site_recovery_core::protection::STATE_LABEL;
+use farshore_site_recovery_core::vm::{Source, is_halted, volumes};
 use futures::future::join_all;
 use kube::Client;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::inventory::Inventory;
+use super::object::Kind;
 use crate::cluster::{Access, host};
 use crate::pgctl::session::Hub;
 use crate::{rest, zone_state};
@@ -73,7 +75,47 @@ async fn connect(hub: &Hub, inventory: &Inventory, cluster: &str) -> Result<Clie
 #[derive(Default)]
 pub struct Contents {
     vms: Vec<Value>,
-    namespaces_with_pvcs: BTreeSet<String>,
+    pvcs: Vec<Value>,
+}
+
+impl Contents {
+    pub fn of(vms: Vec<Value>, pvcs: Vec<Value>) -> Self {
+        Self { vms, pvcs }
+    }
+
+    /// Its own VMs, as `namespace/name`.
+    pub fn vms(&self) -> Vec<String> {
+        let own = self.vms.iter().filter(|vm| !is_replica(vm));
+        own.map(object::path).collect()
+    }
+
+    /// The namespaces with a PVC that is no VM's. The spec of a protected VM no longer names those that back its disks.
+    fn namespaces_with_data(&self, inventory: &Inventory) -> BTreeSet<&str> {
+        let mut disks = BTreeSet::new();
+        for vm in &self.vms {
+            for volume in volumes(vm) {
+                if let Source::Claim(claim) = volume.source {
+                    disks.insert(format!("{}/{claim}", object::namespace(vm)));
+                }
+            }
+        }
+        for request in inventory.resources.all::<ProtectionRequest>() {
+            let backing = request.status.iter().flat_map(|status| &status.volumes);
+            disks.extend(backing.map(|disk| format!("{}/{}", request.spec.vm_namespace, disk.pvc)));
+        }
+        let is_of_vm = |pvc: &Value| {
+            let marks = [
+                labels::PROTECTION_REQUEST,
+                labels::TEST_FAILOVER,
+                STATE_LABEL,
+            ];
+            marks.iter().any(|key| !label(pvc, key).is_empty())
+                || !annotation(pvc, annotations::CREATED_FOR).is_empty()
+                || disks.contains(&object::path(pvc))
+        };
+        let others = self.pvcs.iter().filter(|pvc| !is_of_vm(pvc));
+        others.map(object::namespace).collect()
+    }
 }
 
 /// The contents of every cluster that an engine knows, in one namespace or in all.
@@ -88,10 +130,7 @@ pub async fn contents(hub: &Hub, inventory: &Inventory, only: Option<&str>) -> B
     let listed = list(hub, inventory, sites.map(|s| &*s.name).collect(), &paths).await;
     let contents = |mut lists: Vec<Vec<Value>>| {
         let pvcs = lists.pop().unwrap_or_default();
-        Contents {
-            vms: lists.pop().unwrap_or_default(),
-            namespaces_with_pvcs: pvcs.iter().map(|o| object::namespace(o).into()).collect(),
-        }
+        Contents::of(lists.pop().unwrap_or_default(), pvcs)
     };
     let listed = listed.into_iter();
     listed
@@ -105,7 +144,7 @@ pub struct Unprotected {
     pub cluster: String,
     /// As `namespace/name`.
     pub vms: Vec<String>,
-    /// Those with PVCs and without VMs.
+    /// Those with PVCs that belong to no VM.
     pub namespaces: Vec<String>,
     /// Why the cluster was not read.
     pub unknown: Option<String>,
@@ -115,17 +154,20 @@ pub fn unprotected(inventory: &Inventory, sites: &BySite<Contents>) -> Vec<Unpro
     let all = || inventory.all().iter();
     let vms = all().filter_map(|object| object.vm.as_ref());
     let vms = BTreeSet::from_iter(vms.map(|(namespace, name)| format!("{namespace}/{name}")));
-    // Site Recovery protects single VMs, and the others whole namespaces.
-    let whole = all().filter(|object| object.kind.engine() != "Site Recovery");
+    let of_kind = |kind: Kind| {
+        let own = all().filter(|object| object.kind == kind);
+        BTreeSet::from_iter(
+            own.flat_map(|object| object.protected_namespaces.iter().map(String::as_str)),
+        )
+    };
+    let (by_testudo, by_ramen) = (of_kind(Kind::DisasterInstance), of_kind(Kind::Drpc));
     let drills = inventory.resources.all::<DisasterDrill>();
-    let covered = BTreeSet::from_iter(
-        (whole.flat_map(|object| &object.protected_namespaces))
-            .chain(drills.flat_map(|drill| drill.spec.namespace_mapping.values()))
-            .map(String::as_str),
-    );
+    let copies = drills.flat_map(|drill| drill.spec.namespace_mapping.values());
+    let copies = BTreeSet::from_iter(copies.map(String::as_str));
+    // Ramen replicates a VM's disks like any others; Testudo cannot copy them.
     let is_open = |namespace: &str| {
         let is_system = namespace.starts_with("kube-") || namespace.starts_with("openshift-");
-        !is_system && !covered.contains(namespace)
+        !is_system && !by_ramen.contains(namespace) && !copies.contains(namespace)
     };
     let of = |(cluster, contents): (&String, &Result<Contents, String>)| {
         let mut found = Unprotected {
@@ -140,10 +182,9 @@ pub fn unprotected(inventory: &Inventory, sites: &BySite<Contents>) -> Vec<Unpro
                 .map(object::path)
                 .filter(|vm| !vms.contains(vm))
                 .collect();
-            let with_vms = BTreeSet::from_iter(contents.vms.iter().map(object::namespace));
-            let namespaces = contents.namespaces_with_pvcs.iter();
-            let open = namespaces.filter(|name| is_open(name) && !with_vms.contains(name.as_str()));
-            found.namespaces = open.cloned().collect();
+            let namespaces = contents.namespaces_with_data(inventory).into_iter();
+            let open = namespaces.filter(|name| is_open(name) && !by_testudo.contains(name));
+            found.namespaces = open.map(String::from).collect();
         }
         found
     };
@@ -165,24 +206,23 @@ mod tests {
 
     #[test]
     fn what_no_engine_covers_is_unprotected_and_an_unread_cluster_is_unknown() {
-        let vm = |namespace: &str, labels: Value| json!({ "metadata": { "namespace": namespace, "name": "db", "labels": labels } });
-        let east = Contents {
-            vms: vec![
-                vm("crm", json!({})),
-                vm("shop", json!({})),
-                vm("copy", json!({ labels::TEST_FAILOVER: "x" })),
-            ],
-            namespaces_with_pvcs: ["crm", "kube-system", "pay", "shop", "wiki"]
-                .map(Into::into)
-                .into(),
+        let disk = json!([{ "name": "root", "persistentVolumeClaim": { "claimName": "disk" } }]);
+        let vm = |namespace: &str, labels: Value| json!({ "metadata": { "namespace": namespace, "name": "db", "labels": labels }, "spec": { "template": { "spec": { "volumes": disk } } } });
+        let pvc = |path: &str| {
+            let (namespace, name) = path.split_once('/').unwrap();
+            json!({ "metadata": { "namespace": namespace, "name": name } })
         };
+        let mut vms = Vec::from(["crm", "mixed", "pay", "shop"].map(|at| vm(at, json!({}))));
+        vms.push(vm("copy", json!({ labels::TEST_FAILOVER: "x" })));
+        let pvcs = "crm/disk mixed/disk mixed/data kube-system/data pay/data shop/data wiki/data";
+        let east = Contents::of(vms, pvcs.split(' ').map(pvc).collect());
         let sites = BySite::from([
             ("east".into(), Ok(east)),
             ("west".into(), Err("refused".into())),
         ]);
         let found = unprotected(&inventory(&[instance("shop"), drpc("pay")]), &sites);
-        assert_eq!(found[0].vms, ["crm/db"]);
-        assert_eq!(found[0].namespaces, ["wiki"]);
+        assert_eq!(found[0].vms, ["crm/db", "mixed/db", "shop/db"]);
+        assert_eq!(found[0].namespaces, ["mixed", "wiki"]);
         assert_eq!(found[1].unknown.as_deref(), Some("refused"));
     }
 }

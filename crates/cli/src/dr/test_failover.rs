@@ -67,6 +67,11 @@ impl Test {
             (Kind::ProtectionGroup, false) => {
                 let (ttl, vms, no_isolation) =
                     (self.ttl.unwrap_or(DEFAULT_TTL), self.vms, self.no_isolation);
+                if no_isolation {
+                    confirmation.ask(&format!(
+                        "Start a copy of {reference} that is not isolated, and can reach production?"
+                    ))?;
+                }
                 let verb = Verb::Start {
                     group: name,
                     ttl,

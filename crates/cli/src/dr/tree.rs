@@ -44,7 +44,7 @@ struct Node {
 impl Tree {
     pub async fn run(self, access: &Access) -> anyhow::Result<()> {
         let cx = Context::new(access, &self.scope, &self.selector).await?;
-        let inventory = cx.read().await?;
+        let inventory = cx.read_for(&self.names).await?;
         let roots = match inventory.find_all(&self.names, |kind| !kind.is_operation())? {
             named if named.is_empty() => clusters(&inventory),
             named => named

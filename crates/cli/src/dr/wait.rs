@@ -68,7 +68,14 @@ fn goal(text: &str) -> Result<Goal, String> {
 /// Good news from before a requested failover has begun does not count, nor does it while a site is lost.
 fn has_reached(inventory: &Inventory, object: &Object, goal: &Goal) -> bool {
     let lost = inventory.lost_sites_of(object);
-    inventory.failover_target(object).is_none()
+    // Another engine may have noticed the loss first.
+    let mut recoveries = inventory.board.outages.iter().flat_map(|o| &o.recoveries);
+    let is_down = lost
+        .iter()
+        .any(|site| Some(*site) == object.active_cluster.as_deref())
+        || recoveries.any(|recovery| recovery.workloads.contains(&object.id));
+    !is_down
+        && inventory.failover_target(object).is_none()
         && match goal {
             Goal::Rpo(limit) => object.rpo_seconds().is_some_and(|rpo| rpo <= *limit),
             Goal::Cluster(cluster) => {
@@ -263,6 +270,14 @@ mod tests {
         };
         assert!(is_protected(&[config(), instance("shop")]));
         assert!(!is_protected(&[config_without("west"), instance("shop")]));
+
+        for (lost, reached) in [("east", false), ("west", true)] {
+            let all = inventory(&[config_without(lost), instance("shop")]);
+            let shop = all.find(&"shop".parse().unwrap()).unwrap();
+            for goal in [Goal::Rpo(600), Goal::Cluster("east".into())] {
+                assert_eq!(has_reached(&all, shop, &goal), reached, "{lost} {goal:?}");
+            }
+        }
 
         let mut shop = drpc("shop");
         assert!(is_protected(&[policy(), shop.clone()]));

@@ -32,6 +32,5 @@ pub async fn run(session: &Session<'_>, object: &Object) -> anyhow::Result<()> {
     let text = [vec![found.to_string()], unseen.clone()]
         .concat()
         .join("\n\n");
-    hub.format
-        .print(&json!({ "causes": causes, "unseen": unseen }), &text)
+    hub.print(&json!({ "causes": causes, "unseen": unseen }), &text)
 }

@@ -307,6 +307,10 @@ impl StartOptions {
         matches!(self.options.kind, Kind::Planned)
     }
 
+    pub fn queues(&self) -> bool {
+        self.options.queue
+    }
+
     /// The first flag that was given and that only Site Recovery has.
     pub fn site_recovery_flag(&self) -> Option<&'static str> {
         let options = &self.options;

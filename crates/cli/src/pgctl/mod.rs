@@ -11,7 +11,7 @@ pub(crate) mod group;
 pub(crate) mod object;
 pub(crate) mod options;
 mod plans;
-mod plugin;
+pub(crate) mod plugin;
 pub(crate) mod protect;
 mod protect_plan;
 pub(crate) mod readiness;

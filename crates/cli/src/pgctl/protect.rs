@@ -227,10 +227,21 @@ impl Protect {
         }
         session.peer_of(self.source(session))?;
         // The plan is advice: the manager validates each request.
-        output::note(&match self.plans(session, &all).await {
-            Ok(plans) => plans_text(&plans),
+        let plans = self.plans(session, &all).await;
+        output::note(&match &plans {
+            Ok(plans) => plans_text(plans),
             Err(error) => format!("warning: no plan is available: {error:#}"),
         });
+        let is_new = |vm: &&VmRef| all.iter().all(|r| r.vm() != **vm);
+        let refused = self.vms.iter().zip(plans.iter().flatten());
+        let refused = refused.filter(|(vm, plan)| is_new(vm) && !plan.refused.is_empty());
+        let refused = Vec::from_iter(refused.map(|(_, plan)| &plan.vm));
+        if self.asks && !refused.is_empty() {
+            return Err(Exit::Refused.because(format!(
+                "refused for {}; see the plan above. Nothing was changed",
+                words::list(&refused)
+            )));
+        }
         if let Some(source) = self
             .options
             .source
@@ -246,7 +257,6 @@ impl Protect {
                 ),
             )?;
         }
-        let is_new = |vm: &&VmRef| all.iter().all(|r| r.vm() != **vm);
         let new = Vec::from_iter(self.vms.iter().filter(is_new).map(VmRef::to_string));
         if self.asks && !new.is_empty() {
             let (vms, down) = (words::list(&new), self.downtime());
@@ -331,7 +341,7 @@ impl Protect {
         )))
     }
 
-    fn source<'a>(&'a self, session: &'a Session<'_>) -> &'a str {
+    pub fn source<'a>(&'a self, session: &'a Session<'_>) -> &'a str {
         let primary = session.zone.spec.clusters.first().map(|c| &c.name);
         self.options
             .source

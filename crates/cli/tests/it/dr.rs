@@ -172,7 +172,23 @@ fn kubectl_dr_protects_and_fails_over_with_each_engine() {
         &["stopped", "--yes"],
     );
     t.exits(2, "kubectl dr protect namespace/shop --online --yes");
+    says(
+        &t.exits(4, "kubectl dr protect namespace/database --yes"),
+        &["second copy of database/db01"],
+    );
+    says(
+        &t.exits(2, "kubectl dr protect namespace/shop -n shop --yes"),
+        &["Here -n names"],
+    );
     confirm(&t, &page.take("protect namespace/shop"));
+    for refused in [
+        "database/nosuch --group database",
+        "database/db01 --group other",
+        "namespace/billing-ns",
+    ] {
+        t.exits(4, &format!("kubectl dr protect {refused} --yes"));
+    }
+    assert_eq!(t.does("kubectl get pr,pg,di -A -o name").lines().count(), 3);
 
     let out = page.follow(
         "kubectl dr tree",
@@ -223,13 +239,29 @@ fn kubectl_dr_protects_and_fails_over_with_each_engine() {
         &t.exits(4, "kubectl dr test billing"),
         &["Ramen has no test failover"],
     );
-    says(&t.exits(2, "kubectl dr test shop"), &["not isolated"]);
+    for words in ["shop", "database --no-isolation"] {
+        says(
+            &t.exits(2, &format!("kubectl dr test {words}")),
+            &["not isolated"],
+        );
+    }
     says(
         &t.exits(2, "kubectl dr failover db01 --yes"),
         &["pg/database"],
     );
     t.exits(4, "kubectl dr failback shop --yes");
     t.exits(4, "kubectl dr failover shop billing --to east --yes");
+
+    t.fault("link cut");
+    t.does(
+        "kubectl -n dr-metro wait pr/db01 --for=jsonpath='{.status.phase}'=Degraded --timeout=2m",
+    );
+    says(
+        &t.exits(4, "kubectl dr failover database di/shop --yes"),
+        &["refused for pg/database", "Nothing was changed"],
+    );
+    t.fault("link heal");
+    t.does("kubectl dr wait");
 
     let out = confirm(&t, &page.take("failback billing"));
     says(
@@ -288,6 +320,10 @@ fn kubectl_dr_protects_and_fails_over_with_each_engine() {
     t.does("kubectl dr wait --for cluster=west");
     t.does("kubectl --context west -n database wait vm/db01 --for=condition=Ready --timeout=2m");
     says(&t.does("kubectl dr explain billing"), &["east"]);
+    says(
+        &t.exits(4, "kubectl dr failover database --type unplanned --yes"),
+        &["the target east of pg/database is unreachable"],
+    );
 
     t.fault("east up");
     says(

@@ -56,6 +56,20 @@ fn the_hub_and_east_are_lost_and_west_alone_brings_the_vms_back() {
         &terminal.does(&format!("{ON_WEST} describe pz metro")),
         &["HubOnSite"],
     );
+    says(
+        &terminal.does("kubectl dr status --context west"),
+        &[
+            "Cluster east is unreachable",
+            "kubectl dr --context west failover --from east --type unplanned",
+        ],
+    );
+    for command in ["check", "explain shop"] {
+        let (_, out) = terminal.types(&format!("kubectl dr {command} --context west"));
+        assert!(
+            out.contains("kubectl --context west -n") && !out.contains("kubectl -n"),
+            "{out}"
+        );
+    }
     page.confirm("--type unplanned", &["is only disconnected", "Completed"]);
 
     terminal.fault("east up");
