@@ -23,9 +23,13 @@ pub fn brief_request(mut request: ProtectionRequest) -> ProtectionRequest {
         ..ObjectMeta::default()
     };
     if let Some(status) = &mut request.status {
+        let read = [
+            request_condition::SYNCED,
+            request_condition::UNREPLICATED_VOLUME,
+        ];
         status
             .conditions
-            .retain(|c| c.type_ == request_condition::SYNCED);
+            .retain(|c| read.contains(&c.type_.as_str()));
         status.conditions.shrink_to_fit();
         status.volumes.shrink_to_fit();
         status.nodes.clear();
@@ -199,12 +203,12 @@ pub(super) fn look(
     }
 }
 
-/// Whether the VM is not on its replicated disks any more: that those are equal says nothing of it then.
+/// Whether the VM writes to a disk without a replica: that the other disks are equal says nothing of it then.
 fn bypassed(member: &ProtectionRequest) -> bool {
-    let status = member.status.as_ref();
-    status
-        .and_then(|s| conditions::get(&s.conditions, request_condition::SYNCED))
-        .is_some_and(|c| c.reason == request_condition::UNREPLICATED_VOLUME)
+    let all = member.status.as_ref().map_or(&[][..], |s| &s.conditions);
+    conditions::is_true(all, request_condition::UNREPLICATED_VOLUME)
+        || conditions::get(all, request_condition::SYNCED)
+            .is_some_and(|c| c.reason == request_condition::UNREPLICATED_VOLUME)
 }
 
 /// Whether one side says that all its volumes equal the other side's.

@@ -27,6 +27,12 @@ async fn a_disk_that_is_added_later_is_said_and_holds_up_a_failover_until_it_is_
     let (phase, message) = protected_says(&lab, "db01", "UnreplicatedVolume").await;
     assert_eq!(phase, ProtectionPhase::Degraded);
     assert!(message.contains("db01-extra"), "{message}");
+    eventually("a violated RPO", || async {
+        let monitor = user(&lab).hub("ReplicationGroupStatus").get("shop").await?;
+        Ok((monitor["status"]["rpoStatus"] == "Violated").then_some(()))
+    })
+    .await
+    .unwrap();
 
     let manifest = user(&lab).failover_manifest("too-early", "shop", "west");
     user(&lab).apply("hub", &manifest).await.unwrap();
