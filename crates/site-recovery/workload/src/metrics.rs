@@ -1,5 +1,7 @@
 //! A workload cluster's metrics: the replication of each VM as seen from here, and the nodes.
 
+use std::collections::BTreeMap;
+
 use farshore_common::pod::is_ready;
 use farshore_runtime::frame::Frame;
 use farshore_runtime::metrics::{Figures, Labels, Metrics, labels};
@@ -17,13 +19,20 @@ pub fn metrics(frame: &Frame, webhooks: &Webhooks) -> Metrics {
     Metrics::new(move || {
         let (frame, webhooks) = (frame.clone(), webhooks.clone());
         async move {
-            let resources = frame.own("").list("").await?;
+            let mut resources: Vec<DRBDResource> = frame.own("").list("").await?;
             let nodes = frame.own("").list("").await?;
             let pods = frame.own(WORKLOAD_NAMESPACE).list("").await?;
             let mut figures = Figures::default();
+            let agents = agents(&pods, &resources);
+            // Without its agent, a resource has only what that reported last.
+            resources.retain(|r| (r.spec.node_name.as_ref()).is_none_or(|node| agents[node]));
             replication(&mut figures, &resources);
             readiness(&mut figures, &nodes);
-            agents(&mut figures, &pods);
+            figures.gauge(
+                "siterecovery_agent_ready",
+                "Whether the agent of the node runs",
+                (agents.iter()).map(|(node, runs)| (labels([("node", node)]), (*runs).into())),
+            );
             webhooks.count(&mut figures);
             Ok(figures)
         }
@@ -114,19 +123,18 @@ fn readiness(figures: &mut Figures, nodes: &[Node]) {
     );
 }
 
-/// The agents, each on its node. Without one nothing says what DRBD does there, and no role changes.
-fn agents(figures: &mut Figures, pods: &[Pod]) {
+/// Whether an agent runs, for each node that has its pod or a replica. Without one no role changes there.
+fn agents(pods: &[Pod], resources: &[DRBDResource]) -> BTreeMap<String, bool> {
     let is_agent = |pod: &&Pod| {
         let component = pod.labels().get(keys::COMPONENT);
         component.is_some_and(|c| c == components::DRBD_NODE_AGENT)
     };
-    let samples = pods.iter().filter(is_agent).filter_map(|pod| {
-        let node = pod.spec.as_ref()?.node_name.as_deref()?;
-        Some((labels([("node", node)]), is_ready(pod).into()))
-    });
-    figures.gauge(
-        "siterecovery_agent_ready",
-        "Whether the agent of the node runs",
-        samples,
-    );
+    let needed = resources.iter().filter_map(|r| r.spec.node_name.clone());
+    let mut all = BTreeMap::from_iter(needed.map(|node| (node, false)));
+    for pod in pods.iter().filter(is_agent) {
+        if let Some(node) = pod.spec.as_ref().and_then(|spec| spec.node_name.clone()) {
+            *all.entry(node).or_default() |= is_ready(pod);
+        }
+    }
+    all
 }

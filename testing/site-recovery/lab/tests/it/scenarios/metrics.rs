@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use farshore_lab::wait::eventually;
 use farshore_site_recovery_api::FailoverRequest;
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{DeleteParams, ListParams};
@@ -114,4 +115,37 @@ async fn a_lost_node_and_its_agent_are_told() {
     sample(&lab, "east", WORKLOAD, &agent(0)).await;
     lab.set_node("east", lost, true).await.unwrap();
     sample(&lab, "east", WORKLOAD, &agent(1)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_with_replicas_and_no_pod_of_the_agent_is_told() {
+    let (lab, _vms) = lab_with_group().await;
+    let connected = "siterecovery_drbd_connected{";
+    assert!(
+        told(&lab, "west", WORKLOAD)
+            .await
+            .unwrap()
+            .contains(connected)
+    );
+    let replicas = lab.objects("west", "DRBDResource", "shop").list("").await;
+    let node = replicas.unwrap()[0]["spec"]["nodeName"].to_string();
+    let quota = serde_json::json!({
+        "apiVersion": "v1", "kind": "ResourceQuota",
+        "metadata": { "name": "none", "namespace": WORKLOAD_NAMESPACE }, "spec": { "hard": { "pods": "0" } },
+    });
+    lab.apply("west", &quota).await.unwrap();
+    let pods: Api<Pod> = Api::namespaced(lab.cluster("west").admin.clone(), WORKLOAD_NAMESPACE);
+    let agents = ListParams::default().labels("app.kubernetes.io/component=drbd-node-agent");
+    pods.delete_collection(&Default::default(), &agents)
+        .await
+        .unwrap();
+    eventually("the agents to be gone", || async {
+        Ok(pods.list(&agents).await?.items.is_empty().then_some(()))
+    })
+    .await
+    .unwrap();
+    let down = format!("siterecovery_agent_ready{{node={node}}} 0");
+    sample(&lab, "west", WORKLOAD, &down).await;
+    let page = told(&lab, "west", WORKLOAD).await.unwrap();
+    assert!(!page.contains(connected), "{page}");
 }
