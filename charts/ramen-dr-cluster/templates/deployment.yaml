@@ -44,6 +44,11 @@ spec:
             {{- with (.Values.metrics).address }}
             - name: METRICS_ADDRESS
               value: {{ . | quote }}
+            {{- else }}
+            {{- if (.Values.monitoring).enabled }}
+            - name: METRICS_ADDRESS
+              value: "0.0.0.0:9289"
+            {{- end }}
             {{- end }}
           ports:
             - name: metrics

@@ -1,4 +1,6 @@
 {{- if (.Values.monitoring).enabled }}
+{{- /* helm upgrade --reuse-values keeps the defaults of the older chart. */}}
+{{- $docs := .Values.monitoring.runbookBaseURL | default "docs" }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -37,7 +39,7 @@ spec:
           annotations:
             summary: "ramen-dr-cluster serves no metrics"
             description: "It is down. A failover to this cluster is unavailable."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#a-process-is-down"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#a-process-is-down"
         - alert: RamenDRClusterReconcileErrors
           expr: sum by (namespace, process, kind) (rate(farshore_reconcile_errors_total{process="ramen-dr-cluster"}[5m])) > 0
           for: 15m
@@ -45,5 +47,5 @@ spec:
           annotations:
             summary: {{`"{{ $labels.process }} keeps failing to reconcile a {{ $labels.kind }}"`}}
             description: {{`"Its log in namespace {{ $labels.namespace }} has the object and the cause."`}}
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#reconciles-fail"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#reconciles-fail"
 {{- end }}

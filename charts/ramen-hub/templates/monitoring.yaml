@@ -1,4 +1,6 @@
 {{- if (.Values.monitoring).enabled }}
+{{- /* helm upgrade --reuse-values keeps the defaults of the older chart. */}}
+{{- $docs := .Values.monitoring.runbookBaseURL | default "docs" }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
@@ -44,7 +46,7 @@ spec:
           annotations:
             alert_type: DisasterRecovery
             description: {{`"DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} waits for the other DRPCs of its group. status.conditions[GlobalAction] names them."`}}
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/ramen/troubleshooting.md#a-failover-or-relocation-is-stuck"
+            runbook_url: "{{ $docs }}/ramen/troubleshooting.md#a-failover-or-relocation-is-stuck"
         - alert: WorkloadUnprotected
           expr: ramen_workload_protection_status == 0
           for: 10m
@@ -52,7 +54,7 @@ spec:
           annotations:
             alert_type: DisasterRecovery
             description: {{`"DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} is not protected. status.conditions[Protected] has the cause."`}}
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/ramen/troubleshooting.md#an-application-is-not-protected"
+            runbook_url: "{{ $docs }}/ramen/troubleshooting.md#an-application-is-not-protected"
         - alert: VolumeSynchronizationDelay
           expr: ramen_rpo_difference >= 3
           for: 5s
@@ -60,7 +62,7 @@ spec:
           annotations:
             alert_type: DisasterRecovery
             description: {{`"DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} is three or more intervals behind. Check the replication of its storage."`}}
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#ramen"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#ramen"
         - alert: VolumeSynchronizationDelay
           expr: ramen_rpo_difference > 2 and ramen_rpo_difference < 3
           for: 5s
@@ -68,7 +70,7 @@ spec:
           annotations:
             alert_type: DisasterRecovery
             description: {{`"DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} is more than two intervals behind. Check the replication of its storage."`}}
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#ramen"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#ramen"
         - alert: DRActionStalled
           expr: ramen_action_stalled == 1
           for: 5m
@@ -76,7 +78,7 @@ spec:
           annotations:
             alert_type: DisasterRecovery
             description: {{`"DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} has not completed its action. Its conditions Available and PeerReady have the cause."`}}
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/ramen/troubleshooting.md#a-failover-or-relocation-is-stuck"
+            runbook_url: "{{ $docs }}/ramen/troubleshooting.md#a-failover-or-relocation-is-stuck"
         - alert: ApplicationCleanupPending
           expr: ramen_progression_state{state="WaitOnUserToCleanUp"} == 1
           for: 15m
@@ -84,7 +86,7 @@ spec:
           annotations:
             alert_type: DisasterRecovery
             description: {{`"DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} waits for you to delete its workloads and PVCs on the old cluster."`}}
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#ramen"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#ramen"
         - alert: UnsupportedConsistencyGroupingEnabled
           expr: ramen_unsupported_consistency_grouping_enabled == 1
           for: 5s
@@ -92,7 +94,7 @@ spec:
           annotations:
             alert_type: DisasterRecovery
             description: {{`"DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} has the annotation is-cg-enabled, which has no effect. Remove it."`}}
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#ramen"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#ramen"
         - alert: RamenHubDown
           expr: absent(farshore_build_info{process="ramen-hub"})
           for: 5m
@@ -100,7 +102,7 @@ spec:
           annotations:
             summary: "ramen-hub serves no metrics"
             description: "It is down, or cannot read its API server. Failover is unavailable and all statuses are stale."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#a-process-is-down"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#a-process-is-down"
         - alert: RamenHubReconcileErrors
           expr: sum by (namespace, process, kind) (rate(farshore_reconcile_errors_total{process="ramen-hub"}[5m])) > 0
           for: 15m
@@ -108,5 +110,5 @@ spec:
           annotations:
             summary: {{`"{{ $labels.process }} keeps failing to reconcile a {{ $labels.kind }}"`}}
             description: {{`"Its log in namespace {{ $labels.namespace }} has the object and the cause."`}}
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#reconciles-fail"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#reconciles-fail"
 {{- end }}

@@ -1,4 +1,6 @@
 {{- if (.Values.monitoring).enabled }}
+{{- /* helm upgrade --reuse-values keeps the defaults of the older chart. */}}
+{{- $docs := .Values.monitoring.runbookBaseURL | default "docs" }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
@@ -46,5 +48,5 @@ spec:
           annotations:
             summary: "site-recovery-backend serves no metrics"
             description: "It is down. Failover with kubectl still works."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#a-process-is-down"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#a-process-is-down"
 {{- end }}

@@ -1,4 +1,6 @@
 {{- if (.Values.monitoring).enabled }}
+{{- /* helm upgrade --reuse-values keeps the defaults of the older chart. */}}
+{{- $docs := .Values.monitoring.runbookBaseURL | default "docs" }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -45,21 +47,29 @@ spec:
           annotations:
             summary: {{`"ProtectionGroup {{ $labels.group }}: the RPO is violated"`}}
             description: "See status.vms of its ReplicationGroupStatus for the VM that is behind."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#replication-has-stopped"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#replication-has-stopped"
+        - alert: SiteRecoveryGroupNotProtected
+          expr: min by (namespace, name) (farshore_application_protected{engine="site-recovery"}) == 0
+          for: 15m
+          labels: { severity: critical }
+          annotations:
+            summary: {{`"ProtectionGroup {{ $labels.name }} cannot be recovered in full"`}}
+            description: {{`"Run: kubectl dr explain pg/{{ $labels.namespace }}/{{ $labels.name }}"`}}
+            runbook_url: "{{ $docs }}/operations/kubectl-dr.md#check-a-workload"
         - alert: SiteRecoveryFailoverStuck
           expr: siterecovery_failover_budget_left_seconds < 0
           labels: { severity: critical }
           annotations:
             summary: {{`"FailoverRequest {{ $labels.failover }} has exceeded its timeout"`}}
             description: "Its status.message has the cause."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/site-recovery/troubleshooting.md#a-failover-is-stuck"
+            runbook_url: "{{ $docs }}/site-recovery/troubleshooting.md#a-failover-is-stuck"
         - alert: SiteRecoveryFailoverFailed
           expr: increase(siterecovery_failover_total{result=~"Failed|Blocked"}[15m]) > 0
           labels: { severity: critical }
           annotations:
             summary: {{`"A failover of ProtectionGroup {{ $labels.group }} ended {{ $labels.result }}"`}}
             description: "The FailoverRequest has the cause."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/site-recovery/troubleshooting.md#a-failover-is-stuck"
+            runbook_url: "{{ $docs }}/site-recovery/troubleshooting.md#a-failover-is-stuck"
         - alert: SiteRecoveryZoneNotValidated
           expr: siterecovery_zone_clusters_validated == 0
           for: 10m
@@ -67,7 +77,7 @@ spec:
           annotations:
             summary: {{`"ProtectionZone {{ $labels.zone }}: a workload cluster does not pass its probes"`}}
             description: "See the zone's condition ClustersValidated."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#a-zone-is-not-ready"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#a-zone-is-not-ready"
         - alert: SiteRecoveryManagerSilent
           expr: siterecovery_zone_ready unless on (zone) siterecovery_ports_total
           for: 5m
@@ -75,7 +85,7 @@ spec:
           annotations:
             summary: {{`"The manager of ProtectionZone {{ $labels.zone }} is down"`}}
             description: "Failover is unavailable and all statuses are stale. Check the pods in the zone's namespace."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#a-process-is-down"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#a-process-is-down"
         - alert: SiteRecoveryZoneControllerSilent
           expr: siterecovery_ports_total unless on (zone) siterecovery_zone_ready
           for: 10m
@@ -83,7 +93,7 @@ spec:
           annotations:
             summary: {{`"The zone controller does not report on ProtectionZone {{ $labels.zone }}"`}}
             description: "See the pod of the protectionzone controller on the hub."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#a-process-is-down"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#a-process-is-down"
         - alert: SiteRecoveryZoneNotReady
           expr: siterecovery_zone_ready == 0
           for: 10m
@@ -91,28 +101,28 @@ spec:
           annotations:
             summary: {{`"ProtectionZone {{ $labels.zone }} is not ready"`}}
             description: "A cluster is unreachable, or a component is not installed. See the zone's condition Ready."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#a-zone-is-not-ready"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#a-zone-is-not-ready"
         - alert: SiteRecoveryPortsNearlyExhausted
           expr: siterecovery_ports_in_use / siterecovery_ports_total > 0.9
           labels: { severity: warning }
           annotations:
             summary: {{`"ProtectionZone {{ $labels.zone }} has few unused ports left for replicated disks"`}}
             description: "Further disks share ports with disks on other nodes, so fewer nodes can take them."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/sizing.md#site-recovery"
+            runbook_url: "{{ $docs }}/operations/sizing.md#site-recovery"
         - alert: SiteRecoveryCredentialExpiring
           expr: siterecovery_credential_expiry_timestamp_seconds - time() < 15 * 24 * 3600
           labels: { severity: warning }
           annotations:
             summary: {{`"The credential of cluster {{ $labels.cluster }} in zone {{ $labels.zone }} expires within 15 days"`}}
             description: {{`"Failover needs it. Run: tsrctl zone-credential rotate --zone {{ $labels.zone }} --cluster {{ $labels.cluster }}"`}}
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/security.md#rotate-a-credential"
+            runbook_url: "{{ $docs }}/operations/security.md#rotate-a-credential"
         - alert: SiteRecoveryCertificateExpiring
           expr: siterecovery_webhook_certificate_expiry_timestamp_seconds - time() < 15 * 24 * 3600
           labels: { severity: warning }
           annotations:
             summary: {{`"A webhook certificate of zone {{ $labels.zone }} expires within 15 days"`}}
             description: "It should have been renewed 15 days ago. See the zone's condition WebhookCertificatesReady."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/security.md#webhook-certificates"
+            runbook_url: "{{ $docs }}/operations/security.md#webhook-certificates"
         - alert: SiteRecoveryZoneControllerDown
           expr: absent(farshore_build_info{process="protectionzone"})
           for: 5m
@@ -120,7 +130,7 @@ spec:
           annotations:
             summary: "protectionzone serves no metrics"
             description: "It is down, or cannot read its API server. Zones are not provisioned, and their certificates are not renewed."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#a-process-is-down"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#a-process-is-down"
         - alert: SiteRecoveryReconcileErrors
           expr: sum by (namespace, process, kind) (rate(farshore_reconcile_errors_total{process=~"protectionzone|tsr-manager"}[5m])) > 0
           for: 15m
@@ -128,5 +138,5 @@ spec:
           annotations:
             summary: {{`"{{ $labels.process }} keeps failing to reconcile a {{ $labels.kind }}"`}}
             description: {{`"Its log in namespace {{ $labels.namespace }} has the object and the cause."`}}
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#reconciles-fail"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#reconciles-fail"
 {{- end }}

@@ -8,6 +8,8 @@ metadata:
     {{- include "site-recovery.labels" . | nindent 4 }}
     {{- range $key, $value := .Values.dashboard.labels }}
     {{ $key | quote }}: {{ $value | quote }}
+    {{- else }}
+    grafana_dashboard: "1"
     {{- end }}
 data:
   farshore-site-recovery-workload.json: |

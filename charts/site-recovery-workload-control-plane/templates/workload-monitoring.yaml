@@ -1,5 +1,7 @@
 {{- /* The file's name sorts last: the zone controller stops at the first object that it cannot apply. */}}
 {{- if (.Values.monitoring).enabled }}
+{{- /* helm upgrade --reuse-values keeps the defaults of the older chart. */}}
+{{- $docs := .Values.monitoring.runbookBaseURL | default "docs" }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -44,14 +46,14 @@ spec:
           annotations:
             summary: {{`"{{ $labels.namespace }}/{{ $labels.vm }}: disk {{ $labels.volume }} is not replicated"`}}
             description: "New writes are on one site only. See the ProtectionRequest's condition Connected."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#replication-has-stopped"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#replication-has-stopped"
         - alert: SiteRecoverySplitBrain
           expr: siterecovery_drbd_split_brain == 1
           labels: { severity: critical }
           annotations:
             summary: {{`"{{ $labels.namespace }}/{{ $labels.vm }}: both sites wrote to its disks"`}}
             description: "Replication has stopped until you choose the side to keep."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/site-recovery/troubleshooting.md#split-brain"
+            runbook_url: "{{ $docs }}/site-recovery/troubleshooting.md#split-brain"
         - alert: SiteRecoveryNodeStuckNotReady
           expr: siterecovery_node_ready == 0
           for: 10m
@@ -59,7 +61,7 @@ spec:
           annotations:
             summary: {{`"Node {{ $labels.node }} is not ready for protected VMs"`}}
             description: "See the events of the node and the log of its drbd-node-agent."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/site-recovery/troubleshooting.md#drbd-problems-on-a-node"
+            runbook_url: "{{ $docs }}/site-recovery/troubleshooting.md#drbd-problems-on-a-node"
         - alert: SiteRecoveryAgentDown
           expr: siterecovery_agent_ready == 0
           for: 5m
@@ -67,7 +69,7 @@ spec:
           annotations:
             summary: {{`"The drbd-node-agent on node {{ $labels.node }} does not run"`}}
             description: "Replication continues, but its status is stale and a failover cannot change roles on that node."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/site-recovery/troubleshooting.md#drbd-problems-on-a-node"
+            runbook_url: "{{ $docs }}/site-recovery/troubleshooting.md#drbd-problems-on-a-node"
         - alert: SiteRecoveryWorkloadManagerDown
           expr: absent(farshore_build_info{process="workload-manager"})
           for: 5m
@@ -75,7 +77,7 @@ spec:
           annotations:
             summary: "workload-manager serves no metrics"
             description: "It is down, or cannot read its API server. A failover cannot start or stop VMs on this cluster."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#a-process-is-down"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#a-process-is-down"
         - alert: SiteRecoveryWorkloadReconcileErrors
           expr: sum by (namespace, process, kind) (rate(farshore_reconcile_errors_total{process=~"workload-manager|drbd-node-agent"}[5m])) > 0
           for: 15m
@@ -83,5 +85,5 @@ spec:
           annotations:
             summary: {{`"{{ $labels.process }} keeps failing to reconcile a {{ $labels.kind }}"`}}
             description: {{`"Its log in namespace {{ $labels.namespace }} has the object and the cause."`}}
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#reconciles-fail"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#reconciles-fail"
 {{- end }}

@@ -1,4 +1,6 @@
 {{- if (.Values.monitoring).enabled }}
+{{- /* helm upgrade --reuse-values keeps the defaults of the older chart. */}}
+{{- $docs := .Values.monitoring.runbookBaseURL | default "docs" }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -39,7 +41,7 @@ spec:
           annotations:
             summary: {{`"DisasterInstance {{ $labels.name }} has no working standby"`}}
             description: "See its status.fsmState and status.message."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#testudo"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#testudo"
         - alert: TestudoInstanceNotRecoverable
           expr: min by (namespace, name) (testudo_instance_recoverable == 0 and testudo_instance_protected == 1)
           for: 15m
@@ -47,15 +49,15 @@ spec:
           annotations:
             summary: {{`"A failover of DisasterInstance {{ $labels.name }} would miss something"`}}
             description: "Its condition Recoverable names what."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/testudo/troubleshooting.md#recoverable-is-not-true"
+            runbook_url: "{{ $docs }}/testudo/troubleshooting.md#recoverable-is-not-true"
         - alert: TestudoRPOExceeded
-          expr: max by (namespace, name) (testudo_instance_rpo_seconds) > {{ .Values.monitoring.maxRPOMinutes }} * 60
+          expr: max by (namespace, name) (testudo_instance_rpo_seconds) > {{ .Values.monitoring.maxRPOMinutes | default 120 }} * 60
           for: 5m
           labels: { severity: critical }
           annotations:
             summary: {{`"The standby of DisasterInstance {{ $labels.name }} is {{ $value | humanizeDuration }} old"`}}
             description: "Its syncs fail, take too long, or have no schedule."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/testudo/troubleshooting.md#a-sync-fails"
+            runbook_url: "{{ $docs }}/testudo/troubleshooting.md#a-sync-fails"
         - alert: TestudoRoleDrift
           expr: max by (namespace, name) (testudo_instance_role_drift) == 1
           for: 5m
@@ -63,14 +65,14 @@ spec:
           annotations:
             summary: {{`"The application of DisasterInstance {{ $labels.name }} does not run on its primary alone"`}}
             description: "See its condition RoleDrift."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/testudo/troubleshooting.md#the-application-runs-on-the-wrong-cluster"
+            runbook_url: "{{ $docs }}/testudo/troubleshooting.md#the-application-runs-on-the-wrong-cluster"
         - alert: TestudoSyncFailed
           expr: max by (namespace, kind, name) (increase(testudo_runs_total{result="failed"}[30m])) > 0
           labels: { severity: warning }
           annotations:
             summary: {{`"A run of {{ $labels.kind }} {{ $labels.name }} has failed"`}}
             description: "Its status has the cause."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/testudo/troubleshooting.md#a-sync-fails"
+            runbook_url: "{{ $docs }}/testudo/troubleshooting.md#a-sync-fails"
         - alert: TestudoClusterNotReady
           expr: min by (namespace, cluster) (testudo_cluster_ready) == 0
           for: 5m
@@ -78,7 +80,7 @@ spec:
           annotations:
             summary: {{`"Cluster {{ $labels.cluster }} is unreachable, or its Velero does not run"`}}
             description: "No sync or failover that needs it can run."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/testudo/troubleshooting.md#a-cluster-is-not-ready"
+            runbook_url: "{{ $docs }}/testudo/troubleshooting.md#a-cluster-is-not-ready"
         - alert: TestudoStorageUnavailable
           expr: min by (namespace, repository) (testudo_storage_available) == 0
           for: 5m
@@ -86,14 +88,14 @@ spec:
           annotations:
             summary: {{`"The bucket of StorageRepository {{ $labels.repository }} cannot be read"`}}
             description: "No sync can run, and the standby ages."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/testudo/troubleshooting.md#a-storagerepository-is-unavailable"
+            runbook_url: "{{ $docs }}/testudo/troubleshooting.md#a-storagerepository-is-unavailable"
         - alert: TestudoTokenExpiring
           expr: min by (namespace, cluster) (testudo_cluster_token_expiry_timestamp_seconds) - time() < 15 * 24 * 3600
           labels: { severity: warning }
           annotations:
             summary: {{`"The token of Cluster {{ $labels.cluster }} expires within 15 days"`}}
             description: "Syncs and failovers need it. Replace it."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/install/testudo.md#4-give-the-hub-access"
+            runbook_url: "{{ $docs }}/install/testudo.md#4-give-the-hub-access"
         - alert: TestudoOperatorDown
           expr: absent(farshore_build_info{process="testudo-operator"})
           for: 5m
@@ -101,7 +103,7 @@ spec:
           annotations:
             summary: "testudo-operator serves no metrics"
             description: "It is down, or cannot read its API server. No sync starts, and failover is unavailable."
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#a-process-is-down"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#a-process-is-down"
         - alert: TestudoReconcileErrors
           expr: sum by (namespace, process, kind) (rate(farshore_reconcile_errors_total{process="testudo-operator"}[5m])) > 0
           for: 15m
@@ -109,5 +111,5 @@ spec:
           annotations:
             summary: {{`"{{ $labels.process }} keeps failing to reconcile a {{ $labels.kind }}"`}}
             description: {{`"Its log in namespace {{ $labels.namespace }} has the object and the cause."`}}
-            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/operations/monitoring.md#reconciles-fail"
+            runbook_url: "{{ $docs }}/operations/monitoring.md#reconciles-fail"
 {{- end }}

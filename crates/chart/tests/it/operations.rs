@@ -350,3 +350,46 @@ fn helm_refuses_a_bad_value_by_its_name() {
         assert!(error.contains("schema") && error.contains(name), "{error}");
     }
 }
+
+#[needs(helm)]
+#[test]
+fn helm_accepts_the_spellings_of_values_that_worked_without_a_schema() {
+    let values = json!({
+        "resources": "", "nodeSelector": "", "imagePullSecrets": "", "metrics": { "address": false },
+        "admissionPolicies": "true", "restrictForce": "true", "directAccess": "true",
+    });
+    for chart in [
+        "testudo-operator",
+        "ramen-hub",
+        "ramen-dr-cluster",
+        PROTECTIONZONE_CONTROLLER,
+    ] {
+        helm(&["template", "dr"], chart, &values).unwrap();
+    }
+}
+
+/// `helm upgrade --reuse-values` takes the defaults of the older chart, which lack these values.
+#[test]
+fn monitoring_works_with_the_defaults_of_release_0_1_0() {
+    let on = json!({ "monitoring": { "enabled": true }, "dashboard": { "enabled": true } });
+    let (on, release) = (
+        merged(&required(), &on),
+        Release {
+            name: "dr".into(),
+            namespace: "system".into(),
+        },
+    );
+    for name in Chart::names()
+        .iter()
+        .filter(|name| *name != "plan-operator")
+    {
+        let mut chart = Chart::embedded(name).unwrap();
+        let values = chart.values.as_object_mut().unwrap();
+        values.retain(|key, _| !["monitoring", "dashboard"].contains(&key.as_str()));
+        if name == "ramen-dr-cluster" {
+            values.remove("metrics");
+        }
+        let rendered = chart.render(&release, &on).unwrap();
+        assert_eq!(rendered, render_in(name, "system", &on), "{name}");
+    }
+}
