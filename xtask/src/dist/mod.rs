@@ -21,8 +21,7 @@ use tools::{archive, copy, git, names, sha256};
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const CHECKSUMS: &str = "SHA256SUMS";
 /// What the manual's commands name, and the manual. With these they run in the unpacked archive as in a checkout.
-const BESIDE_THE_PROGRAMS: &str =
-    "charts deploy examples docs README.md CHANGELOG.md SECURITY.md LICENSE";
+const BESIDE_THE_PROGRAMS: &str = "charts deploy examples docs README.md ARCHITECTURE.md CONTRIBUTING.md CHANGELOG.md SECURITY.md LICENSE";
 
 /// Make the files of a release, for this machine's architecture.
 #[derive(clap::Parser)]
