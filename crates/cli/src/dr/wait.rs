@@ -274,7 +274,7 @@ mod tests {
         for (lost, reached) in [("east", false), ("west", true)] {
             let all = inventory(&[config_without(lost), instance("shop")]);
             let shop = all.find(&"shop".parse().unwrap()).unwrap();
-            for goal in [Goal::Rpo(600), Goal::Cluster("east".into())] {
+            for goal in [Goal::Rpo(u64::MAX), Goal::Cluster("east".into())] {
                 assert_eq!(has_reached(&all, shop, &goal), reached, "{lost} {goal:?}");
             }
         }
