@@ -13,7 +13,7 @@ use super::evidence::kept_off;
 use super::observed::{Observed, Side, Unrenewed};
 use super::unplanned;
 use crate::drbd::node_report::EXPIRY;
-use crate::placement::reasons;
+use crate::placement::{NODE_ELIGIBLE, reasons};
 use crate::replication::is_stale;
 use crate::{message, refs};
 
@@ -162,11 +162,40 @@ pub(super) fn would_not_start(seen: &Observed) -> Option<Problem> {
     ))
 }
 
+/// The findings about a member's standby that have conditions of their own. With the loss of the source, `Recoverable`
+/// only reports `NotProtected`, and these still hold.
+fn last_findings(seen: &Observed, member: &ProtectionRequest) -> Vec<String> {
+    let all = member.status.as_ref().map_or(&[][..], |s| &s.conditions);
+    let recoverable = conditions::get(all, request::RECOVERABLE);
+    if seen.flipped(member) || recoverable.is_none_or(|c| c.reason != request::NOT_PROTECTED) {
+        return Vec::new();
+    }
+    let with = |type_, status: &str| conditions::get(all, type_).filter(|c| c.status == status);
+    let standby = seen.target.resource(&member.vm()).present().copied();
+    let no_node = standby
+        .and_then(|r| conditions::get(&r.status.as_ref()?.conditions, NODE_ELIGIBLE))
+        .filter(|c| c.status == "False" && c.reason != reasons::NO_REPLICATION_ADDRESS);
+    let found = [
+        with(request::DEPENDENCIES_MISSING, "True"),
+        no_node,
+        with(request::STANDBY_IN_STEP, "False"),
+        with(request::UNREPLICATED_STATE, "True"),
+        with(request::DEPENDENCIES_DIFFER, "True").filter(|_| member.spec.copy_dependencies),
+    ];
+    // The advice after the first sentence is for a source that still runs.
+    let fact = |c: &Condition| quoted(c).split(". ").next().map(String::from);
+    found.into_iter().flatten().filter_map(fact).collect()
+}
+
 /// What the VMs would lack on the target, or what would differ there.
 pub(super) fn left_behind(seen: &Observed) -> Option<String> {
-    let all: Vec<_> = unrecoverable(seen)
+    let mut all: Vec<_> = unrecoverable(seen)
         .map(|(m, c)| (m.vm(), quoted(c)))
         .collect();
+    for member in &seen.members {
+        let findings = last_findings(seen, member).into_iter();
+        all.extend(findings.map(|finding| (member.vm(), finding)));
+    }
     (!all.is_empty()).then(|| message::by_cause(all))
 }
 

@@ -170,6 +170,35 @@ fn what_is_left_behind_is_in_the_plan_and_blocks_nothing() {
 }
 
 #[test]
+fn a_finding_about_the_standby_stays_in_the_plan_when_the_source_is_lost() {
+    let unprotected = || {
+        let mut world = lost();
+        recoverable(&mut world, "NotProtected", "The VM is not protected.");
+        world
+    };
+    // The console finds the line by these words.
+    let line = "Cluster west does not have everything of VM shop/db01";
+    assert!(!unprotected().plan().contains(line));
+    for (type_, truth) in [
+        ("DependenciesMissing", Truth::True),
+        ("StandbyInStep", Truth::False),
+        ("UnreplicatedState", Truth::True),
+    ] {
+        let mut world = unprotected();
+        let all = &mut world.seen.members[0].status.as_mut().unwrap().conditions;
+        let message = "It lacks ConfigMap a.b. Copy it from east. Run: kubectl";
+        conditions::set(all, type_, truth, type_, message, None, at(0));
+        let (plan, expected) = (world.plan(), format!("{line} (It lacks ConfigMap a.b)."));
+        assert!(plan.contains(&expected), "{type_}: {plan}");
+        assert_eq!(world.run(), Completed, "{type_}");
+    }
+    let mut world = unprotected();
+    fault(&mut world.seen.target, "NodeEligible", "NoEligibleNode");
+    let (plan, expected) = (world.plan(), format!("{line} (It reports NoEligibleNode)."));
+    assert!(plan.contains(&expected), "{plan}");
+}
+
+#[test]
 fn a_namespace_is_probed_once_for_each_size_and_once_for_the_sum() {
     let guest =
         |memory: &str| Guest::of(&json!({"spec": {"domain": {"memory": {"guest": memory}}}}));
