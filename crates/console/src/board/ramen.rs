@@ -142,9 +142,10 @@ fn verdict(objects: &HubObjects, drpc: &DRPlacementControl, active: Option<&str>
             ..lost
         };
     }
-    match unmet(all, &[PEER_READY, PROTECTED]) {
-        Some(lacks) => Health::Warning.is("Not protected").by(lacks),
-        None => Health::Ok.is(PROTECTED),
+    match (unmet(all, &[PEER_READY]), unmet(all, &[PROTECTED])) {
+        (Some(lacks), _) => Health::Warning.is("Not protected").by(lacks),
+        (_, Some(lacks)) => Health::Warning.is("Not fully protected").by(lacks),
+        (None, None) => Health::Ok.is(PROTECTED),
     }
 }
 

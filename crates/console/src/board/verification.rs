@@ -1,7 +1,8 @@
 //! When each workload was last tested, whether that test still applies, and so where the overview counts it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_api::ramen::conditions::PEER_READY;
 use farshore_api::testudo::{DisasterDrill, DisasterInstance};
 use farshore_api::{ProtectionGroup, TestFailover};
 use farshore_common::{meta, words};
@@ -16,7 +17,7 @@ use serde_json::json;
 use super::objects::{id, id_of, namespace_of};
 use super::operations::{Operation, Sort, TESTED_SPEC};
 use super::rows::{Category, Engine, Exposure, LastTest, Subject};
-use super::{Board, Health, HubObjects, plans};
+use super::{Board, Health, HubObjects, plans, unmet};
 
 /// The newest finished test of each workload, by the workload's id.
 struct Tests {
@@ -40,27 +41,38 @@ pub(super) fn show(objects: &HubObjects, board: &mut Board) {
         covered: covered(objects),
         edits: edits(objects),
     };
+    let operations = board.operations.iter();
+    let failovers = operations.filter(|one| one.sort == Sort::Failover && !one.ended);
+    let failing_over = BTreeSet::from_iter(failovers.map(|one| &one.subject));
+    let count = |subject: &mut Subject, has_standby: bool| {
+        subject.category = category(subject, has_standby, failing_over.contains(&subject.id));
+    };
     for group in &mut board.groups {
         let vms = Vec::from_iter(group.members.iter().map(|member| member.vm.clone()));
         tests.judge(&mut group.subject, &vms);
+        count(&mut group.subject, true);
     }
     for instance in &mut board.instances {
         tests.judge(&mut instance.subject, &instance.namespaces);
+        count(&mut instance.subject, true);
     }
     for application in &mut board.applications {
         tests.judge(&mut application.subject, &[]);
+        // Its last sync time outlasts a failover, although the former primary is no replica until it is demoted.
+        let has_standby = unmet(&application.conditions, &[PEER_READY]).is_none();
+        count(&mut application.subject, has_standby);
     }
     let groups = board.groups.iter().map(|group| &group.subject);
     let of_groups: BTreeMap<_, _> = groups
-        .map(|group| ((&group.namespace, &group.name), &group.last_test))
+        .map(|group| ((&group.namespace, &group.name), group))
         .collect();
     for vm in &mut board.vms {
-        let group = vm.group.as_ref();
-        let test = group.and_then(|group| of_groups.get(&(&vm.subject.namespace, group)));
-        vm.subject.last_test = test.and_then(|test| (*test).clone());
-        vm.subject.category = match (group, category(&vm.subject)) {
-            (None, found) if found != Category::InOperation => Category::NotProtected,
-            (_, found) => found,
+        let name = vm.group.as_ref();
+        let group = name.and_then(|name| of_groups.get(&(&vm.subject.namespace, name)).copied());
+        vm.subject.last_test = group.and_then(|group| group.last_test.clone());
+        vm.subject.category = match group {
+            Some(group) => category(&vm.subject, true, failing_over.contains(&group.id)),
+            None => Category::NotProtected,
         };
     }
 }
@@ -90,7 +102,6 @@ impl Tests {
             .into_iter()
             .chain(self.of_plans.get(&subject.id).cloned());
         subject.last_test = all.max_by_key(|test| test.time.0);
-        subject.category = category(subject);
     }
 }
 
@@ -101,13 +112,16 @@ fn moved(subject: &Subject, tested_on: &String) -> Option<String> {
         .then(|| format!("It was tested on {tested_on}, which is now the primary."))
 }
 
-fn category(subject: &Subject) -> Category {
+/// The lack of a replica outranks any health, so that the number never falls as things get worse. That includes a first
+/// sync, which can be blocked for ever.
+fn category(subject: &Subject, has_standby: bool, is_failing_over: bool) -> Category {
     let mut test = subject.last_test.iter();
     match subject.verdict.health {
+        Health::Busy if is_failing_over => Category::InOperation,
+        _ if !has_standby || subject.exposure == Exposure::Everything => Category::NotProtected,
         Health::Ok if test.any(|test| test.passed && test.changes.is_empty()) => Category::Verified,
         Health::Ok => Category::NotVerified,
         Health::Busy => Category::InOperation,
-        Health::Warning if subject.exposure == Exposure::Everything => Category::NotProtected,
         Health::Warning | Health::Unknown | Health::Critical => Category::AtRisk,
     }
 }

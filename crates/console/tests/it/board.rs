@@ -79,7 +79,7 @@ fn zone(change: impl Fn(&mut Value)) -> HubObjects {
         &mut objects,
         "dr-m/move",
         json!({"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "planned"}),
-        Value::Null,
+        of["failover"].take(),
     );
     add::<Lease>(
         &mut objects,
@@ -524,4 +524,110 @@ fn the_test_of_a_plan_counts_for_each_member_with_its_changes_until_a_later_one_
     let spec = json!({"planRef": {"name": "shop"}, "mode": "Test"});
     add::<RecoveryRun>(&mut objects, "p/bad", spec, failed);
     assert_eq!(tests(&objects), [(false, String::new()), changed]);
+}
+
+#[test]
+fn a_group_without_a_replica_is_not_protected_whatever_its_health() {
+    type Change = fn(&mut Value);
+    let cases: [(Change, Health); 4] = [
+        (|of| of["vm"] = json!({"phase": "Validating"}), Health::Busy),
+        (|_| {}, Health::Warning),
+        (
+            |of| of["renewed"] = json!("2026-01-01T00:05:00.000000Z"),
+            Health::Unknown,
+        ),
+        (
+            |of| of["zone"]["clusters"][0]["reachable"] = json!(false),
+            Health::Critical,
+        ),
+    ];
+    for (change, health) in cases {
+        let objects = zone(|of| {
+            of["vm"]["conditions"] = json!([condition("UnreplicatedVolume", "True")]);
+            of["failover"] = json!({"state": "Failed", "completionTime": THEN});
+            change(of);
+        });
+        let group = board(&objects).groups.remove(0).subject;
+        assert_eq!(
+            (group.verdict.health, group.category),
+            (health, Category::NotProtected)
+        );
+    }
+    let failing_over = zone(|of| {
+        of["vm"] = degraded("Inconsistent");
+        of["group"]["conditions"] = json!([condition("FailoverInProgress", "True")]);
+    });
+    assert_eq!(
+        board(&failing_over).groups[0].subject.category,
+        Category::InOperation
+    );
+}
+
+#[test]
+fn an_instance_without_a_standby_stays_not_protected_when_it_becomes_critical() {
+    for (drift, health) in [("False", Health::Warning), ("True", Health::Critical)] {
+        let mut objects = HubObjects::default();
+        let status = json!({"fsmState": "Active", "standbyLock": "FormerPrimary", "conditions": [condition("RoleDrift", drift)]});
+        let spec = json!({"config": "c", "namespaces": ["n"]});
+        add::<DisasterInstance>(&mut objects, "t/shop", spec, status);
+        let shop = board(&objects).instances.remove(0).subject;
+        assert_eq!(
+            (shop.verdict.health, shop.category),
+            (health, Category::NotProtected)
+        );
+    }
+}
+
+#[test]
+fn an_application_is_not_protected_until_its_peer_is_ready() {
+    use Category::{AtRisk, NotProtected};
+    for (truths, state, category) in [
+        (["True", "Unknown", "False"], "Not protected", NotProtected),
+        (["True", "False", "True"], "Not protected", NotProtected),
+        (
+            ["Unknown", "False", "Unknown"],
+            "Site unreachable",
+            NotProtected,
+        ),
+        (["Unknown", "True", "Unknown"], "Site unreachable", AtRisk),
+        (["True", "True", "False"], "Not fully protected", AtRisk),
+    ] {
+        let types = ["Available", "PeerReady", "Protected"].into_iter();
+        let conditions = types
+            .zip(truths)
+            .map(|(type_, truth)| condition(type_, truth));
+        let status = json!({
+            "phase": "FailedOver", "conditions": Value::from_iter(conditions), "lastGroupSyncTime": THEN,
+            "resourceConditions": {"resourceMeta": {"namespace": "a", "protectedpvcs": ["data"]}},
+        });
+        let mut objects = HubObjects::default();
+        application(&mut objects, "a/wiki", json!("Failover"), status);
+        let wiki = board(&objects).applications.remove(0).subject;
+        assert_eq!((&*wiki.verdict.state, wiki.category), (state, category));
+    }
+}
+
+#[test]
+fn an_instance_without_a_schedule_is_healthy_and_says_that_its_standby_ages() {
+    for (data, resources, lacks) in [
+        (None, None, Some("data and resources")),
+        (None, Some("p"), Some("data")),
+        (Some("p"), None, Some("resources")),
+        (Some("p"), Some("p"), None),
+    ] {
+        let mut objects = HubObjects::default();
+        let config = json!({"sourceCluster": "east", "targetCluster": "west", "resourceSyncPolicy": resources});
+        add::<DisasterConfig>(&mut objects, "/c", config, Value::Null);
+        let spec = json!({"config": "c", "namespaces": ["n"], "dataSyncPolicy": data});
+        let status = json!({"fsmState": "Protected", "rpo": {"recoveryPoint": THEN}});
+        add::<DisasterInstance>(&mut objects, "t/shop", spec, status);
+        let verdict = board(&objects).instances.remove(0).subject.verdict;
+        assert_eq!((verdict.health, &*verdict.state), (Health::Ok, "Protected"));
+        let fact = verdict
+            .message
+            .as_deref()
+            .and_then(|text| text.split('.').next());
+        let expected = lacks.map(|what| format!("No schedule syncs its {what}"));
+        assert_eq!(fact, expected.as_deref());
+    }
 }
