@@ -15,6 +15,7 @@ mod report;
 mod site_failover;
 mod split_brain;
 mod testudo;
+mod unplanned;
 mod workload_cluster;
 
 use std::sync::Arc;

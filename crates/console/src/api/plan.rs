@@ -35,6 +35,15 @@ response_types! {
     }
 }
 
+impl Plan {
+    pub(super) fn blocked(why: &str) -> Self {
+        Self {
+            blockers: vec![why.into()],
+            ..Self::default()
+        }
+    }
+}
+
 /// What the board adds to a plan.
 pub struct BoardSummary {
     /// Estimated from the subject's last failover.

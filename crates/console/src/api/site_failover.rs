@@ -5,6 +5,7 @@ use std::time::Duration;
 use farshore_api::{ramen as ramen_api, testudo as testudo_api};
 use farshore_common::words;
 use farshore_plan_api::plan::Mode;
+use futures::future::join;
 use futures::{StreamExt, stream};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -13,13 +14,16 @@ use tokio::time::{Instant, timeout_at};
 use super::endpoints::{Batch, Written};
 use super::failover::{self, Failover};
 use super::plan::Plan;
-use super::ramen::{self, Move, Moves};
+use super::ramen::{self, Moves};
 use super::recovery::dry_run::{self, DryRunRequest};
+use super::recovery::engine_checks::{self, EngineChecks};
 use super::recovery::start::{self, NewRun};
 use super::testudo::{self, InstanceOperation};
+use super::unplanned::{self, place};
 use super::{Call, permissions};
 use crate::board::Board;
 use crate::board::outages::Recovery;
+use crate::board::plans::PlanRow;
 use crate::board::rows::{Engine, GapCause};
 use crate::error::{ApiError, Result};
 use crate::schema::response_types;
@@ -85,27 +89,53 @@ pub async fn plan(call: Call) -> Result<SitePlan> {
     let pending = recoveries(board, cluster)?.iter();
     let pending = Vec::from_iter(pending.filter(|one| one.running.is_none()).cloned());
     let (call, deadline) = (&call, Instant::now() + PLAN_TIMEOUT);
-    let cautions = cautions(board, cluster, &pending);
+    let mut cautions = cautions(board, cluster, &pending);
     let planned = stream::iter(pending).map(|recovery| async move {
-        let blocked = |why: &String| Plan {
-            blockers: vec![why.clone()],
-            ..Plan::default()
+        let (plan, found) = match &recovery.blocker {
+            Some(why) => (Some(Plan::blocked(why)), EngineChecks::default()),
+            None if Instant::now() >= deadline => (None, EngineChecks::default()),
+            None => checked_plan(call, &recovery, deadline).await,
         };
-        let plan = match &recovery.blocker {
-            Some(why) => Some(blocked(why)),
-            None if Instant::now() >= deadline => None,
-            None => match timeout_at(deadline, plan_of(call, &recovery)).await {
-                Ok(Ok(plan)) => Some(plan),
-                Ok(Err(refusal)) if refusal.code < 500 => Some(blocked(&refusal.message)),
-                Ok(Err(_)) | Err(_) => None,
-            },
-        };
-        PlannedRecovery { recovery, plan }
+        (PlannedRecovery { recovery, plan }, found.failing)
     });
+    let planned: Vec<_> = planned.buffered(CONCURRENCY).collect().await;
+    for (one, failing) in planned.iter().filter(|(_, failing)| !failing.is_empty()) {
+        cautions.push(format!(
+            "Recovery plan {} will not complete as things are now. Read its warnings about {}.",
+            one.recovery.name,
+            words::list(failing)
+        ));
+    }
     Ok(SitePlan {
         cautions,
-        recoveries: planned.buffered(CONCURRENCY).collect().await,
+        recoveries: planned.into_iter().map(|(one, _)| one).collect(),
     })
+}
+
+/// The plan of a run begins with what the engines say about its steps.
+async fn checked_plan(
+    call: &Call,
+    recovery: &Recovery,
+    deadline: Instant,
+) -> (Option<Plan>, EngineChecks) {
+    let engines = async {
+        match (recovery.engine, &recovery.target_cluster) {
+            (Engine::Plans, Some(target)) => {
+                engine_checks::of(&about(call, recovery), target, deadline).await
+            }
+            _ => EngineChecks::default(),
+        }
+    };
+    let (plan, found) = join(timeout_at(deadline, plan_of(call, recovery)), engines).await;
+    let plan = match plan {
+        Ok(Ok(plan)) => Some(Plan {
+            cautions: [found.cautions.clone(), plan.cautions].concat(),
+            ..plan
+        }),
+        Ok(Err(refusal)) if refusal.code < 500 => Some(Plan::blocked(&refusal.message)),
+        Ok(Err(_)) | Err(_) => None,
+    };
+    (plan, found)
 }
 
 fn cautions(board: &Board, cluster: &str, pending: &[Recovery]) -> Vec<String> {
@@ -120,6 +150,18 @@ fn cautions(board: &Board, cluster: &str, pending: &[Recovery]) -> Vec<String> {
             words::list(&unconfirmed)
         ));
     }
+    let has_site =
+        |plan: &&PlanRow| plan.primary_cluster == cluster || plan.recovery_cluster == cluster;
+    let plans = Vec::from_iter(board.plans.iter().filter(has_site).map(|plan| &plan.name));
+    if let Some(down) = board
+        .operator_down(Engine::Plans, "")
+        .filter(|_| !plans.is_empty())
+    {
+        all.push(format!(
+            "Recovery plan {} cannot run. Its workloads fail over at once, without its order, approvals, Jobs and probes. {down}",
+            words::list(&plans)
+        ));
+    }
     if !board.gaps.is_empty() {
         all.push("The console cannot read all workloads, so this list may be incomplete.".into());
     }
@@ -129,50 +171,33 @@ fn cautions(board: &Board, cluster: &str, pending: &[Recovery]) -> Vec<String> {
     all
 }
 
-/// The namespace and the name in an id.
-fn place(id: &str) -> (&str, &str) {
-    let path = id.split_once('/').map_or("", |(_, path)| path);
-    path.split_once('/').unwrap_or_default()
-}
-
 /// The call that the engine's own route would get. For a global group, that of its first member.
 fn about(call: &Call, recovery: &Recovery) -> Call {
-    let (namespace, name) = match recovery.engine {
-        Engine::Plans => place(&recovery.id),
-        _ => place(&recovery.workloads[0]),
+    let id = match recovery.engine {
+        Engine::Plans => &recovery.id,
+        _ => &recovery.workloads[0],
     };
-    match recovery.engine {
-        Engine::SiteRecovery => {
-            let zone = namespace.strip_prefix("dr-").unwrap_or(namespace);
-            call.with([("zone", zone), ("group", name)])
-        }
-        _ => call.with([("namespace", namespace), ("name", name)]),
-    }
+    unplanned::about(call, recovery.engine, id)
 }
 
 async fn plan_of(call: &Call, recovery: &Recovery) -> Result<Plan> {
     let (own, target) = (about(call, recovery), recovery.target_cluster.clone());
     let (namespace, target) = (own.namespace(), target.unwrap_or_default());
     // The plans of Testudo and Ramen only read, so they would not find a missing permission.
-    let (mut plan, needs) = match recovery.engine {
+    let needs = match recovery.engine {
         Engine::Plans => {
-            let dry_run = dry_run::of(own, DryRunRequest::unplanned(target)).await?;
+            let dry_run = dry_run::without_engines(&own, DryRunRequest::unplanned(target)).await?;
             return Ok(dry_run.into());
         }
-        Engine::SiteRecovery => {
-            return failover::plan(own, Failover::unplanned(target, None)).await;
-        }
-        Engine::Testudo => (
-            testudo::plan(own, InstanceOperation::forced(call.name("cluster"))).await?,
-            ("create", testudo_api::GROUP, "disasteroperations"),
-        ),
-        Engine::Ramen => (
-            ramen::plan(own, Move::failover(target)).await?,
-            ("patch", ramen_api::GROUP, "drplacementcontrols"),
-        ),
+        Engine::SiteRecovery => None,
+        Engine::Testudo => Some(("create", testudo_api::GROUP, "disasteroperations")),
+        Engine::Ramen => Some(("patch", ramen_api::GROUP, "drplacementcontrols")),
     };
-    let missing = permissions::missing(call.hub(), &namespace, needs).await?;
-    plan.blockers.extend(missing);
+    let mut plan = unplanned::plan(own, recovery.engine, call.name("cluster"), &target).await?;
+    if let Some(needs) = needs {
+        let missing = permissions::missing(call.hub(), &namespace, needs).await?;
+        plan.blockers.extend(missing);
+    }
     Ok(plan)
 }
 

@@ -96,20 +96,20 @@ impl Board {
         all
     }
 
+    /// The report that the operator of an engine's objects in a namespace is down, if it is.
+    pub(crate) fn operator_down(&self, engine: Engine, namespace: &str) -> Option<&String> {
+        processes::down(&self.components, writer(engine, namespace))
+    }
+
     /// Replaces good news by Unknown where it is stale: its operator is down, or the hub is unreachable.
     fn mark_stale(&mut self) {
         let hub = self
             .gaps
             .iter()
             .find(|gap| gap.cause == GapCause::Unreachable);
-        let down: Vec<&Component> = (self.components.iter())
-            .filter(|component| component.verdict.health == Health::Critical)
-            .collect();
-        let mark_stale = |verdict: &mut Verdict, (process, namespace): (&str, Option<&str>)| {
-            let writer = down
-                .iter()
-                .find(|c| c.name == process && namespace.is_none_or(|own| own == c.namespace));
-            let why = writer.and_then(|c| c.verdict.message.as_ref());
+        let components = &self.components;
+        let mark_stale = |verdict: &mut Verdict, process: (&str, Option<&str>)| {
+            let why = processes::down(components, process);
             let Some(why) = hub.map(|gap| &gap.message).or(why) else {
                 return false;
             };

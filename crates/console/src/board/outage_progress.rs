@@ -57,7 +57,9 @@ pub(super) fn of(objects: &HubObjects, board: &Board, lost: &Site) -> Vec<Outage
         let Some(run) = run.filter(|run| leaves(&run.target_cluster, &run.end_time)) else {
             continue;
         };
-        if workloads.is_empty() {
+        // Without the plan operator, the workloads of its unfinished run are failed over by themselves.
+        let is_stalled = !run.ended && board.operator_down(Engine::Plans, "").is_some();
+        if workloads.is_empty() || is_stalled {
             continue;
         }
         // What was requested after the run had ended is not a part of it.

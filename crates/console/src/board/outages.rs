@@ -89,7 +89,11 @@ impl<'a> Loss<'a> {
     }
 
     fn recoveries(mut self, objects: &HubObjects) -> Vec<Recovery> {
-        let mut all = self.of_plans(objects);
+        // No run would proceed, but the engines can still recover the site.
+        let mut all = match self.board.operator_down(Engine::Plans, "") {
+            Some(_) => Vec::new(),
+            None => self.of_plans(objects),
+        };
         while let Some((_, subject)) = self.left.pop_first() {
             all.push(self.of_workload(subject));
         }
@@ -188,6 +192,9 @@ impl<'a> Loss<'a> {
         };
         let running: Option<Vec<_>> = workloads.iter().map(failover).collect();
         let is_down = |name: &str| workloads.iter().any(|one| is_lost(self.board, one, name));
+        // A plan's run is of use as long as one of its engines works.
+        let operator_down = |one: &&Subject| self.board.operator_down(one.engine, &one.namespace);
+        let operators_down: Option<Vec<_>> = workloads.iter().map(operator_down).collect();
         Recovery {
             id: workloads[0].id.clone(),
             engine: workloads[0].engine,
@@ -199,7 +206,7 @@ impl<'a> Loss<'a> {
             blocker: match target {
                 None => Some("Its standby cluster is unknown.".into()),
                 Some(name) if is_down(name) => Some(format!("Cluster {name} is unreachable too.")),
-                Some(_) => None,
+                Some(_) => operators_down.map(|all| all[0].clone()),
             },
             unconfirmed: (workloads.iter()).any(|one| !is_lost(self.board, one, self.cluster)),
         }

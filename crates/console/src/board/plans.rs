@@ -183,7 +183,8 @@ fn ids<'a, K: Resource<DynamicType = ()>>(
     all.map(|at| id::<K>(&at.namespace, &at.name)).collect()
 }
 
-fn named(step: &Step) -> Vec<String> {
+/// The ids of the objects that a step names.
+pub(crate) fn named(step: &Step) -> Vec<String> {
     let all = [
         ids::<ProtectionGroup>(&step.protection_group),
         ids::<DisasterInstance>(&step.disaster_instance),

@@ -76,3 +76,16 @@ pub(super) fn writer(engine: Engine, namespace: &str) -> (&'static str, Option<&
         Engine::Plans => (farshore_plan_api::OPERATOR, None),
     }
 }
+
+/// The report that a process is down, if it is.
+pub(super) fn down<'a>(
+    components: &'a [Component],
+    (process, namespace): (&str, Option<&str>),
+) -> Option<&'a String> {
+    let found = components.iter().find(|component| {
+        component.verdict.health == Health::Critical
+            && component.name == process
+            && namespace.is_none_or(|own| own == component.namespace)
+    });
+    found?.verdict.message.as_ref()
+}

@@ -36,6 +36,28 @@ async fn instance(setting: &Setting, name: &str) {
     setting.put(&instances, instance).await;
 }
 
+/// Leaves an operator's Lease expired.
+async fn stop(setting: &Setting, operator: &str) {
+    let spec = json!({"renewTime": "2020-01-01T00:00:00.000000Z", "leaseDurationSeconds": 15});
+    let lease = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": operator}, "spec": spec});
+    let leases = "/apis/coordination.k8s.io/v1/namespaces/dr-metro/leases";
+    setting.put(leases, lease).await;
+}
+
+/// Makes the plan `shop` fail over the group `shop`, then the instance `wiki`, and then wait for two approvals.
+async fn plan_with_wiki(setting: &Setting, on_failure: Value) {
+    let at = |name: &str| json!({"namespace": "dr-metro", "name": name});
+    let steps = json!([
+        {"name": "db", "protectionGroup": at("shop")},
+        {"name": "web", "dependsOn": ["db"], "disasterInstance": at("wiki"), "onFailure": on_failure},
+        {"name": "go", "dependsOn": ["web"], "approval": {"message": "Check."}},
+        {"name": "end", "dependsOn": ["go"], "approval": {"message": "Check again."}},
+    ]);
+    let plan = "/apis/farshore.io/v1alpha1/namespaces/dr-metro/recoveryplans/shop";
+    let patch = json!({"spec": {"steps": steps}});
+    setting.kube("PATCH", plan, patch).await;
+}
+
 /// Each recovery of the plan, with its first blocker.
 fn blockers(plan: &Answer) -> Value {
     let all = plan.json["recoveries"].as_array().expect(&plan.text).iter();
@@ -191,4 +213,121 @@ async fn nothing_fails_over_from_a_reachable_cluster_or_to_a_lost_or_other_one()
         assert!(answer.text.contains(word), "{}", answer.text);
     }
     assert!(setting.failovers().await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_workload_whose_operator_is_down_is_not_failed_over() {
+    for (operator, stopped) in [("testudo-operator", 0), ("tsr-manager", 1)] {
+        let setting = Setting::new().await;
+        instance(&setting, "wiki").await;
+        lose(&setting, &["east"]).await;
+        stop(&setting, operator).await;
+        let olga = setting.user("olga", OPERATOR).await;
+        let plan = setting.get(&olga, PLAN).await;
+        let rows = &plan.json["recoveries"];
+        let why = rows[stopped]["blocker"].as_str().expect(&plan.text);
+        assert!(why.starts_with(&format!("Operator {operator} is down")));
+        assert_eq!(rows[stopped]["plan"]["blockers"], json!([why]));
+        let started = setting.ask(&olga, "POST", START, all_of(&plan)).await;
+        assert_eq!(started.json[stopped]["error"]["message"], why);
+        assert!(
+            started.json[1 - stopped]["id"].is_string(),
+            "{}",
+            started.text
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_the_plan_operator_the_workloads_of_a_plan_fail_over_by_themselves() {
+    let setting = Setting::new().await;
+    crate::plans::install(&setting).await;
+    lose(&setting, &["east"]).await;
+    let olga = setting.user("olga", OPERATOR).await;
+    let run = all_of(&setting.get(&olga, PLAN).await);
+    setting.ask(&olga, "POST", START, run).await;
+    assert_eq!(specs(&setting, RUNS).await.len(), 1);
+
+    stop(&setting, "plan-operator").await;
+    let otto = setting.user("otto", OPERATOR).await;
+    let plan = setting.get(&otto, PLAN).await;
+    let caution = plan.json["cautions"][1].as_str().expect(&plan.text);
+    assert!(
+        caution.starts_with("Recovery plan shop cannot run."),
+        "{caution}"
+    );
+    assert!(
+        caution.contains("Operator plan-operator is down"),
+        "{caution}"
+    );
+    setting.ask(&otto, "POST", START, all_of(&plan)).await;
+    assert_eq!(setting.failovers().await.len(), 1);
+    assert_eq!(specs(&setting, RUNS).await.len(), 1);
+    let vera = setting.user("vera", "farshore-console-viewer").await;
+    let board = setting.get(&vera, "/api/v1/board").await.json;
+    let followed = &board["outages"][0]["failovers"][0];
+    assert_eq!(followed["id"], "protectiongroups/dr-metro/shop");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_is_offered_while_one_of_its_engines_works() {
+    let setting = Setting::new().await;
+    crate::plans::install(&setting).await;
+    instance(&setting, "wiki").await;
+    plan_with_wiki(&setting, Value::Null).await;
+    lose(&setting, &["east"]).await;
+    stop(&setting, "tsr-manager").await;
+    let olga = setting.user("olga", OPERATOR).await;
+    let plan = setting.get(&olga, PLAN).await;
+    assert_eq!(blockers(&plan), json!([["shop", null]]));
+    let expected = "Step db will fail unless its cause is fixed, and the steps after it will not run: web, go, end. Operator tsr-manager is down";
+    assert!(plan.text.contains(expected), "{}", plan.text);
+
+    stop(&setting, "testudo-operator").await;
+    let otto = setting.user("otto", OPERATOR).await;
+    let why = blockers(&setting.get(&otto, PLAN).await)[0][1].to_string();
+    assert!(why.contains(" is down"), "{why}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_that_its_engine_would_refuse_is_named_with_the_steps_that_will_not_run() {
+    let setting = Setting::new().await;
+    crate::plans::install(&setting).await;
+    instance(&setting, "wiki").await;
+    plan_with_wiki(&setting, Value::Null).await;
+    lose(&setting, &["east"]).await;
+    let olga = setting.user("olga", OPERATOR).await;
+    let plan = setting.get(&olga, PLAN).await;
+    for words in ["will fail", "will not complete", "Not every step"] {
+        assert!(!plan.text.contains(words), "{}", plan.text);
+    }
+
+    let wiki = format!("{TESTUDO}/disasterinstances/wiki/status");
+    let status = json!({"status": {"fsmState": "Active", "standbyLock": "FormerPrimary"}});
+    setting.kube("PATCH", &wiki, status).await;
+    for (user, on_failure, then) in [
+        (
+            "a",
+            Value::Null,
+            ", and the steps after it will not run: go, end",
+        ),
+        ("b", json!("Abort"), ", and the run will then be aborted"),
+        ("c", json!("Continue"), ""),
+    ] {
+        plan_with_wiki(&setting, on_failure).await;
+        let who = setting.user(user, OPERATOR).await;
+        let plan = setting.get(&who, PLAN).await;
+        assert_eq!(blockers(&plan), json!([["shop", null]]));
+        let expected = format!(
+            "Step web will fail{then}. The instance is Active, which does not allow failover."
+        );
+        assert_eq!(plan.json["recoveries"][0]["plan"]["cautions"][0], expected);
+        assert!(plan.text.contains("Recovery plan shop will not complete"));
+        let (path, asked) = (
+            "/api/v1/plans/dr-metro/shop/dry-run",
+            json!({"mode": "Unplanned"}),
+        );
+        let dry_run = setting.ask(&who, "POST", path, asked).await;
+        assert_eq!(dry_run.json["cautions"][1], expected);
+    }
 }

@@ -1,14 +1,17 @@
 //! What a run would do: the preview of `pgctl run start --dry-run`, and what would keep the run from starting.
 
+use std::time::Duration;
+
 use farshore_plan_api::plan::{Check, CheckResult, Mode, Prediction};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::preview::{Preview, preview};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use tokio::time::Instant;
 
-use super::facts;
 use super::refusal::sentence;
 use super::start::NewRun;
+use super::{engine_checks, facts};
 use crate::api::Call;
 use crate::api::plan::Plan;
 use crate::board::runs::RunStep;
@@ -18,6 +21,8 @@ use crate::schema::response_types;
 
 /// The check of a workload whose volumes on the target a failback overwrites.
 const RESYNC: &str = "Resync";
+/// For the engines' checks of an unplanned run.
+const ENGINE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The run to preview.
 #[derive(Deserialize, JsonSchema)]
@@ -68,12 +73,22 @@ response_types! {
 }
 
 pub async fn of(call: Call, asked: DryRunRequest) -> Result<DryRun> {
+    let mut dry_run = without_engines(&call, asked).await?;
+    if dry_run.mode == Mode::Unplanned {
+        let deadline = Instant::now() + ENGINE_TIMEOUT;
+        let found = engine_checks::of(&call, &dry_run.target_cluster, deadline).await;
+        dry_run.cautions.extend(found.cautions);
+    }
+    Ok(dry_run)
+}
+
+pub(in crate::api) async fn without_engines(call: &Call, asked: DryRunRequest) -> Result<DryRun> {
     let (hub, namespace) = (call.hub(), call.namespace());
     let plan: RecoveryPlan = hub.get(&namespace, call.name("name")).await?;
     let (target, now) = (asked.target_cluster.as_deref(), call.console.clock.now());
     let found = facts::decide(hub, |facts| preview(&plan, asked.mode, target, facts, now)).await;
     let mut dry_run = DryRun::of(&plan, found.map_err(|why| ApiError::invalid(why + "."))?);
-    let refusal = refusal(&call, &dry_run).await?;
+    let refusal = refusal(call, &dry_run).await?;
     dry_run.blockers.extend(refusal);
     Ok(dry_run)
 }

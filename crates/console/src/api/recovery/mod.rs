@@ -1,6 +1,7 @@
 //! Recovery plans and their runs. The plan operator's webhook decides who may start and approve a run.
 
 pub mod dry_run;
+pub(super) mod engine_checks;
 mod facts;
 pub mod lists;
 mod refusal;
