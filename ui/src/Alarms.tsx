@@ -79,7 +79,7 @@ function Outage({ outage }: { outage: Schema["Outage"] }) {
               <Link to={`/outages/${id}`}>Follow the failovers</Link>.{" "}
             </>
           )}
-          <Message text={verdict.message} />
+          <Message text={verdict.message?.replace(/^[a-z]/, (first) => first.toUpperCase())} />
         </div>
         <SiteFailoverButton outage={outage} />
       </div>

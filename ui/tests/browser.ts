@@ -1,6 +1,6 @@
 // What holds in every test, and the steps that all take.
 
-import { copyFileSync } from "node:fs";
+import { copyFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { AxeBuilder } from "@axe-core/playwright";
 import { type BrowserContext, test as base, expect, type Locator, type Page } from "@playwright/test";
@@ -26,11 +26,15 @@ export const test = base.extend<{ cutsTheWire: boolean }>({
 
 /** With `PAGES=dist/site`, the pages come from that folder, so a change to them needs no new build of the program. */
 async function servePages(context: BrowserContext, folder: string) {
+  // A redirect is not routed. After one, the index is the program's own, and names its assets by other hashes.
+  const unhashed = (name: string) => name.replace(/-[\w-]{8}\./, ".");
+  const assets = new Map(readdirSync(join(folder, "assets")).map((name) => [unhashed(`/assets/${name}`), name]));
   await context.route(
     ({ pathname }) => !/^\/(api|auth)\//.test(pathname),
     async (route) => {
       const { pathname } = new URL(route.request().url());
-      if (pathname.startsWith("/assets/")) return route.fulfill({ path: join(folder, pathname) });
+      const asset = assets.get(unhashed(pathname));
+      if (asset) return route.fulfill({ path: join(folder, "assets", asset) });
       const { "content-security-policy": policy = "" } = (await route.fetch()).headers();
       await route.fulfill({ path: join(folder, "index.html"), headers: { "content-security-policy": policy } });
     },
@@ -44,8 +48,12 @@ export async function logIn(page: Page, lab: Lab, token = lab.token) {
   await expect(page.getByRole("heading", { name: "Overview" })).toBeVisible();
 }
 
-export const go = (page: Page, name: string) =>
-  page.getByRole("navigation", { name: "Pages", exact: true }).getByRole("link", { name, exact: true }).click();
+/** Waits until the page is shown: the one before it stays for a moment, and may have the same texts. */
+export async function go(page: Page, name: string) {
+  const link = page.getByRole("navigation", { name: "Pages", exact: true }).getByRole("link", { name, exact: true });
+  await link.click();
+  await expect(link).toHaveAttribute("aria-current", "page");
+}
 
 export const row = (page: Page, table: string, text: string) =>
   page.getByRole("table", { name: table, exact: true }).getByRole("row").filter({ hasText: text });

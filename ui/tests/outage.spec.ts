@@ -133,6 +133,8 @@ test("one banner, by keyboard, fails over all engines in the order of a plan, an
   await lab.fault("east down");
   const [banner, dialog] = [page.getByRole("alert"), page.getByRole("dialog")];
   await expect(banner).toContainText("It affects 6 workloads.");
+  // Without waiting, because Ramen notices the loss last.
+  expect(await page.getByRole("button", { name: /^Fail over: app-/ }).count()).toBe(2);
   await expect(tile(page, "5 At risk")).toBeVisible();
   await expect(banner.locator(".pf-v6-c-alert")).toHaveCount(1);
   await expect(banner.getByRole("button")).toHaveText(["Fail over 5 workloads"]);
@@ -189,10 +191,17 @@ test("nothing that needs the lost site is offered", async ({ page }) => {
   await isUnavailable(page, "Test failover: mail", "Cluster east is unreachable.");
   await expect(page.getByRole("main")).toContainText("It was tested on west, which is now the primary.");
   await hasFixes(page, "Cluster east");
+  await expect(row(page, "readiness checks", "It is on cluster east")).toContainText("ReplicaUnknown");
   await page.getByRole("button", { name: "6 h" }).click();
-  await expect(page.getByRole("link", { name: /^Test failover on west: Completed, 20/ })).toBeVisible();
-  await page.getByRole("link", { name: /^Unplanned failover to west: Completed, 20/ }).scrollIntoViewIfNeeded();
+  await page.getByRole("img", { name: /^RPO of mail/ }).scrollIntoViewIfNeeded();
   await look(page, "group-after-a-loss");
+  // The two marks are only a few pixels apart.
+  for (const operation of ["Test failover", "Unplanned failover"]) {
+    await page.getByRole("button", { name: "6 h" }).click();
+    await page.getByRole("link", { name: new RegExp(`^${operation} .. west: Completed, 20`) }).click();
+    await expect(page.getByRole("heading", { name: `${operation} of mail` })).toBeVisible();
+    await page.goBack();
+  }
   await page.getByRole("link", { name: "vms/web01" }).first().click();
   await isUnavailable(page, "Stop protecting", "Remove the VM from group mail first.");
 });

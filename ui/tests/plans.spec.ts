@@ -111,6 +111,10 @@ test("a test verifies the plan and predicts its time, until the plan changes", a
   await look(page, "recovery-plan");
   await patchPlan("add", "/spec/steps/5/approval/users", [ON_CALL]);
   await expect(page.getByRole("main")).toContainText(`Changed sincego-live: approval.users was set to ["${ON_CALL}"].`);
+  await step(page, "db").getByRole("link", { name: "database" }).click();
+  await expect(row(page, "readiness checks", "Last test")).toContainText("Verified");
+  await page.getByRole("link", { name: /^Test of a recovery plan: Passed, 20/ }).click();
+  await expect(step(page, "test/db")).toContainText("Completed");
 });
 
 test("an auditor reads the steps of a run, with the owner and timeout of its approval", async ({ page }) => {

@@ -182,8 +182,11 @@ test("one confirmation requests the failover of all 200 groups of a lost site", 
   await logIn(page, lab);
   await page.getByRole("alert").getByRole("button", { name: "Fail over 200 workloads" }).click();
   await expect(page.getByRole("dialog")).toContainText("1–10 of 201");
+  await expect(row(page, "failovers", "group-0")).toContainText(/Data at risk: .*Steps unknown/);
   await look(page, "many-planned");
   await confirm(page, "Fail over 200 workloads", "east");
   await expect(page.getByRole("alert")).toContainText("Failing over: 200.");
+  await expect(page.getByRole("progressbar")).toHaveAttribute("aria-valuetext", "0 of 201");
+  await look(page, "many-requested");
   expect((await lab.run("kubectl -n dr-big get failoverrequests -o name")).split("\n")).toHaveLength(200);
 });

@@ -63,6 +63,7 @@ test("it is failed over and reprotected", async ({ page }) => {
   await go(page, "Overview");
   await expect(row(page, "protected workloads", "shop")).toContainText("No usable replica");
   await page.getByRole("link", { name: "shop", exact: true }).click();
+  await expect(page.getByRole("main")).toContainText("▲ 1 failover, ● 1 test.");
   await hasFixes(page, "Replica");
   await row(page, "readiness checks", "Recoverable").getByRole("link", { name: "Read its events" }).click();
   await expect(row(page, "events", "disaster-system/shop").first()).toBeVisible();

@@ -1,6 +1,6 @@
 import { useBoard } from "../api/board";
 import { ofGroupFailover, ofInstanceOperation, ofRamenAction } from "../obstacles";
-import { lostSites, type Subject, splitVms } from "../subjects";
+import { isAffected, lostSites, type Subject, splitVms } from "../subjects";
 import { Opener } from "./Dialog";
 import { GroupFailover } from "./GroupFailover";
 import { firstOperation, InstanceOperation, VERBS } from "./InstanceOperation";
@@ -16,7 +16,8 @@ export function FailoverButton({ subject, isSmall }: { subject: Subject; isSmall
   const lost = lostSites(board, subject);
   const { namespace, activeCluster: from, standbyCluster: to } = subject;
   if (!from) return null;
-  const isLost = lost.includes(from);
+  // Ramen takes minutes to notice a loss, and a relocation cannot work meanwhile.
+  const isLost = lost.includes(from) || ("progression" in subject && isAffected(board, subject));
   if ("zone" in subject && !isLost && splitVms(board, subject).length > 0)
     return <ResolveButton subject={subject} isSmall={isSmall} />;
   if ("vm" in subject) return null;

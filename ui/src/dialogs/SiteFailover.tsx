@@ -161,25 +161,26 @@ function SiteFailover({ cluster }: { cluster: string }) {
 
 function Effect({ of: { plan, workloads, name } }: { of: Planned }) {
   const own = subjects(useBoard()).find((subject) => subject.id === workloads[0]);
+  const lastKnown = own && workloads.length === 1 && (
+    <p>
+      Data at risk: <Exposure of={own} />
+    </p>
+  );
   if (!plan) {
     return (
       <>
         <p>Not checked in time. The operator checks it when it starts.</p>
-        {own && workloads.length === 1 && (
-          <p>
-            Data at risk: <Exposure of={own} />
-          </p>
-        )}
+        {lastKnown}
       </>
     );
   }
   if (plan.blockers.length > 0) return <Sentences of={plan.blockers} />;
   return (
     <>
-      <Sentences of={plan.dataAtRisk} />
+      {plan.dataAtRisk.length > 0 ? <Sentences of={plan.dataAtRisk} /> : lastKnown}
       <details>
         <summary aria-label={`Steps of ${name}`}>
-          {count(plan.steps.length, "step")}
+          {plan.steps.length > 0 ? count(plan.steps.length, "step") : "Steps unknown"}
           {plan.cautions.length > 0 && `, ${count(plan.cautions.length, "warning")}`}
         </summary>
         <Sentences of={[...plan.cautions, ...(plan.downtime ? [`Expected downtime: ${plan.downtime}`] : [])]} />

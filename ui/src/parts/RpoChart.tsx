@@ -112,6 +112,7 @@ export function RpoChart({ of }: { of: Charted }) {
             <Link
               key={id}
               to={pageOfOperation(id)}
+              className={sort}
               style={{ left: `${x(time)}%` }}
               title={`${text}, ${moment(time)}`}
               aria-label={`${text}, ${moment(time)}`}

@@ -52,7 +52,9 @@ export function Exposure({ of: { exposure, verdict } }: { of: Schema["Subject"] 
   if (exposure.lost !== "since") return LOSSES[exposure.lost];
   // What is down may have stopped writing, so an age that goes on rising would say too much.
   return verdict.health === "critical" ? (
-    `Any writes after ${moment(exposure.time)}`
+    <span>
+      Any writes after <span className="unbroken">{moment(exposure.time)}</span>
+    </span>
   ) : (
     <span>
       Writes from the last <Age of={exposure.time} />

@@ -8,7 +8,7 @@ import { byName, Listing } from "../parts/Listing";
 import { Message } from "../parts/Message";
 import { Section } from "../parts/Screen";
 import { State } from "../parts/Verdict";
-import { HEALTHS, operatorOf, pageOf, pageOfOperation, worstFirst } from "../subjects";
+import { HEALTHS, lostSites, operatorOf, pageOf, pageOfOperation, worstFirst } from "../subjects";
 import { duration, few } from "../units";
 
 type Checked = Schema["Group"] | Schema["Instance"] | Schema["Application"];
@@ -44,7 +44,7 @@ function ofCondition(of: Checked, name: string): Check {
   return { ...check, health: status === "False" ? "warning" : "unknown", state: reason };
 }
 
-function ofReplica(of: Checked): Check {
+function ofReplica(board: Board, of: Checked): Check {
   const check: Check = { name: "Replica", health: "ok", state: "Usable", fix: REPLICATION };
   const lack = (health: Schema["Health"], state: string, message: string) => ({
     ...check,
@@ -53,6 +53,8 @@ function ofReplica(of: Checked): Check {
     message: withCommand(of, message),
   });
   if (of.exposure.lost === "everything") return lack("critical", "Not usable", "The standby lacks a complete replica.");
+  const lost = lostSites(board, of).find((name) => name === of.standbyCluster);
+  if (lost) return lack("unknown", "Unknown", `It is on cluster ${lost}, which is unreachable.`);
   return of.exposure.lost === "unknown" ? lack("unknown", "Unknown", "The age of the replica is unknown.") : check;
 }
 
@@ -103,9 +105,9 @@ function checksOf(board: Board, of: Checked): Check[] {
   const link = pair && { ...pair.link, message: withCommand(of, pair.link.message ?? `${pair.link.state}.`) };
   return [
     ...(pair?.sites ?? []).map((site) => ({ name: `Cluster ${site.name}`, ...site.verdict, fix: HEALTH })),
-    ...(link ? [{ name: "Link", ...link, fix: HEALTH }] : []),
+    ...(link ? [{ name: "Link", ...link, fix: "members" in of ? REPLICATION : HEALTH }] : []),
     ...(operator ? [{ name: "Operator", ...operator.verdict, fix: HEALTH }] : []),
-    ...[ofReplica(of), ...reported].map(doubt),
+    ...[ofReplica(board, of), ...reported].map(doubt),
     ofTest(of),
   ];
 }

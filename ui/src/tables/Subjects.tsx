@@ -8,7 +8,7 @@ import { LastTest } from "../parts/LastTest";
 import { byId, Listing } from "../parts/Listing";
 import { Facts } from "../parts/Screen";
 import { Exposure, Verdict } from "../parts/Verdict";
-import { ENGINES, lostSites, nameOf, pageOf, type Subject, worstFirst } from "../subjects";
+import { ENGINES, isAffected, lostSites, nameOf, pageOf, type Subject, worstFirst } from "../subjects";
 
 /** The name of a row, which leads to its page. */
 export function Named({ id, text = nameOf(id) }: { id: string; text?: string }) {
@@ -35,7 +35,7 @@ export function Subjects<T extends Subject>({ rows, more, ...rest }: Props<T>) {
   // The banner has the cause of a lost site, and the dialog that of a split brain.
   const isTold = (row: T) =>
     row.verdict.state === "SplitBrain" ||
-    (row.verdict.state.endsWith(" unreachable") && lostSites(board, row).length > 0);
+    (row.verdict.state.endsWith(" unreachable") && (lostSites(board, row).length > 0 || isAffected(board, row)));
   const verdictOf = (row: T) => (isTold(row) ? { ...row.verdict, message: null } : row.verdict);
   return (
     <Listing
