@@ -36,6 +36,17 @@ spec:
       for: 30s
       labels:
         severity: critical
+    - alert: SiteRecoveryGroupNotProtected
+      annotations:
+        description: "Run: kubectl dr explain pg/{{ $labels.namespace }}/{{ $labels.name }}"
+        runbook_url: docs/operations/kubectl-dr.md#check-a-workload
+        summary: ProtectionGroup {{ $labels.name }} cannot be recovered in full
+      expr: >-
+        min by (namespace, name)
+        (farshore_application_protected{engine="site-recovery"}) == 0
+      for: 15m
+      labels:
+        severity: critical
     - alert: SiteRecoveryFailoverStuck
       annotations:
         description: Its status.message has the cause.

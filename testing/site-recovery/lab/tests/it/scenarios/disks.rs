@@ -28,7 +28,8 @@ async fn a_disk_that_is_added_later_is_said_and_holds_up_a_failover_until_it_is_
     assert_eq!(phase, ProtectionPhase::Degraded);
     assert!(message.contains("db01-extra"), "{message}");
     eventually("a violated RPO", || async {
-        let monitor = user(&lab).hub("ReplicationGroupStatus").get("shop").await?;
+        let monitors = user(&lab).hub("ReplicationGroupStatus");
+        let monitor = monitors.get("shop-replication").await?;
         Ok((monitor["status"]["rpoStatus"] == "Violated").then_some(()))
     })
     .await
