@@ -54,7 +54,8 @@ export function Subjects<T extends Subject>({ rows, more, ...rest }: Props<T>) {
             </div>
           </>
         ),
-        State: (row) => <Verdict verdict={verdictOf(row)} brief />,
+        // A healthy workload has a message only as a caution, which `brief` would leave out.
+        State: (row) => <Verdict verdict={verdictOf(row)} brief={row.verdict.health !== "ok"} />,
         "Active on": (row) => row.activeCluster,
         "Data at risk": (row) => <Exposure of={row} />,
         ...more,
