@@ -1,12 +1,10 @@
-//! Builds the product's programs and images, and the disk that every node boots from.
+//! Builds the product's images, and the disk that every node boots from.
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, ensure};
-use serde_json::Value;
-use tokio::process::Command;
 
 use crate::layout::{self, Engine};
 use crate::packages::{self, Packages};
@@ -21,24 +19,6 @@ pub const LAUNCHER: &str = "localhost/launcher:latest";
 pub const LOADER: &str = "localhost/loader:1";
 const PRODUCT: &str =
     "protectionzone tsr-manager workload-manager drbd-node-agent anchor plan-operator";
-
-/// Builds a source tree's programs in release mode and returns their folder.
-pub async fn build_programs(source: &Path) -> anyhow::Result<PathBuf> {
-    progress("Building the programs");
-    let built = Command::new("cargo")
-        .args("build --release --locked -p farshore-operator -p farshore-cli".split(' '))
-        .current_dir(source)
-        .kill_on_drop(true)
-        .status()
-        .await?;
-    ensure!(built.success(), "the programs do not build");
-    let metadata = run(source, "cargo metadata --no-deps --format-version 1").await?;
-    let metadata: Value = serde_json::from_str(&metadata)?;
-    let target = metadata["target_directory"]
-        .as_str()
-        .context("cargo names no target folder")?;
-    Ok(Path::new(target).join("release"))
-}
 
 /// Fills the bed's `bin` folder, which is first in the `PATH` of all that runs in it.
 pub fn link_programs(programs: &Path, packages: &Packages, peers: &Peers) -> anyhow::Result<()> {

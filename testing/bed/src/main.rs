@@ -15,6 +15,7 @@ mod nodes;
 mod packages;
 mod peers;
 mod previous;
+mod programs;
 mod ramen_bed;
 mod relay;
 mod release;
@@ -250,7 +251,7 @@ async fn up(build: Build) -> anyhow::Result<()> {
             layout::release().join("bin")
         }
         (None, Some(folder)) => folder,
-        (None, None) => images::build_programs(layout::repository()).await?,
+        (None, None) => programs::build(layout::repository()).await?,
     };
     fs::write(layout::state().join("summary"), summary)?;
     credentials::create()?;

@@ -4,9 +4,8 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 
-use crate::images;
-use crate::layout;
 use crate::shell::{progress, quote, run};
+use crate::{layout, programs};
 
 const COMMIT: &str = "9d6f2be";
 /// Its images have the same tags as those of a later commit that is not released yet.
@@ -29,7 +28,7 @@ pub async fn select() -> anyhow::Result<()> {
         );
         let unpacked = run(layout::repository(), &unpack).await;
         unpacked.context("--upgrade needs a clone with the whole history")?;
-        let programs = quote(&images::build_programs(&source).await?);
+        let programs = quote(&programs::build(&source).await?);
         let keep = format!(
             "mkdir partial && cp {programs}/{{farshore-operator,pgctl,tsrctl,gather}} partial
             rm -rf target && mv partial bin"
