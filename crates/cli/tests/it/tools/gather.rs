@@ -216,6 +216,11 @@ fn a_bundle_covers_every_engine_and_plans_without_their_credentials() {
     let terminal = Terminal::open_with(&["--all"]);
     Reader::of(&terminal, &["docs/plans.md"]).follow("workloads-hub.yaml", &[]);
     terminal.does(CANARIES);
+    // The page does not wait for protection, and the bundle must show it.
+    terminal.does(
+        "kubectl -n disaster-system wait di/shop --for=condition=Protected --timeout=5m &&
+        kubectl -n billing-ns wait drpc/billing --for=jsonpath='{.status.phase}'=Deployed --timeout=5m",
+    );
     let page = page("docs/operations/support-bundle.md");
     let command = blocks(&page)
         .into_iter()
