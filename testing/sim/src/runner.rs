@@ -40,11 +40,11 @@ pub struct Runner<'a, E: Simulation> {
 pub struct Report<S> {
     /// The schedules with a violation, by seed.
     pub failed: Vec<S>,
-    /// Seeds that were not batch, in order.
+    /// Seeds that were not run, in order.
     pub late: Vec<u64>,
     /// Seeds that were not run a second time, in order.
     pub once: Vec<u64>,
-    /// Runs that were batch, repetitions included.
+    /// Runs that were made, repetitions included.
     pub runs: usize,
     simulated: f64,
     wall: f64,

@@ -16,6 +16,7 @@ use farshore_testudo_core::application::{
 };
 use farshore_testudo_core::instance::overlap::Contents;
 use farshore_testudo_core::kinds;
+use farshore_testudo_core::sync::last;
 use futures::future::{BoxFuture, join, join_all, try_join, try_join_all};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
@@ -38,9 +39,9 @@ const DEFINITION: Kind = kind(
 /// How much of it is read.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Depth {
-    /// The workloads that have replicas.
+    /// The workloads that have replicas, and the source pods of a last sync.
     Replicas,
-    /// These and the pods, of which a standby should have none.
+    /// These and all pods, of which a standby should have none.
     Standby,
     /// All workloads, pods, autoscalers and PVCs.
     Pods,
@@ -92,7 +93,11 @@ async fn read(
         let workloads: Vec<_> = basic.chain(others).collect();
         // The absence of pods counts only after their workloads were seen held.
         let pods = match depth {
-            Depth::Replicas => Vec::new(),
+            Depth::Replicas => {
+                let run = last::run(&instance.name_any());
+                let selector = format!("{}={run}", labels::TRAFFICLESS_RUN);
+                remote.json(kinds::POD, namespace).list(&selector).await?
+            }
             Depth::Standby | Depth::Pods => list(kinds::POD).await?,
         };
         application.add(instance.spec.label_selector.as_ref(), &workloads, &pods);

@@ -15,7 +15,7 @@ use farshore_testudo_api::{API_VERSION, DisasterDrill, names};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
 use farshore_testudo_core::instance::{Action, Observed, Syncs, decide, policy_name};
-use farshore_testudo_core::queue;
+use farshore_testudo_core::{kinds, queue};
 use jiff::Timestamp;
 use kube::api::ObjectMeta;
 use kube::{Resource, ResourceExt};
@@ -56,6 +56,10 @@ pub(crate) async fn reconcile(cx: &Context, mut instance: DisasterInstance) -> R
             Action::Create(part, trigger) => create_sync(cx, &instance, part, trigger).await?,
             Action::Trigger(part, trigger) => {
                 patch_sync(cx, &instance.name_any(), part, &json!({"trigger": trigger})).await?
+            }
+            Action::DeletePod(cluster, pod) => {
+                let pods = cx.cluster(&cluster).await.json(kinds::POD, &pod.namespace);
+                pods.delete_uid(&pod.name, &pod.uid).await?
             }
         }
     }

@@ -16,7 +16,8 @@ mod state;
 mod syncs;
 
 use crate::queue;
-use farshore_common::meta::time;
+use crate::sync::last;
+use farshore_common::meta::{self, time};
 use farshore_common::{Note, Seen, conditions};
 use farshore_testudo_api::app_backup::PODS_MAY_BE_FROZEN;
 use farshore_testudo_api::app_restore::Part;
@@ -31,7 +32,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 pub use syncs::{SyncView, Syncs};
 
-use super::application::Application;
+use super::application::{Application, TrafficlessPod};
 use super::recoverable::Report;
 
 /// What the state of an instance follows from.
@@ -52,13 +53,15 @@ pub struct Observed {
     pub standby: Option<Report>,
 }
 
-/// A change to one of the instance's syncs.
+/// A change to one of the instance's syncs or clusters.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    /// Creates it with this `spec.trigger`.
+    /// Creates a sync with this `spec.trigger`.
     Create(Part, Value),
-    /// Merges this into its `spec.trigger`.
+    /// Merges this into a sync's `spec.trigger`.
     Trigger(Part, Value),
+    /// Deletes a pod that a lossless failover has left on this cluster.
+    DeletePod(String, TrafficlessPod),
 }
 
 /// What to write: the status first, since syncs take their direction from it.
@@ -142,6 +145,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
                 .filter_map(|sync| sync_new_scope(sync, &status)),
         );
     }
+    actions.extend(delete_source_pods(seen));
     status.last_data_sync_time = seen.syncs.data.status.last_sync_time.clone();
     status.last_resource_sync_time = seen.syncs.resources.status.last_sync_time.clone();
     status.rpo = rpo::of(&seen.syncs, &status);
@@ -189,6 +193,25 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         actions,
         notes,
     }
+}
+
+/// An operation cannot delete its source pods if it ends while their cluster is unreachable.
+fn delete_source_pods(seen: &Observed) -> Vec<Action> {
+    let is_idle = queue::next(&seen.operations).is_none();
+    let (Some((primary, secondary)), Some(applications), true) =
+        (seen.instance.roles(), &seen.applications, is_idle)
+    else {
+        return Vec::new();
+    };
+    let run = last::run(meta::name(&seen.instance.metadata));
+    let mut actions = Vec::new();
+    for (cluster, application) in [primary, secondary].into_iter().zip(applications) {
+        let pods = application.present().into_iter();
+        let left = (pods.flat_map(|it| &it.trafficless_pods))
+            .filter(|pod| pod.restore == run && pod.deletion_time.is_none());
+        actions.extend(left.map(|pod| Action::DeletePod(cluster.into(), pod.clone())));
+    }
+    actions
 }
 
 /// Production may be stalled, so this must not stay in a sync's status alone.

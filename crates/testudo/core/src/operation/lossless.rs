@@ -580,7 +580,8 @@ impl<'a> Step<'a> {
         else {
             return Vec::new();
         };
-        let (run, cluster) = (source_pods::run(instance), self.source.cluster);
+        let run = last::run(meta::name(&instance.metadata));
+        let cluster = self.source.cluster;
         let mut left = Vec::new();
         for pod in source
             .trafficless_pods

@@ -55,12 +55,6 @@ pub struct Planner<'a> {
     pub operation: &'a str,
 }
 
-/// The label [`labels::TRAFFICLESS_RUN`] of an instance's source pods. It names no AppRestore, so a later restore into
-/// their namespace deletes any that are left.
-pub(super) fn run(instance: &DisasterInstance) -> String {
-    names::label(&format!("last-sync-{}", meta::name(&instance.metadata)))
-}
-
 /// The PVCs whose data a source pod offers to Velero, as `namespace/name`.
 pub(super) fn copied_claims(pod: &Value) -> impl Iterator<Item = String> {
     claims_of(pod)
@@ -279,7 +273,7 @@ impl<'a> Planner<'a> {
     fn labels(self, original: &Value) -> Value {
         let mut all = json!({
             labels::TRAFFICLESS: "true",
-            labels::TRAFFICLESS_RUN: run(self.instance),
+            labels::TRAFFICLESS_RUN: last::run(meta::name(&self.instance.metadata)),
             last::LABEL: names::label(meta::name(&self.instance.metadata)),
             OPERATION: self.operation,
             "sidecar.istio.io/inject": "false",

@@ -19,6 +19,12 @@ pub const LABEL: &str = "testudo.softcdata.com/last-sync";
 /// Start of the name of a source pod whose PVCs no pod of the application had mounted.
 pub(crate) const IDLE: &str = "last-sync-idle-";
 
+/// The label `trafficless-run` of an instance's source pods. It names no AppRestore, so a later restore into their
+/// namespace deletes any that are left.
+pub fn run(instance: &str) -> String {
+    names::label(&format!("last-sync-{instance}"))
+}
+
 /// Whether it is a source pod of this instance.
 pub(crate) fn is_source_pod(pod: &Value, instance: &str) -> bool {
     label(pod, LABEL) == names::label(instance)

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use crate::{ClusterClient, Context, Result, application};
 
 const RESOURCE_QUOTA: Kind = kinds::kind("v1", "ResourceQuota", "resourcequotas");
-/// How long an operation's end or deletion waits for an unreachable source. The next operation removes what is left.
+/// How long an operation's end or deletion waits for an unreachable source. The instance removes what is left.
 const CLEANUP_LIMIT: Duration = Duration::from_secs(30);
 
 /// `spec.lossless`.
@@ -189,7 +189,7 @@ pub(super) async fn clean_up(cx: &Context, operation: &mut DisasterOperation) ->
             return Err(error);
         }
         let message = format!(
-            "Pods of the last sync may be left on cluster {cluster}: {error}. A cancel, undo or reprotect deletes them."
+            "Pods of the last sync may be left on cluster {cluster}: {error}. They are deleted when it is reachable again."
         );
         cx.publish(operation, &[Note::warning("SourcePodLeft", message)])
             .await;

@@ -55,6 +55,13 @@ async fn source_pods(user: &User, cluster: &str) -> Result<Vec<Value>> {
         .await?)
 }
 
+async fn until_no_source_pod(user: &User) -> Result<()> {
+    until("the deletion of the source pods", async || {
+        Ok(source_pods(user, "east").await?.is_empty())
+    })
+    .await
+}
+
 /// Begins a lossless failover, and holds its last backup in Velero.
 async fn in_last_backup(user: &User, more: Value) -> Result<String> {
     let name = user
@@ -420,7 +427,7 @@ async fn a_last_sync_can_be_cancelled_or_deleted_and_leaves_no_pod() -> Result<(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_source_that_is_lost_in_the_last_sync_is_left_by_force_and_its_pods_go_at_the_reprotect()
+async fn a_source_that_is_lost_in_the_last_sync_is_left_by_force_and_its_pods_go_when_it_returns()
 -> Result<()> {
     let user = protected_db().await?;
     let name = in_last_backup(&user, json!({"skipFinalSync": true})).await?;
@@ -441,9 +448,24 @@ async fn a_source_that_is_lost_in_the_last_sync_is_left_by_force_and_its_pods_go
     hold_backups(&user, false);
     user.lab.set_site("east", true).await?;
     assert_eq!(source_pods(&user, "east").await?.len(), 1);
+    until_no_source_pod(&user).await?;
     user.operate("shop", "reprotect", json!({})).await?;
-    assert_eq!(source_pods(&user, "east").await?, [] as [Value; 0]);
     Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_pods_of_an_operation_that_is_deleted_while_the_source_is_down_go_when_it_returns()
+-> Result<()> {
+    let user = protected_db().await?;
+    let name = in_last_backup(&user, json!({"skipFinalSync": true})).await?;
+    user.lab.set_site("east", false).await?;
+    user.delete(OPERATION, &name).await?;
+    hold_backups(&user, false);
+    user.lab.set_site("east", true).await?;
+    assert_eq!(source_pods(&user, "east").await?.len(), 1);
+    until_no_source_pod(&user).await?;
+    user.operate("shop", "cancel", json!({})).await?;
+    is_back_on_east(&user).await
 }
 
 #[tokio::test(start_paused = true)]
