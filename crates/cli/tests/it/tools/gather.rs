@@ -33,9 +33,13 @@ fn secrets(terminal: &Terminal) -> Vec<(String, String)> {
         ));
         let list: Value = serde_json::from_str(&list).unwrap();
         for secret in list["items"].as_array().unwrap() {
-            // An authority's certificate is public: webhooks are configured with it.
+            // An authority's certificate is public: webhooks are configured with it. The plan operator's is self-signed.
+            let authority = match secret["metadata"]["name"] == "plan-operator-webhook" {
+                true => "tls.crt",
+                false => "ca.crt",
+            };
             let data = secret["data"].as_object().unwrap().iter();
-            for (key, value) in data.filter(|(key, _)| *key != "ca.crt") {
+            for (key, value) in data.filter(|(key, _)| *key != authority) {
                 let value = value.as_str().unwrap();
                 let plain = String::from_utf8(STANDARD.decode(value).unwrap()).unwrap();
                 let from = format!("{} {key}", secret["metadata"]["name"]);
