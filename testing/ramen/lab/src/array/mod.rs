@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::Records;
 use super::knobs::Setting;
@@ -24,6 +25,8 @@ const WRITE_EVERY: Duration = Duration::from_secs(1);
 /// The first start of an application on a volume, or on a copy that was secondary since it last ran there.
 #[derive(Clone, Debug)]
 pub struct Start {
+    /// When.
+    pub at: Instant,
     /// Where.
     pub site: &'static str,
     /// The namespace of the pod.
@@ -318,6 +321,7 @@ impl Driver for Nodes {
             };
             if let Some([found, acknowledged, replicated]) = volume.arrive(site) {
                 state.starts.push(Start {
+                    at: Instant::now(),
                     site,
                     namespace: writer.namespace.clone(),
                     app: writer.app.clone(),

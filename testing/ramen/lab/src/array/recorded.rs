@@ -61,6 +61,7 @@ impl Array {
                     state.pods.insert((site(&entry["site"]), uid.into()), pod);
                 }
                 Some(("starts", _)) => state.starts.push(Start {
+                    at: tokio::time::Instant::now(),
                     site: site(&entry["site"]),
                     namespace: string("namespace"),
                     app: string("app"),

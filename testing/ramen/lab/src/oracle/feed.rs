@@ -28,15 +28,16 @@ const SITE: &[&str] = &[
 ];
 /// Only the deadlines need these, which are not judged on real servers.
 const EMBEDDED: &[&str] = &[WORK];
-/// How long a change from a watch waits for earlier ones of other kinds. Those of the hub wait twice as long, because
-/// the hub acts on what the sites have said.
+/// How long a change from a watch waits for earlier ones of other kinds.
 const HOLD: Duration = Duration::from_millis(400);
+/// Those of the hub wait longer, because the hub acts on what the sites have said.
+pub(super) const HUB_HOLD: Duration = HOLD.saturating_mul(2);
 
 pub(super) fn start(lab: &Lab, oracle: &Arc<Oracle>) {
     for name in CLUSTERS {
         let (cluster, oracle) = (lab.cluster(name), oracle.clone());
         let (kinds, hold) = if name == "hub" {
-            (HUB, 2 * HOLD)
+            (HUB, HUB_HOLD)
         } else {
             (SITE, HOLD)
         };

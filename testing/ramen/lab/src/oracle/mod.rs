@@ -10,6 +10,7 @@ mod site;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use deadlines::History;
 use farshore_lab::lab::Lab;
@@ -141,8 +142,14 @@ impl Oracle {
 
     /// Starts are checked first, by what was asked when they happened.
     fn state(&self) -> MutexGuard<'_, State> {
+        self.state_before(Duration::ZERO)
+    }
+
+    /// Leaves out the starts that are younger than `lag`, if the changes come from watches.
+    fn state_before(&self, lag: Duration) -> MutexGuard<'_, State> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        state.check_starts();
+        let lag = if state.ordered { Duration::ZERO } else { lag };
+        state.check_starts(lag);
         state.check_foreign_keys();
         state
     }
@@ -175,7 +182,8 @@ impl Oracle {
         object: &Value,
         gone: bool,
     ) {
-        let state = &mut *self.state();
+        // The decision that led to a start may still be held back.
+        let state = &mut *self.state_before(feed::HUB_HOLD);
         if feed::HUB.contains(&kind) {
             // Earlier than the watch that makes GitOps follow.
             if state.hub == "hub" {
@@ -231,8 +239,9 @@ impl State {
     }
 
     /// An application finds its own volume, with all that it wrote after a Relocate and all that was replicated after a Failover.
-    fn check_starts(&mut self) {
-        for start in self.array.starts(self.starts) {
+    fn check_starts(&mut self, lag: Duration) {
+        let starts = self.array.starts(self.starts).into_iter();
+        for start in starts.take_while(|start| start.at.elapsed() >= lag) {
             self.starts += 1;
             let (namespace, claim) = (&start.namespace, &start.claim);
             let own = self

@@ -153,6 +153,11 @@ async fn what_keeps_velero_from_capturing_or_restoring_reaches_the_drpc() -> Res
         control(),
     );
     for site in SITES {
+        // A real API server keeps the CRDs of the test that it served before.
+        let crds = user.objects(site, "CustomResourceDefinition", "");
+        crds.delete("backupstoragelocations.velero.io").await?;
+    }
+    for site in SITES {
         let parts = ["kubeObjectProtection", "Velero is not installed", site];
         user.hears(&app, "Protected", "False", &parts).await?;
         let is_primary = |vr: &Value| vr["status"]["state"] == "Primary";
