@@ -173,10 +173,12 @@ fn select<'a>(
     (foreign, mut conflict): (Vec<&'a Value>, Option<Problem>),
 ) -> (Vec<&'a Value>, Vec<&'a Value>) {
     let o = pass.o;
+    // After a failover, GitOps can remove the application from a cluster that returns before the hub demotes it.
+    let is_moving = o.is_vacated() || upload::superseded(o).is_some();
     let (mut stay, mut leave): (Vec<_>, Vec<_>) = o
         .members()
         .filter(|claim| o.holds(claim) || !(is_deleted(claim) || foreign.contains(claim)))
-        .partition(|claim| o.is_vacated() || (o.selects(claim) && !is_deleted(claim)));
+        .partition(|claim| is_moving || (o.selects(claim) && !is_deleted(claim)));
     if !o.config.volume_unprotection_enabled && !leave.is_empty() {
         let names = list_by(&leave, |claim| path(claim));
         let fact = format!("PVC {names} is deleted or no longer selected, but stays protected");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use farshore_lab::objects::{is_deleting, items, name_of, text};
+use farshore_lab::objects::{has_finalizer, is_deleting, items, name_of, text};
 use farshore_ramen_lab::{App, GROUP, PVC, Removal, SITES, Transport, VRG};
 use serde_json::{Value, json};
 
@@ -239,6 +239,40 @@ async fn relocates(user: &CheckedUser, apps: &[App; 2]) -> Result<()> {
     user.relocate(apps, "east").await?;
     apps.iter().for_each(|app| user.lost_nothing(app, "east"));
     Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_primary_that_returns_keeps_its_deleted_pvcs_until_it_is_demoted() -> Result<()> {
+    let user = registered(Transport::Direct).await?;
+    // A PlacementRule cannot retain the old cluster until the hub has reached it.
+    let apps = pair().map(|app| App { rule: true, ..app });
+    user.protect_group(&apps).await?;
+    user.fault("east down").await?;
+    user.fail_over(&apps, "west").await?;
+    for app in &apps {
+        // It has written to its own store.
+        user.hears_on("west", app, "ClusterDataProtected", "False", &["s3-east"])
+            .await?;
+    }
+    user.set_operator("hub", false).await?;
+    user.fault("east up").await?;
+    for app in &apps {
+        let claims = user.objects("east", PVC, &app.namespace);
+        let deleted = |claim: &Value| claim.is_null() || is_deleting(claim);
+        user.until(claims, &format!("{}-0", app.name), deleted)
+            .await?;
+        let why = ["the other cluster was promoted"];
+        user.hears_on("east", app, "ClusterDataProtected", "False", &why)
+            .await?;
+    }
+    pass(20).await;
+    for app in &apps {
+        let claim = user.claim("east", app).await?;
+        assert!(has_finalizer(&claim, PVC_FINALIZER), "{claim}");
+    }
+    user.set_operator("hub", true).await?;
+    user.settled(&apps, "FailedOver").await?;
+    user.relocate(&apps, "east").await
 }
 
 async fn a_joiner_on_the_wrong_cluster_is_refused_until_the_group_comes(
