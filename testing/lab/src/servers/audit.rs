@@ -72,11 +72,10 @@ fn entry(event: &Value, index: u64, seen: &mut BTreeSet<String>) -> Option<LogEn
     // A dry run has no field manager.
     if entry.is_write() && !text(&event["requestURI"]).contains("dryRun=All") {
         entry.manager = manager(&text(&event["requestURI"])).unwrap_or_else(|| {
-            entry
-                .user_agent
-                .split('/')
-                .next()
-                .unwrap_or_default()
+            let program = entry.user_agent.split('/').next();
+            program
+                .filter(|it| !it.is_empty())
+                .unwrap_or("unknown")
                 .into()
         });
         entry.changed = (200..300).contains(&entry.code) && changed(&event["responseObject"], seen);

@@ -114,7 +114,7 @@ async fn find(
             Ok(Err(NoNode::Claim(Refusal::new(detail, summary))))
         };
         let claim = claims.get(name).await?;
-        if sim.runs_vms() && is_deleting(&claim) {
+        if is_deleting(&claim) {
             return wait(
                 "is being deleted",
                 format!("persistentvolumeclaim {name:?} is being deleted"),
