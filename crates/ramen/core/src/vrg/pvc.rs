@@ -74,8 +74,28 @@ pub(super) fn rejoin(group: &Value, claim: &Value) -> Option<Write> {
 
 /// Keeps a volume beyond its PVC, unless it is kept already.
 pub(super) fn retain(volume: &Value) -> Option<Write> {
-    let patch = json!({"metadata": {"annotations": {annotations::RETAINED: "retained"}}, "spec": {"persistentVolumeReclaimPolicy": "Retain"}});
-    is_reclaimed(volume).then(|| Write::patch(PERSISTENT_VOLUME, volume, patch))
+    is_reclaimed(volume).then(|| Write::patch(PERSISTENT_VOLUME, volume, retention()))
+}
+
+fn retention() -> Value {
+    json!({"metadata": {"annotations": {annotations::RETAINED: "retained"}}, "spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+}
+
+/// Retains a volume, and keeps it for the next PVC of the same name. This must precede the end of the old PVC: GitOps may
+/// create the next at once, which would otherwise get an empty volume.
+pub(super) fn reserve(volume: &Value) -> Option<Write> {
+    let is_bound = volume["spec"]["claimRef"]["uid"].is_string();
+    let mut patch = match is_reclaimed(volume) {
+        true => retention(),
+        false => Value::Null,
+    };
+    patch["spec"]["claimRef"] = json!({"uid": null, "resourceVersion": null});
+    (is_bound || is_reclaimed(volume)).then(|| Write::patch(PERSISTENT_VOLUME, volume, patch))
+}
+
+/// Whether a pod may still use a deleted PVC.
+pub(super) fn is_in_use(claim: &Value) -> bool {
+    has_finalizer(claim, "kubernetes.io/pvc-protection")
 }
 
 /// Whether the volume is deleted with its PVC.

@@ -212,14 +212,17 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), NotRestore
                     volume,
                     json!({"spec": {"claimRef": {"uid": null, "resourceVersion": null}}}),
                 )]);
-            } else if live.is_some_and(is_deleted) {
-                pass.write(pvc::retain(volume));
+            } else if let Some(old) = live.filter(|live| is_deleted(live)) {
+                pass.write(match pvc::is_in_use(old) {
+                    true => pvc::retain(volume),
+                    false => pvc::reserve(volume),
+                });
             }
         }
     }
     match live {
         Some(live) if is_deleted(live) => {
-            pass.write(pvc::make_way(live));
+            pass.write(pvc::make_way(live).filter(|_| !pvc::is_in_use(live)));
             Err(NotRestored::Coming(format!(
                 "the old PVC {pvc} is still being deleted"
             )))

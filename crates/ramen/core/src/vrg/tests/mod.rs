@@ -439,17 +439,30 @@ fn a_deleted_pvc_that_csi_addons_holds_makes_way_for_its_restore() {
     let mut o = awaiting();
     o.stores = vec![("west".into(), Seen::Present(stored(&o, 4)))];
     o.claims[0]["metadata"]["deletionTimestamp"] = json!(now());
-    o.claims[0]["metadata"]["finalizers"] = json!([
+    o.claims[0]["metadata"]["uid"] = json!("old");
+    o.volumes[0]["spec"]["claimRef"]["uid"] = json!("old");
+    let held = [
         finalizers::PVC,
         "replication.storage.openshift.io/pvc-protection",
-        "kubernetes.io/pvc-protection"
-    ]);
-    let decision = decide(&o, now());
+        "example.com/other",
+        "kubernetes.io/pvc-protection",
+    ];
+    o.claims[0]["metadata"]["finalizers"] = json!(held);
+    let in_use = decide(&o, now());
+    assert_eq!(written(&in_use, kinds::PERSISTENT_VOLUME_CLAIM), None);
+    assert_eq!(written(&in_use, kinds::PERSISTENT_VOLUME), None);
+
+    o.claims[0]["metadata"]["finalizers"] = json!(held[..3]);
+    let unused = decide(&o, now());
     assert_eq!(
-        written(&decision, kinds::PERSISTENT_VOLUME_CLAIM).unwrap()["metadata"]["finalizers"],
-        json!(["kubernetes.io/pvc-protection"])
+        written(&unused, kinds::PERSISTENT_VOLUME_CLAIM).unwrap()["metadata"]["finalizers"],
+        json!(["example.com/other"])
     );
-    assert_eq!(written(&decision, kinds::PERSISTENT_VOLUME), None);
+    // The next PVC of that name gets the volume, whoever creates it.
+    assert_eq!(
+        written(&unused, kinds::PERSISTENT_VOLUME).unwrap()["spec"],
+        json!({"claimRef": {"uid": null, "resourceVersion": null}})
+    );
 }
 
 #[test]

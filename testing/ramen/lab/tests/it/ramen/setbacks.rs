@@ -136,6 +136,42 @@ async fn a_relocation_can_be_called_off_at_each_stage_and_loses_nothing(
     Ok(())
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_pvc_that_gitops_removes_late_and_creates_again_gets_its_volume_back() -> Result<()> {
+    let user = registered(Transport::Direct).await?;
+    let apps = [App::global("app-1"), App::of("volume", VOLUME)];
+    user.protect(&apps).await?;
+    let handles = apps.each_ref().map(|app| user.handle(app));
+    Stage::Stopping.hold(&user, &apps, true).await?;
+    user.ask_all(&apps, "Relocate", "west").await?;
+    for app in &apps {
+        user.progressed(app, Stage::Stopping.progression()).await?;
+    }
+    user.relocate(&apps, "east").await?;
+
+    // GitOps is faster than the operator.
+    user.fault("wire latency --process ramen-dr-cluster --delay 200ms --for 1h")
+        .await?;
+    for app in &apps {
+        let (claims, name) = (
+            user.objects("east", PVC, &app.namespace),
+            format!("{}-0", app.name),
+        );
+        let old = claims.get(&name).await?;
+        claims.delete(&name).await?;
+        let deployments = user.objects("east", "Deployment", &app.namespace);
+        deployments.delete(&app.name).await?;
+        let replaced = |new: &Value| uid(new) != uid(&old) && new["status"]["phase"] == "Bound";
+        let new = user.until(claims, &name, replaced).await?;
+        assert_eq!(new["spec"]["volumeName"], old["spec"]["volumeName"]);
+    }
+    user.fault("wire heal").await?;
+    user.settled(&apps, "Relocated").await?;
+    assert_eq!(apps.each_ref().map(|app| user.handle(app)), handles);
+    Stage::Stopping.hold(&user, &apps, false).await?;
+    user.relocate(&apps, "west").await
+}
+
 async fn a_former_primary_that_was_never_demoted_is_a_target_only_by_consent(
     transport: Transport,
 ) -> Result<()> {
