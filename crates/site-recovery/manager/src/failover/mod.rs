@@ -184,11 +184,12 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
         .await?;
     hub.publish(&seen.request, &decision.notes).await;
     // After the status, which records that a request was restored: these writes remove the evidence.
-    if let Some(patch) = seen.origin().mark() {
-        requests.patch(&mut metadata, patch).await?;
-    }
+    // The mirrors come first: a refusal asks the user to delete the request, and then the patch fails.
     if needs.begins {
         act::remember(hub, &seen).await;
+    }
+    if let Some(patch) = seen.origin().mark() {
+        requests.patch(&mut metadata, patch).await?;
     }
     let acted = act::act(hub, &seen, &metadata, &decision.steps).await;
     hub.record_steps(&acted);

@@ -31,15 +31,16 @@ async fn reconcile(hub: &Hub, test: TestFailover) -> Result<Requeue, ReconcileEr
     hub.publish(&seen.test, &decision.notes).await;
     let acted = async {
         // After the status, which records that a test was restored: these writes remove the evidence.
-        if let Some(patch) = seen.origin().mark() {
-            hub.beside(&seen.test).patch(&mut metadata, patch).await?;
-        }
+        // The mirror comes first: a refusal asks the user to delete the test, and then the patch fails.
         if let Some((cluster, mirror)) = cluster.as_ref().zip(seen.target.mirror.present())
             && let Some(patch) = seen.origin().reminder(mirror, hub.now())
         {
             hub.mirrors(cluster)
                 .merge(&mirror.name_any(), &patch)
                 .await?;
+        }
+        if let Some(patch) = seen.origin().mark() {
+            hub.beside(&seen.test).patch(&mut metadata, patch).await?;
         }
         for step in &decision.steps {
             act::run(hub, cluster.as_ref(), &mut metadata, step).await?;
