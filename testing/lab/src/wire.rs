@@ -85,7 +85,10 @@ impl Wire {
         if let (None, Some(server)) = (&endpoint.authority, &endpoint.inside) {
             return Ok(self.faulty_client(server.service(Some(token)), cluster, fence));
         }
-        let client = self.network(cluster, token).await?;
+        let mut config = self.config(cluster, token)?;
+        // As in the product. A retry here would hide every 429 and 503 from the process.
+        config.default_retry = false;
+        let client = ClientBuilder::try_from(config)?.build();
         Ok(self.faulty_client(as_server(client), cluster, fence))
     }
 
@@ -97,7 +100,7 @@ impl Wire {
                 let server = server.service(Some(token));
                 Ok(Client::new(TimeoutLayer.layer(server), "default"))
             }
-            None => self.network(cluster, token).await,
+            None => Ok(ClientBuilder::try_from(self.config(cluster, token)?)?.build()),
         }
     }
 
@@ -106,10 +109,9 @@ impl Wire {
             .ok_or_else(|| anyhow::anyhow!("the lab has no cluster {cluster:?}"))
     }
 
-    /// A client over TLS.
-    async fn network(&self, cluster: &str, token: &str) -> anyhow::Result<Client> {
-        let config = Stored::parse(self.kubeconfig(&[(cluster, token)])?.as_bytes())?.config()?;
-        Ok(ClientBuilder::try_from(config)?.build())
+    /// The configuration of a client over TLS.
+    fn config(&self, cluster: &str, token: &str) -> anyhow::Result<kube::Config> {
+        Ok(Stored::parse(self.kubeconfig(&[(cluster, token)])?.as_bytes())?.config()?)
     }
 
     /// The connector of a process: the network where there is one.

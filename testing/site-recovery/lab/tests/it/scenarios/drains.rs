@@ -1,6 +1,7 @@
 //! Nodes are drained and rebooted.
 
-use farshore_lab::objects::{condition, items, name_of};
+use farshore_lab::fence::Fence;
+use farshore_lab::objects::{Objects, condition, items, name_of};
 use farshore_lab::wait::eventually;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::Vm;
@@ -128,7 +129,10 @@ async fn a_drain_waits_for_the_first_sync() {
     let eviction = json!({
         "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name_of(&anchor), "namespace": "shop" },
     });
-    let pods = lab.objects("west", "Pod", "shop");
+    // On real servers the administrator's client repeats a request that gets 429.
+    let (token, drain) = (&lab.cluster("west").token, Fence::of("kubectl", "west"));
+    let client = lab.wire.client("west", token, &drain).await.unwrap();
+    let pods = Objects::new(&client, "Pod", "shop");
     let answer = pods.post(name_of(&anchor), "eviction", eviction).await;
     assert!(
         matches!(&answer, Err(kube::Error::Api(status)) if status.code == 429),
