@@ -25,6 +25,8 @@ const LASTING: [&str; 2] = [
     "/registry/apiextensions.k8s.io/customresourcedefinitions/",
     "/registry/apiregistration.k8s.io/apiservices/",
 ];
+/// Groups that single tests make up. Another test expects their definitions to be absent, or defines them differently.
+const MADE_UP: [&str; 3] = [".lab.farshore.io", ".example.com", ".test"];
 /// Longest answer of a store on this machine.
 const ANSWER: Duration = Duration::from_secs(30);
 /// Operations in one transaction; etcd takes 128.
@@ -69,6 +71,7 @@ fn lasts(key: &str, value: &str) -> bool {
     };
     let key = text(key);
     LASTING.iter().any(|prefix| key.starts_with(prefix))
+        && !MADE_UP.iter().any(|group| key.ends_with(group))
         && !text(value).contains("deletionTimestamp")
 }
 

@@ -149,7 +149,8 @@ async fn unprotecting_stops_no_vm_whose_agent_is_down_and_restarts_one_that_it_h
     let halted = |machine: &Value| machine["spec"]["runStrategy"] == "Halted";
     machines.until(&vm.name, FAST, &halted).await.unwrap();
     lab.set_site("west", false).await.unwrap();
-    pass(120).await;
+    // In full on real servers too: the VM stays down for 30 s, in case the fault passes.
+    tokio::time::sleep(Duration::from_secs(120)).await;
     assert_eq!(lab.guests.places(&vm.key()), ["east"]);
     lab.set_site("west", true).await.unwrap();
     let requests = user(&lab).hub("ProtectionRequest");

@@ -55,6 +55,12 @@ async fn source_pods(user: &User, cluster: &str) -> Result<Vec<Value>> {
         .await?)
 }
 
+/// The probe pod has the same label, and may still be terminating.
+async fn has_source_pod(user: &User) -> Result<bool> {
+    let pods = source_pods(user, "east").await?;
+    Ok(pods.iter().any(|pod| name_of(pod) == "last-sync-data-db-0"))
+}
+
 async fn until_no_source_pod(user: &User) -> Result<()> {
     until("the deletion of the source pods", async || {
         Ok(source_pods(user, "east").await?.is_empty())
@@ -447,7 +453,7 @@ async fn a_source_that_is_lost_in_the_last_sync_is_left_by_force_and_its_pods_go
 
     hold_backups(&user, false);
     user.lab.set_site("east", true).await?;
-    assert_eq!(source_pods(&user, "east").await?.len(), 1);
+    assert!(has_source_pod(&user).await?);
     until_no_source_pod(&user).await?;
     user.operate("shop", "reprotect", json!({})).await?;
     Ok(())
@@ -462,7 +468,7 @@ async fn the_pods_of_an_operation_that_is_deleted_while_the_source_is_down_go_wh
     user.delete(OPERATION, &name).await?;
     hold_backups(&user, false);
     user.lab.set_site("east", true).await?;
-    assert_eq!(source_pods(&user, "east").await?.len(), 1);
+    assert!(has_source_pod(&user).await?);
     until_no_source_pod(&user).await?;
     user.operate("shop", "cancel", json!({})).await?;
     is_back_on_east(&user).await

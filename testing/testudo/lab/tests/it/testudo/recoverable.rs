@@ -1,17 +1,20 @@
 //! The condition Recoverable, and the failovers that go by it.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use farshore_lab::objects::{condition, items, text};
 use farshore_testudo_lab::{App, User};
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use super::data_sync::says;
 use super::{lab, pass, protected_shop};
 
 const INSTANCE: &str = "DisasterInstance";
 const INCOMPLETE: &str = "StandbyIncomplete";
-/// A little more than the interval of an instance's checks.
-const A_CHECK: u64 = 70;
+/// A little more than the interval of an instance's checks. `pass` would shorten it on real servers.
+const A_CHECK: Duration = Duration::from_secs(70);
 
 fn object(api_version: &str, kind: &str, name: &str, mut fields: Value) -> Value {
     (fields["apiVersion"], fields["kind"]) = (json!(api_version), json!(kind));
@@ -46,7 +49,7 @@ async fn recoverable(user: &User, instance: &str) -> Result<Value> {
 
 /// The condition after the next periodic check.
 async fn rechecked(user: &User) -> Result<Value> {
-    pass(A_CHECK).await;
+    sleep(A_CHECK).await;
     recoverable(user, "shop").await
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use farshore_lab::objects::{items, name_of, text};
+use farshore_lab::scenario::engine;
 use farshore_testudo_lab::{App, User};
 use farshore_velero_sim::Switches;
 use serde_json::{Value, json};
@@ -381,7 +382,8 @@ async fn a_sync_without_the_object_store_names_the_repository() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_operator_that_dies_at_each_write_restores_once_and_tells_the_truth() {
+async fn an_operator_that_dies_at_each_write_restores_once_and_tells_the_truth_in_virtual_time() {
+    assert!(engine().is_virtual(), "use --skip in_virtual_time");
     let user = paused(&App::shop()).await.unwrap();
     user.delete("OperatorRuntimeConfig", "default")
         .await
