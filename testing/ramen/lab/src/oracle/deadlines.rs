@@ -62,11 +62,15 @@ impl Oracle {
 
 impl History {
     fn runs(&mut self, state: &State, drpc: &Value, home: &'static str) -> Result<(), Broken> {
+        // A relocation deletes the PVCs before their pods have ended. That must not hide an obstacle that was known.
+        let with_deleted = self.noticeable().is_some() && leaves(drpc, home);
         let before = self.obstacle.take().filter(|_| self.home == Some(home));
         let since = before.map_or_else(Instant::now, |(since, _)| since);
         *self = Self {
             home: Some(home),
-            obstacle: state.obstacle(drpc, home).map(|why| (since, why)),
+            obstacle: state
+                .obstacle(drpc, home, with_deleted)
+                .map(|why| (since, why)),
             ..Self::default()
         };
         match self.noticeable() {
@@ -84,7 +88,7 @@ impl History {
         let Some(home) = self.home.filter(|_| action != "Failover") else {
             return Ok(());
         };
-        let leaves = action == "Relocate" && drpc["spec"]["preferredCluster"] != home;
+        let leaves = leaves(drpc, home);
         let known = self.noticeable().filter(|_| leaves).map(str::to_owned);
         self.obstacle = None;
         let stopped = self.stopped.get_or_insert_with(Instant::now).elapsed();
@@ -109,4 +113,9 @@ impl History {
         let (since, why) = self.obstacle.as_ref()?;
         (since.elapsed() > Oracle::NOTICE).then_some(why)
     }
+}
+
+/// Whether a DRPC asks for a relocation away from `home`.
+fn leaves(drpc: &Value, home: &str) -> bool {
+    drpc["spec"]["action"] == "Relocate" && drpc["spec"]["preferredCluster"] != home
 }

@@ -18,7 +18,13 @@ const IN_FLIGHT: u64 = 2;
 
 impl State {
     /// The first obstacle for the application of a DRPC that runs on `home`.
-    pub(super) fn obstacle(&self, drpc: &Value, home: &'static str) -> Option<String> {
+    /// PVCs that are being deleted count only `with_deleted`.
+    pub(super) fn obstacle(
+        &self,
+        drpc: &Value,
+        home: &'static str,
+        with_deleted: bool,
+    ) -> Option<String> {
         let peer = peer_of(home);
         let (here, there) = (&self.clusters[home], &self.clusters[peer]);
         let selected =
@@ -35,7 +41,7 @@ impl State {
             }
             let claims = here.within(PVC, namespace).filter(selected);
             claims
-                .filter(|claim| !is_deleting(claim))
+                .filter(|claim| with_deleted || !is_deleting(claim))
                 .find_map(|claim| {
                     let why = self
                         .unmirrored(drpc, home, claim)
