@@ -90,7 +90,10 @@ fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
         let is_violation = |line: &&str| line.starts_with("seed ") && !line.contains(" s, log ");
         match said.lines().find(is_violation) {
             Some(line) if !output.status.success() => println!("{name}: detected by {line}"),
-            _ => survivors.push(name),
+            _ => {
+                println!("{name}: NOT detected");
+                survivors.push(name);
+            }
         }
     }
     Ok(survivors)
