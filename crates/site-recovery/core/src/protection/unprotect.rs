@@ -9,7 +9,9 @@ use farshore_site_recovery_api::conditions::{
 };
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::meta::annotations;
-use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
+use farshore_site_recovery_api::protection_request::{
+    ProtectedVolume, ProtectionPhase, ProtectionRequestStatus,
+};
 use jiff::SignedDuration;
 use serde_json::Value;
 
@@ -416,7 +418,17 @@ fn next(ctx: &RequestContext, decision: &mut Decision) -> Next {
     if let Some(step) = standby::cancel_start(ctx) {
         return Ok(vec![step]);
     }
-    let gone = lost(decision, ctx.s, ctx.t).filter(|_| !ctx.discards_replica() && has_replica(ctx));
+    // The last steps delete the source's spare copies, and the standby's may stay.
+    let is_back = |vm: &Value| !disks::is_swapped_in_part(vm, &decision.status.volumes);
+    let is_ending = ctx.s.resource.is_absent()
+        && ctx.t.resource.is_absent()
+        && ctx.s.vm.present().is_some_and(is_back);
+    let needed = decision
+        .status
+        .volumes
+        .iter()
+        .filter(|volume| !(is_ending && is_spare(ctx, volume)));
+    let gone = lost(needed, ctx.s, ctx.t).filter(|_| !ctx.discards_replica() && has_replica(ctx));
     if let Some(gone) = gone {
         return blocked(
             ctx.about_resource(
@@ -528,14 +540,24 @@ fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value
     Ok(steps)
 }
 
+/// Whether the source's claim of a volume is a copy, which the VM does not need once it is back on its own claims.
+fn is_spare(ctx: &RequestContext, volume: &ProtectedVolume) -> bool {
+    let is_copy = |vm| volumes::is_state(volume) || backing::original(ctx, vm, volume).is_some();
+    ctx.s.vm.present().is_some_and(is_copy)
+}
+
 /// Which disk this side has lost, or is about to, while the other still has its copy.
-fn lost(decision: &Decision, side: &Side, other: &Side) -> Option<String> {
+fn lost<'a>(
+    volumes: impl IntoIterator<Item = &'a ProtectedVolume>,
+    side: &Side,
+    other: &Side,
+) -> Option<String> {
     let status = side.resource.present().and_then(|r| r.status.as_ref());
     let up = conditions::get(side.conditions(), resource_condition::UP);
     if up.is_some_and(|c| c.reason == resource_condition::DISK_IMAGE_LOST) {
         return Some("a disk.img is gone".into());
     }
-    decision.status.volumes.iter().find_map(|volume| {
+    volumes.into_iter().find_map(|volume| {
         let name = &volume.pvc;
         let copy = other.pvcs.get(name)?.present()?;
         if copy.metadata.deletion_timestamp.is_some() {
@@ -567,7 +589,7 @@ fn not_current(ctx: &RequestContext, decision: &Decision) -> Option<String> {
         written_there.then_some(told)
     };
     // With no copy on the other side, or none that anybody wants, this is the newest that there is.
-    let alone = ctx.discards_replica() || lost(decision, ctx.t, ctx.s).is_some();
+    let alone = ctx.discards_replica() || lost(&decision.status.volumes, ctx.t, ctx.s).is_some();
     if is_split(ctx) && !alone {
         return Some("in split brain".into());
     }
@@ -677,17 +699,11 @@ fn tear_down(ctx: &RequestContext, decision: &Decision) -> Next {
         ));
     }
     for volume in &decision.status.volumes {
-        // The VM is back on the claims that these were copies of.
-        let copy = ctx
-            .s
-            .vm
-            .present()
-            .is_some_and(|vm| backing::original(ctx, vm, volume).is_some());
         let claim = ctx
             .s
             .claim(&volume.pvc)
             .filter(|c| backing::made(ctx, c) && c.metadata.deletion_timestamp.is_none());
-        if claim.is_some() && (copy || volumes::is_state(volume) && ctx.s.vm.present().is_some()) {
+        if claim.is_some() && is_spare(ctx, volume) {
             let (cluster, name) = (ctx.source.into(), volume.pvc.clone());
             steps.push(Step::DeletePvc { cluster, name });
         }

@@ -1,5 +1,6 @@
 //! The end of a protection, and what a new one makes of what was left.
 
+use farshore_lab::objects::name_of;
 use farshore_lab::wait::eventually;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
@@ -7,7 +8,7 @@ use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::Vm;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{assert_no_data_loss, lab_with_group, lab_with_zone, pass, plain, user};
 
@@ -114,6 +115,38 @@ async fn note(lab: &SiteRecoveryLab, request: &str, annotation: &str) {
     let note = Patch::Merge(json!({ "metadata": { "annotations": { annotation: "true" } } }));
     let params = PatchParams::default();
     requests.patch(request, &params, &note).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_is_kept_with_the_claims_of_which_the_source_had_spare_copies() {
+    let lab = lab_with_zone().await;
+    let vm = Vm::new("shop", "win1", 1, 32);
+    let filesystem = |claim: &mut Value| claim["spec"]["volumeMode"] = json!("Filesystem");
+    let tpm = |vm: &mut Value| {
+        vm["spec"]["template"]["spec"]["domain"]["devices"]["tpm"] = json!({"persistent": true});
+    };
+    user(&lab)
+        .create_vm_with("east", &vm, filesystem, tpm)
+        .await
+        .unwrap();
+    user(&lab).vm_runs("east", &vm).await.unwrap();
+    let request = user(&lab).protection_manifest(&vm, "east", "Online");
+    user(&lab).apply("hub", &request).await.unwrap();
+    user(&lab).protected(&vm).await.unwrap();
+    let state = async |cluster| {
+        let claims = lab.objects(cluster, "PersistentVolumeClaim", "shop");
+        let all = claims.list("").await.unwrap();
+        all.iter()
+            .any(|claim| name_of(claim).starts_with("drbdstate-"))
+    };
+    assert!(state("east").await);
+
+    note(&lab, "win1", annotations::KEEP_STANDBY).await;
+    user(&lab).unprotect(&vm).await.unwrap();
+    user(&lab).vm_runs("east", &vm).await.unwrap();
+    pass(10).await;
+    assert_eq!([state("east").await, state("west").await], [false, true]);
+    assert_no_data_loss(&lab, "east", &[vm]).await;
 }
 
 #[tokio::test(start_paused = true)]
