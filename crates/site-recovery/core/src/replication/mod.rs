@@ -91,9 +91,16 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
             RpoStatus::Unknown
         });
     } else {
-        // What was last seen stays, until it is too old to be said.
+        // What was last seen stays, until it is too old to be said. Only the RPO rises.
         let missed = before.missed_polls.unwrap_or(0).saturating_add(1);
         status.missed_polls = Some(missed.min(MISSED_LIMIT));
+        let answered = seen
+            .last_poll
+            .or(before.last_poll_time.as_ref().map(|t| t.0));
+        for vm in &mut status.vms {
+            vm::age(vm, answered.filter(|_| missed == 1), now);
+        }
+        status.current_rpo_seconds = before.current_rpo_seconds.and(worst_rpo(&status.vms));
         if missed >= MISSED_LIMIT {
             status.rpo_status = Some(RpoStatus::Unknown);
         }
@@ -193,15 +200,19 @@ fn look_at_vms(seen: &Observed, status: &mut Status, now: Timestamp) {
         .map(|member| vm::look(seen, member, known.get(&member.vm()), now))
         .collect();
     let vms = &status.vms;
-    // A VM that was never in sync has no number, and then neither has the group.
-    let all: Option<Vec<i64>> = vms.iter().map(|vm| vm.current_rpo_seconds).collect();
-    status.current_rpo_seconds = all.map(|all| all.into_iter().max().unwrap_or(0));
+    status.current_rpo_seconds = worst_rpo(vms);
     let known: i64 = vms.iter().filter_map(|vm| vm.out_of_sync_bytes).sum();
     let uncounted =
         |vm: &VmReplication| vm.out_of_sync_bytes.is_none() && vm.last_in_sync_time.is_some();
     status.out_of_sync_bytes = (known > 0 || !vms.iter().any(uncounted)).then_some(known);
     status.connected_vms = Some(count(vms.iter().filter(|vm| vm::is_connected(vm))));
     status.total_vms = Some(count(vms.iter()) + i32::try_from(seen.unresolved.len()).unwrap_or(0));
+}
+
+/// A VM that was never in sync has no number, and then neither has the group.
+fn worst_rpo(vms: &[VmReplication]) -> Option<i64> {
+    let all: Option<Vec<i64>> = vms.iter().map(|vm| vm.current_rpo_seconds).collect();
+    all.map(|all| all.into_iter().max().unwrap_or(0))
 }
 
 fn judge(seen: &Observed, vms: &[VmReplication]) -> RpoStatus {
@@ -303,6 +314,8 @@ fn set_healthy(status: &mut Status, seen: &Observed, now: Timestamp) {
                 "Both clusters are unreachable. The last values may be stale.".to_string();
             (Truth::Unknown, "ClusterUnreachable", message)
         }
+        // The last verdict stands as long as `rpoStatus` does.
+        Some(_) if status.missed_polls.is_some() => return,
         Some(_) if late.is_empty() => (Truth::True, "InSync", "Every VM is in sync.".into()),
         Some(_) => {
             let message = format!(

@@ -203,6 +203,19 @@ pub(super) fn look(
     }
 }
 
+/// Raises the RPO of a VM while neither cluster answers: it may go on writing. The first such poll passes the time of the
+/// last one that was `answered`.
+pub(super) fn age(vm: &mut VmReplication, answered: Option<Timestamp>, now: Timestamp) {
+    if let Some(answered) = answered.filter(|_| is_in_sync(vm)) {
+        vm.last_in_sync_time = Some(Time(whole_second(answered)));
+    }
+    let since = vm.last_in_sync_time.as_ref();
+    let rpo = since.map(|since| now.as_second() - since.0.as_second());
+    vm.current_rpo_seconds = vm
+        .current_rpo_seconds
+        .map(|last| rpo.unwrap_or(0).max(last));
+}
+
 /// Whether the VM writes to a disk without a replica: that the other disks are equal says nothing of it then.
 fn bypassed(member: &ProtectionRequest) -> bool {
     let all = member.status.as_ref().map_or(&[][..], |s| &s.conditions);

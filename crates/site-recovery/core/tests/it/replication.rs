@@ -217,28 +217,28 @@ fn one_silent_cluster_is_told_and_the_other_is_believed() {
 }
 
 #[test]
-fn silence_of_both_clusters_is_unknown_after_three_polls_and_then_says_no_more() {
+fn silence_of_both_clusters_is_unknown_after_three_polls_and_the_rpo_rises() {
     let mut monitor = Monitor::new(0);
-    monitor.poll();
+    for _ in 0..3 {
+        monitor.poll();
+    }
     let healthy = monitor.seen.clusters.clone();
     for side in monitor.seen.clusters.values_mut() {
         *side = Seen::Unknown("no answer within 5 s".into());
     }
-    let said: Vec<_> = (0..3)
-        .map(|_| monitor.poll().status.rpo_status.unwrap())
-        .collect();
-    assert_eq!(
-        said,
-        [
-            RpoStatus::Compliant,
-            RpoStatus::Compliant,
-            RpoStatus::Unknown
-        ]
-    );
-    let writes = monitor.writes;
-    monitor.poll();
-    monitor.poll();
-    assert_eq!(monitor.writes, writes);
+    for (word, is_healthy, rpo) in [
+        (RpoStatus::Compliant, "True", 15),
+        (RpoStatus::Compliant, "True", 30),
+        (RpoStatus::Unknown, "Unknown", 45),
+        (RpoStatus::Unknown, "Unknown", 60),
+    ] {
+        let status = monitor.poll().status;
+        assert_eq!(status.rpo_status, Some(word));
+        let said = conditions::get(&status.conditions, "Healthy").unwrap();
+        assert_eq!(said.status, is_healthy);
+        assert_eq!(status.current_rpo_seconds, Some(rpo));
+        assert_eq!(status.vms[0].current_rpo_seconds, Some(rpo));
+    }
     monitor.seen.clusters = healthy;
     monitor.poll();
     assert_eq!(
