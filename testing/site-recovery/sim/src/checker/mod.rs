@@ -459,7 +459,11 @@ impl Inner {
         let by_user = self
             .deleted_by_user
             .contains(&(cluster.to_owned(), key(commit.object)));
+        // It was judged when its deletion began.
+        let was_leaving = (commit.previous)
+            .is_some_and(|before| !text(before, "/metadata/deletionTimestamp").is_empty());
         if by_user
+            || was_leaving
             || of_a_test(commit.object)
             || self.given_up.contains(&given_up)
             || is_left(commit.object)
