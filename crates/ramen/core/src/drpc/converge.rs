@@ -155,6 +155,22 @@ fn loses_nothing(pass: &Pass, primary: &Primary, peer: &Site) -> Outcome {
     refused("Waiting", problem)
 }
 
+/// A member that has completed a failover waits for this one, whose failover is paused. To say that this one waits for
+/// the group would name no way out.
+pub(super) fn splits_no_group(pass: &Pass) -> Outcome {
+    let o = pass.o;
+    let promoting = (pass.status.primary.as_ref()).filter(|it| it.stage == Stage::Promoting);
+    let Some((primary, (_, peer))) = promoting.and_then(|it| Some((it, o.pair(&it.cluster)?)))
+    else {
+        return Ok(());
+    };
+    let mut members = o.peers.iter();
+    match members.any(|it| !it.deleted && it.placed.as_ref() == Some(&primary.cluster)) {
+        true => loses_nothing(pass, primary, peer),
+        false => Ok(()),
+    }
+}
+
 /// The source of a failover on shared storage may have been unfenced since it began.
 fn is_still_fenced(pass: &Pass, primary: &Primary, peer: &Site) -> Outcome {
     let still_runs = peer.role() != Some(Role::Secondary) && pass.last_placed() == peer.name;

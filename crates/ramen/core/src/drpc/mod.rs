@@ -531,6 +531,10 @@ fn run(pass: &mut Pass) -> Outcome {
     };
     // While an action waits, the one before it is carried to its end, and the application stays protected where it is.
     let settled = converge::run(pass);
+    if (moved.as_ref()).is_err_and(|wait| wait.progression == Some(Progression::WaitOnGlobalAction))
+    {
+        converge::splits_no_group(pass)?;
+    }
     moved.and(settled)
 }
 

@@ -559,6 +559,26 @@ fn a_failover_that_is_withdrawn_or_renamed_does_not_discard_what_the_source_writ
 }
 
 #[test]
+fn a_member_that_is_called_back_after_another_has_failed_over_is_told_the_way_out() {
+    for (placed, says) in [
+        ("west", "return to east"),
+        ("east", "Waiting for the group"),
+    ] {
+        let mut env = DrpcEnv::deployed();
+        env.deaf.push("west");
+        env.ask(FAILOVER, "west");
+        env.run();
+        env.with_peer(|peer| {
+            (peer.target, peer.ready) = ("east".into(), false);
+            (peer.primary, peer.placed) = (Some("west".into()), Some(placed.into()));
+        });
+        env.ask(RELOCATE, "east");
+        env.run();
+        env.assert_says(AVAILABLE, "False", says);
+    }
+}
+
+#[test]
 fn a_failover_on_shared_storage_places_nothing_once_its_source_is_unfenced() {
     let mut env = DrpcEnv::declared();
     let shared = json!({"peerClasses": [{"storageClassName": "sc", "storageID": ["a"]}]});
