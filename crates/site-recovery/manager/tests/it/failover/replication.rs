@@ -161,8 +161,14 @@ async fn silence_of_both_clusters_becomes_unknown() {
     world.pass(75).await;
     assert_eq!(seen(&world).await.rpo_status, Some(RpoStatus::Unknown));
     let writes = world.writes().len();
+    let rpo = seen(&world).await.current_rpo_seconds.unwrap();
     world.pass(600).await;
-    assert_eq!(world.writes().len(), writes, "said once");
+    assert_eq!(seen(&world).await.current_rpo_seconds, Some(rpo + 600));
+    // The rising RPO takes one write for each poll. No event is repeated.
+    assert_eq!(
+        world.writes()[writes..],
+        ["hub patch replicationgroupstatuses/shop-replication by replication-monitor"; 40]
+    );
     for server in world.workload.values() {
         server.set_down(false);
     }
