@@ -155,9 +155,9 @@ fn loses_nothing(pass: &Pass, primary: &Primary, peer: &Site) -> Outcome {
     refused("Waiting", problem)
 }
 
-/// A member that has completed a failover waits for this one, whose failover is paused. To say that this one waits for
-/// the group would name no way out.
-pub(super) fn splits_no_group(pass: &Pass) -> Outcome {
+/// Reports this member's paused failover if another member of its group has already completed the failover.
+/// That member waits for this one, so "waiting for the group" would give the user no way to resolve it.
+pub(super) fn report_paused_group_failover(pass: &Pass) -> Outcome {
     let o = pass.o;
     let promoting = (pass.status.primary.as_ref()).filter(|it| it.stage == Stage::Promoting);
     let Some((primary, (_, peer))) = promoting.and_then(|it| Some((it, o.pair(&it.cluster)?)))

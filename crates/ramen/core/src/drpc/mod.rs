@@ -533,7 +533,7 @@ fn run(pass: &mut Pass) -> Outcome {
     let settled = converge::run(pass);
     if (moved.as_ref()).is_err_and(|wait| wait.progression == Some(Progression::WaitOnGlobalAction))
     {
-        converge::splits_no_group(pass)?;
+        converge::report_paused_group_failover(pass)?;
     }
     moved.and(settled)
 }
