@@ -11,7 +11,7 @@ use farshore_lab::objects::{Objects, annotation, condition, items, name_of, text
 use farshore_lab::storage::BLOCK_BYTES;
 use farshore_lab::topology::SITES;
 use farshore_lab::wait::{TIMEOUT, eventually};
-use farshore_site_recovery_api::meta::annotations::COPIED_FROM;
+use farshore_site_recovery_api::meta::annotations::{COPIED_FROM, KEEP_STANDBY};
 use farshore_site_recovery_lab::user::{User, Virtctl, Vm};
 use farshore_site_recovery_lab::{SiteRecoveryLab, persistent_state};
 use serde_json::{Value, json};
@@ -105,6 +105,32 @@ async fn a_vm_without_a_disk_or_with_a_shared_one_is_refused_untouched() {
             "{fixture}"
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kept_standby_keeps_its_copy_of_a_read_only_disk() {
+    let lab = prepared_lab().await;
+    let fixture: Fixture = ("server2022-nfs", &["root"]);
+    let shape = Shape::create(&lab, fixture).await.unwrap();
+    let claims = async |cluster| {
+        let all = shape.objects(cluster, "PersistentVolumeClaim");
+        let all = all.list("").await.unwrap();
+        Vec::from_iter(all.iter().map(|claim| name_of(claim).to_owned()))
+    };
+    let before = claims("east").await;
+    shape.request("Protected").await.unwrap();
+    let mut copies = claims("east").await;
+    copies.retain(|name| name.starts_with("files-iso-") && !name.ends_with("-drbd"));
+    assert_eq!(copies.len(), 1, "{copies:?}");
+
+    let keep = json!({ "metadata": { "annotations": { KEEP_STANDBY: "true" } } });
+    let requests = shape.user.hub("ProtectionRequest");
+    requests.patch(&shape.vm.name, keep).await.unwrap();
+    shape.user.unprotect(&shape.vm).await.unwrap();
+    shape.user.vm_runs("east", &shape.vm).await.unwrap();
+    pass(10).await;
+    assert_eq!(claims("east").await, before);
+    assert!(claims("west").await.contains(&copies[0]));
 }
 
 async fn round_trips(fixtures: &[Fixture]) {
