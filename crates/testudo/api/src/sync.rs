@@ -77,6 +77,8 @@ pub mod reason {
     pub const VOLUMES_NOT_BACKED_UP: &str = "VolumesNotBackedUp";
     /// The run gave way to a failover or a repair before it restored anything.
     pub const SUPERSEDED: &str = "Superseded";
+    /// The hub was lost before it confirmed the run's restore.
+    pub const RESTORE_INTERRUPTED: &str = "RestoreInterrupted";
 }
 
 /// Syncs the volumes of a DisasterInstance from its primary to its secondary cluster, using Velero's file-system backup.

@@ -1,13 +1,20 @@
-//! The demo, in virtual time.
+//! The loss of the hub, in virtual time.
 
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::Result;
+use farshore_lab::objects::items;
 use farshore_lab::scenario::{options, pass};
 use farshore_plan_api::run::Phase;
+use farshore_plan_lab::pgctl::pgctl;
 use farshore_plan_lab::plans::Planner;
+use farshore_plan_lab::workloads::{SHOP, protect_shop};
 use farshore_plan_lab::{CombinedLab, Engines, Options, demo};
 use farshore_ramen_lab::Transport;
+use farshore_testudo_lab::NAMESPACE;
+use futures::StreamExt;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -37,4 +44,46 @@ async fn the_shop_is_recovered_from_west_alone_and_every_write_is_accounted_for(
     assert!(crate::message(&run).contains("A newer hub"));
     assert!(run.tasks().iter().all(|task| !task.requested));
     Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_that_the_lost_hub_has_not_confirmed_is_a_failed_sync_and_is_retried()
+-> Result<()> {
+    let engines = Engines {
+        site_recovery: false,
+        ramen: false,
+        ..Engines::ALL
+    };
+    let cancel = CancellationToken::new();
+    let lab = CombinedLab::start(options(), engines, Options::default(), cancel).await?;
+    // Without a schedule, only a retry starts another run.
+    protect_shop(&lab).await?;
+    pass(20).await;
+    let (user, sync) = (lab.testudo_user()?, "dr-ds-shop");
+    let mut restores = lab.lab.objects("west", "Restore", "velero").changes();
+    let trigger = json!({ "trigger": { "manual": format!("{:.0}", lab.lab.clock.now()) } });
+    user.change("DataSync", sync, trigger).await?;
+    while restores.next().await.unwrap().0["status"]["phase"] != "InProgress" {}
+    lab.lab.fault("hub down").await?;
+    pass(20).await;
+
+    user.testudo.move_hub(&lab.lab, "west");
+    pgctl(
+        &lab.lab,
+        "west",
+        &["recover", "--yes", "--from", "east", "west"],
+    )
+    .await?;
+    let poll = (Duration::from_millis(100), farshore_lab::wait::TIMEOUT);
+    let is_protected = |instance: &Value| instance["status"]["fsmState"] == "Protected";
+    let instances = lab.lab.objects("west", "DisasterInstance", NAMESPACE);
+    instances.until(SHOP, poll, &is_protected).await?;
+    let syncs = lab.lab.objects("west", "DataSync", NAMESPACE);
+    let status = &syncs.get(sync).await?["status"];
+    assert_eq!(status["torn"], Value::Null);
+    let runs = Vec::from_iter(items(&status["history"]));
+    assert_eq!(runs[0]["reason"], "RestoreInterrupted");
+    let last = runs.last().unwrap();
+    assert_eq!([&last["trigger"], &last["status"]], ["Retry", "Completed"]);
+    user.check_invariants()
 }

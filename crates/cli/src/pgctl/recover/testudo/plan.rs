@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_api::testudo::hub_copy::{self, INDEX, Index, InstanceCopy, revision};
+use farshore_api::testudo::sync::reason::RESTORE_INTERRUPTED;
 use farshore_common::object::{name, namespace, text};
 use farshore_common::words;
 use serde_json::{Value, json};
@@ -110,7 +111,7 @@ impl Plan {
         if let Some((standby, sync)) = standby.zip(data)
             && let Some(run) = interrupted(&sync["status"], standby)
         {
-            sync["status"]["torn"] = run;
+            record_failure(&mut sync["status"], run);
             self.warnings.push(format!(
                 "A restore of instance {instance} was not confirmed. A failover repeats it first, which needs the bucket."
             ));
@@ -199,8 +200,8 @@ impl Plan {
 /// The run that may have left the standby's volumes partly written: Velero has begun to restore a later backup than the
 /// last that the hub confirmed. The site is asked, because the copy is written seconds after the fact.
 fn interrupted(status: &Value, standby: &Found) -> Option<Value> {
-    let mut run = status["lastSuccess"].clone();
-    let confirmed = run["backupName"].as_str()?;
+    let last = &status["lastSuccess"];
+    let confirmed = last["backupName"].as_str()?;
     let (stem, _) = confirmed.rsplit_once('-')?;
     // The names end in the time of the request.
     let backups = standby
@@ -210,12 +211,32 @@ fn interrupted(status: &Value, standby: &Found) -> Option<Value> {
     let latest = backups
         .filter(|backup| backup.rsplit_once('-').is_some_and(|(own, _)| own == stem))
         .max()
-        .filter(|latest| *latest > confirmed && run["targetCluster"] == standby.index.cluster)?;
+        .filter(|latest| *latest > confirmed && last["targetCluster"] == standby.index.cluster)?;
     let second = i64::from_str_radix(latest.rsplit_once('-')?.1, 16).ok()?;
-    run["backupTime"] = json!(jiff::Timestamp::from_second(second).ok()?.to_string());
-    run["backupName"] = latest.into();
-    run["status"] = "Failed".into();
-    Some(run)
+    // Its only known time.
+    let time = jiff::Timestamp::from_second(second).ok()?.to_string();
+    Some(json!({
+        "trigger": last["trigger"], "storageRepository": last["storageRepository"],
+        "sourceCluster": last["sourceCluster"], "targetCluster": last["targetCluster"],
+        "startTime": time, "backupTime": time, "completionTime": time,
+        "backupName": latest, "status": "Failed", "reason": RESTORE_INTERRUPTED,
+    }))
+}
+
+/// Ends that run as a failure that is retried at once. Otherwise the instance would be Protected by the run before it.
+fn record_failure(status: &mut Value, run: Value) {
+    if status["torn"]["backupName"] == run["backupName"] {
+        return;
+    }
+    status["state"] = "Failed".into();
+    status["reason"] = RESTORE_INTERRUPTED.into();
+    status["message"] = json!(format!(
+        "The hub was lost before it confirmed a restore, so the volumes on cluster {} may be partly written. The sync will be retried unless paused.",
+        text(&run["targetCluster"])
+    ));
+    status["nextRetryTime"] = run["completionTime"].clone();
+    status["history"] = json!([run]);
+    status["torn"] = run;
 }
 
 /// The data of a StorageRepository's Secret, from Velero's credentials file in base64.
@@ -280,6 +301,8 @@ mod tests {
             let plan = Plan::of(vec![&west]).unwrap();
             let status = &plan.instances[0].syncs[0]["status"];
             assert_eq!(status["torn"]["backupName"].as_str(), torn);
+            assert_eq!(status["history"][0]["backupName"].as_str(), torn);
+            assert_eq!(status["state"] == "Failed", torn.is_some());
         }
     }
 }
