@@ -36,6 +36,8 @@ pub struct Checker {
     lost: BTreeSet<Connection>,
     /// Whether the old hub has reached east while it could not learn of the new one from west.
     was_managed_alone: bool,
+    /// Sites that became primary while the link was lost, and still are. KubeVirt may start the VM there much later.
+    promoted_apart: BTreeSet<String>,
     /// When a site got the new hub's claim, by site and engine.
     claimed: BTreeMap<(String, old_hub::Engine), f64>,
 }
@@ -121,6 +123,7 @@ impl Checker {
             object,
         };
         self.note_claim(now, &change);
+        self.note_role(&change);
         self.recover_disturbs_nothing(&change)?;
         self.check_order(&change)?;
         self.nothing_is_discarded(&change)

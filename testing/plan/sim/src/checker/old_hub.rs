@@ -55,8 +55,11 @@ impl Checker {
 
     pub(super) fn old_hub_is_refused(&self, now: f64, write: &Traffic<'_>) -> Result<(), Broken> {
         let Traffic { route, target, .. } = write;
+        // A CRD has the name of its resource, and changes no role.
+        let is_definition = target.contains("/customresourcedefinitions/");
         for (engine, paths, window) in GUARDED {
             if route.on == "hub"
+                && !is_definition
                 && paths.iter().any(|path| target.contains(path))
                 && let Some(since) = self.claimed.get(&(route.to.clone(), engine))
             {

@@ -3,6 +3,7 @@
 use farshore_lab::objects::{condition, items};
 use farshore_simulation::invariant;
 use farshore_simulation::outcome::Broken;
+use serde_json::Value;
 
 use super::{Change, Checker};
 use crate::ZONE_NAMESPACE;
@@ -15,7 +16,7 @@ impl Checker {
         let mut requests = self.model.all("west", "FailoverRequest");
         invariant!(
             requests.any(|request| request["spec"]["failoverType"] == "unplanned")
-                && self.lost.contains(&Connection::Link),
+                && (self.lost.contains(&Connection::Link) || self.promoted_apart.contains(site)),
             "second-primary",
             "the VM started a second time on {site}, without an unplanned failover in a partition"
         );
@@ -26,6 +27,18 @@ impl Checker {
         );
         self.has_diverged = true;
         Ok(())
+    }
+
+    pub(super) fn note_role(&mut self, change: &Change<'_>) {
+        if change.kind != "DRBDResource" {
+            return;
+        }
+        let is_primary = |object: &Value| object["status"]["role"] == "Primary";
+        if !is_primary(change.after) {
+            self.promoted_apart.remove(change.cluster);
+        } else if !is_primary(change.before) && self.lost.contains(&Connection::Link) {
+            self.promoted_apart.insert(change.cluster.into());
+        }
     }
 
     /// Whether the new hub reports a split brain.

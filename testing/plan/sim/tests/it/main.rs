@@ -82,7 +82,9 @@ fn a_claimed_site_refuses_the_old_hub_after_its_window() {
     commit(&mut checker, "west", &claim);
     assert_eq!(rule(checker.check_claimed("west")), "");
     let (role, scale) = ("/drbdresources/db01", "/namespaces/shop/deployments/web");
+    let definition = "/customresourcedefinitions/drbdresources.siterecovery.trilio.io";
     for (now, on, to, target, outcome, broken) in [
+        (101.0, "hub", "west", definition, "200", ""),
         (101.0, "hub", "west", role, "200", "old-hub-refused"),
         (101.0, "hub", "west", role, "409", ""),
         (101.0, "hub", "east", role, "200", ""),
@@ -127,6 +129,23 @@ fn steps_start_in_order_and_stop_in_reverse() {
         commit(&mut checker, "west", &vm());
         commit(&mut checker, "west", &web(replicas));
         assert_eq!(rule(checker.changed(0.0, "west", &vm(), true)), broken);
+    }
+}
+
+#[test]
+fn a_second_start_may_follow_a_promotion_in_a_partition_until_the_demotion() {
+    let mut checker = during(Phase::Return);
+    let spec = json!({ "spec": { "failoverType": "unplanned" } });
+    let request = object("FailoverRequest", "dr-metro", "a", spec);
+    commit(&mut checker, "west", &request);
+    let role = |role: &str| replica(json!({ "status": { "role": role } }));
+    checker.set_lost(Connection::TO_WEST.into());
+    commit(&mut checker, "east", &role("Primary"));
+    checker.set_lost([].into());
+    assert_eq!(rule(checker.started_twice("east")), "");
+    for next in ["Secondary", "Primary"] {
+        commit(&mut checker, "east", &role(next));
+        assert_eq!(rule(checker.started_twice("east")), "second-primary");
     }
 }
 
