@@ -41,6 +41,7 @@ pub async fn read(site: &Cluster) -> kube::Result<Option<Found>> {
         return Ok(None);
     };
     found.restores = list(site, &of_velero(&found, "restores")).await?;
+    found.backups = list(site, &of_velero(&found, "backups")).await?;
     Ok(Some(found))
 }
 

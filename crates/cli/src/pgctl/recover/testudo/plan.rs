@@ -18,6 +18,8 @@ pub struct Found {
     pub velero: String,
     /// Velero's Restores.
     pub restores: Vec<Value>,
+    /// Velero's Backups.
+    pub backups: Vec<Value>,
     maps: Vec<Value>,
 }
 
@@ -32,6 +34,7 @@ impl Found {
             index,
             velero,
             restores: Vec::new(),
+            backups: Vec::new(),
             maps,
         })
     }
@@ -106,10 +109,9 @@ impl Plan {
             return;
         }
         let standby = text(&copy.instance["status"]["secondaryCluster"]);
-        let standby = sites.iter().find(|site| site.index.cluster == standby);
         let data = copy.syncs.iter_mut().find(|s| s["kind"] == "DataSync");
-        if let Some((standby, sync)) = standby.zip(data)
-            && let Some(run) = interrupted(&sync["status"], standby)
+        if let Some(sync) = data
+            && let Some(run) = interrupted(&sync["status"], standby, sites)
         {
             record_failure(&mut sync["status"], run);
             self.warnings.push(format!(
@@ -197,21 +199,28 @@ impl Plan {
     }
 }
 
-/// The run that may have left the standby's volumes partly written: Velero has begun to restore a later backup than the
-/// last that the hub confirmed. The site is asked, because the copy is written seconds after the fact.
-fn interrupted(status: &Value, standby: &Found) -> Option<Value> {
+/// The backups that Velero may have begun to restore on the standby. If that was not read, it is every complete one.
+fn restored<'a>(standby: &str, sites: &[&'a Found]) -> Vec<&'a str> {
+    if let Some(site) = sites.iter().find(|site| site.index.cluster == standby) {
+        return Vec::from_iter(site.restores.iter().map(|r| text(&r["spec"]["backupName"])));
+    }
+    let backups = sites.iter().flat_map(|site| &site.backups);
+    let complete = backups.filter(|backup| backup["status"]["phase"] == "Completed");
+    complete.map(name).collect()
+}
+
+/// The run that may have left the standby's volumes partly written: it has a later backup than the last that the hub
+/// confirmed. The sites are asked, because the copy is written seconds after the fact.
+fn interrupted(status: &Value, standby: &str, sites: &[&Found]) -> Option<Value> {
     let last = &status["lastSuccess"];
     let confirmed = last["backupName"].as_str()?;
     let (stem, _) = confirmed.rsplit_once('-')?;
     // The names end in the time of the request.
-    let backups = standby
-        .restores
-        .iter()
-        .map(|r| text(&r["spec"]["backupName"]));
-    let latest = backups
+    let latest = restored(standby, sites)
+        .into_iter()
         .filter(|backup| backup.rsplit_once('-').is_some_and(|(own, _)| own == stem))
         .max()
-        .filter(|latest| *latest > confirmed && last["targetCluster"] == standby.index.cluster)?;
+        .filter(|latest| *latest > confirmed && last["targetCluster"] == standby)?;
     let second = i64::from_str_radix(latest.rsplit_once('-')?.1, 16).ok()?;
     // Its only known time.
     let time = jiff::Timestamp::from_second(second).ok()?.to_string();
@@ -304,5 +313,19 @@ mod tests {
             assert_eq!(status["history"][0]["backupName"].as_str(), torn);
             assert_eq!(status["state"] == "Failed", torn.is_some());
         }
+    }
+
+    #[test]
+    fn a_standby_that_was_not_read_may_have_been_given_any_complete_backup() {
+        let mut east = site("east", 0, "east", &["shop"]);
+        let west = site("west", 0, "east", &["shop"]);
+        let torn = |sites| Plan::of(sites).unwrap().instances[0].syncs[0]["status"]["torn"].take();
+        let backup = |name, phase| json!({"metadata": {"name": name}, "status": {"phase": phase}});
+        east.backups.push(backup("bak-ds-68a1b2ff", "InProgress"));
+        let mut later = site("east", 0, "east", &["shop"]);
+        later.backups.push(backup("bak-ds-68a1b2ff", "Completed"));
+        assert_eq!(torn(vec![&east]), Value::Null);
+        assert_eq!(torn(vec![&later])["backupName"], "bak-ds-68a1b2ff");
+        assert_eq!(torn(vec![&later, &west]), Value::Null);
     }
 }
