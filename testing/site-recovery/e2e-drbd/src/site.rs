@@ -20,7 +20,7 @@ const ADDRESSES: [&str; 2] = ["192.0.2.1", "192.0.2.2"];
 const NODE: &str = "worker-0";
 const CORE: &str = "/api/v1/namespaces/shop";
 const RESOURCES: &str = "/apis/siterecovery.trilio.io/v1alpha1/namespaces/shop/drbdresources";
-const RESOURCE: &str = "drbd-shop-db01-1a2b3c4d";
+pub const RESOURCE: &str = "drbd-shop-db01-1a2b3c4d";
 /// Disks of a node, each with a second one for metadata.
 pub const DISKS: i32 = 3;
 pub const DISK_BYTES: u64 = 2 << 20;
@@ -149,7 +149,9 @@ impl<'a> Site<'a> {
 
     /// Starts an agent; [`Self::kill_agent`] kills the oldest.
     pub async fn start_agent(&self) -> anyhow::Result<()> {
-        let env = format!("KUBECONFIG=/kubeconfig NODE_NAME={NODE} POD_NAME=agent RUST_LOG=info");
+        let env = format!(
+            "KUBECONFIG=/kubeconfig NODE_NAME={NODE} POD_NAMESPACE=shop POD_NAME=agent RUST_LOG=info"
+        );
         self.run(&format!(
             "{env} /drbd-node-agent >>/agent.log 2>&1 & echo $! >>/agents"
         ))

@@ -10,7 +10,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use crate::site::{DISK_BYTES, SECRET, Site, device, volume};
+use crate::site::{DISK_BYTES, RESOURCE, SECRET, Site, device, volume};
 
 pub async fn run(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
     let begun = Instant::now();
@@ -247,12 +247,18 @@ async fn silent_tools(site: &Site<'_>) -> Result<()> {
 
 async fn farewell(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
     let data = read(west, 0).await?;
-    for site in [east, west] {
+    // East's DRBDResource lost its finalizer in `leftovers`, so two volumes were never released.
+    let orphans = format!("{RESOURCE}-v1.volumes\n{RESOURCE}-v2.volumes\n");
+    for (site, orphans) in [(east, orphans.as_str()), (west, "")] {
         site.unprotect().await?;
         let left = site
             .run("drbdsetup events2 --now all; ls /var/lib/drbd/farshore")
             .await?;
-        ensure!(left == "exists -\nlock", "left on {}: {left}", site.name);
+        ensure!(
+            left == format!("exists -\n{orphans}lock"),
+            "left on {}: {left}",
+            site.name
+        );
         ensure!(
             checksum(&site.disk(0)?) == data,
             "the data on {} has changed",
