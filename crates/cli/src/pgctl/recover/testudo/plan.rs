@@ -199,7 +199,8 @@ impl Plan {
     }
 }
 
-/// The backups that Velero may have begun to restore on the standby. If that was not read, it is every complete one.
+/// The backups that Velero may have begun to restore on the standby. If the standby was not read, its Restores are
+/// unknown, so every completed backup counts.
 fn restored<'a>(standby: &str, sites: &[&'a Found]) -> Vec<&'a str> {
     if let Some(site) = sites.iter().find(|site| site.index.cluster == standby) {
         return Vec::from_iter(site.restores.iter().map(|r| text(&r["spec"]["backupName"])));
@@ -222,7 +223,7 @@ fn interrupted(status: &Value, standby: &str, sites: &[&Found]) -> Option<Value>
         .max()
         .filter(|latest| *latest > confirmed && last["targetCluster"] == standby)?;
     let second = i64::from_str_radix(latest.rsplit_once('-')?.1, 16).ok()?;
-    // Its only known time.
+    // When the restore began or ended is unknown, so the backup's time is used for both.
     let time = jiff::Timestamp::from_second(second).ok()?.to_string();
     Some(json!({
         "trigger": last["trigger"], "storageRepository": last["storageRepository"],
@@ -232,7 +233,8 @@ fn interrupted(status: &Value, standby: &str, sites: &[&Found]) -> Option<Value>
     }))
 }
 
-/// Ends that run as a failure that is retried at once. Otherwise the instance would be Protected by the run before it.
+/// Records an interrupted run as failed and due for a retry, unless the old hub already has. Otherwise the instance would
+/// report Protected on the strength of the previous run.
 fn record_failure(status: &mut Value, run: Value) {
     if status["torn"]["backupName"] == run["backupName"] {
         return;
