@@ -39,9 +39,10 @@ EOF
 done
 
 # An emulated kubelet polls so much that it would starve the pods. As under systemd, the daemons share one cgroup.
+# All pods together weigh 39. With much less than that, the kubelet misses its heartbeats on a busy node.
 mkdir /sys/fs/cgroup/system
 echo +cpu >/sys/fs/cgroup/cgroup.subtree_control
-echo 20 >/sys/fs/cgroup/system/cpu.weight
+echo 60 >/sys/fs/cgroup/system/cpu.weight
 echo $$ >/sys/fs/cgroup/system/cgroup.procs
 
 # Go's runtime sleeps for microseconds thousands of times a second, and an emulated context switch is slow.

@@ -98,7 +98,8 @@ fn write(ledger: &str, vm: &str, instance: &str, volumes: &[&str]) -> io::Result
             *written += 1;
             ledger.write_all(format!("wrote {instance} {disk} {written}\n").as_bytes())?;
         }
-        std::thread::sleep(Duration::from_millis(500));
+        // An emulated, replicated write is slow: at two rounds a second, two guests take a third of their node.
+        std::thread::sleep(Duration::from_secs(2));
     }
 }
 

@@ -34,7 +34,7 @@ pub async fn run() -> anyhow::Result<()> {
     progress("  The link between the sites is cut");
     set_link(false).await?;
     both_report(&["suspended"]).await?;
-    // DRBD has given up on its peer. Without strict mode, each guest would now complete 20 writes.
+    // DRBD has given up on its peer. Without strict mode, each guest would now complete five writes.
     tokio::time::sleep(Duration::from_secs(10)).await;
     let ledger = ledger::read()?;
     for disk in disks::ALL {
