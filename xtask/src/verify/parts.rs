@@ -135,21 +135,21 @@ pub(super) const PARTS: &[Part] = &[
         about: "Site Recovery on the test bed: its story, slow clusters, a lost hub, and an upgrade from 0.1.0",
         tools: &[],
         peer: None,
-        run: bed,
+        run: |shell| bed(shell, &SITE_RECOVERY_STORIES),
     },
     Part {
         name: "bed-testudo",
         about: "Testudo's story on the test bed, with real Velero from FARSHORE_PEERS",
         tools: &[],
         peer: Some(VELERO),
-        run: |shell| run(&mut shell.cargo("run --quiet -p farshore-bed -- test testudo")),
+        run: |shell| bed(shell, &["testudo"]),
     },
     Part {
         name: "bed-ramen",
         about: "Ramen's story on the test bed, with real OCM, csi-addons and Velero, and the original, from FARSHORE_PEERS",
         tools: &["curl"],
         peer: Some("FARSHORE_PEERS/ramen"),
-        run: |shell| run(&mut shell.cargo("run --quiet -p farshore-bed -- test ramen")),
+        run: |shell| bed(shell, &["ramen"]),
     },
 ];
 
@@ -302,11 +302,18 @@ fn dist(shell: &mut Shell) -> Result<()> {
     run(check.args(["--check", "SHA256SUMS"]).current_dir(out))
 }
 
-fn bed(shell: &mut Shell) -> Result<()> {
+const SITE_RECOVERY_STORIES: [&str; 4] = [
+    "site-recovery",
+    "site-recovery --slow",
+    "site-recovery --worst-night",
+    "site-recovery --upgrade",
+];
+
+fn bed(shell: &mut Shell, stories: &[&str]) -> Result<()> {
+    // The shell clears it, and Ramen's bed does not start without it.
     if let Some(folder) = std::env::var_os(UPSTREAM_CRDS) {
         shell.set(UPSTREAM_CRDS, std::path::absolute(folder)?);
     }
-    let test = "run --quiet -p farshore-bed -- test site-recovery";
-    let stories = ["", " --slow", " --worst-night", " --upgrade"];
-    run_each(stories.map(|flag| shell.cargo(&format!("{test}{flag}"))))
+    let test = |story| shell.cargo(&format!("run --quiet -p farshore-bed -- test {story}"));
+    run_each(stories.iter().map(test))
 }
