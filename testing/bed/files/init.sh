@@ -39,7 +39,7 @@ EOF
 done
 
 # An emulated kubelet polls so much that it would starve the pods. As under systemd, the daemons share one cgroup.
-# All pods together weigh 39. With much less than that, the kubelet misses its heartbeats on a busy node.
+# Its weight is above that of all pods together, so that the kubelet of a busy node still sends its heartbeats.
 mkdir /sys/fs/cgroup/system
 echo +cpu >/sys/fs/cgroup/cgroup.subtree_control
 echo 60 >/sys/fs/cgroup/system/cpu.weight

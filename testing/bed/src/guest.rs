@@ -98,7 +98,7 @@ fn write(ledger: &str, vm: &str, instance: &str, volumes: &[&str]) -> io::Result
             *written += 1;
             ledger.write_all(format!("wrote {instance} {disk} {written}\n").as_bytes())?;
         }
-        // An emulated, replicated write is slow: at two rounds a second, two guests take a third of their node.
+        // Replicated writes are slow under emulation, and compete with the kubelet for the node's one core.
         std::thread::sleep(Duration::from_secs(2));
     }
 }

@@ -310,7 +310,7 @@ const SITE_RECOVERY_STORIES: [&str; 4] = [
 ];
 
 fn bed(shell: &mut Shell, stories: &[&str]) -> Result<()> {
-    // The shell clears it, and Ramen's bed does not start without it.
+    // `Shell::command` clears this variable, and Ramen's bed does not start without it.
     if let Some(folder) = std::env::var_os(UPSTREAM_CRDS) {
         shell.set(UPSTREAM_CRDS, std::path::absolute(folder)?);
     }
