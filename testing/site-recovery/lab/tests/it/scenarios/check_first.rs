@@ -90,7 +90,8 @@ async fn a_vm_does_not_wait_for_a_first_sync_that_has_stalled() {
     let vm = running(&lab, "shop").await;
     halted(&lab, &vm).await;
     lab.drbd.link(false);
-    pass(90).await;
+    // In full on real servers too: a sync counts as stalled 30 s after the link is reported down.
+    tokio::time::sleep(Duration::from_secs(90)).await;
     assert_eq!(lab.guests.places(&vm.key()), ["east"]);
     request_says(&lab, &vm.name, ("Protected", "False"), "").await;
     lab.drbd.link(true);
