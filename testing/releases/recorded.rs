@@ -4,6 +4,12 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// The stories and lists that a release lacks, because it had no such part. Anything else that is missing is an error.
+const LACKING: [(&str, &[&str]); 1] = [(
+    "0.1.0",
+    &["plans", "metrics-plans", "reasons-plans", "outputs-dr"],
+)];
+
 fn root() -> PathBuf {
     let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
     let mut folders = above.map(|folder| folder.join("testing/releases"));
@@ -23,6 +29,18 @@ pub fn releases() -> Vec<PathBuf> {
     let mut all = entries(&root());
     all.retain(|path| path.is_dir());
     assert!(!all.is_empty(), "no release is recorded");
+    all
+}
+
+/// Those of [`releases`] that must have this story or list.
+pub fn releases_with(part: &str) -> Vec<PathBuf> {
+    let lacks = |release: &Path| {
+        let mut all = LACKING.iter();
+        all.any(|(name, parts)| release.ends_with(name) && parts.contains(&part))
+    };
+    let mut all = releases();
+    all.retain(|release| !lacks(release));
+    assert!(!all.is_empty(), "no release has recorded {part}");
     all
 }
 
@@ -59,7 +77,7 @@ pub fn assert_kept(name: &str, today: &BTreeSet<String>) {
         let text = String::from_iter(today.iter().map(|line| format!("{line}\n")));
         write(&new.join(format!("interfaces/{name}.txt")), &text);
     }
-    for release in releases() {
+    for release in releases_with(name) {
         let gone = Vec::from_iter(list(&release, name).difference(today).cloned());
         assert!(
             gone.is_empty(),

@@ -4,19 +4,20 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::auth::{Grant, User};
+use crate::auth::{Bound, Grant, User};
 use crate::builtin::crd;
 use crate::handlers::crd_lifecycle;
 use crate::meta;
 use crate::server::ApiServer;
-use crate::store::Stored;
+use crate::store::{Key, Stored};
 
 /// Takes the place of a resource in the keys of tokens.
 const TOKENS: &str = "tokens";
+const SECRETS: &str = "secrets";
 
 impl ApiServer {
     /// Every object as it is stored, by `<resource>/<namespace>/<name>` or `<resource>/<name>`, and under `tokens/` the
-    /// ServiceAccount tokens that are bound to no other object. The tokens of users are left out.
+    /// ServiceAccount tokens that are bound to no pod or node. The tokens of users are left out.
     pub fn dump(&self) -> BTreeMap<String, Value> {
         let mut dump = BTreeMap::new();
         for (table, object) in self.server.store.all() {
@@ -27,11 +28,16 @@ impl ApiServer {
             dump.insert(key, object.value.clone());
         }
         for (number, (token, grant)) in self.server.tokens.all().into_iter().enumerate() {
-            if let (Some((namespace, name)), None) = (grant.account, grant.bound) {
-                let entry = json!({
+            if let Some((namespace, name)) = grant.account
+                && grant.bound.iter().all(|bound| bound.table == SECRETS)
+            {
+                let mut entry = json!({
                     "token": token, "namespace": namespace, "name": name, "uid": grant.user.uid,
                     "expires": grant.expires, "audiences": grant.audiences,
                 });
+                if let Some(secret) = grant.bound {
+                    entry["secret"] = json!({ "name": secret.key.name, "uid": secret.uid });
+                }
                 dump.insert(format!("{TOKENS}/{namespace}/{name}/{number}"), entry);
             }
         }
@@ -50,11 +56,16 @@ impl ApiServer {
             if table == TOKENS {
                 let (namespace, name) = (text(&entry["namespace"]), text(&entry["name"]));
                 let audiences = entry["audiences"].as_array().into_iter().flatten();
+                let bound = entry.get("secret").map(|secret| Bound {
+                    table: SECRETS,
+                    key: Key::new(&namespace, &text(&secret["name"])),
+                    uid: text(&secret["uid"]),
+                });
                 let grant = Grant {
                     user: User::service_account(&namespace, &name, &text(&entry["uid"])),
                     expires: entry["expires"].as_i64(),
                     account: Some((namespace, name)),
-                    bound: None,
+                    bound,
                     audiences: audiences.map(text).collect(),
                 };
                 server.tokens.insert(text(&entry["token"]), grant);

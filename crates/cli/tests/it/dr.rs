@@ -7,8 +7,8 @@ use crate::reader::Reader;
 use crate::terminal::{Running, Terminal, on_tty, page, says};
 
 /// The lab of the plans page, in which nothing is protected yet.
-fn lab() -> Terminal {
-    let terminal = Terminal::open_with(&["--all"]);
+pub fn lab(arguments: &[&str]) -> Terminal {
+    let terminal = Terminal::open_with(arguments);
     let setup = Reader::of(&terminal, &["docs/plans.md"]).take("workloads-hub.yaml");
     terminal.does(&setup.replace("kubectl apply -f examples/plans/workloads-hub.yaml", ""));
     let workloads = page("examples/plans/workloads-hub.yaml");
@@ -161,7 +161,7 @@ fn testudo_fails_over_and_a_plan_brings_it_back(t: &Terminal, page: &mut Reader<
 #[needs(kubectl, script)]
 #[test]
 fn kubectl_dr_protects_and_fails_over_with_each_engine() {
-    let t = lab();
+    let t = lab(&["--all"]);
     let mut page = Reader::of(&t, &["docs/operations/kubectl-dr.md"]);
     says(
         &t.does("kubectl dr status"),

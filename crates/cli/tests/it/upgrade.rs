@@ -11,17 +11,20 @@ use farshore_cli::exit::Exit;
 use farshore_needs::needs;
 use serde_json::Value;
 
+use crate::dr;
 use crate::terminal::{Terminal, says};
 
 type Lines = BTreeSet<String>;
 
 /// Aliases that `--help` does not show.
-const HIDDEN: [&str; 5] = [
-    "zones",
-    "groups",
-    "vms",
-    "--file config.yaml status",
-    "test start --vm db01",
+const HIDDEN: [&str; 7] = [
+    "pgctl zones",
+    "pgctl groups",
+    "pgctl vms",
+    "pgctl --file config.yaml status",
+    "pgctl test start --vm db01",
+    "kubectl-dr plan",
+    "kubectl-dr test --vm db01",
 ];
 
 /// Takes the place of the terminal's folder in a recorded configuration.
@@ -78,13 +81,21 @@ fn describe_command(command: &str, lines: &mut Lines) {
 #[test]
 fn every_command_flag_and_exit_code_is_kept() {
     let mut lines = Lines::new();
-    for program in ["pgctl", "tsrctl", "gather", "farshore"] {
+    for program in ["pgctl", "tsrctl", "gather", "farshore", "kubectl-dr"] {
         describe_command(program, &mut lines);
     }
-    let hidden = HIDDEN.iter().map(|words| format!("pgctl {words}"));
+    let hidden = HIDDEN.map(String::from).into_iter();
     lines.extend(hidden.filter(|command| help(command).is_some()));
-    use Exit::{Error, Interrupted, Refused, Timeout, Unreachable, Usage};
-    let exits = [Error, Usage, Unreachable, Refused, Timeout, Interrupted];
+    use Exit::{Error, Interrupted, Refused, Timeout, Unreachable, Usage, Warning};
+    let exits = [
+        Error,
+        Usage,
+        Unreachable,
+        Refused,
+        Timeout,
+        Warning,
+        Interrupted,
+    ];
     lines.extend(exits.map(|exit| format!("exit code {} is {exit:?}", exit as u8)));
     recorded::assert_kept("commands", &lines);
 }
@@ -185,4 +196,76 @@ fn json_fields_and_exit_codes_are_kept_and_the_configuration_opens() {
     t.fault("hub down");
     run(&t, "pgctl status", &mut lines);
     recorded::assert_kept("outputs", &lines);
+}
+
+const ALL_ENGINES: &str = "kubectl dr version
+    kubectl dr protect database/db01 --group database --yes --wait
+    kubectl dr protect namespace/shop --yes --wait
+    kubectl dr protect placement/billing -n billing-ns --policy policy-5m --source east --yes --wait
+    kubectl dr wait --for protected";
+
+const AT_REST: &str = "kubectl dr status
+    kubectl dr status pg/database
+    kubectl dr status di/shop
+    kubectl dr status drpc/billing
+    kubectl dr status plan/shop
+    kubectl dr status shop
+    kubectl dr tree
+    kubectl dr explain di/shop
+    kubectl dr events pg/database
+    kubectl dr check --workload pg/database --fail-on-warning
+    kubectl dr check --site east --site west
+    kubectl dr failover pg/database --dry-run
+    kubectl dr failover di/shop --dry-run
+    kubectl dr failover drpc/billing --dry-run
+    kubectl dr failover plan/shop --dry-run
+    kubectl dr failback di/shop --yes
+    kubectl dr test drpc/billing
+    kubectl dr wait di/shop --for cluster=west --timeout 1s
+    pgctl readiness
+    pgctl whatif --lose site east
+    pgctl whatif --lose hub
+    pgctl run status shop
+    pgctl run start shop --mode unplanned --dry-run
+    pgctl run start shop --mode planned
+    pgctl run start shop --mode planned --yes
+    pgctl run pause shop
+    pgctl run resume shop";
+
+const WAITING: &str = "pgctl run status shop --wait --timeout 1s
+    pgctl run approve shop --wait
+    pgctl run status shop
+    pgctl run list
+    kubectl dr wait --for protected";
+
+const HUB_LOST: &str = "kubectl dr status
+    pgctl --context west recover --from east west --dry-run
+    pgctl --context west recover --from east west
+    pgctl --context west recover --from east west --yes";
+
+#[needs(kubectl)]
+#[test]
+fn json_fields_and_exit_codes_are_kept_with_all_engines_and_a_plan() {
+    let (t, mut lines) = (dr::lab(&["--all", "--transport", "direct"]), Lines::new());
+    // A sync that happens to run would change the verdicts.
+    t.does(
+        r#"for policy in data resources; do
+            kubectl -n disaster-system patch disasterpolicy $policy-every-minute --type merge -p '{"spec":{"schedule":"0 3 29 2 *"}}'
+        done"#,
+    );
+    run(&t, ALL_ENGINES, &mut lines);
+    t.does(
+        "kubectl -n disaster-system wait di/shop --for=condition=Recoverable --timeout=5m
+        kubectl -n dr-metro wait pg/database --for=condition=Recoverable --timeout=5m
+        kubectl apply -f examples/plans/shop.yaml
+        kubectl -n dr-plans wait recoveryplan/shop --for=condition=Ready --timeout=5m
+        kubectl -n dr-plans wait recoveryplan/shop --for=condition=Copied --timeout=5m
+        kubectl dr check --workload --wait",
+    );
+    run(&t, AT_REST, &mut lines);
+    t.does("kubectl -n dr-plans wait recoveryrun --all --for=jsonpath='{.status.phase}'=WaitingForApproval --timeout=8m");
+    run(&t, WAITING, &mut lines);
+    t.fault("hub down");
+    run(&t, HUB_LOST, &mut lines);
+    recorded::assert_kept("outputs-dr", &lines);
 }

@@ -20,6 +20,16 @@ use super::{Faults, InjectedResponse, Kind, Route, Traffic, WatchFault, Window};
 /// How long a client waits for an answer, as the product's clients do over a network.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 
+tokio::task_local! {
+    static SENDER: Route;
+}
+
+/// The route of the request that an embedded server is working on, so that an observer of its commits knows who wrote.
+/// None for the lab's own parts, and while [`Faults`] has neither a listener nor a fault.
+pub fn sender() -> Option<Route> {
+    SENDER.try_with(Route::clone).ok()
+}
+
 /// Puts the faults of a route before a server.
 #[derive(Clone)]
 pub struct FaultLayer {
@@ -146,10 +156,10 @@ where
         }
         None => {
             // From here on it lands, whatever becomes of the client.
-            let work = tokio::spawn(async move {
+            let work = tokio::spawn(SENDER.scope(route.clone(), async move {
                 tokio::time::sleep(effects.there).await;
                 inner.call(request).await
-            });
+            }));
             work.await.map_err(|e| broken(&e.to_string()))?
         }
     };

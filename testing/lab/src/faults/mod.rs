@@ -20,7 +20,7 @@ use crate::notify::OrderedNotify;
 use crate::rng::Rng;
 use crate::topology::{CLUSTERS, STORE};
 pub use command::{WireArgs, WireCommand};
-pub use layer::FaultLayer;
+pub use layer::{FaultLayer, sender};
 
 /// One fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -58,18 +58,28 @@ impl Lab {
         Ok(recording)
     }
 
-    /// The recorded pods on a cluster that run a process of ours.
+    /// The recorded pods on a cluster that run an operator of ours.
     pub fn operator_pods<'a>(&self, recording: &'a Recording, cluster: &str) -> Vec<&'a Value> {
         let is_ours = |container: &Value| self.processes.has_program(text(&container["image"]));
         let mut pods = recording.objects(cluster, "Pod");
         pods.retain(|pod| items(&pod["spec"]["containers"]).any(is_ours));
+        pods.retain(|pod| !is_of_job(pod));
         pods
+    }
+
+    /// Whether the lab was resumed from a recording.
+    pub fn is_resumed(&self) -> bool {
+        self.recording.is_some()
     }
 
     /// The state of the lab now, if it was resumed from a recording.
     pub fn record_if_resumed(&self) -> Result<Option<Recording>> {
         self.recording.as_ref().map(|_| self.record()).transpose()
     }
+}
+
+fn is_of_job(pod: &Value) -> bool {
+    items(&pod["metadata"]["ownerReferences"]).any(|owner| owner["kind"] == "Job")
 }
 
 /// Fills a cluster before its simulators start.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
+use serde_json::Value;
 
 use crate::lab::Lab;
 use crate::objects::{items, name_of, namespace_of};
@@ -11,9 +12,15 @@ use crate::topology::CLUSTERS;
 
 /// The metrics that the recorded operator pods serve.
 pub async fn scrape(lab: &Lab, state: &Recording) -> Result<BTreeSet<String>> {
+    let pods = CLUSTERS.map(|cluster| (cluster, lab.operator_pods(state, cluster)));
+    scrape_pods(lab, &pods).await
+}
+
+/// The metrics that these pods serve, by their cluster.
+pub async fn scrape_pods(lab: &Lab, pods: &[(&str, Vec<&Value>)]) -> Result<BTreeSet<String>> {
     let mut lines = BTreeSet::new();
-    for cluster in CLUSTERS {
-        for pod in lab.operator_pods(state, cluster) {
+    for (cluster, pods) in pods {
+        for pod in pods {
             let ports = items(&pod["spec"]["containers"][0]["ports"]);
             for port in ports.filter(|port| port["name"] == "metrics") {
                 let path = format!(

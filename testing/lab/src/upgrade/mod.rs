@@ -88,7 +88,12 @@ pub fn states(release: &Path, engine: &str) -> Result<Vec<(String, Recording)>> 
 
 /// Deletes the release's operator pods, as the rollout of a new image does.
 pub async fn restart_operators(lab: &Lab, state: &Recording) -> Result<()> {
-    for cluster in CLUSTERS {
+    restart_operators_on(lab, state, &CLUSTERS).await
+}
+
+/// As [`restart_operators`], on some clusters.
+pub async fn restart_operators_on(lab: &Lab, state: &Recording, clusters: &[&str]) -> Result<()> {
+    for cluster in clusters {
         for pod in lab.operator_pods(state, cluster) {
             let pods = lab.objects(cluster, "Pod", namespace_of(pod));
             if uid_of(&pods.get(name_of(pod)).await?) == uid_of(pod) {
@@ -96,12 +101,12 @@ pub async fn restart_operators(lab: &Lab, state: &Recording) -> Result<()> {
             }
         }
     }
-    rolled_out(lab, state).await
+    rolled_out(lab, state, clusters).await
 }
 
-/// Waits until every operator pod of the release has been replaced.
-pub async fn rolled_out(lab: &Lab, state: &Recording) -> Result<()> {
-    for cluster in CLUSTERS {
+/// Waits until every operator pod of the release on these clusters has been replaced.
+pub async fn rolled_out(lab: &Lab, state: &Recording, clusters: &[&str]) -> Result<()> {
+    for cluster in clusters {
         for pod in lab.operator_pods(state, cluster) {
             let pods = lab.objects(cluster, "Pod", namespace_of(pod));
             let what = format!("the replacement of pod {} on {cluster}", name_of(pod));

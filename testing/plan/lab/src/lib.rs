@@ -2,9 +2,11 @@
 
 pub mod bench;
 pub mod demo;
+pub mod hub;
 mod lab;
 pub mod pgctl;
 pub mod plans;
+pub mod released;
 pub mod workloads;
 
 pub use lab::{CombinedLab, Engines, Options, ZONE};

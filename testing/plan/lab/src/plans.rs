@@ -10,7 +10,7 @@ use farshore_plan_api::run::{Phase, State, Task};
 use farshore_plan_api::{IMAGE, NAMESPACE, OPERATOR, RecoveryRun};
 use serde_json::{Value, json};
 
-const ACCESS: &str = include_str!("../charts/plan-access.yaml");
+pub(crate) const ACCESS: &str = include_str!("../charts/plan-access.yaml");
 const EXAMPLE: &str = include_str!("../examples/plans/shop.yaml");
 
 /// The namespace of the example's plan. Whoever runs it may create Jobs there, so it is not the operator's.

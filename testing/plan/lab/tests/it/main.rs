@@ -7,6 +7,9 @@ mod probe;
 mod readiness;
 mod runs;
 mod setbacks;
+mod upgrade {
+    mod plans;
+}
 mod worst_night;
 
 use anyhow::Result;

@@ -102,12 +102,14 @@ impl Ramen {
         let oracle = Oracle::start(lab, array.clone(), stores.clone());
         let values = json!({ "config": { "s3StoreProfiles": profiles } });
         lab.write_file(crate::VALUES, &serde_saphyr::to_string(&values)?)?;
+        let config = json!({ "s3StoreProfiles": profiles, "volumeUnprotectionEnabled": options.volume_unprotection });
         if options.operators {
-            operators(lab, &options, profiles).await?;
+            operators(lab, &options, &config).await?;
         }
         oracle.catch_up(lab)?;
         let ramen = Arc::new(Self {
             options,
+            config,
             array,
             oracle,
             hub,
@@ -213,8 +215,7 @@ async fn join(lab: &Lab, site: &str) -> Result<kube::Client> {
         .await
 }
 
-async fn operators(lab: &Lab, options: &Options, profiles: Vec<Value>) -> Result<()> {
-    let config = json!({ "s3StoreProfiles": profiles, "volumeUnprotectionEnabled": options.volume_unprotection });
+async fn operators(lab: &Lab, options: &Options, config: &Value) -> Result<()> {
     let direct = options.transport == Transport::Direct;
     for site in SITES {
         let (chart, values) = (

@@ -65,6 +65,8 @@ impl Default for Options {
 pub struct Ramen {
     /// What it was started with.
     pub options: Options,
+    /// The value `config` of both charts.
+    pub config: serde_json::Value,
     /// The volumes of both sites.
     pub array: Array,
     /// Checks the invariants.

@@ -122,8 +122,11 @@ impl Testudo {
                 name,
                 ["PodVolumeBackup", "PodVolumeRestore"],
             );
-            lab.until_all(name, "Deployment", "Available").await?;
-            lab.until_all(name, "Pod", "Ready").await?;
+            // A recording may have pods that have completed, or that wait for an operator.
+            if !lab.is_resumed() {
+                lab.until_all(name, "Deployment", "Available").await?;
+                lab.until_all(name, "Pod", "Ready").await?;
+            }
         }
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": testudo.registration });
         lab.write_file(REGISTRATION, &serde_saphyr::to_string(&list)?)?;

@@ -77,6 +77,7 @@ fn every_crd_field_is_kept_and_none_is_newly_required() {
         testudo::crds::all(),
         ramen::crds::hub(),
         ramen::crds::cluster(),
+        farshore_plan_api::crds(),
     ];
     let mut lines = Lines::new();
     for crd in all.iter().flatten() {

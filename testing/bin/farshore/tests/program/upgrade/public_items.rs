@@ -22,6 +22,14 @@ fn every_public_item_of_the_api_server_is_kept() {
     recorded::assert_kept("farshore-apiserver", &of_crate("testing/apiserver"));
 }
 
+/// The crate of plans is no public library, but its condition types and reasons are promised.
+#[test]
+fn every_condition_and_reason_of_plans_is_kept() {
+    let mut lines = of_crate("crates/plan/api");
+    lines.retain(|line| line.contains("::condition::") || line.contains("::reason::"));
+    recorded::assert_kept("reasons-plans", &lines);
+}
+
 fn of_crate(folder: &str) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     Module::root(folder).describe("", &mut lines);

@@ -117,7 +117,7 @@ async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
     for manifest in Chart::embedded(PROTECTIONZONE_CONTROLLER)?.render(&release, &values)? {
         user.apply("hub", &manifest).await?;
     }
-    rolled_out(user.lab, before).await?;
+    rolled_out(user.lab, before, &CLUSTERS).await?;
     user.zone_condition("Ready", "True").await?;
     let [primary, standby] = sites(before);
     if primary == "west" {
