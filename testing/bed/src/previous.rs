@@ -8,7 +8,6 @@ use crate::shell::{progress, quote, run};
 use crate::{layout, programs};
 
 const COMMIT: &str = "9d6f2be";
-/// Its images have the same tags as those of a later commit that is not released yet.
 pub const REGISTRY: &str = "registry.example:5000/previous";
 const IMAGES: &str = "protectionzone tsr-manager workload-manager drbd-node-agent anchor";
 

@@ -42,7 +42,7 @@ pub async fn protect_with_previous() -> anyhow::Result<()> {
 pub async fn upgrade() -> anyhow::Result<()> {
     let (instances, interruptions) = (checks::instances()?, interruptions().await?);
     for line in manual::section(manual::UPGRADE)? {
-        // The tags are equal until the next release, so the new images are told apart by their registry.
+        // The old images are in a registry of their own.
         let registry = "--set image.registry=$REGISTRY --wait";
         command(&line.replace("--wait", registry)).await?;
     }
