@@ -36,10 +36,10 @@ webhooks:
         apiVersions: ["v1alpha1"]
         resources: ["recoveryplans"]
         operations: ["CREATE", "UPDATE"]
-    # Its finalizer can be removed while the operator is down.
+    # Its finalizer can be removed while the operator is down. Only the stored object counts: a sent one can have any timestamp.
     matchConditions:
       - name: is-not-being-deleted
-        expression: "!has(object.metadata.deletionTimestamp)"
+        expression: oldObject == null || !has(oldObject.metadata.deletionTimestamp) || object.spec != oldObject.spec
   - name: recoveryruns.farshore.io
     admissionReviewVersions: ["v1"]
     sideEffects: None

@@ -183,10 +183,12 @@ webhooks:
           values:
             - kube-system
             - {{ .Release.Namespace }}
-    objectSelector:
-      matchExpressions:
-        - key: siterecovery.trilio.io/zone
-          operator: DoesNotExist
+    # A failover does not wait for it. No label exempts an object: a copy of a protected VM's manifest has ours.
+    matchConditions:
+      - name: is-not-the-workload-manager
+        expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:workload-control-plane'
+      - name: spec-changes
+        expression: oldObject == null || object.spec != oldObject.spec
     clientConfig:
       caBundle: {{ .Values.webhook.caBundle }}
       service:

@@ -434,6 +434,10 @@ fn a_zone_is_asked_about_its_own_namespace_and_a_cluster_about_protected_vms_alo
         *selector,
         json!([{ "key": "siterecovery.trilio.io/protection-request", "operator": "Exists" }])
     );
+    // That label may be on the stored VM. No other webhook depends on labels, which the sender chooses.
+    let selective = hub.iter().chain(&workload);
+    let selective = selective.filter(|w| !w["objectSelector"].is_null());
+    assert_eq!(selective.count(), 1);
 }
 
 #[test]

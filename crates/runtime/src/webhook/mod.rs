@@ -76,13 +76,28 @@ impl Webhooks {
         F: Fn(Asked<K>) -> Answer + Send + Sync + 'static,
         Answer: Future<Output = Verdict> + Send + 'static,
     {
-        self.mutating(path, move |asked, _| {
-            judge(asked).map(|verdict| (verdict, Vec::new()))
-        })
+        let judge = move |asked, _| judge(asked).map(|verdict| (verdict, Vec::new()));
+        // Whoever takes a finalizer off must not be kept from it by what nobody reads.
+        self.add(path, judge, Asked::passes)
     }
 
-    /// As [`Self::on`], for a judge that gets the request's `userInfo` too, and may patch the object.
-    pub fn mutating<K, F, Answer>(mut self, path: &'static str, judge: F) -> Self
+    /// As [`Self::on`], for a judge that gets the request's `userInfo` too, and may patch the object. What cannot be read
+    /// is always refused: the API server has not validated it yet, and may drop the unreadable part and store the rest.
+    pub fn mutating<K, F, Answer>(self, path: &'static str, judge: F) -> Self
+    where
+        K: DeserializeOwned + Send + 'static,
+        F: Fn(Asked<K>, Value) -> Answer + Send + Sync + 'static,
+        Answer: Future<Output = Mutation> + Send + 'static,
+    {
+        self.add(path, judge, |_| false)
+    }
+
+    fn add<K, F, Answer>(
+        mut self,
+        path: &'static str,
+        judge: F,
+        passes_unread: fn(&Asked<Value>) -> bool,
+    ) -> Self
     where
         K: DeserializeOwned + Send + 'static,
         F: Fn(Asked<K>, Value) -> Answer + Send + Sync + 'static,
@@ -95,8 +110,7 @@ impl Webhooks {
             async move {
                 match read {
                     Ok(typed) => Ok(judge(typed, user).await),
-                    // Whoever takes a finalizer off must not be kept from it by what nobody reads.
-                    Err(_) if asked.passes() => Ok(Mutation::default()),
+                    Err(_) if passes_unread(&asked) => Ok(Mutation::default()),
                     Err(unread) => Err(unread),
                 }
             }

@@ -196,7 +196,9 @@ impl Writer<'_> {
                 self.namespace_takes(namespace, &new)?;
             }
             if let Some(attributes) = &attributes {
-                new = self.mutate_new(attributes, &object, new, &now).await?;
+                new = self
+                    .mutate_new(attributes, &object, managed, new, &now)
+                    .await?;
             }
             if self.grants() {
                 self.may_grant(&new, None, namespace, &name)?;

@@ -58,11 +58,15 @@ impl Writer<'_> {
         &mut self,
         attributes: &Attributes<'_>,
         sent: &Value,
+        managed: Managed,
         prepared: Value,
         now: &str,
     ) -> ApiResult<Value> {
         let mut seen = sent.clone();
-        strategy::wipe_system_fields(&mut seen);
+        // An apply is a patch, whose handler leaves these fields to the storage (kubernetes/kubernetes#133388).
+        if managed != Managed::Done {
+            strategy::wipe_system_fields(&mut seen);
+        }
         strategy::defaults(self.resource, self.version, &mut seen);
         if admission_plugins::before_webhooks(self.resource) {
             seen["spec"] = prepared["spec"].clone();

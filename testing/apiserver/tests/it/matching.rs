@@ -429,3 +429,29 @@ async fn the_servers_own_controllers_are_admitted_and_try_again() {
         404
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_an_apply_shows_the_deletion_timestamp_of_a_new_object_to_mutating_webhooks() {
+    let world = world();
+    world.hook("live.hooks.svc", |_| json!({"allowed": true}));
+    let condition = json!([{"name": "c", "expression": "!has(object.metadata.deletionTimestamp)"}]);
+    let change = json!({"matchConditions": condition});
+    let hooks = json!([webhook("live", "", "configmaps", change)]);
+    world.configure(MUTATING, "live", hooks).await;
+    let apply = format!("{MAPS}/b?fieldManager=test");
+    for (method, path, content, name, calls) in [
+        (Method::POST, MAPS, JSON, "a", 1),
+        (
+            Method::PATCH,
+            &apply,
+            "application/apply-patch+yaml",
+            "b",
+            0,
+        ),
+    ] {
+        let mut sent = map(name, json!({}));
+        sent["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
+        let (code, stored, _) = world.send(method, path, content, sent).await;
+        assert_eq!((code, world.seen.take().len()), (201, calls), "{stored}");
+    }
+}

@@ -3,9 +3,10 @@
 use anyhow::Result;
 use farshore_lab::processes::account_token;
 use farshore_lab::scenario::pass;
+use farshore_plan_api::AUTHOR;
 use farshore_plan_api::run::{Phase, State};
 use farshore_plan_lab::CombinedLab;
-use farshore_plan_lab::plans::Planner;
+use farshore_plan_lab::plans::{Planner, example};
 use serde_json::{Value, json};
 
 use crate::*;
@@ -189,6 +190,28 @@ async fn a_run_does_only_what_its_user_may() -> Result<()> {
         admin.change(&name, json!({ "paused": true })).await,
         "has ended",
     );
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_in_a_manifest_gets_an_author_past_the_webhook() -> Result<()> {
+    let (lab, planner) = lab(NONE).await?;
+    let forged = json!({ AUTHOR: r#"{"username":"somebody-else"}"# });
+    let mut plan = example()?;
+    plan["metadata"]["annotations"] = forged.clone();
+    plan["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
+    lab.lab.apply("hub", &plan).await?;
+    let author = async || {
+        let plan = planner.plans.get("shop").await?;
+        anyhow::Ok(plan["metadata"]["annotations"][AUTHOR].to_string())
+    };
+    let real = author().await?;
+    assert!(real.contains("username") && !real.contains("somebody-else"));
+
+    // The API server drops this status, but only after the webhook.
+    let patch = json!({ "metadata": { "annotations": forged }, "status": { "checks": "x" } });
+    refusal(planner.plans.patch("shop", patch).await, "status.checks");
+    assert_eq!(author().await?, real);
     Ok(())
 }
 

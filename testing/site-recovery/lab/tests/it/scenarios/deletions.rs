@@ -65,6 +65,7 @@ async fn what_protection_needs_is_not_deleted_until_the_vms_are_unprotected() {
     }
     let mut second = vms[1].manifests().pop().unwrap();
     second["metadata"]["name"] = json!("second");
+    second["metadata"]["labels"]["siterecovery.trilio.io/zone"] = json!("metro");
     let said = super::refusal(user(&lab).apply("east", &second).await);
     assert!(said.contains("bypass DRBD"), "{said}");
     assert_eq!(production(&lab).await, before);
