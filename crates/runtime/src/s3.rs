@@ -4,14 +4,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use farshore_common::text::line;
 use futures::future::BoxFuture;
 use http::{HeaderMap, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use kube::client::Body;
+use md5::{Digest, Md5};
 use rusty_s3::actions::{ListObjectsV2, ListObjectsV2Response};
-use rusty_s3::{Credentials, S3Action, UrlStyle};
+use rusty_s3::{Credentials, Method, S3Action, UrlStyle};
 use serde_json::json;
 
 use crate::Clock;
@@ -29,6 +31,7 @@ const BODY_LIMIT: Duration = Duration::from_secs(30);
 const LARGEST: usize = 128 << 20;
 /// Longest message of a store that is quoted, in bytes.
 const LONGEST_MESSAGE: usize = 300;
+const CONTENT_MD5: &str = "content-md5";
 /// The codes of refusals that a wrong region causes.
 const ABOUT_REGION: [&str; 5] = [
     "AuthorizationHeaderMalformed",
@@ -168,10 +171,11 @@ impl Bucket {
     }
 
     fn listed(&self, page: &[u8]) -> Result<ListObjectsV2Response, String> {
-        ListObjectsV2::parse_response(&String::from_utf8_lossy(page)).map_err(|_| {
-            let why = "the answer is not one of S3; the endpoint may be that of a web console";
-            self.explained(why, check_endpoint)
-        })
+        ListObjectsV2::parse_response(&in_amazons_namespace(&String::from_utf8_lossy(page)))
+            .map_err(|_| {
+                let why = "the answer is not one of S3; the endpoint may be that of a web console";
+                self.explained(why, check_endpoint)
+            })
     }
 
     /// The store's own message, unless it quotes the request or a key.
@@ -199,7 +203,7 @@ impl Bucket {
         let mut list = self.bucket.list_objects_v2(Some(&self.credentials));
         list.with_max_keys(1);
         let page = self
-            .send(self.sign(&list, Vec::new())?, Some("NoSuchBucket"))
+            .send(self.sign(list, Vec::new())?, Some("NoSuchBucket"))
             .await?;
         Ok(page
             .as_deref()
@@ -210,7 +214,7 @@ impl Bucket {
 
     /// Creates the bucket.
     pub async fn create(&self) -> Result<(), String> {
-        let request = self.sign(&self.bucket.create_bucket(&self.credentials), Vec::new())?;
+        let request = self.sign(self.bucket.create_bucket(&self.credentials), Vec::new())?;
         self.send(request, Some("BucketAlreadyOwnedByYou"))
             .await
             .map(drop)
@@ -219,7 +223,7 @@ impl Bucket {
     /// An object; None if the store says that there is none.
     pub async fn get(&self, key: &str) -> Result<Option<Bytes>, String> {
         let request = self.sign(
-            &self.bucket.get_object(Some(&self.credentials), key),
+            self.bucket.get_object(Some(&self.credentials), key),
             Vec::new(),
         )?;
         self.send(request, Some("NoSuchKey")).await
@@ -227,14 +231,14 @@ impl Bucket {
 
     /// Writes an object.
     pub async fn put(&self, key: &str, body: Vec<u8>) -> Result<(), String> {
-        let request = self.sign(&self.bucket.put_object(Some(&self.credentials), key), body)?;
+        let request = self.sign(self.bucket.put_object(Some(&self.credentials), key), body)?;
         self.send(request, None).await.map(drop)
     }
 
     /// Deletes an object if it is there.
     pub async fn delete(&self, key: &str) -> Result<(), String> {
         let request = self.sign(
-            &self.bucket.delete_object(Some(&self.credentials), key),
+            self.bucket.delete_object(Some(&self.credentials), key),
             Vec::new(),
         )?;
         self.send(request, Some("NoSuchKey")).await.map(drop)
@@ -255,7 +259,7 @@ impl Bucket {
         }
         self.listed(
             &self
-                .send(self.sign(&list, Vec::new())?, None)
+                .send(self.sign(list, Vec::new())?, None)
                 .await?
                 .unwrap_or_default(),
         )
@@ -276,7 +280,7 @@ impl Bucket {
 
     fn sign<'a, A: S3Action<'a>>(
         &self,
-        action: &A,
+        mut action: A,
         body: Vec<u8>,
     ) -> Result<http::Request<Body>, String> {
         // The signer has its own version of jiff.
@@ -286,14 +290,19 @@ impl Bucket {
             .to_string()
             .parse()
             .map_err(|_| "the clock is out of range")?;
+        let mut request = http::Request::builder().method(A::METHOD.to_str());
+        if A::METHOD == Method::Put {
+            // A bucket with Object Lock refuses an upload without a checksum. Every store knows this one, unlike `x-amz-checksum-*`.
+            let checksum = BASE64_STANDARD.encode(Md5::digest(&body));
+            request = request
+                .header(CONTENT_MD5, &checksum)
+                .header(http::header::CONTENT_LENGTH, body.len());
+            action.headers_mut().insert(CONTENT_MD5, checksum);
+        }
         let url = action.sign_with_time(SIGNED_FOR, &now);
-        let mut request = http::Request::builder()
-            .method(A::METHOD.to_str())
+        let request = request
             .uri(url.as_str())
             .header(http::header::HOST, url.authority());
-        if !body.is_empty() {
-            request = request.header(http::header::CONTENT_LENGTH, body.len());
-        }
         request.body(body.into()).map_err(|why| why.to_string())
     }
 
@@ -347,6 +356,22 @@ impl Bucket {
             Err(self.explained(why, |settings| advice(code, settings)))
         })
     }
+}
+
+/// A listing in the only XML namespace that the parser accepts. Google Cloud Storage has another one, and some stores have none.
+fn in_amazons_namespace(xml: &str) -> String {
+    const ROOT: &str = "<ListBucketResult";
+    let parts = xml
+        .split_once(ROOT)
+        .and_then(|(prolog, rest)| Some((prolog, rest.split_once('>')?)));
+    let Some((prolog, (attributes, content))) = parts else {
+        return xml.into();
+    };
+    let others = attributes
+        .split_whitespace()
+        .filter(|it| !it.starts_with("xmlns="));
+    let others = Vec::from_iter(others).join(" ");
+    format!(r#"{prolog}{ROOT} xmlns="http://s3.amazonaws.com/doc/2006-03-01/" {others}>{content}"#)
 }
 
 fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
@@ -405,6 +430,27 @@ fn advice(code: &str, settings: &Settings) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_listing_is_read_in_any_namespace() {
+        let parse = |xml: &str| ListObjectsV2::parse_response(&in_amazons_namespace(xml));
+        for attributes in [
+            r#" xmlns="http://s3.amazonaws.com/doc/2006-03-01/""#,
+            " xmlns='http://doc.s3.amazonaws.com/2006-03-01'",
+            "\n  xmlns:xsi='http://www.w3.org/2001/XMLSchema-instance' xmlns='http://s3.amazonaws.com/doc/2006-03-01'",
+            "",
+        ] {
+            let page = parse(&format!(
+                "<?xml version='1.0' encoding='UTF-8'?><ListBucketResult{attributes}><Name>b</Name><IsTruncated>true</IsTruncated>\
+                 <NextContinuationToken>next</NextContinuationToken><Contents><Key>a/1</Key><Generation>7</Generation><Size>2</Size>\
+                 </Contents></ListBucketResult>"
+            ));
+            let page = page.unwrap();
+            assert_eq!(page.contents[0].key, "a/1");
+            assert_eq!(page.next_continuation_token.unwrap(), "next");
+        }
+        assert!(parse("<html><body>Console</body></html>").is_err());
+    }
 
     #[test]
     fn a_wrong_region_is_named() {

@@ -1,9 +1,12 @@
-//! What is said of a store that does not work. All are on loopback.
+//! What is sent to a store, and what is said of one that does not work. All are on loopback or in this process.
+
+use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_apiserver::Tls;
 use farshore_runtime::s3::{Bucket, Location, Settings};
 use farshore_runtime::{CancellationToken, Connector};
+use farshore_velero_sim::S3;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
@@ -30,6 +33,33 @@ async fn error(endpoint: &str, authority: Option<String>) -> String {
     match Bucket::open_with(&support::frame(&process), &at, settings).await {
         Ok(bucket) => bucket.exists().await.unwrap_err(),
         Err(why) => why,
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bucket_with_object_lock_takes_uploads() {
+    let mut process = support::process(&support::server(), "a");
+    let clock = process.clock.clone();
+    let store = S3::new(Arc::new(move || clock.now()));
+    store.add_user("user", "secret");
+    store.lock_bucket("locked");
+    let reached = store.clone();
+    process.connector = Connector::in_process(Arc::new(move |_, _| Some(reached.client())));
+    let at = Location {
+        endpoint: "http://s3.test".into(),
+        region: "r".into(),
+        bucket: "locked".into(),
+        virtual_host: false,
+        keys: ["user".into(), "secret".into()],
+        authority: None,
+    };
+    let bucket = Bucket::open(&support::frame(&process), &at, "the store")
+        .await
+        .unwrap();
+    bucket.create().await.unwrap();
+    for content in ["copy", ""] {
+        bucket.put("key", content.into()).await.unwrap();
+        assert_eq!(store.object("locked", "key").unwrap(), content);
     }
 }
 

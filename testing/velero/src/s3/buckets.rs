@@ -1,10 +1,12 @@
 //! The S3 operations that Velero and the operators use.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
-use http::{Response, request::Parts};
+use http::{HeaderName, Response, request::Parts};
 use jiff::Timestamp;
+use md5::{Digest, Md5};
 use percent_encoding::percent_decode_str;
 
 use super::error::{Error, Result};
@@ -25,6 +27,7 @@ type Query = BTreeMap<String, String>;
 /// Answers an authenticated request, in path style or virtual-host style.
 pub fn answer(
     buckets: &mut Buckets,
+    locked: &BTreeSet<String>,
     request: &Parts,
     body: Bytes,
     now: Timestamp,
@@ -91,6 +94,7 @@ pub fn answer(
                 .body(stored.bytes.clone())
         }
         ("PUT", _) => {
+            check_upload(request, &body, locked.contains(bucket))?;
             objects.insert(
                 key.into(),
                 Stored {
@@ -107,6 +111,20 @@ pub fn answer(
         _ => return Err(NOT_IMPLEMENTED),
     };
     response.map_err(|_| Error(500, "InternalError"))
+}
+
+fn check_upload(request: &Parts, body: &[u8], is_locked: bool) -> Result<()> {
+    let is_checksum =
+        |name: &HeaderName| name.as_str().starts_with("x-amz-checksum-") || name == "x-amz-trailer";
+    match request.headers.get("content-md5") {
+        Some(sum) if *sum != BASE64_STANDARD.encode(Md5::digest(body)) => {
+            Err(Error(400, "BadDigest"))
+        }
+        None if is_locked && !request.headers.keys().any(is_checksum) => {
+            Err(Error(400, "InvalidRequest"))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn is_bucket_name(name: &str) -> bool {

@@ -4,7 +4,7 @@ mod buckets;
 mod error;
 mod signature;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
@@ -38,9 +38,12 @@ pub struct S3 {
 #[derive(Default)]
 struct State {
     down: bool,
+    read_only: bool,
     /// Secret keys by access key.
     users: BTreeMap<String, String>,
     buckets: Buckets,
+    /// The buckets with a default retention of Object Lock.
+    locked: BTreeSet<String>,
 }
 
 impl S3 {
@@ -64,9 +67,20 @@ impl S3 {
         lock(&self.state).buckets.entry(name.into()).or_default();
     }
 
+    /// Creates a bucket that refuses an upload without a checksum, as one with a default retention of Object Lock does.
+    pub fn lock_bucket(&self, name: &str) {
+        self.create_bucket(name);
+        lock(&self.state).locked.insert(name.into());
+    }
+
     /// While the server is down, requests fail without an answer.
     pub fn set_down(&self, down: bool) {
         lock(&self.state).down = down;
+    }
+
+    /// While the server is read-only, it denies every change.
+    pub fn set_read_only(&self, read_only: bool) {
+        lock(&self.state).read_only = read_only;
     }
 
     /// The keys that begin with a prefix, in order.
@@ -163,13 +177,19 @@ impl S3 {
             return Err(std::io::Error::from(std::io::ErrorKind::ConnectionRefused).into());
         }
         let response = signature::check(&head, &body, &state.users, now).and_then(|()| {
+            if state.read_only && !head.method.is_safe() {
+                return Err(Error(403, "AccessDenied"));
+            }
             let body = match head.headers.contains_key("x-amz-decoded-content-length") {
                 true => signature::unchunk(&body)
                     .ok_or(Error(400, "IncompleteBody"))?
                     .into(),
                 false => body,
             };
-            buckets::answer(&mut state.buckets, &head, body, now)
+            let State {
+                buckets, locked, ..
+            } = &mut *state;
+            buckets::answer(buckets, locked, &head, body, now)
         });
         let response = response.or_else(Error::response)?;
         Ok(response.map(|body| match head.method {

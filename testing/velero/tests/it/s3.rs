@@ -101,6 +101,26 @@ async fn a_listing_comes_in_pages_and_names_each_directory_once() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_locked_bucket_takes_only_an_upload_with_the_right_checksum() {
+    let ((s3, now), (bucket, user)) = (store(), bucket(UrlStyle::Path));
+    s3.lock_bucket("bucket");
+    let put = bucket.put_object(Some(&user), "key");
+    let url = put.sign_with_time(MINUTE, &now().to_string().parse().unwrap());
+    for (checksum, status) in [
+        (None, 400),
+        (Some("1B2M2Y8AsgTpgAmY7PhCfg=="), 400),
+        (Some("SfaKXIST7CwL9ImCHCH8Ow=="), 200),
+    ] {
+        let mut request = http::Request::put(url.as_str());
+        if let Some(checksum) = checksum {
+            request = request.header("content-md5", checksum);
+        }
+        let request = request.body(b"hi".to_vec().into()).unwrap();
+        assert_eq!(s3.client().send(request).await.unwrap().status(), status);
+    }
+}
+
 #[tokio::test]
 async fn the_port_answers_unless_the_server_is_down() {
     let ((s3, now), (bucket, user)) = (store(), bucket(UrlStyle::Path));

@@ -125,3 +125,19 @@ async fn other_keys_stay_and_each_fault_of_a_profile_names_its_field() -> Result
     }
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_upload_is_reported_and_a_bucket_with_object_lock_is_filled() -> Result<()> {
+    let (user, app) = (registered(Transport::Ocm).await?, App::of("shop", VOLUME));
+    let store = user.ramen.store("west");
+    store.lock_bucket(BUCKET);
+    store.set_read_only(true);
+    user.deploy(&app).await?;
+    user.apply("hub", &app.drpc()).await?;
+    user.hears(&app, "Protected", "False", &["s3-west", "AccessDenied"])
+        .await?;
+    store.set_read_only(false);
+    user.hears(&app, "Protected", "True", &[]).await?;
+    assert_eq!(user.keys("west"), user.keys("east"));
+    Ok(())
+}
