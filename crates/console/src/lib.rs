@@ -97,6 +97,10 @@ pub fn router(
     });
     Ok(api::routes()
         .merge(login::routes())
+        .layer(axum::middleware::from_fn_with_state(
+            console.clone(),
+            login::renew_rejected,
+        ))
         // Ready also while the hub is away: that is when the page has most to say.
         .route("/healthz", get(async || "ok"))
         .route("/readyz", get(async || "ok"))

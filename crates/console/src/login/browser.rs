@@ -14,10 +14,12 @@ use http::request::Parts;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::Caller;
 use super::cookie::{self, LOGIN, SESSION};
 use super::provider::{CALLBACK, Flow, Renewal};
 use super::session::Session;
 use crate::error::{ApiError, Result, json};
+use crate::hub::Hub;
 use crate::request::{body, query};
 use crate::{Console, audit};
 
@@ -82,11 +84,20 @@ fn standing(console: &Console, session: Option<&Session>) -> Response {
 }
 
 async fn show(State(console): Shared, request: Parts) -> Response {
-    let caller = console.caller(&request).await;
     let session = console.session(&request).ok();
-    let known = async { caller?.hub.who().await }.await;
     // A hub that is silent has logged nobody out.
-    let refused = known.is_err_and(|error| error.is(StatusCode::UNAUTHORIZED));
+    let is_rejected = async |hub: &Hub| {
+        let known = hub.who().await;
+        known.is_err_and(|error| error.is(StatusCode::UNAUTHORIZED))
+    };
+    let refused = match (console.caller(&request).await, &session) {
+        (Ok(Caller { hub, .. }), Some(session)) if is_rejected(&hub).await => {
+            console.replace_token(session, &hub.fingerprint).await;
+            let renewed = lock(&session.hub).clone();
+            is_rejected(&renewed).await
+        }
+        (caller, _) => caller.is_err_and(|error| error.is(StatusCode::UNAUTHORIZED)),
+    };
     standing(&console, session.as_deref().filter(|_| !refused))
 }
 

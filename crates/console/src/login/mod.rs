@@ -10,7 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
 use farshore_runtime::frame::lock;
+use http::StatusCode;
 use http::request::Parts;
 use tokio::time::Instant;
 
@@ -29,6 +34,8 @@ const CSRF: &str = "x-csrf-token";
 const RETRY: Duration = Duration::from_secs(30);
 /// How long a request waits for a new token before it goes with the old one: the provider may have been on the lost site.
 const RENEWAL_WAIT: Duration = Duration::from_secs(2);
+/// How long it waits if the hub has rejected the old one. Without a new token the user is logged out.
+const REPLACEMENT_WAIT: Duration = Duration::from_secs(10);
 
 #[derive(Clone)]
 pub struct Caller {
@@ -50,7 +57,7 @@ impl Console {
         }
         let session = self.session(request)?;
         namespaces.extend(lock(&session.namespaces).clone());
-        let due = tokio::time::timeout(RENEWAL_WAIT, self.renew(&session)).await;
+        let due = tokio::time::timeout(RENEWAL_WAIT, self.renew(&session, None)).await;
         let due = due.unwrap_or(Some(Instant::now() + RETRY));
         let (hub, until) = (
             lock(&session.hub).clone(),
@@ -63,22 +70,50 @@ impl Console {
         })
     }
 
-    /// Renews a session's token if that is due, and returns when it is due next. It goes on if nobody waits for it.
-    async fn renew(self: &Arc<Self>, session: &Arc<Session>) -> Option<Instant> {
+    /// Renews a token that the hub has rejected, given by its fingerprint. Returns whether the session has another one now.
+    async fn replace_token(self: &Arc<Self>, session: &Arc<Session>, rejected: &[u8]) -> bool {
+        let renewed = self.renew(session, Some(rejected));
+        let ended = tokio::time::timeout(REPLACEMENT_WAIT, renewed)
+            .await
+            .is_ok();
+        ended && lock(&session.hub).fingerprint != rejected
+    }
+
+    /// Renews a session's token if that is due or it is the `rejected` one, and returns when it is due next. It goes on if nobody
+    /// waits for it.
+    async fn renew(
+        self: &Arc<Self>,
+        session: &Arc<Session>,
+        rejected: Option<&[u8]>,
+    ) -> Option<Instant> {
         let mut renewal = session.renewal.clone().lock_owned().await;
-        let Renewal { refresh_token, due } = renewal.clone()?;
-        if due > Instant::now() {
+        let Renewal {
+            refresh_token,
+            due,
+            paused_until,
+        } = renewal.clone()?;
+        let is_rejected = rejected.is_some_and(|token| lock(&session.hub).fingerprint == token);
+        if Instant::now()
+            < if is_rejected {
+                due.min(paused_until)
+            } else {
+                due
+            }
+        {
             return Some(due);
         }
         let (console, session) = (self.clone(), session.clone());
         let work = async move {
             let renewed = async {
-                let (token, next) = Flow::discover(&console)
+                let (token, mut next) = Flow::discover(&console)
                     .await?
                     .renew(&refresh_token)
                     .await?;
                 let hub = console.hub_of(session.user.clone(), &token).await?;
                 *lock(&session.hub) = hub;
+                if let Some(next) = next.as_mut().filter(|_| is_rejected) {
+                    next.paused_until += RETRY;
+                }
                 Ok(next)
             };
             *renewal = renewed.await.unwrap_or_else(|error: ApiError| {
@@ -90,6 +125,7 @@ impl Console {
                 Some(Renewal {
                     refresh_token,
                     due: Instant::now() + RETRY,
+                    paused_until: Instant::now() + RETRY,
                 })
             });
             renewal.as_ref().map(|next| next.due)
@@ -118,6 +154,39 @@ impl Console {
             ));
         }
         Ok(session)
+    }
+}
+
+/// Renews a session's token when the hub rejects it early. A read is repeated. A change is not: a part of it may be done.
+pub async fn renew_rejected(
+    State(console): State<Arc<Console>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let (head, body) = request.into_parts();
+    let session = console.session(&head).ok();
+    // The token in a login's body or in a header is not the session's.
+    let is_own =
+        crate::headers::bearer(&head.headers).is_none() && head.uri.path() != "/api/v1/session";
+    let Some(session) = session.filter(|_| is_own) else {
+        return next.run(Request::from_parts(head, body)).await;
+    };
+    let token = lock(&session.hub).fingerprint.clone();
+    let response = next
+        .clone()
+        .run(Request::from_parts(head.clone(), body))
+        .await;
+    if response.status() != StatusCode::UNAUTHORIZED
+        || !console.replace_token(&session, &token).await
+    {
+        return response;
+    }
+    match head.method.is_safe() {
+        true => next.run(Request::from_parts(head, Body::empty())).await,
+        false => ApiError::logged_out(
+            "The hub rejected your token, and the console has renewed it. Repeat the request.",
+        )
+        .into_response(),
     }
 }
 

@@ -1,12 +1,15 @@
 //! The authorization code flow (RFC 6749, 4.1) with PKCE (RFC 7636), against OpenShift's OAuth server or an OpenID Connect
-//! issuer. The console believes no claim of a token: it hands it to the hub, which checks it and says whose it is.
+//! issuer. The console believes no claim of a token: it hands it to the hub, which checks it and says whose it is. `exp` only
+//! decides when to renew it.
 
 use std::time::Duration;
 
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use farshore_runtime::failure;
 use http::header::ACCEPT;
 use http::{Request, Response, Uri};
 use http_body_util::{BodyExt, Limited};
+use jiff::Timestamp;
 use kube::Client;
 use oauth2::basic::{
     BasicErrorResponse, BasicRevocationErrorResponse, BasicTokenIntrospectionResponse,
@@ -29,12 +32,18 @@ use crate::settings::{Provider, Server};
 pub const CALLBACK: &str = "/auth/callback";
 /// Largest answer of a provider, in bytes.
 const MAX_BYTES: usize = 1 << 20;
+/// The least lifetime that is assumed. With a clock that is ahead, every token would be renewed at once.
+const SHORTEST: Duration = Duration::from_secs(20);
+/// The lifetime of a token that names none, or a longer one.
+const LONGEST: Duration = Duration::from_hours(24);
 
 /// How to get the next token.
 #[derive(Clone)]
 pub struct Renewal {
     pub refresh_token: RefreshToken,
     pub due: Instant,
+    /// Until then a rejection by the hub causes no renewal: the last one did not help, or failed.
+    pub paused_until: Instant,
 }
 
 #[derive(Deserialize)]
@@ -65,7 +74,7 @@ impl TokenResponse for Tokens {
     }
 
     fn expires_in(&self) -> Option<Duration> {
-        self.expires_in.as_u64().map(Duration::from_secs)
+        seconds(&self.expires_in).map(Duration::from_secs)
     }
 
     fn refresh_token(&self) -> Option<&RefreshToken> {
@@ -75,6 +84,34 @@ impl TokenResponse for Tokens {
     fn scopes(&self) -> Option<&Vec<Scope>> {
         None
     }
+}
+
+impl Tokens {
+    /// How long `token` lasts. `expires_in` is about the access token, which can outlast the ID token by hours.
+    fn lifetime(&self, token: &str, now: Timestamp) -> Duration {
+        let left = expiry(token).map(|at| at.saturating_sub(now.as_second().unsigned_abs()));
+        let known = left
+            .map(Duration::from_secs)
+            .into_iter()
+            .chain(self.expires_in());
+        known.fold(LONGEST, Duration::min).max(SHORTEST)
+    }
+}
+
+/// The claim `exp`, if the token is a JWT.
+fn expiry(token: &str) -> Option<u64> {
+    let claims = token.split('.').nth(1)?.trim_end_matches('=');
+    let claims: Value =
+        serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(claims).ok()?).ok()?;
+    seconds(&claims["exp"])
+}
+
+/// Whole seconds, from a number or a string.
+fn seconds(value: &Value) -> Option<u64> {
+    let number = value
+        .as_f64()
+        .or_else(|| value.as_str()?.trim().parse().ok())?;
+    Some(Duration::try_from_secs_f64(number).ok()?.as_secs())
 }
 
 /// A client with an authorization endpoint and a token endpoint.
@@ -199,11 +236,15 @@ impl<'a> Flow<'a> {
                 .ok_or_else(|| failed(url, "its response has no id_token"))?,
             None => tokens.access_token(),
         };
-        let next = tokens.refresh_token().or(previous).zip(tokens.expires_in());
-        let renewal = next.map(|(refresh_token, lifetime)| Renewal {
-            refresh_token: refresh_token.clone(),
-            due: Instant::now() + lifetime.min(Duration::from_hours(24)) * 3 / 4,
-        });
+        let lifetime = tokens.lifetime(token.secret(), self.console.clock.now());
+        let renewal = tokens
+            .refresh_token()
+            .or(previous)
+            .map(|refresh_token| Renewal {
+                refresh_token: refresh_token.clone(),
+                due: Instant::now() + lifetime * 3 / 4,
+                paused_until: Instant::now(),
+            });
         Ok((token.secret().clone(), renewal))
     }
 }
@@ -258,6 +299,7 @@ fn failed(url: &str, why: impl std::fmt::Display) -> ApiError {
 mod tests {
     use kube::client::Body;
     use oauth2::basic::BasicClient;
+    use serde_json::json;
 
     use super::*;
 
@@ -275,6 +317,33 @@ mod tests {
         let http = |request| send(client.clone(), request);
         let request = oauth.exchange_code(AuthorizationCode::new("TOPSECRET".into()));
         without_secrets(&request.request_async(&http).await.unwrap_err())
+    }
+
+    #[test]
+    fn a_token_lasts_until_the_earlier_of_its_expiry_and_expires_in() {
+        let now = Timestamp::from_second(1000).unwrap();
+        let jwt = |exp: &str| {
+            format!(
+                "e30.{}.x",
+                BASE64_URL_SAFE_NO_PAD.encode(format!(r#"{{"exp":{exp}}}"#))
+            )
+        };
+        for (token, expires_in, lifetime) in [
+            (jwt("4600"), json!(86400), 3600),
+            (jwt("4600.5"), json!(null), 3600),
+            (jwt("4600"), json!("300"), 300),
+            (jwt("1"), json!(300), SHORTEST.as_secs()),
+            ("sha256~opaque".into(), json!(300), 300),
+            ("sha256~opaque".into(), json!(-1), LONGEST.as_secs()),
+        ] {
+            let tokens = json!({"access_token": "a", "expires_in": expires_in});
+            let tokens: Tokens = serde_json::from_value(tokens).unwrap();
+            assert_eq!(
+                tokens.lifetime(&token, now).as_secs(),
+                lifetime,
+                "{expires_in}"
+            );
+        }
     }
 
     #[tokio::test]

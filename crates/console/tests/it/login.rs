@@ -22,6 +22,9 @@ const CALLBACK: &str = "https://console.test/auth/callback";
 /// In place of a challenge: the provider answers no more.
 const LOST: &str = "lost";
 
+/// In place of a challenge: the hub does not know the provider's tokens.
+const UNTRUSTED: &str = "untrusted";
+
 /// The challenge of the login under way, and the grants that were redeemed.
 type Memory = Arc<Mutex<(String, Vec<String>)>>;
 
@@ -63,8 +66,12 @@ async fn provider(hub: ApiServer, memory: Memory, url: String, request: Request<
         return json!({"error": "invalid_grant"});
     }
     memory.1.push(said["grant_type"].clone());
+    let id_token = match &*memory.0 {
+        UNTRUSTED => format!("unknown-{}", memory.1.len()),
+        _ => hub.issue_token("by-oidc", &[]),
+    };
     json!({
-        "id_token": hub.issue_token("by-oidc", &[]), "access_token": hub.issue_token("by-openshift", &[]),
+        "id_token": id_token, "access_token": hub.issue_token("by-openshift", &[]),
         "refresh_token": format!("refresh-{}", memory.1.len()), "expires_in": 300,
     })
 }
@@ -201,6 +208,41 @@ async fn a_token_is_renewed_once_before_it_ends_however_many_ask() {
         memory.lock().unwrap().1,
         ["authorization_code", "refresh_token", "refresh_token"]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_token_that_the_hub_rejects_is_renewed_once_and_a_change_is_not_repeated() {
+    for path in ["/api/v1/session", "/api/v1/board", FAILOVER] {
+        let (setting, memory) = setting("oidc").await;
+        let (browser, _) = enter(&setting, &memory).await;
+        let session = async || setting.get(&browser, "/api/v1/session").await.json;
+        let csrf = session().await["csrfToken"].take();
+        let renewals = || memory.lock().unwrap().1.len() - 1;
+
+        // One renewal is due, and one follows the rejection of its token. That does not help, so no more follow.
+        memory.lock().unwrap().0 = UNTRUSTED.into();
+        tokio::time::advance(Duration::from_secs(240)).await;
+        for _ in 0..3 {
+            assert_eq!(session().await["user"], Value::Null);
+        }
+        assert_eq!(renewals(), 2);
+
+        memory.lock().unwrap().0.clear();
+        tokio::time::advance(Duration::from_secs(60)).await;
+        if path == FAILOVER {
+            let writer = browser.with("x-csrf-token", csrf.as_str().unwrap());
+            let answer = setting.ask(&writer, "POST", path, planned()).await;
+            assert!(
+                answer.code == 401 && answer.text.contains("Repeat"),
+                "{}",
+                answer.text
+            );
+        } else {
+            assert_eq!(setting.get(&browser, path).await.code, 200);
+        }
+        assert_eq!(renewals(), 3, "{path}");
+        assert_eq!(session().await["user"], "by-oidc");
+    }
 }
 
 #[tokio::test(start_paused = true)]
