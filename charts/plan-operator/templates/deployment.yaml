@@ -40,19 +40,19 @@ spec:
             - name: HEALTH_ADDRESS
               value: "[::]:8081"
             - name: RUST_LOG
-              value: {{ .Values.logLevel | quote }}
+              value: {{ .Values.logLevel | default "info" | quote }}
             - name: WEBHOOK_CERT_DIR
               value: /run/webhook
             # For the sites' copies, from which `pgctl recover` installs the same images.
             - name: CHART_VALUES
               value: {{ printf "{\"image\":%s,\"imagePullSecrets\":%s,\"probe\":%s}" (toJson .Values.image) (toJson .Values.imagePullSecrets) (toJson .Values.probe) | quote }}
             - name: PROBE_IMAGE
-              value: {{ .Values.probe.image | quote }}
-            {{- with .Values.probe.runAsUser }}
+              value: {{ (.Values.probe).image | default "busybox:1.36" | quote }}
+            {{- with (.Values.probe).runAsUser }}
             - name: PROBE_USER
               value: {{ . | quote }}
             {{- end }}
-            {{- with .Values.metrics.address }}
+            {{- with (.Values.metrics).address }}
             - name: METRICS_ADDRESS
               value: {{ . | quote }}
             {{- end }}

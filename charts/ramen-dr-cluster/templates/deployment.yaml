@@ -40,7 +40,7 @@ spec:
             - name: HEALTH_ADDRESS
               value: "[::]:8081"
             - name: RUST_LOG
-              value: {{ .Values.logLevel | quote }}
+              value: {{ .Values.logLevel | default "info" | quote }}
             {{- with (.Values.metrics).address }}
             - name: METRICS_ADDRESS
               value: {{ . | quote }}

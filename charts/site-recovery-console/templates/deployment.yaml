@@ -41,12 +41,12 @@ spec:
             - name: HEALTH_ADDRESS
               value: "[::]:8081"
             - name: RUST_LOG
-              value: {{ .Values.logLevel | quote }}
-            {{- if .Values.hub.server }}
+              value: {{ .Values.logLevel | default "warn,audit=info" | quote }}
+            {{- if (.Values.hub).server }}
             - name: HUB_SERVER
-              value: {{ .Values.hub.server | quote }}
+              value: {{ (.Values.hub).server | quote }}
             - name: HUB_AUTHORITY
-              value: {{ .Values.hub.authority | quote }}
+              value: {{ (.Values.hub).authority | quote }}
             {{- else }}
             - name: HUB_AUTHORITY
               valueFrom:

@@ -1,4 +1,4 @@
-{{- if .Values.openshift.appsDomain }}
+{{- if (.Values.openshift).appsDomain }}
 apiVersion: route.openshift.io/v1
 kind: Route
 metadata:
@@ -7,7 +7,7 @@ metadata:
   labels:
     {{- include "console.labels" . | nindent 4 }}
 spec:
-  host: trilio-site-recovery.{{ .Values.openshift.appsDomain }}
+  host: trilio-site-recovery.{{ (.Values.openshift).appsDomain }}
   to:
     kind: Service
     name: site-recovery-frontend
@@ -21,14 +21,14 @@ spec:
 apiVersion: oauth.openshift.io/v1
 kind: OAuthClient
 metadata:
-  name: {{ .Values.login.clientID }}
+  name: {{ (.Values.login).clientID | default "site-recovery-console" }}
   labels:
     {{- include "console.labels" . | nindent 4 }}
-secret: {{ required "login.clientSecret: give any long random text" .Values.login.clientSecret | quote }}
+secret: {{ required "login.clientSecret: give any long random text" (.Values.login).clientSecret | quote }}
 grantMethod: auto
 redirectURIs:
-  - https://trilio-site-recovery.{{ .Values.openshift.appsDomain }}/auth/callback
-{{- else if .Values.ingress.host }}
+  - https://trilio-site-recovery.{{ (.Values.openshift).appsDomain }}/auth/callback
+{{- else if (.Values.ingress).host }}
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
@@ -37,15 +37,15 @@ metadata:
   labels:
     {{- include "console.labels" . | nindent 4 }}
 spec:
-  {{- with .Values.ingress.className }}
+  {{- with (.Values.ingress).className }}
   ingressClassName: {{ . }}
   {{- end }}
   tls:
     - hosts:
-        - {{ .Values.ingress.host }}
-      secretName: {{ required "ingress.tlsSecret: name the Secret with the certificate; tokens pass here" .Values.ingress.tlsSecret }}
+        - {{ (.Values.ingress).host }}
+      secretName: {{ required "ingress.tlsSecret: name the Secret with the certificate; tokens pass here" (.Values.ingress).tlsSecret }}
   rules:
-    - host: {{ .Values.ingress.host }}
+    - host: {{ (.Values.ingress).host }}
       http:
         paths:
           - path: /

@@ -17,7 +17,7 @@ spec:
       {{- include "console.selector" . | nindent 6 }}
   endpoints:
     - port: console
-      {{- if .Values.openshift.appsDomain }}
+      {{- if (.Values.openshift).appsDomain }}
       scheme: https
       tlsConfig:
         serverName: site-recovery-frontend.{{ .Release.Namespace }}.svc

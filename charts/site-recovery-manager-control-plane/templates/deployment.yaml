@@ -44,8 +44,8 @@ spec:
             - name: HEALTH_ADDRESS
               value: "[::]:8081"
             - name: RUST_LOG
-              value: {{ .Values.logLevel | quote }}
-            {{- with .Values.metrics.address }}
+              value: {{ .Values.logLevel | default "info" | quote }}
+            {{- with (.Values.metrics).address }}
             - name: METRICS_ADDRESS
               value: {{ . | quote }}
             {{- end }}

@@ -43,7 +43,7 @@ spec:
             - name: HEALTH_ADDRESS
               value: "[::]:8081"
             - name: RUST_LOG
-              value: {{ .Values.logLevel | quote }}
+              value: {{ .Values.logLevel | default "info" | quote }}
             - name: WEBHOOKS
               value: {{ .Values.webhooks | quote }}
             - name: STACK_VALUES
@@ -64,7 +64,7 @@ spec:
                 workload:
                   {{- toYaml . | nindent 18 }}
                 {{- end }}
-            {{- with .Values.metrics.address }}
+            {{- with (.Values.metrics).address }}
             - name: METRICS_ADDRESS
               value: {{ . | quote }}
             {{- end }}

@@ -104,7 +104,7 @@ spec:
             - name: HEALTH_FILE
               value: /run/liveness/live
             - name: RUST_LOG
-              value: {{ .Values.logLevel | quote }}
+              value: {{ .Values.logLevel | default "info" | quote }}
           {{- with .Values.agent.metricsPort }}
             - name: METRICS_ADDRESS
               value: "0.0.0.0:{{ . }}"

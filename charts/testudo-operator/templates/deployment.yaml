@@ -42,11 +42,13 @@ spec:
               value: {{ .Values.image.registry | quote }}
             - name: IMAGE_TAG
               value: {{ .Values.image.tag | quote }}
+            - name: IMAGE_PULL_SECRETS
+              value: {{ toJson .Values.imagePullSecrets | quote }}
             - name: HEALTH_ADDRESS
               value: "[::]:8081"
             - name: RUST_LOG
-              value: {{ .Values.logLevel | quote }}
-            {{- with .Values.metrics.address }}
+              value: {{ .Values.logLevel | default "info" | quote }}
+            {{- with (.Values.metrics).address }}
             - name: METRICS_ADDRESS
               value: {{ . | quote }}
             {{- end }}

@@ -50,14 +50,14 @@ fn nindent(values: &[Value]) -> gotmpl::Result<Value> {
     ))
 }
 
-/// `quote VALUE`: a double-quoted string that YAML reads back as it is.
+/// `quote VALUE`: a double-quoted string that YAML reads back as it is, or nothing for a missing value.
 fn quote(values: &[Value]) -> gotmpl::Result<Value> {
     let [value] = args("quote", values)?;
-    Ok(Value::String(
-        serde_json::Value::String(value.to_string())
-            .to_string()
-            .into(),
-    ))
+    let quoted = match value {
+        Value::Nil => String::new(),
+        _ => serde_json::Value::String(value.to_string()).to_string(),
+    };
+    Ok(Value::String(quoted.into()))
 }
 
 /// `required MESSAGE VALUE`: the value, or an error with the message if it is missing or "".

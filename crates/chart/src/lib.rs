@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-pub use render::merged;
+pub use render::{merged, overlay};
 
 /// Installed on the hub by its operator: validates and provisions zones.
 pub const PROTECTIONZONE_CONTROLLER: &str = "site-recovery-protectionzone-controller";
@@ -57,7 +57,7 @@ pub struct Chart {
 }
 
 /// An installation of a chart.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Release {
     /// Name of the release.
     pub name: String,

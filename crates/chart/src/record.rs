@@ -3,7 +3,8 @@
 //!
 //! The format is that of Helm's storage driver `secret` (`pkg/storage/driver`): type
 //! `helm.sh/release.v1`, labels `owner`, `name`, `status` and `version`, and in `data.release` the
-//! base64 of gzip of JSON, which the Secret's own encoding wraps in base64 once more.
+//! base64 of gzip of JSON, which the Secret's own encoding wraps in base64 once more. The driver
+//! `configmap` has the same labels and key.
 
 use std::io::{Read, Write};
 
@@ -20,6 +21,17 @@ use crate::{Chart, Release};
 const TYPE: &str = "helm.sh/release.v1";
 /// Largest record that is read, unpacked, in bytes: more than a Secret can hold of text.
 const LIMIT: u64 = 64 * 1024 * 1024;
+/// What a Secret or a ConfigMap holds, in bytes.
+const CAPACITY: usize = 1 << 20;
+
+/// The kind of object in which Helm keeps a release: its `HELM_DRIVER`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Driver {
+    /// The default.
+    Secret,
+    /// Helm 2's way, which Helm 3 and 4 still offer.
+    ConfigMap,
+}
 
 /// What has become of a revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +58,7 @@ pub struct Record(Value);
 
 /// Why a Secret holds no release.
 #[derive(Debug, thiserror::Error)]
-#[error("Secret {secret} holds no release that can be read: {why}")]
+#[error("Helm's record {secret} holds no release that can be read: {why}")]
 pub struct RecordError {
     /// Its name.
     pub secret: String,
@@ -124,6 +136,16 @@ impl Record {
         self.0["info"]["status"].as_str().unwrap_or_default()
     }
 
+    /// When it was deployed, in RFC 3339.
+    pub fn deployed_at(&self) -> &str {
+        self.0["info"]["last_deployed"].as_str().unwrap_or_default()
+    }
+
+    /// Whether it is small enough to be stored.
+    pub fn fits(&self) -> bool {
+        pack(&self.0).len() <= CAPACITY
+    }
+
     /// Chart.yaml of its chart.
     pub fn chart(&self) -> &Value {
         &self.0["chart"]["metadata"]
@@ -186,22 +208,42 @@ impl Record {
         })
     }
 
+    /// Its Secret or ConfigMap.
+    pub fn stored_by(&self, driver: Driver) -> Value {
+        let mut secret = self.secret();
+        match driver {
+            Driver::Secret => secret,
+            Driver::ConfigMap => json!({
+                "apiVersion": "v1",
+                "kind": "ConfigMap",
+                "metadata": secret["metadata"].take(),
+                "data": { "release": pack(&self.0) },
+            }),
+        }
+    }
+
     /// Reads the Secret of a revision, whoever wrote it.
     pub fn read(secret: &Value) -> Result<Self, RecordError> {
+        Self::read_from(Driver::Secret, secret)
+    }
+
+    /// Reads the Secret or ConfigMap of a revision, whoever wrote it.
+    pub fn read_from(driver: Driver, stored: &Value) -> Result<Self, RecordError> {
         let error = |why: &str| RecordError {
-            secret: secret["metadata"]["name"]
+            secret: stored["metadata"]["name"]
                 .as_str()
                 .unwrap_or_default()
                 .into(),
             why: why.into(),
         };
-        if secret["type"] != TYPE {
-            return Err(error("its type is another"));
-        }
-        let data = secret["data"]["release"].as_str().unwrap_or_default();
-        let inner = BASE64_STANDARD
-            .decode(data)
-            .map_err(|_| error("data.release is no base64"))?;
+        let data = stored["data"]["release"].as_str().unwrap_or_default();
+        let inner = match driver {
+            Driver::ConfigMap => data.into(),
+            Driver::Secret if stored["type"] != TYPE => return Err(error("its type is another")),
+            Driver::Secret => BASE64_STANDARD
+                .decode(data)
+                .map_err(|_| error("data.release is no base64"))?,
+        };
         unpack(&inner).map(Self).map_err(|why| error(&why))
     }
 }

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use crate::{Chart, ChartError, Release, functions, order};
 
-/// What Go prints for a value that is not there; Helm turns it into nothing, we into an error.
+/// What Go prints for a value that is not there. Helm turns it into nothing.
 const NO_VALUE: &str = "<no value>";
 
 pub(crate) fn render(
@@ -65,9 +65,7 @@ pub(crate) fn render(
         template
             .execute_template_fmt(&mut text, path, &context)
             .map_err(|e| failed(path, e.to_string()))?;
-        if text.contains(NO_VALUE) {
-            return Err(failed(path, "it uses a value that is not set".into()));
-        }
+        let text = text.replace(NO_VALUE, "");
         let documents: Vec<Value> =
             serde_saphyr::from_multiple(&text).map_err(|e| failed(path, e.to_string()))?;
         manifests.extend(documents.into_iter().filter(|document| !document.is_null()));
@@ -113,6 +111,16 @@ pub fn merged(base: &Value, over: &Value) -> Value {
             Value::Object(result)
         }
         (_, over) => over.clone(),
+    }
+}
+
+/// Lays one release's values over another's. Unlike [`merged`] it keeps a null, which must still remove the chart's default.
+pub fn overlay(base: &mut Value, over: &Value) {
+    match over.as_object().filter(|_| base.is_object()) {
+        Some(over) => over
+            .iter()
+            .for_each(|(key, value)| overlay(&mut base[key], value)),
+        None => *base = over.clone(),
     }
 }
 

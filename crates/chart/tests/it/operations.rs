@@ -280,8 +280,10 @@ fn the_schema_accepts_the_type_of_every_released_value() {
             };
             let mut at = &schema(chart);
             for key in path.split('.').skip(1) {
-                assert_ne!(at["additionalProperties"], false, "{line}");
-                at = &at["properties"][key];
+                at = at["properties"]
+                    .get(key)
+                    .unwrap_or(&at["additionalProperties"]);
+                assert_ne!(*at, false, "{line}");
             }
             let accepted: &[&str] = match kind {
                 "map" => &["object"],
@@ -298,18 +300,57 @@ fn the_schema_accepts_the_type_of_every_released_value() {
     }
 }
 
+fn comparable(mut manifests: Vec<Value>) -> Vec<Value> {
+    manifests.retain(|manifest| !manifest.is_null());
+    for manifest in &mut manifests {
+        // Helm adds its annotations when it installs.
+        manifest["metadata"]["annotations"].take();
+    }
+    manifests.sort_by_key(|m| format!("{} {}", m["kind"], m["metadata"]["name"]));
+    manifests
+}
+
+/// `defaults` with a null for each value at this depth, but for those that a chart requires.
+fn emptied(defaults: &Value, depth: usize) -> Value {
+    const REQUIRED: [&str; 4] = ["registry", "transport", "runbookBaseURL", "maxTestAgeDays"];
+    let fields = defaults.as_object().into_iter().flatten();
+    let fields = fields.filter(|(key, _)| !REQUIRED.contains(&key.as_str()));
+    let fields = fields.filter_map(|(key, value)| match value.is_object() {
+        true if depth > 0 => Some((key, emptied(value, depth - 1))),
+        true if ["image", "config"].contains(&key.as_str()) => None,
+        _ => Some((key, Value::Null)),
+    });
+    Value::from_iter(fields)
+}
+
+/// A key without a value is null, as is one whose children are all commented out.
+#[needs(helm)]
+#[test]
+fn empty_values_render_as_in_helm_and_leave_the_process_its_settings() {
+    for name in Chart::names()
+        .iter()
+        .filter(|it| !it.ends_with("control-plane"))
+    {
+        for depth in [0, 1] {
+            let values = emptied(&Chart::embedded(name).unwrap().values, depth);
+            let ours = comparable(render_in(name, "system", &values));
+            let text = helm(&["template", "dr"], name, &values).unwrap();
+            let helms = comparable(serde_saphyr::from_multiple(&text).unwrap());
+            assert_eq!(ours, helms, "{name}");
+            let variables = ours
+                .iter()
+                .filter_map(|m| m.pointer("/spec/template/spec/containers/0/env"));
+            for variable in variables.flat_map(items) {
+                let is_needed = variable["name"] == "RUST_LOG" || variable["name"] == "PROBE_IMAGE";
+                assert!(!is_needed || variable["value"].is_string(), "{variable}");
+            }
+        }
+    }
+}
+
 #[needs(helm)]
 #[test]
 fn helm_lints_each_chart_and_renders_the_same_with_everything_on() {
-    let comparable = |mut manifests: Vec<Value>| {
-        manifests.retain(|manifest| !manifest.is_null());
-        for manifest in &mut manifests {
-            // Helm adds its annotations when it installs.
-            manifest["metadata"]["annotations"].take();
-        }
-        manifests.sort_by_key(|m| format!("{} {}", m["kind"], m["metadata"]["name"]));
-        manifests
-    };
     // As after `--reuse-values`, which takes the defaults of the older chart.
     let released = json!({ "monitoring": null, "dashboard": null, "podDisruptionBudget": null });
     for chart in Chart::names() {
@@ -330,6 +371,13 @@ fn helm_refuses_a_bad_value_by_its_name() {
     for (chart, values, name) in [
         ("ramen-hub", json!({ "transport": "ssh" }), "transport"),
         ("ramen-hub", json!({ "replicas": -1 }), "replicas"),
+        ("ramen-hub", json!({ "config": null }), "config"),
+        ("ramen-hub", json!({ "transport": null }), "transport"),
+        (
+            "plan-operator",
+            json!({ "nodeSelector": { "infra": true } }),
+            "infra",
+        ),
         (
             "testudo-operator",
             json!({ "monitoring": { "enable": true } }),
