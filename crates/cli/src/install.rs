@@ -1,81 +1,77 @@
-//! What the commands know of an installation, and the first installation of a chart on a hub that is rebuilt.
+//! What the commands know of an installation, and the one way in which they install a chart: [`release::Change`].
 
 pub mod component;
 pub mod credentials;
 pub mod health;
+mod history;
+pub mod objects;
+mod owner;
+pub mod release;
 pub mod rollout;
+pub mod schema;
 pub mod site;
+#[cfg(test)]
+mod tests;
 pub mod webhook;
 
-use farshore_chart::record::Record;
-use farshore_chart::{Chart, Release};
-use serde_json::{Value, json};
+use std::time::Duration;
 
-use crate::cluster::{Cluster, host};
-use crate::rest;
+use anyhow::Context;
+use farshore_chart::{Chart, Release, overlay};
+use serde_json::Value;
 
-/// The query of a server-side apply. Helm's own name keeps its later upgrades free of conflicts.
-pub const AS_HELM: &str = "fieldManager=helm&force=true";
+use self::component::Component;
+pub use self::objects::namespace;
+use self::release::{Change, Options, Target};
+use self::site::{Place, Site};
+use crate::cluster::Cluster;
 
-/// Applies the chart's objects and Helm's record of them. It can be repeated after an interruption.
+/// How long an API server may take to serve new CRDs.
+const CRD_TIMEOUT: Duration = Duration::from_mins(2);
+
+/// Installs an operator on a hub that is rebuilt. It can be repeated after an interruption.
 pub async fn chart(
     cluster: &Cluster,
     chart: &str,
     release: &Release,
     values: &Value,
 ) -> anyhow::Result<()> {
-    let chart = Chart::embedded(chart)?;
-    let manifests = chart.render(release, values)?;
-    let now = host::clock().now().to_string();
-    let record = Record::first(&chart, release, values, &manifests, &now).secret();
-    namespace(cluster, &release.namespace).await?;
-    for manifest in deployments_last(manifests.iter().chain([&record])) {
-        let path = format!("{}?{AS_HELM}", rest::path_of(manifest));
-        rest::apply(&cluster.client, &path, manifest).await?;
-    }
-    Ok(())
+    let change = plan(cluster, chart, release, values).await?;
+    Box::pin(change.apply(CRD_TIMEOUT)).await
 }
 
-/// A chart counts as installed once its Deployment exists, so nothing may follow that.
-fn deployments_last<'a>(manifests: impl Iterator<Item = &'a Value>) -> Vec<&'a Value> {
-    let mut all = Vec::from_iter(manifests);
-    all.sort_by_key(|manifest| manifest["kind"] == "Deployment");
-    all
-}
-
-/// Creates a namespace, unless it exists.
-pub async fn namespace(cluster: &Cluster, name: &str) -> kube::Result<()> {
-    let namespace =
-        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } });
-    match rest::create(&cluster.client, rest::NAMESPACES, &namespace).await {
-        // Who may not make namespaces may have been given this one.
-        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 409) => Ok(()),
-        made => made.map(drop),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_webhooks_and_helms_record_precede_the_deployment() {
-        let helms_order = [
-            "Service",
-            "Deployment",
-            "MutatingWebhookConfiguration",
-            "Secret",
-        ];
-        let manifests = helms_order.map(|kind| json!({ "kind": kind }));
-        let applied = deployments_last(manifests.iter());
-        assert_eq!(
-            Vec::from_iter(applied.iter().map(|it| &it["kind"])),
-            [
-                "Service",
-                "MutatingWebhookConfiguration",
-                "Secret",
-                "Deployment"
-            ]
-        );
-    }
+/// What [`chart`] would write, or why it would refuse. `release` is for a hub that has none of this chart. One that it has gets
+/// a new revision, with `values` over its own.
+pub async fn plan(
+    cluster: &Cluster,
+    chart: &str,
+    release: &Release,
+    values: &Value,
+) -> anyhow::Result<Change> {
+    let mut components = Component::ALL.into_iter();
+    let component = components.find(|it| it.package().chart == chart);
+    let component = component.with_context(|| format!("{chart} is no chart of the hub"))?;
+    let target = Target {
+        site: Site {
+            place: Place::new("hub", None),
+            cluster: cluster.clone(),
+        },
+        component,
+        package: component.package(),
+        chart: Chart::embedded(chart)?,
+        new: release.clone(),
+    };
+    let options = Options {
+        // These operators read their objects and Secrets only in their own namespace.
+        keep_namespace: matches!(component, Component::Testudo | Component::Ramen),
+        reset_values: false,
+        adopt: true,
+    };
+    let over = |mut earlier: Value| {
+        if values.is_object() {
+            overlay(&mut earlier, values);
+        }
+        earlier
+    };
+    Box::pin(Change::plan(target, &options, over)).await
 }

@@ -4,11 +4,11 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_common::object::{name, namespace};
 use serde_json::{Value, json};
 
-use super::objects::get_if_served;
-use super::release::Change;
 use crate::install::component::Component;
+use crate::install::objects::get_if_served;
+use crate::install::release::Change;
 use crate::install::site::Site;
-use crate::pgctl::recover::restore::token;
+use crate::tsrctl::token;
 use crate::{install, rest};
 
 /// Where the installation guide puts the plans and their Secrets.
@@ -34,9 +34,9 @@ pub struct Grant<'a> {
 
 impl<'a> Grant<'a> {
     /// Only reads. None for a component that gets its access in another way.
-    pub async fn plan(release: &Change<'a>, site: &'a Site) -> anyhow::Result<Option<Self>> {
+    pub async fn plan(release: &'a Change, site: &'a Site) -> anyhow::Result<Option<Self>> {
         let (hub, component, own) = (
-            release.target.site,
+            &release.target.site,
             release.target.component,
             &site.place.name,
         );

@@ -2,11 +2,7 @@
 //! clusters before the first write.
 
 mod access;
-mod history;
-mod objects;
 mod ramen;
-mod release;
-mod schema;
 mod testudo;
 mod values;
 mod zone;
@@ -14,17 +10,18 @@ mod zone;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_chart::Chart;
-use serde_json::json;
+use farshore_chart::{Chart, Release};
+use farshore_common::object::text;
 
 use self::access::{Grant, PLANS_NAMESPACE};
-use self::release::{Change, Options, Target};
+use self::values::Setting;
 use self::zone::Zone;
 use crate::cluster::{Access, name};
 use crate::exit::Exit;
 use crate::install::component::{Component, RAMEN_SITE};
+use crate::install::release::{Change, Options, Target};
 use crate::install::site::{self, Site, SiteFlag};
-use crate::{check, output, time};
+use crate::{check, output, rest, time};
 
 /// Install or upgrade engines, recovery plans and the console, as Helm releases
 #[derive(clap::Args)]
@@ -48,7 +45,10 @@ pub struct Args {
     /// Set a Helm value, in every chart that has it or in one component's; can be repeated
     #[arg(long, value_name = "[COMPONENT:]KEY=VALUE")]
     set: Vec<String>,
-    /// File of Helm values; can be repeated
+    /// As --set, but the value is always a string
+    #[arg(long, value_name = "[COMPONENT:]KEY=VALUE")]
+    set_string: Vec<String>,
+    /// File of Helm values, or - for standard input; can be repeated
     #[arg(short = 'f', long, value_name = "[COMPONENT:]FILE")]
     values: Vec<String>,
     /// Discard the values of the installed releases, instead of keeping them
@@ -114,53 +114,94 @@ impl Args {
     }
 
     /// The hub's charts, and then Ramen's on each site.
-    fn targets<'a>(&self, hub: &'a Site, sites: &'a [Site]) -> anyhow::Result<Vec<Target<'a>>> {
+    async fn targets(&self, hub: &Site, sites: &[Site]) -> anyhow::Result<Vec<Target>> {
+        let sites = if self.has(Component::Ramen) {
+            sites
+        } else {
+            &[]
+        };
+        // Both of Ramen's releases are usually called `ramen`.
+        let is_hub_a_site = is_among(hub, sites).await?;
         let chosen = BTreeSet::from_iter(self.components.iter().copied());
         let on_hub = chosen.into_iter().map(|it| (hub, it, it.package()));
-        let sites = sites.iter().filter(|_| self.has(Component::Ramen));
-        let all = on_hub.chain(sites.map(|site| (site, Component::Ramen, RAMEN_SITE)));
+        let all = on_hub.chain(
+            sites
+                .iter()
+                .map(|site| (site, Component::Ramen, RAMEN_SITE)),
+        );
         all.map(|(site, component, package)| {
-            let chart = Chart::embedded(package.chart)?;
+            let name = match is_hub_a_site && package.chart == Component::Ramen.package().chart {
+                true => package.chart,
+                false => package.release,
+            };
             Ok(Target {
-                site,
+                site: site.clone(),
                 component,
                 package,
-                chart,
+                chart: Chart::embedded(package.chart)?,
+                new: Release {
+                    name: name.into(),
+                    namespace: self
+                        .namespace
+                        .as_deref()
+                        .unwrap_or(package.namespace)
+                        .into(),
+                },
             })
         })
         .collect()
     }
 
-    async fn install(&self, hub: &Site, access: &Access) -> anyhow::Result<()> {
-        let settings = values::read(&self.values, self.registry.as_deref(), &self.set)?;
-        let sites = site::connect(&self.site, access).await?;
-        let targets = self.targets(hub, &sites)?;
+    /// Refuses a setting that no chart has, or that one would misread.
+    fn check_settings(&self, settings: &[Setting]) -> anyhow::Result<()> {
+        let on_hub = self.components.iter().map(|it| (*it, it.package()));
         // One file of values serves both of Ramen's charts, also when only the hub's is installed.
-        let of_sites = Chart::embedded(RAMEN_SITE.chart)?.values;
-        let of_sites = self
+        let on_sites = self
             .has(Component::Ramen)
-            .then_some((Component::Ramen, &of_sites));
-        let charts = targets.iter().map(|it| (it.component, &it.chart.values));
-        values::require_known(&settings, &Vec::from_iter(charts.chain(of_sites)))?;
+            .then_some((Component::Ramen, RAMEN_SITE));
+        let charts = on_hub
+            .chain(on_sites)
+            .map(|(component, package)| Ok((component, Chart::embedded(package.chart)?)));
+        values::check(settings, &charts.collect::<anyhow::Result<Vec<_>>>()?)
+    }
 
+    async fn install(&self, hub: &Site, access: &Access) -> anyhow::Result<()> {
+        let settings = values::read(
+            &self.values,
+            self.registry.as_deref(),
+            &self.set,
+            &self.set_string,
+        )?;
+        self.check_settings(&settings)?;
+        let sites = site::connect(&self.site, access).await?;
         let options = Options {
-            settings: &settings,
-            namespace: self.namespace.as_deref(),
+            keep_namespace: self.namespace.is_some(),
             reset_values: self.reset_values,
+            adopt: false,
         };
         if !self.skip_checks {
             check::before_install(hub, &sites, &self.components).await?;
         }
         let mut changes = Vec::<Change>::new();
-        for target in &targets {
-            let implied = match target.package.chart == RAMEN_SITE.chart
-                && changes.iter().any(ramen::is_direct)
-            {
-                true => json!({ "directAccess": true }),
-                false => json!({}),
+        for target in self.targets(hub, &sites).await? {
+            let needs_access =
+                target.package.chart == RAMEN_SITE.chart && changes.iter().any(ramen::is_direct);
+            let (cluster, defaults) = (target.site.cluster.clone(), target.chart.values.clone());
+            let component = target.component;
+            let values = |earlier| {
+                let mut own = values::of_release(earlier, &settings, component, &defaults);
+                if needs_access {
+                    own["directAccess"] = true.into();
+                }
+                own
             };
-            let change = Change::plan(target, &options, &implied).await;
-            changes.push(change.map_err(|error| target.site.cluster.failed(error))?);
+            let change = Change::plan(target, &options, values).await;
+            changes.push(change.map_err(|error| cluster.failed(error))?);
+        }
+        for flux in changes.iter().filter_map(|it| it.flux.as_ref()) {
+            output::note(&format!(
+                "warning: Flux manages this release, and will revert what its HelmRelease {flux} does not have."
+            ));
         }
         let zone = match &self.zone {
             Some(name) => Some(Zone::plan(name, hub, &sites).await?),
@@ -180,7 +221,7 @@ impl Args {
 
     async fn apply(
         &self,
-        changes: &[Change<'_>],
+        changes: &[Change],
         grants: &[Grant<'_>],
         zone: Option<&Zone<'_>>,
         hub: &Site,
@@ -236,8 +277,8 @@ impl Args {
     }
 
     /// What the user still has to do after a first installation.
-    fn next_step(&self, change: &Change<'_>) -> Option<String> {
-        let target = change.target;
+    fn next_step(&self, change: &Change) -> Option<String> {
+        let target = &change.target;
         if !change.is_new() || target.package.chart == RAMEN_SITE.chart {
             return None;
         }
@@ -272,7 +313,23 @@ impl Args {
     }
 }
 
-fn preview(changes: &[Change<'_>], grants: &[Grant<'_>], zone: Option<&Zone<'_>>) -> String {
+/// Whether the hub is one of the sites. Two contexts can reach one cluster at different addresses.
+async fn is_among(hub: &Site, sites: &[Site]) -> anyhow::Result<bool> {
+    let uid = async |site: &Site| {
+        let path = format!("{}/kube-system", rest::NAMESPACES);
+        let system = rest::get(&site.cluster.client, &path).await;
+        let system = system.map_err(|error| site.cluster.failed(error))?;
+        anyhow::Ok(text(&system["metadata"]["uid"]).to_owned())
+    };
+    for site in sites {
+        if uid(site).await? == uid(hub).await? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn preview(changes: &[Change], grants: &[Grant<'_>], zone: Option<&Zone<'_>>) -> String {
     let mut lines = Vec::new();
     for change in changes {
         lines.push(format!("{} (dry run)", change.outcome()));

@@ -3,10 +3,10 @@
 use farshore_common::text::shell;
 
 use super::access::{Grant, VELERO_NAMESPACE};
-use super::release::Change;
+use crate::install::release::Change;
 
 /// A shell script, from Velero to the policies. `sites` are the primary and the standby.
-pub fn next_commands(release: &Change<'_>, sites: [&Grant<'_>; 2]) -> String {
+pub fn next_commands(release: &Change, sites: [&Grant<'_>; 2]) -> String {
     let (hub, home) = (&release.target.site.place, &release.release.namespace);
     let kubectl = format!("kubectl{}", hub.context_flag);
     let [primary, standby] = sites.map(|it| &it.site.place.name);

@@ -8,8 +8,8 @@ use farshore_api::{ProtectionZone, names};
 use farshore_common::object::{annotation, items, text};
 use serde_json::{Value, json};
 
-use super::objects::get_if_served;
 use crate::exit::Exit;
+use crate::install::objects::get_if_served;
 use crate::install::rollout::condition;
 use crate::install::site::Site;
 use crate::tsrctl::{Credential, account, identity, store_credential};

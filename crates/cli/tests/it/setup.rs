@@ -310,11 +310,36 @@ fn helm_and_install_take_turns_on_a_release_and_wrong_input_changes_nothing() {
         .does("kubectl get deployments,clusterroles,validatingadmissionpolicies -A -o name");
     assert!(!left.contains("testudo"), "{left}");
 
+    let helm = format!("HELM_DRIVER=configmap {helm}");
+    terminal.does(&format!(
+        "{helm} install mine {chart} --set image.registry=old.example
+        echo 'replicas: 2' | kubectl dr install testudo -f - --set-string nodeSelector.infra=true --no-wait"
+    ));
+    says(
+        &terminal.does(&format!("{helm} get values mine")),
+        &["old.example", "replicas: 2", r#"infra: "true""#],
+    );
+    terminal.does(&format!("{helm} uninstall mine --wait"));
+
     let stuck = format!("kubectl dr install testudo {REGISTRY} --set nodeSelector.no=where");
     Running::start(&terminal, &stuck).says("Unschedulable");
     says(
         &terminal.exits(5, &format!("{stuck} --timeout 2s")),
         &["Unschedulable", "describe pods"],
     );
+    assert!(terminal.close());
+}
+
+#[needs(kubectl, helm)]
+#[test]
+fn ramen_has_two_releases_on_a_hub_that_is_a_site() {
+    let terminal = Terminal::open_with(&["--ramen", "--bare"]);
+    let install = format!(
+        "kubectl dr install ramen --context west {REGISTRY} --site east --site west --set transport=direct --no-wait"
+    );
+    terminal.does(&install);
+    assert_eq!(terminal.does(&install).matches(" unchanged").count(), 3);
+    let listed = terminal.does("helm --kube-context west -n ramen-system list --short");
+    assert_eq!(listed, "ramen\nramen-hub\n");
     assert!(terminal.close());
 }

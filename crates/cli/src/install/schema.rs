@@ -48,7 +48,9 @@ pub fn violation(schema: &Value, value: &Value, path: &str) -> Option<String> {
         Value::Object(fields) => {
             let mut required = items(&schema["required"]).map(text);
             if let Some(key) = required.find(|key| !fields.contains_key(*key)) {
-                return Some(format!("the value {path}{key} must be set"));
+                return Some(format!(
+                    "the value {path}{key} must be set, and not be empty"
+                ));
             }
             fields.iter().find_map(|(key, field)| {
                 match schema["properties"]
@@ -93,7 +95,7 @@ mod tests {
         let of = |a: Value| violation(&schema, &json!({"a": a, "other": 1}), "");
         assert_eq!(of(json!({"n": "2", "list": ["x"]})), None);
         for (a, says) in [
-            (json!({}), "the value a.n must be set"),
+            (json!({}), "the value a.n must be set, and not be empty"),
             (
                 json!({"n": 1.5}),
                 "the value a.n must have the type integer or string",

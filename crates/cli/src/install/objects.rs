@@ -1,14 +1,17 @@
 //! One object of a release: what the cluster has of it, and the write that brings it up to date.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use farshore_chart::merged;
-use farshore_common::object::{items, name, namespace, text};
+use farshore_common::object::{self, items, name, text};
 use kube::Client;
 use serde_json::{Value, json};
 
-use crate::{install, rest};
+use crate::cluster::Cluster;
+use crate::rest;
+
+/// The query of a server-side apply. Helm's own name keeps its later upgrades free of conflicts.
+const AS_HELM: &str = "fieldManager=helm&force=true";
 
 /// A manifest and its object.
 #[derive(Clone)]
@@ -23,17 +26,17 @@ pub struct Object {
 pub struct Objects<'a> {
     client: &'a Client,
     /// The resources of each API version that was asked for.
-    served: RefCell<BTreeMap<String, Value>>,
+    served: BTreeMap<String, Value>,
 }
 
 impl<'a> Objects<'a> {
     pub fn new(client: &'a Client) -> Self {
-        let served = RefCell::default();
+        let served = BTreeMap::new();
         Self { client, served }
     }
 
     /// `home` is the namespace of a manifest that names none.
-    pub async fn read(&self, manifest: &Value, home: &str) -> kube::Result<Object> {
+    pub async fn read(&mut self, manifest: &Value, home: &str) -> kube::Result<Object> {
         let path = self.path(manifest, home).await?;
         let live = match &path {
             Some(path) => rest::get_opt(self.client, path).await?,
@@ -47,20 +50,19 @@ impl<'a> Objects<'a> {
         })
     }
 
-    async fn path(&self, manifest: &Value, home: &str) -> kube::Result<Option<String>> {
+    async fn path(&mut self, manifest: &Value, home: &str) -> kube::Result<Option<String>> {
         let api = match text(&manifest["apiVersion"]) {
             "v1" => "/api/v1".into(),
             version => format!("/apis/{version}"),
         };
-        if !self.served.borrow().contains_key(&api) {
+        if !self.served.contains_key(&api) {
             let found = get_if_served(self.client, &api).await?.unwrap_or_default();
-            self.served.borrow_mut().insert(api.clone(), found);
+            self.served.insert(api.clone(), found);
         }
-        let served = self.served.borrow();
-        let resource = items(&served[&api]["resources"])
+        let resource = items(&self.served[&api]["resources"])
             .find(|it| it["kind"] == manifest["kind"] && !text(&it["name"]).contains('/'));
         Ok(resource.map(|resource| {
-            let scope = match (resource["namespaced"] == true, namespace(manifest)) {
+            let scope = match (resource["namespaced"] == true, object::namespace(manifest)) {
                 (false, _) => String::new(),
                 (true, "") => format!("/namespaces/{home}"),
                 (true, own) => format!("/namespaces/{own}"),
@@ -78,7 +80,7 @@ impl Object {
     /// `Deployment farshore-system/plan-operator`.
     pub fn title(&self) -> String {
         let (kind, name) = (text(&self.manifest["kind"]), name(&self.manifest));
-        match namespace(&self.manifest) {
+        match object::namespace(&self.manifest) {
             "" => format!("{kind} {name}"),
             home => format!("{kind} {home}/{name}"),
         }
@@ -89,8 +91,17 @@ impl Object {
         let (Some(path), Some(live)) = (&self.path, &self.live) else {
             return Ok(true);
         };
-        let path = format!("{path}?{}&dryRun=All", install::AS_HELM);
+        let path = format!("{path}?{AS_HELM}&dryRun=All");
         Ok(content(&rest::apply(client, &path, &self.manifest).await?) != content(live))
+    }
+
+    /// Fails if the server would refuse the manifest.
+    pub async fn validate(&self, client: &Client) -> kube::Result<()> {
+        if let Some(path) = &self.path {
+            let path = format!("{path}?{AS_HELM}&dryRun=All");
+            rest::apply(client, &path, &self.manifest).await?;
+        }
+        Ok(())
     }
 
     /// Whether Helm wrote it without a server-side apply, as Helm 3 does.
@@ -110,7 +121,7 @@ impl Object {
                 rest::patch(client, path, &patch).await?;
             }
         }
-        let path = format!("{path}?{}", install::AS_HELM);
+        let path = format!("{path}?{AS_HELM}");
         rest::apply(client, &path, &self.manifest).await.map(drop)
     }
 
@@ -123,6 +134,17 @@ impl Object {
             Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
             deleted => deleted.map(drop),
         }
+    }
+}
+
+/// Creates a namespace, unless it exists.
+pub async fn namespace(cluster: &Cluster, name: &str) -> kube::Result<()> {
+    let namespace =
+        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } });
+    match rest::create(&cluster.client, rest::NAMESPACES, &namespace).await {
+        // Who may not make namespaces may have been given this one.
+        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 409) => Ok(()),
+        made => made.map(drop),
     }
 }
 

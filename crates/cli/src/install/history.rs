@@ -1,57 +1,56 @@
-//! The Helm release of a chart on a cluster: which one it is, and whether it may be upgraded.
+//! The revisions of a Helm release, and whether it may be upgraded.
 
-use farshore_chart::record::Record;
+use farshore_chart::record::{Driver, Record};
 use farshore_chart::{Chart, Release};
-use farshore_common::object::{annotation, namespace, path, text};
+use farshore_common::object::text;
 use farshore_testudo_core::location::version as parse_version;
-use serde_json::Value;
+use jiff::Timestamp;
+use kube::Client;
 
-use crate::install::component::Package;
-
-/// The release that an object belongs to.
-pub fn owner(object: &Value) -> Option<Release> {
-    let release = Release {
-        name: annotation(object, "meta.helm.sh/release-name").into(),
-        namespace: annotation(object, "meta.helm.sh/release-namespace").into(),
-    };
-    let is_name = farshore_common::text::is_name;
-    (is_name(&release.name) && is_name(&release.namespace)).then_some(release)
-}
-
-/// The release of the chart's Deployment if there is one, else a new one. `wished` is `--namespace`.
-pub fn release(
-    package: &Package,
-    deployments: &[Value],
-    wished: Option<&str>,
-) -> Result<Release, String> {
-    let in_place = |it: &&Value| wished.is_none_or(|wished| wished == namespace(it));
-    let found = Vec::from_iter(deployments.iter().filter(in_place));
-    match (&found[..], deployments.first()) {
-        ([], None) => Ok(Release {
-            name: package.release.into(),
-            namespace: wished.unwrap_or(package.namespace).into(),
-        }),
-        ([], Some(other)) => Err(format!(
-            "it is already installed in namespace {}. Omit --namespace",
-            namespace(other)
-        )),
-        ([one], _) => owner(one).ok_or_else(|| {
-            format!(
-                "Helm did not install Deployment {}. Upgrade it the way it was installed",
-                path(one)
-            )
-        }),
-        _ => Err("it is installed more than once. Select one with --namespace".into()),
-    }
-}
+use crate::rest;
 
 /// The revisions of a release, the first first.
-pub struct History(Vec<Record>);
+pub struct History(Vec<Record>, Driver);
 
 impl History {
-    pub fn new(mut revisions: Vec<Record>) -> Self {
+    fn new(mut revisions: Vec<Record>, driver: Driver) -> Self {
         revisions.sort_by_key(Record::revision);
-        Self(revisions)
+        Self(revisions, driver)
+    }
+
+    /// Reads only the release's own namespace: whoever may write to another one could forge a record there. If both drivers have
+    /// records, those that were written last count.
+    pub async fn read(client: &Client, release: &Release) -> anyhow::Result<Self> {
+        let Release { name, namespace } = release;
+        let read = async |plural: &str, driver: Driver| {
+            let path = format!(
+                "{}/{namespace}/{plural}?labelSelector=owner%3Dhelm,name%3D{name}",
+                rest::NAMESPACES
+            );
+            let stored = rest::list(client, &path).await?;
+            let records = stored.iter().map(|it| Record::read_from(driver, it));
+            anyhow::Ok(Self::new(records.collect::<Result<_, _>>()?, driver))
+        };
+        let secrets = read("secrets", Driver::Secret).await?;
+        let maps = read("configmaps", Driver::ConfigMap).await?;
+        let written = |it: &Self| {
+            it.last()
+                .map(|it| it.deployed_at().parse::<Timestamp>().ok())
+        };
+        Ok(match written(&maps) > written(&secrets) {
+            true => maps,
+            false => secrets,
+        })
+    }
+
+    /// Where the next revision belongs.
+    pub fn driver(&self) -> Driver {
+        self.1
+    }
+
+    /// The name of the chart that is installed.
+    pub fn chart(&self) -> Option<&str> {
+        Some(text(&self.in_effect().last()?.chart()["name"]))
     }
 
     pub fn last(&self) -> Option<&Record> {
@@ -84,19 +83,15 @@ impl History {
     pub fn refusal(&self, chart: &Chart, release: &Release) -> Option<String> {
         let last = self.in_effect().last()?;
         let (name, home) = (&release.name, &release.namespace);
-        let (other, installed) = (text(&last.chart()["name"]), text(&last.chart()["version"]));
-        if other != chart.name {
-            Some(format!(
-                "release {home}/{name} is of the chart {other}. Choose another --namespace"
-            ))
-        } else if last.status().starts_with("pending") || last.status() == "uninstalling" {
+        let installed = text(&last.chart()["version"]);
+        if last.status().starts_with("pending") || last.status() == "uninstalling" {
             Some(format!(
                 "release {home}/{name} is {}. Let Helm finish, or roll the release back. Run: helm -n {home} history {name}",
                 last.status()
             ))
         } else if parse_version(installed) > parse_version(&chart.version) {
             Some(format!(
-                "release {home}/{name} has version {installed}, and this program has {}. Use a newer kubectl-dr",
+                "release {home}/{name} has version {installed}, and this program has {}. Use a newer release of this program",
                 chart.version
             ))
         } else {
@@ -111,7 +106,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::install::component::Component;
 
     /// A history of `(status, chart version)`. The values of a revision are its number.
     fn history(revisions: &[(&str, &str)]) -> History {
@@ -123,7 +117,10 @@ mod tests {
             let data = BASE64_STANDARD.encode(BASE64_STANDARD.encode(release.to_string()));
             Record::read(&json!({"type": "helm.sh/release.v1", "data": {"release": data}})).unwrap()
         };
-        History::new(revisions.iter().enumerate().rev().map(record).collect())
+        History::new(
+            revisions.iter().enumerate().rev().map(record).collect(),
+            Driver::Secret,
+        )
     }
 
     #[test]
@@ -143,7 +140,10 @@ mod tests {
     #[test]
     fn a_downgrade_and_a_release_that_helm_is_changing_are_refused() {
         let chart = Chart::embedded("plan-operator").unwrap();
-        let release = release(&Component::Plans.package(), &[], None).unwrap();
+        let release = Release {
+            name: "plans".into(),
+            namespace: "ops".into(),
+        };
         let refusal = |revision| history(&[revision]).refusal(&chart, &release);
         assert_eq!(refusal(("deployed", "0.0.1")), None);
         assert_eq!(refusal(("uninstalled", "99.0.0")), None);
@@ -153,16 +153,5 @@ mod tests {
                 .unwrap()
                 .contains("helm -n")
         );
-    }
-
-    #[test]
-    fn an_installed_release_is_found_under_any_name_and_never_installed_twice() {
-        let marks =
-            json!({"meta.helm.sh/release-name": "mine", "meta.helm.sh/release-namespace": "ops"});
-        let found = [json!({"metadata": {"namespace": "ops", "annotations": marks}})];
-        let package = Component::Plans.package();
-        assert_eq!(release(&package, &found, None).unwrap().name, "mine");
-        assert!(release(&package, &found, Some("other")).is_err());
-        assert!(release(&package, &[json!({"metadata": {"namespace": "olm"}})], None).is_err());
     }
 }
