@@ -17,6 +17,7 @@ use farshore_api::{
     ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus, VmRef, names,
 };
 use farshore_common::{Problem, words};
+use farshore_site_recovery_core::drbd::skew::Skew;
 use farshore_site_recovery_core::explain::{symptom, unreachable_since};
 use farshore_site_recovery_core::zone::access::{kubeconfig_fault, left_out_since};
 use kube::ResourceExt;
@@ -519,6 +520,7 @@ fn exposure(request: &ProtectionRequest, in_doubt: bool) -> Exposure {
     let no_copy = standby
         .min()
         .is_some_and(|state| state < DiskState::Outdated)
+        || Skew::reported(request) == Some(Skew::ReplicatedSeparately)
         || met(&status.conditions, &[UNREPLICATED_VOLUME]).is_some()
         || unmet(&status.conditions, &[PROTECTED]).is_some_and(|c| c.reason == RESOURCE_MISSING);
     match status.phase {

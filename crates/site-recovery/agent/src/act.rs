@@ -114,9 +114,12 @@ pub(crate) async fn act(
             Step::ForceSecondary(resource) => kernel.force_secondary(resource).await?,
             Step::LiftQuorum(resource) => {
                 // First, so that the configuration is given again even if the command times out and takes effect later.
-                memory.set_applied(resource, None);
+                memory.quorum_lifted(resource);
                 kernel.lift_quorum(resource).await?;
             }
+            Step::SuspendIo(resource) => kernel.suspend_io(resource).await?,
+            Step::ResumeIo(resource) => kernel.resume_io(resource).await?,
+            Step::NewGeneration(resource) => kernel.new_generation(resource).await?,
             Step::Release(resource) => kernel.release(&whose(resource)).await?,
             Step::EnsureFrontend(index) => {
                 if let Some(volume) = volume(*index) {

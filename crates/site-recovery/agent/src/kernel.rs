@@ -66,6 +66,15 @@ pub trait Kernel: Volumes + Network + Send + Sync {
     /// Turns quorum off until the next [`Self::adjust`], so that suspended I/O goes on. DRBD 9 only.
     fn lift_quorum(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
 
+    /// Lets no new I/O begin, until [`Self::resume_io`].
+    fn suspend_io(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
+
+    /// Ends that, and judges the quorum again by the present configuration.
+    fn resume_io(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
+
+    /// Begins a new data generation on a side without a connection (`drbdsetup new-current-uuid`).
+    fn new_generation(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
+
     /// Drops the connection; `connect` restores it.
     fn disconnect(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
 

@@ -9,9 +9,10 @@ use std::time::Duration;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_core::drbd::model::ResourceState;
 use farshore_site_recovery_core::drbd::node::{
-    Applied, Claimed, Found, StateCopy, kernel_name, stalled,
+    Applied, Claimed, Found, StateCopy, Watch, kernel_name, stalled,
 };
 use farshore_site_recovery_core::drbd::options::Options;
+use farshore_site_recovery_core::drbd::skew::Interruption;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
@@ -46,6 +47,8 @@ impl Default for Memory {
 struct Inner {
     applied: BTreeMap<String, Applied>,
     drained_since: BTreeMap<String, Timestamp>,
+    /// With the UID of the resource.
+    watches: BTreeMap<Key, (Option<String>, Watch)>,
     last_writes: BTreeMap<Key, Timestamp>,
     found: BTreeMap<Key, Found>,
     /// The holds that were carried out, each the last of its resource.
@@ -110,6 +113,7 @@ impl Memory {
         inner.claims.remove(key);
         inner.last_writes.remove(key);
         inner.found.remove(key);
+        inner.watches.remove(key);
         inner.held.remove(key);
         inner.copied.remove(key);
         inner.recent.remove(key);
@@ -160,6 +164,38 @@ impl Memory {
             Some(applied) => inner.applied.insert(name.into(), applied),
             None => inner.applied.remove(name),
         };
+    }
+
+    /// The configuration is not forgotten: a detached Primary without one would be attached, which can hang.
+    pub(crate) fn quorum_lifted(&self, name: &str) {
+        if let Some(applied) = self.lock().applied.get_mut(name) {
+            applied.config.strict = false;
+        }
+    }
+
+    /// Shows the kernel's state to the watch of one resource, and gives its record. `None` is a kernel that cannot be read.
+    pub(crate) fn interruption(
+        &self,
+        resource: &DRBDResource,
+        states: Option<&[ResourceState]>,
+        now: Timestamp,
+    ) -> Option<Interruption> {
+        let mut inner = self.lock();
+        let new = || (resource.uid(), Watch::new(resource));
+        let entry = inner.watches.entry(key(resource)).or_insert_with(new);
+        if entry.0 != resource.metadata.uid {
+            *entry = new();
+        }
+        entry.1.follow(resource);
+        entry.1.look(states, now);
+        entry.1.record()
+    }
+
+    /// Shows the kernel's state to all watches. A reconcile may come too late for that: it waits for the API server.
+    pub(crate) fn watch(&self, states: Option<&[ResourceState]>, now: Timestamp) {
+        for (_, watch) in self.lock().watches.values_mut() {
+            watch.look(states, now);
+        }
     }
 
     /// Notes which of these resyncs have nothing left to send; since when each such one has not.

@@ -39,6 +39,8 @@ pub(crate) async fn observe(
         Ok(states) => (states, None),
         Err(error) => (Vec::new(), Some(error)),
     };
+    let readable = kernel_error.is_none().then_some(&states[..]);
+    let interruption = memory.interruption(&resource, readable, agent.now());
     let in_the_way = states
         .iter()
         .filter(|s| leftovers::is_in_the_way(s, &resource));
@@ -46,11 +48,12 @@ pub(crate) async fn observe(
     let own = states
         .into_iter()
         .filter(|s| !leftovers::is_anothers(s, &resource));
-    let states: Vec<ResourceState> = own.collect();
+    let states: Vec<ResourceState> = own.map(ResourceState::without_traffic).collect();
     let left = left(agent, &resource, &states).await?;
     let mut seen = Observed {
         left,
         leftovers,
+        interruption,
         series: kernel.series(),
         anchor: None,
         secret: None,

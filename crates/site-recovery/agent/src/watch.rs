@@ -17,7 +17,10 @@ pub(crate) async fn follow_kernel(agent: &Agent) {
     loop {
         agent.kernel.changed().await;
         // A kernel that cannot be read concerns every resource: its status must not stay Ready.
-        let states = agent.kernel.status().await.unwrap_or_default();
+        let states = agent.kernel.status().await.ok();
+        agent.memory.watch(states.as_deref(), agent.now());
+        let states = states.into_iter().flatten();
+        let states = states.map(ResourceState::without_traffic).collect();
         for name in reported.news(states, Instant::now()) {
             let Some(owner) = agent.memory.owner(&name) else {
                 continue;

@@ -36,6 +36,8 @@ pub mod annotations {
     pub const OWNER_ZONE_NAMESPACE_UID: &str = "siterecovery.trilio.io/owner-zone-namespace-uid";
     /// Same place: name of the zone that claims it.
     pub const OWNER_ZONE: &str = "siterecovery.trilio.io/owner-zone";
+    /// On a hub's ProtectionGroup that is stopped because the hub was lost during its failover: "true" until it is started.
+    pub const INTERRUPTED: &str = "siterecovery.trilio.io/interrupted";
     /// On a VirtualMachine: `<zone>/<protectionrequest>`.
     pub const PROTECTED_BY: &str = "siterecovery.trilio.io/protected-by";
     /// On a VirtualMachine: JSON of its volume list before protection, for unprotect.
@@ -73,6 +75,8 @@ pub mod annotations {
     /// for. In it a side may become Primary although the other cannot be asked, and the agent may promote
     /// by force, without knowing what the peer has written.
     pub const FORCE_PRIMARY: &str = "siterecovery.trilio.io/force-primary";
+    /// "true" with `force-primary`, unless the failover has `force`: the agent promotes only disks from one moment.
+    pub const CONSISTENT_ONLY: &str = "siterecovery.trilio.io/consistent-only";
     /// On the mirror of a group: UID and role epoch of the member that has changed sides most often when the mirror was
     /// written, as `<uid>:<epoch>`. A hub that knows of an earlier epoch was restored from an older backup.
     pub const ROLE_EPOCH: &str = "siterecovery.trilio.io/role-epoch";

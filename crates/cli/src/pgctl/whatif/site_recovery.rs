@@ -13,6 +13,7 @@ use farshore_common::conditions::is_true;
 use farshore_common::meta::{name, namespace, path};
 use farshore_common::text::shell;
 use farshore_common::words::list_by;
+use farshore_site_recovery_core::drbd::skew::{self, Skew};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -302,7 +303,7 @@ impl<'a> Workload<'a> {
             out.cause(Some(Blocked), &title(vm), "The VM's standby is lost too. Remove the VM from its group to fail over the others.");
         }
         for vm in self.vms {
-            check_replica(vm, out);
+            check_replica(vm, self.lost.link || is_stopped(vm), out);
         }
         let Some(group) = self.group else {
             for vm in self.vms {
@@ -363,10 +364,11 @@ impl<'a> Workload<'a> {
 }
 
 /// What an unplanned failover needs of one VM. It accepts a replica that is behind, but not an inconsistent one.
-fn check_replica(vm: &ProtectionRequest, out: &mut Outcome) {
+/// `is_cut_off`: the VM's primary can send nothing more.
+fn check_replica(vm: &ProtectionRequest, is_cut_off: bool, out: &mut Outcome) {
     use of_request::{
-        DEPENDENCIES_MISSING, HELD_FOR_SNAPSHOTS, HUB_BEHIND, PEER_DISCONNECTED, PROTECTED,
-        RECOVERABLE, SPLIT_BRAIN, SYNCED, UNREPLICATED_VOLUME,
+        DEPENDENCIES_MISSING, DISKS_SKEWED, HELD_FOR_SNAPSHOTS, HUB_BEHIND, PEER_DISCONNECTED,
+        PROTECTED, RECOVERABLE, SPLIT_BRAIN, SYNCED, UNREPLICATED_VOLUME,
     };
     let (all, own) = (conditions(vm), title(vm));
     let phase = vm.status.as_ref().and_then(|status| status.phase);
@@ -376,12 +378,8 @@ fn check_replica(vm: &ProtectionRequest, out: &mut Outcome) {
     );
     let volumes = vm.status.iter().flat_map(|status| &status.volumes);
     let mut disks = volumes.filter_map(|volume| volume.disk_state.as_ref()?.target);
-    let is_usable = |disk| {
-        matches!(
-            disk,
-            DiskState::UpToDate | DiskState::Consistent | DiskState::DUnknown
-        )
-    };
+    let is_usable = |disk| disk == DiskState::DUnknown || skew::is_usable(disk, false);
+    let is_skewed = Skew::reported(vm).is_some_and(|skew| is_cut_off || skew != Skew::ProtocolA);
     let why = reason(all, PROTECTED);
     let (verdict, type_) = if !has_replica || why == HUB_BEHIND {
         (Some(Blocked), PROTECTED)
@@ -389,6 +387,8 @@ fn check_replica(vm: &ProtectionRequest, out: &mut Outcome) {
         (Some(Blocked), SPLIT_BRAIN)
     } else if !disks.all(is_usable) {
         (Some(Blocked), SYNCED)
+    } else if is_skewed {
+        (Some(Blocked), DISKS_SKEWED)
     } else if is_true(all, RECOVERABLE) {
         return;
     } else if is_true(all, PROTECTED) {
@@ -507,6 +507,11 @@ mod tests {
             ("Recoverable=False Protected=True", "UpToDate", Incomplete),
             ("SplitBrain=True Protected=False", "UpToDate", Blocked),
             ("Synced=False Protected=False", "Inconsistent", Blocked),
+            (
+                "DisksSkewed=True/ReplicatedSeparately Protected=False/PeerDisconnected",
+                "Consistent",
+                Blocked,
+            ),
             ("Protected=False/HubBehind", "UpToDate", Blocked),
             ("Protected=False/AgentNotReady", "UpToDate", Unknown),
             ("Protected=False/PeerDisconnected", "UpToDate", Recoverable),

@@ -237,6 +237,19 @@ impl Kernel for Host {
         self.drbd.lift_quorum(resource.into()).boxed()
     }
 
+    fn suspend_io(&self, resource: &str) -> Done<'_> {
+        self.drbd.on_device(resource.into(), "suspend-io").boxed()
+    }
+
+    fn resume_io(&self, resource: &str) -> Done<'_> {
+        self.drbd.on_device(resource.into(), "resume-io").boxed()
+    }
+
+    fn new_generation(&self, resource: &str) -> Done<'_> {
+        let verb = "new-current-uuid";
+        self.drbd.on_device(resource.into(), verb).boxed()
+    }
+
     fn disconnect(&self, resource: &str) -> Done<'_> {
         self.drbd.disconnect(resource.into()).boxed()
     }

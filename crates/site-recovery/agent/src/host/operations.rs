@@ -128,6 +128,18 @@ impl Drbd {
         self.runner.run(&name, &words).await.map(drop)
     }
 
+    /// Runs a command of drbdsetup that takes a minor number.
+    pub(super) async fn on_device(&self, name: String, verb: &str) -> Result<(), KernelError> {
+        // A new look would let writes pass between `resume-io` and the `suspend-io` after it.
+        let last = self.reading.lock().await;
+        let known = last.1.iter().find(|s| s.name == name).map(|s| s.minor);
+        drop(last);
+        let minor = known.ok_or_else(|| KernelError::NotFound {
+            resource: name.clone(),
+        })?;
+        self.drbdsetup(&name, verb, &minor.to_string()).await
+    }
+
     pub(super) async fn down(&self, name: String) -> Result<(), KernelError> {
         if self.find(&name).await?.is_some() {
             self.drbdsetup(&name, "down", &name).await?;

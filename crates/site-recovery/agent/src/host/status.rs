@@ -39,6 +39,8 @@ struct Resource {
     role: Role,
     #[serde(default, rename = "suspended-quorum")]
     no_quorum: bool,
+    #[serde(default, rename = "suspended-user")]
+    suspended: bool,
     #[serde(default)]
     devices: Vec<Device>,
     #[serde(default)]
@@ -54,6 +56,12 @@ struct Device {
     /// KiB.
     #[serde(default)]
     size: u64,
+    /// KiB.
+    #[serde(default)]
+    written: u64,
+    /// Requests that are not acknowledged yet.
+    #[serde(default)]
+    upper_pending: u64,
     #[serde(default)]
     open: bool,
 }
@@ -113,6 +121,9 @@ impl Resource {
             },
             split_brain: false,
             no_quorum: self.no_quorum,
+            suspended: self.suspended,
+            holds_writes: self.no_quorum && device.is_some_and(|d| d.upper_pending > 0),
+            written_bytes: bytes(device.map_or(0, |d| d.written)),
         }
     }
 }
@@ -145,6 +156,7 @@ fn from_events(text: &str) -> Result<Vec<Resource>, String> {
                     name: name.into(),
                     role: word(&event, "role")?,
                     no_quorum: false,
+                    suspended: false,
                     devices,
                     connections,
                 },
@@ -168,6 +180,8 @@ fn add(resource: &mut Resource, event: &Event) -> Result<(), String> {
             minor: number(event, "minor")?,
             disk_state: word(event, "disk")?,
             size: number(event, "size")?,
+            written: number(event, "written")?,
+            upper_pending: number(event, "upper-pending")?,
             open: false,
         }),
         ("connection", _) => resource.connections.push(Connection {

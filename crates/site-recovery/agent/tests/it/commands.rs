@@ -204,12 +204,13 @@ async fn a_split_brain_from_before_a_boot_does_not_keep_the_primary_down() {
 async fn strict_mode_is_quorum_that_can_be_lifted_or_given_up() {
     let node = Node::with(Series::V9);
     let (host, mut config) = (node.host().await, node.config(0));
-    config.strict = true;
+    (config.strict, config.two_copies) = (true, true);
     host.create_metadata(&config, false).await.unwrap();
     host.adjust(&config).await.unwrap();
     let created = node.calls().remove(0);
     for option in [
         "--quorum=2",
+        "--quorum-minimum-redundancy=2",
         "--on-no-quorum=suspend-io",
         "--on-suspended-primary-outdated=force-secondary",
     ] {
@@ -223,11 +224,15 @@ async fn strict_mode_is_quorum_that_can_be_lifted_or_given_up() {
         &status.replace("\"suspended-quorum\": false", "\"suspended-quorum\": true"),
     );
     assert!(state(&host).await.no_quorum);
+    host.new_generation("r0").await.unwrap();
+    host.resume_io("r0").await.unwrap();
     host.lift_quorum("r0").await.unwrap();
     host.force_secondary("r0").await.unwrap();
     assert_eq!(
         node.calls(),
         [
+            "drbdsetup new-current-uuid 10",
+            "drbdsetup resume-io 10",
             "drbdsetup resource-options r0 --quorum=off",
             "drbdsetup secondary r0 --force=yes"
         ]

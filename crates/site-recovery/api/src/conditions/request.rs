@@ -78,6 +78,12 @@ pub const SWITCHING: &str = "Switching";
 pub const STARTING: &str = "Starting";
 /// Type and reason: a step failed after the VM was stopped, and the VM was started again as it was.
 pub const ROLLED_BACK: &str = "RolledBack";
+/// There while the replicas of a VM's disks may be from different moments, so that an unplanned failover needs `force`.
+pub const DISKS_SKEWED: &str = "DisksSkewed";
+/// Reasons of `DisksSkewed`.
+pub const REPLICATED_SEPARATELY: &str = "ReplicatedSeparately";
+pub const DISCONNECTING: &str = "Disconnecting";
+pub const PROTOCOL_A: &str = "ProtocolA";
 /// There while the policy asks for strict mode: whether it is in force.
 pub const STRICT: &str = "Strict";
 /// Reason of `Strict=False`: the annotation `allow-single-site` is set, and was not needed yet.

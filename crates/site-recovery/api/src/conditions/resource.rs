@@ -35,9 +35,13 @@ pub const NODE_DRAINED: &str = "NodeDrained";
 pub const ORIGIN_COPIED: &str = "OriginCopied";
 /// Only while it is so: the devices are in use, but no anchor pod keeps their volumes attached (agent).
 pub const ANCHOR_LOST: &str = "AnchorLost";
+/// On the standby of a VM with several disks, while they are not all in sync: whether they show one moment (agent).
+pub const DISKS_ALIGNED: &str = "DisksAligned";
+/// The same on the primary, about the disks of its peer (agent).
+pub const PEER_DISKS_ALIGNED: &str = "PeerDisksAligned";
 /// Only while strict mode is asked for: whether DRBD enforces it (agent).
 pub const STRICT_MODE: &str = "StrictMode";
-/// Reason of `StrictMode=True`: the peer is away, so the guest's I/O waits.
+/// Reason of `StrictMode=True`: a write would not reach two UpToDate disks, so the guest's I/O waits.
 pub const SUSPENDED: &str = "Suspended";
 /// Reason of `Up=False`: the resource is staged.
 pub const STAGED: &str = "Staged";

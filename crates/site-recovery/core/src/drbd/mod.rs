@@ -7,6 +7,7 @@ pub mod node;
 pub mod node_report;
 pub mod options;
 pub mod res_file;
+pub mod skew;
 
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::resource as resource_condition;

@@ -79,6 +79,9 @@ pub struct ResourceConfig {
     /// Whether I/O waits while the peer is away. DRBD 9 only.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict: bool,
+    /// In strict mode: whether I/O also waits while either disk is not UpToDate.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub two_copies: bool,
 }
 
 /// One side of a resource.
@@ -138,6 +141,31 @@ pub struct ResourceState {
     /// Whether I/O is suspended for lack of quorum. A Secondary in this state cannot be promoted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_quorum: bool,
+    /// Whether I/O is suspended by `drbdsetup suspend-io`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub suspended: bool,
+    /// Whether writes that were in flight when quorum was lost wait for their acknowledgement.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub holds_writes: bool,
+    /// Bytes written to this node's disk since it was attached.
+    #[serde(default)]
+    pub written_bytes: i64,
+}
+
+impl ResourceState {
+    /// Whether this is a Primary whose I/O waits.
+    pub fn is_frozen(&self) -> bool {
+        self.role == Role::Primary && (self.no_quorum || self.suspended)
+    }
+
+    /// Without what changes with each write, so that two states of a busy device are equal.
+    #[must_use]
+    pub fn without_traffic(self) -> Self {
+        Self {
+            written_bytes: 0,
+            ..self
+        }
+    }
 }
 
 /// A volume as the kubelet has attached it to a pod.

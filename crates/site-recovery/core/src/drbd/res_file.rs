@@ -10,6 +10,8 @@ const GREATEST_RATE: i64 = 4_194_304;
 /// would go on alone. A frozen Primary that meets a peer with newer data gives way, and fails the writes that it held.
 const QUORUM: &str =
     "quorum 2; on-no-quorum suspend-io; on-suspended-primary-outdated force-secondary; ";
+/// A connected peer counts for [`QUORUM`] also without a disk, and during a resync.
+const TWO_COPIES: &str = "quorum-minimum-redundancy 2; ";
 
 /// 4 MiB each. Writes outside the extents in the log first write metadata; after a crash of the Primary, all in it are
 /// compared. This is near the most that the default size of the log holds.
@@ -37,8 +39,9 @@ pub fn render(r: &ResourceConfig, series: Series) -> String {
         }
     };
     let quorum = match series {
-        Series::V9 if r.strict => QUORUM,
-        _ => "",
+        Series::V9 if r.strict && r.two_copies => [QUORUM, TWO_COPIES].concat(),
+        Series::V9 if r.strict => QUORUM.into(),
+        _ => String::new(),
     };
     format!(
         "\
@@ -170,6 +173,7 @@ mod tests {
             net: Default::default(),
             resync_rate: Default::default(),
             strict: false,
+            two_copies: false,
         }
     }
 
@@ -195,11 +199,14 @@ mod tests {
     fn strict_mode_adds_quorum_on_drbd_9_alone() {
         let strict = ResourceConfig {
             strict: true,
+            two_copies: true,
             ..config()
         };
         let file = render(&strict, Series::V9);
         assert!(file.contains("quorum 2; on-no-quorum suspend-io;"));
-        assert_eq!(file.replace(QUORUM, ""), render(&config(), Series::V9));
+        assert!(file.contains("quorum-minimum-redundancy 2;"));
+        let rest = file.replace(QUORUM, "").replace(TWO_COPIES, "");
+        assert_eq!(rest, render(&config(), Series::V9));
         assert_eq!(render(&strict, Series::V84), render(&config(), Series::V84));
     }
 

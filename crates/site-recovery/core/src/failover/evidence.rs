@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::{Cause, Problem, Seen, conditions, words};
 use farshore_site_recovery_api::conditions::request;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState, GroupVmStatus};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionRequest, VmRef};
 
 use super::context::{FailoverContext, Member};
 use super::observed::{Observed, Side};
+use crate::drbd::skew::{self, Skew};
 use crate::drbd::volume_lost;
 use crate::replication::is_stale;
 use crate::run_state::is_off;
@@ -217,11 +219,36 @@ pub fn is_in_sync(seen: &Observed, vm: &VmRef) -> bool {
 
 /// Whether DRBD on this side hears the other one, as far as its agent says and can say.
 pub fn hears_peer(side: &Side, vm: &VmRef) -> bool {
-    let resource = side.resource(vm);
-    let current = resource.present().filter(|r| !is_stale(r));
-    let status = current.and_then(|r| r.status.as_ref());
-    status.is_some_and(|s| s.connection_state == Some(ConnectionState::Connected))
-        && side.node(vm).is_some_and(|(_, reports)| reports)
+    current_status(side, vm).is_some_and(|s| s.connection_state == Some(ConnectionState::Connected))
+}
+
+/// Whether it does on the connection of at least one disk.
+pub fn hears_peer_on_any_disk(side: &Side, vm: &VmRef) -> bool {
+    hears_peer(side, vm) || current_status(side, vm).is_some_and(skew::is_partly_connected)
+}
+
+/// The status of a VM's disks, if their agent and their node report.
+fn current_status<'a>(side: &'a Side, vm: &VmRef) -> Option<&'a DRBDResourceStatus> {
+    let resource = *side.resource(vm).present()?;
+    let reports = side.node(vm).is_some_and(|(_, reports)| reports) && !is_stale(resource);
+    resource.status.as_ref().filter(|_| reports)
+}
+
+/// The VMs whose role is still on the source, and whose disks on the target may be from different moments.
+pub fn skewed(seen: &Observed) -> Vec<(VmRef, Skew)> {
+    let of = |member: &ProtectionRequest| {
+        let vm = member.vm();
+        let [primary, standby] =
+            [&seen.source, &seen.target].map(|side| side.resource(&vm).present().copied());
+        let skew = skew::of(member, primary, standby)?;
+        // A source that is alive stops the VM first, and then sends the rest.
+        let catches_up = skew == Skew::ProtocolA
+            && is_in_sync(seen, &vm)
+            && seen.source.node(&vm).is_none_or(|(_, reports)| reports);
+        (!catches_up).then_some((vm, skew))
+    };
+    let stays = seen.members.iter().filter(|m| !seen.flipped(m));
+    stays.filter_map(of).collect()
 }
 
 /// The VMs that write to disks of which the target has no copy at all, with what was seen of that.

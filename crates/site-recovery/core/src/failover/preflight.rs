@@ -7,7 +7,7 @@ use farshore_common::{Cause, Problem, Seen, conditions, meta, words};
 use farshore_site_recovery_api::conditions::{
     failover as reason, group as group_condition, request as condition,
 };
-use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::drbd::{ConnectionState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::meta::{components, labels, taints};
@@ -17,10 +17,13 @@ use farshore_site_recovery_api::{ProtectionRequest, VmRef, names};
 use k8s_openapi::api::core::v1::Node;
 
 use super::context::{FailoverContext, Member};
-use super::evidence::{about_disks, complete_mirror, is_primary, kept_off, out_of_sync, reports};
+use super::evidence::{
+    about_disks, complete_mirror, is_primary, kept_off, out_of_sync, reports, skewed,
+};
 use super::journal::Failure;
 use super::observed::Side;
 use super::{readiness, scheduling, unplanned};
+use crate::drbd::skew::{Skew, is_usable};
 use crate::zone::access;
 use crate::{message, placement, refs};
 
@@ -214,7 +217,7 @@ fn asked<'a>(seen: &'a FailoverContext) -> Vec<&'a Side> {
 /// What the disks lack: they must be equal, and for an unplanned failover whole on the target.
 pub fn disks(seen: &FailoverContext) -> Option<Obstacle> {
     if unplanned::is(seen) {
-        return consistent(seen);
+        return consistent(seen).or_else(|| one_moment(seen));
     }
     in_sync(seen)
 }
@@ -615,12 +618,8 @@ fn consistent(seen: &FailoverContext) -> Option<Obstacle> {
         if volumes.len() < resource.spec.volumes.len() {
             bad.push((&member.vm, "not every disk is reported".into()));
         }
-        let usable = |disk: DiskState| match disk {
-            DiskState::UpToDate | DiskState::Consistent => true,
-            DiskState::Outdated | DiskState::Inconsistent => force,
-            _ => false,
-        };
-        bad.extend(volumes.iter().filter(|v| !usable(v.disk_state)).map(|v| {
+        let unusable = volumes.iter().filter(|v| !is_usable(v.disk_state, force));
+        bad.extend(unusable.map(|v| {
             (
                 &member.vm,
                 format!("volume {} is {}", v.index, v.disk_state),
@@ -646,6 +645,25 @@ fn consistent(seen: &FailoverContext) -> Option<Obstacle> {
     if !force {
         problem = problem.advise("A request with force: true accepts Outdated and Inconsistent disks, but the guest may not boot from them");
     }
+    Some(Obstacle::new(reason::TARGET_INCONSISTENT, problem))
+}
+
+/// Whether the disks of each VM on the target are from one moment.
+fn one_moment(seen: &FailoverContext) -> Option<Obstacle> {
+    let all = skewed(seen);
+    let (first, _) = all.first().filter(|_| !seen.request.spec.force)?;
+    let fact = format!(
+        "Cluster {} has disks that may be from different moments",
+        seen.target.cluster
+    );
+    let cause = message::by_cause(all.iter().map(|(vm, skew)| (vm, skew.to_string())));
+    let advice = match all.iter().all(|(_, skew)| *skew == Skew::Disconnecting) {
+        true => "After the loss of a site, the others disconnect within seconds",
+        false => {
+            "A request with force: true accepts them, but data that spans several disks may be corrupt"
+        }
+    };
+    let problem = about_disks(fact, cause, &seen.target, Some(first)).advise(advice);
     Some(Obstacle::new(reason::TARGET_INCONSISTENT, problem))
 }
 

@@ -63,6 +63,9 @@ pub enum Step {
         /// The role epoch in which the side need not wait for the other's word; an unplanned failover.
         #[serde(skip_serializing_if = "Option::is_none")]
         answers_for: Option<i64>,
+        /// Whether the side may be promoted in that epoch only with disks from one moment.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        consistent_only: bool,
     },
 }
 

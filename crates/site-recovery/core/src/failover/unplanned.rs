@@ -1,7 +1,7 @@
 //! How an unplanned failover differs: the source is lost or unreachable.
 //!
 //! - Only the target is asked before it begins. Its disks need not equal the source's, but each must hold a
-//!   whole state of its VM; `force` takes also one that is known to be old or half copied.
+//!   whole state of its VM, and all of one VM the same moment; `force` takes also disks that are old, half copied or skewed.
 //! - The source is told to stop if it answers. One that is silent is not waited for longer than
 //!   [`UNREACHABLE_TIMEOUT`], and is told as soon as it answers again. One that answers and goes on running is no lost
 //!   site: the failover turns back.
@@ -25,11 +25,11 @@ use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 use jiff::{SignedDuration, Timestamp};
 
 use super::context::FailoverContext;
-use super::evidence::{data_at_risk, hears_peer, source_stopped, unreplicated};
+use super::evidence::{data_at_risk, hears_peer_on_any_disk, skewed, source_stopped, unreplicated};
 use super::journal::Journal;
 use super::observed::{Observed, Side};
 use crate::protection::roles;
-use crate::refs;
+use crate::{message, refs};
 
 /// How long a source must have been silent before the failover goes on without it. The time before the request counts.
 pub const UNREACHABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
@@ -120,7 +120,7 @@ pub fn alive(seen: &Observed) -> Option<String> {
     let (source, target) = (&seen.source, &seen.target);
     let vms = seen.members.iter().map(|m| m.vm());
     let linked: Vec<VmRef> = vms
-        .filter(|vm| !stopped(source, vm) && hears_peer(target, vm))
+        .filter(|vm| !stopped(source, vm) && hears_peer_on_any_disk(target, vm))
         .collect();
     (!linked.is_empty()).then(|| {
         format!(
@@ -140,7 +140,8 @@ pub fn answers_for(seen: &Observed, member: &ProtectionRequest) -> Option<i64> {
 /// Whether the role of this member is on the target, and this failover answers for it where it has to.
 pub fn flipped(seen: &Observed, member: &ProtectionRequest) -> bool {
     let declared = answers_for(seen, member).is_none_or(|epoch| roles::declared(member, epoch));
-    seen.flipped(member) && declared
+    let lacks_force = is(seen) && seen.request.spec.force && roles::is_consistent_only(member);
+    seen.flipped(member) && declared && !lacks_force
 }
 
 /// Sets `DataAtRisk`, before the roles change: which of the VMs' writes the target lacks.
@@ -207,10 +208,29 @@ pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
             list_all(&lost)
         );
     }
+    if let Some(warning) = skew_warning(seen) {
+        if truth == Truth::False {
+            (truth, why) = (Truth::Unknown, condition::DISKS_SKEWED);
+            sentence.clear();
+        }
+        sentence = format!("{warning} {sentence}").trim_end().to_owned();
+    }
     if truth != Truth::False {
         journal.note(Note::warning(reason::DATA_AT_RISK, &sentence));
     }
     journal.fact(reason::DATA_AT_RISK, truth, why, &sentence);
+}
+
+/// What `force` accepts of [`skewed`] disks.
+pub(super) fn skew_warning(seen: &Observed) -> Option<String> {
+    let all = skewed(seen);
+    (is(seen) && seen.request.spec.force && !all.is_empty()).then(|| {
+        format!(
+            "Cluster {} has disks that may be from different moments: {}.",
+            seen.target.cluster,
+            message::by_cause(all.iter().map(|(vm, skew)| (vm, skew.to_string())))
+        )
+    })
 }
 
 /// `4 KiB of VM shop/db01`, for each VM.

@@ -403,8 +403,12 @@ fn trouble(
     let cause = volume.map_or("no volume is reported".into(), |v| {
         let states = v.disk_state.clone().unwrap_or_default();
         let state = |s: Option<DiskState>| s.map_or("not reported", DiskState::as_str);
+        let what = match [states.source, states.target].contains(&Some(DiskState::Diskless)) {
+            true => "has lost its disk",
+            false => "is resyncing",
+        };
         format!(
-            "volume {} is resyncing ({} on {source}, {} on {target})",
+            "volume {} {what} ({} on {source}, {} on {target})",
             v.name,
             state(states.source),
             state(states.target)

@@ -3,6 +3,7 @@
 use super::context::RequestContext;
 use super::health::{self, Degradation, Health};
 use super::{Decision, MOVING, SETTLED, Side, WAITING, disks, roles};
+use crate::drbd::skew::{self, Skew};
 use crate::zone::access;
 use crate::{message, refs, replication};
 use farshore_common::Problem;
@@ -156,6 +157,26 @@ pub(crate) fn progress(ctx: &RequestContext, decision: &mut Decision, health: &H
         };
         ctx.set(decision, condition::SPLIT_BRAIN, truth, reason, message);
     }
+}
+
+/// Keeps the condition `DisksSkewed`. When the roles change, it was about the other side's disks.
+pub(crate) fn skew(ctx: &RequestContext, decision: &mut Decision, flips: bool) {
+    let type_ = condition::DISKS_SKEWED;
+    let [primary, standby] = [ctx.s, ctx.t].map(|side| side.resource.present());
+    let found = skew::of(&ctx.seen.request, primary, standby);
+    let Some(found) = found.filter(|found| !flips || *found == Skew::ProtocolA) else {
+        return conditions::remove(&mut decision.status.conditions, type_);
+    };
+    let fact = match found {
+        Skew::ProtocolA => format!(
+            "After the loss of {}, the disks on {} may be from different moments",
+            ctx.source, ctx.target
+        ),
+        _ => format!("The disks on {} may be from different moments", ctx.target),
+    };
+    let problem =
+        Problem::new(fact, found.to_string()).advise("An unplanned failover needs force: true");
+    ctx.set(decision, type_, Truth::True, found.reason(), problem);
 }
 
 /// Says that the pair is in sync: Protected, unless the VM has a disk that nothing copies. Said for

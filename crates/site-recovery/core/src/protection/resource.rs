@@ -227,7 +227,12 @@ pub(crate) fn changes(
             spec.resync_rate = policy.spec.resync_rate.clone();
         }
         let forced = (declared && spec.role == Role::Primary).then(|| epoch.to_string());
+        let consistent_only = forced.is_some() && roles::is_consistent_only(&ctx.seen.request);
         let mut notes = vec![
+            (
+                annotations::CONSISTENT_ONLY,
+                consistent_only.then(|| "true".into()),
+            ),
             (annotations::FORCE_PRIMARY, forced),
             (annotations::RESOLVE_SPLIT_BRAIN, ctx.keeps()),
             (annotations::OPTIONS, options.annotation()),

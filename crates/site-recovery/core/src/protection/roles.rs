@@ -44,6 +44,12 @@ pub fn declared(request: &ProtectionRequest, epoch: i64) -> bool {
     named.and_then(|e| e.parse().ok()) == Some(epoch)
 }
 
+/// Whether that failover takes only disks from one moment.
+pub fn is_consistent_only(request: &ProtectionRequest) -> bool {
+    let all = request.metadata.annotations.as_ref();
+    all.is_some_and(|a| a.contains_key(annotations::CONSISTENT_ONLY))
+}
+
 /// What to ask of both sides at `epoch`; `declared` when an unplanned failover answers for it.
 pub fn wanted(epoch: i64, target: &Side, declared: bool) -> Roles {
     Roles {

@@ -135,6 +135,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     report_choice(ctx, decision, before);
     report::created(ctx, decision);
     report::phase(ctx, decision, &health, epoch, joins.as_deref());
+    report::skew(ctx, decision, flips);
     if !flips {
         strict::report(ctx, decision, &health);
         if let Some(dependencies) = dependencies::decide(ctx, decision) {

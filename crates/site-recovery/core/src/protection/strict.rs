@@ -6,7 +6,7 @@ use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::{
     request as condition, resource as resource_condition,
 };
-use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::drbd::{DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::meta::annotations;
 
 use super::context::{RequestContext, Which};
@@ -55,6 +55,36 @@ pub(super) fn is_in_force(
         && (in_sync || Options::of(live).strict)
 }
 
+/// Why a write would not reach two UpToDate disks, and what ends that.
+fn one_copy(ctx: &RequestContext, health: &Health) -> Option<(String, &'static str)> {
+    let disks = health.volumes.iter().filter_map(|v| {
+        let states = v.disk_state.as_ref()?;
+        Some([(ctx.source, states.source?), (ctx.target, states.target?)].map(|d| (&v.name, d)))
+    });
+    let disks = Vec::from_iter(disks.flatten());
+    let below = |least| disks.iter().find(|(_, (_, disk))| *disk < least);
+    if let Some((name, (cluster, _))) = below(DiskState::Inconsistent) {
+        let cause = format!("the disk of volume {name} on {cluster} has failed");
+        return Some((cause, "it is repaired and resynced"));
+    }
+    if health.connected == Some(false) {
+        let cause = format!("DRBD is not connected to {}", ctx.target);
+        return Some((cause, "it reconnects"));
+    }
+    let (name, (cluster, disk)) = below(DiskState::UpToDate)?;
+    let source = ctx.s.resource.present().and_then(|r| r.status.as_ref());
+    let mut volumes = source.iter().flat_map(|s| &s.volumes);
+    let is_blocked = volumes.any(|v| {
+        v.replication_state == ReplicationState::WFBitMapS
+            && v.size_bytes.is_some_and(|size| v.out_of_sync_bytes >= size)
+    });
+    let until = match is_blocked {
+        true => "you allow them, because DRBD begins no full resync while it holds writes",
+        false => "its resync is complete",
+    };
+    Some((format!("volume {name} is {disk} on {cluster}"), until))
+}
+
 /// Keeps the condition, and withdraws a permission that was used.
 pub(super) fn report(ctx: &RequestContext, decision: &mut Decision, health: &Health) {
     let type_ = condition::STRICT;
@@ -64,7 +94,7 @@ pub(super) fn report(ctx: &RequestContext, decision: &mut Decision, health: &Hea
     if let Some((mut reason, message)) = exemption(ctx) {
         let before = conditions::get(&decision.status.conditions, type_);
         let used = before.is_some_and(|c| c.reason == condition::SINGLE_SITE);
-        if reason == condition::SINGLE_SITE_ALLOWED && (used || health.connected == Some(false)) {
+        if reason == condition::SINGLE_SITE_ALLOWED && (used || one_copy(ctx, health).is_some()) {
             reason = condition::SINGLE_SITE;
         }
         if used && health.in_sync {
@@ -76,12 +106,22 @@ pub(super) fn report(ctx: &RequestContext, decision: &mut Decision, health: &Hea
     if ctx.s.resource.unknown().is_some() {
         return;
     }
-    if !conditions::is_true(ctx.s.conditions(), resource_condition::STRICT_MODE) {
+    let mode = conditions::get(ctx.s.conditions(), resource_condition::STRICT_MODE);
+    let mode = mode.filter(|c| c.status == "True");
+    let cause = one_copy(ctx, health);
+    let is_suspended = mode.is_some_and(|c| c.reason == resource_condition::SUSPENDED)
+        || health.connected == Some(false);
+    // The agents of earlier releases let writes continue while the peer is connected.
+    let source = ctx.s.resource.present().and_then(|r| r.status.as_ref());
+    let mut volumes = source.iter().flat_map(|s| &s.volumes);
+    let continues =
+        !is_suspended && volumes.any(|v| v.disk_state.min(v.peer_disk_state) < DiskState::UpToDate);
+    if mode.is_none() || continues {
         let message = "Strict mode begins when the disks are in sync and the node agent has applied it. Until then, writes continue without the peer.";
         ctx.set(decision, type_, Truth::False, "NotInSync", message);
-    } else if health.connected == Some(false) {
-        let problem = Problem::new("The VM's writes are suspended", format!("DRBD is not connected to {}", ctx.target))
-            .advise(format!("They resume when it reconnects. You can let them continue on {} alone, where they are lost with that site", ctx.source))
+    } else if let Some((cause, until)) = cause.filter(|_| is_suspended) {
+        let problem = Problem::new("The VM's writes are suspended", cause)
+            .advise(format!("They resume when {until}. You can let them continue with one copy, which is lost with its site"))
             .run(ctx.annotate_command(annotations::ALLOW_SINGLE_SITE, "true"));
         ctx.set(decision, type_, Truth::True, "Suspended", problem);
     } else {

@@ -129,9 +129,13 @@ async fn run(
             protection_request,
             to,
             answers_for,
+            consistent_only,
         } => {
             let patch = json!({
-                "metadata": {"annotations": {annotations::FORCE_PRIMARY: answers_for.map(|e| e.to_string())}},
+                "metadata": {"annotations": {
+                    annotations::FORCE_PRIMARY: answers_for.map(|e| e.to_string()),
+                    annotations::CONSISTENT_ONLY: consistent_only.then_some("true"),
+                }},
                 "spec": {"sourceCluster": to},
             });
             hub.objects::<ProtectionRequest>()

@@ -82,7 +82,7 @@ impl Device {
                 let state = self.shared.lock();
                 let own = alive(&state, &self.key, self.life)?;
                 let local = own.md(|m| m.disk == DiskState::UpToDate || !m.dirty.contains(block));
-                if local && !own.lacks_quorum() {
+                if local && !own.detached && !own.lacks_quorum() {
                     return Ok(own.data.read(block));
                 }
                 if let Some(peer) = state.reachable_peer(&self.key) {
@@ -108,13 +108,9 @@ impl Device {
         }
         let mut changes = self.shared.changes.listen();
         let begun = loop {
-            let begun = begin(
-                &mut self.shared.lock(),
-                &self.key,
-                self.life,
-                block,
-                data.clone(),
-            )?;
+            let begun = self.shared.step(&self.key, |state| {
+                begin(state, &self.key, self.life, block, data.clone())
+            })?;
             match begun {
                 Progress::Waiting => changes.next().await,
                 begun => break begun,
@@ -145,6 +141,21 @@ impl Drop for Device {
     }
 }
 
+impl Shared {
+    /// Takes one step of a write. Most change no state; one that meets a failed disk does.
+    fn step<T>(&self, key: &Key, step: impl FnOnce(&mut State) -> T) -> T {
+        let mut state = self.lock();
+        let peer_fails = || state.peer_key(key).is_some_and(|peer| state.fails(&peer));
+        if state.failing.is_empty() || !(state.fails(key) || peer_fails()) {
+            return step(&mut state);
+        }
+        let result = step(&mut state);
+        state.settle(tokio::time::Instant::now());
+        self.moved.notify_one();
+        result
+    }
+}
+
 fn alive<'a>(state: &'a State, key: &Key, life: u64) -> io::Result<&'a super::state::Resource> {
     match state.resources.get(key).filter(|r| r.life == life) {
         None => Err(io::Error::other("the node has crashed")),
@@ -158,10 +169,13 @@ fn begin(state: &mut State, key: &Key, life: u64, block: u64, data: Bytes) -> io
     let number = state.number();
     let own = alive(state, key, life)?;
     let good = own.disk() == DiskState::UpToDate;
-    if own.lacks_quorum() {
+    if own.lacks_quorum() || own.suspended {
         return Ok(Progress::Waiting);
     }
-    if own.connection.is_none() {
+    if own.detached || state.fails(key) {
+        return without_own_disk(state, key, block, data);
+    }
+    if own.connection.is_none() || state.reachable_peer(key).is_some_and(|peer| peer.detached) {
         if !good {
             return Err(io::Error::other("no UpToDate data is reachable"));
         }
@@ -186,6 +200,17 @@ fn begin(state: &mut State, key: &Key, life: u64, block: u64, data: Bytes) -> io
     Ok(Progress::Sent(number))
 }
 
+/// A write that the peer alone takes.
+fn without_own_disk(state: &mut State, key: &Key, block: u64, data: Bytes) -> io::Result<Progress> {
+    let peer = state.reachable_peer(key);
+    let Some(peer) = peer.filter(|peer| peer.disk() == DiskState::UpToDate) else {
+        return Ok(Progress::Waiting);
+    };
+    peer.data.write(block, data);
+    state.detach(key, block);
+    Ok(Progress::Done)
+}
+
 /// The way to the peer and back.
 async fn travel(shared: &Shared, key: &Key, life: u64, block: u64, number: u64) -> io::Result<()> {
     for step in [deliver, acknowledge] {
@@ -193,7 +218,7 @@ async fn travel(shared: &Shared, key: &Key, life: u64, block: u64, number: u64) 
         let latency = shared.lock().options.latency;
         tokio::time::sleep(latency).await;
         loop {
-            match step(&mut shared.lock(), key, life, block, number)? {
+            match shared.step(key, |state| step(state, key, life, block, number))? {
                 Progress::Done => return finished(shared),
                 Progress::Sent(_) => break,
                 Progress::Waiting => {}
@@ -236,12 +261,27 @@ fn deliver(
     let Some(peer) = state.reachable_peer(key) else {
         return Ok(Progress::Waiting);
     };
+    if own.lacks_quorum() {
+        return Ok(Progress::Waiting);
+    }
+    let peer_key = state.peer_key(key);
+    if let Some(failed) = peer_key
+        .as_ref()
+        .filter(|k| peer.detached || state.fails(k))
+    {
+        own.md(|m| m.active.remove(&number));
+        state.detach(failed, block);
+        return Ok(Progress::Done);
+    }
     // What the block holds now, so that two writes to one block end alike on both sides.
     if let Some(data) = own.data.read(block) {
         peer.data.write(block, data);
     }
     for side in [own, peer] {
         side.md(|m| m.dirty.unset(block, block + 1));
+    }
+    if let Some(peer) = peer_key.and_then(|k| state.resources.get_mut(&k)) {
+        peer.written += 1;
     }
     Ok(Progress::Sent(number))
 }
@@ -256,7 +296,7 @@ fn acknowledge(
     if given_up(state, key, life, number)? {
         return Ok(Progress::Done);
     }
-    if state.reachable_peer(key).is_none() {
+    if state.reachable_peer(key).is_none() || alive(state, key, life)?.lacks_quorum() {
         return Ok(Progress::Waiting);
     }
     alive(state, key, life)?.md(|m| m.active.remove(&number));

@@ -1,5 +1,7 @@
 //! How two peers connect, compare their data and disconnect.
 
+use std::time::Duration;
+
 use farshore_site_recovery_api::drbd::{DiskState, Role};
 use tokio::time::Instant;
 
@@ -8,19 +10,20 @@ use super::metadata::{Handshake, handshake};
 use super::state::{Connection, Key, State};
 
 impl State {
-    /// Lets everything happen that is due now. Tells whether a connection was lost.
+    /// Lets everything happen that is due now. Tells whether writes that wait may go on.
     pub(crate) fn settle(&mut self, now: Instant) -> bool {
         let lost = self.notice_silence(now);
         self.seek_peers(now);
+        let unblocked = self.unblock();
         self.tick(now);
-        self.hear();
-        lost
+        self.hear() || lost || unblocked
     }
 
     fn notice_silence(&mut self, now: Instant) -> bool {
         let mut lost = Vec::new();
         let mut connections = std::mem::take(&mut self.connections);
-        for (id, connection) in &mut connections {
+        for (nth, (id, connection)) in (0..).zip(&mut connections) {
+            connection.lag = self.stagger * nth;
             let here = connection.sides.each_ref().map(|side| {
                 self.resources
                     .get(side)
@@ -43,7 +46,10 @@ impl State {
                     .iter()
                     .zip(here)
                     .all(|((place, _), here)| here || self.node_up(place));
-            if refused || now >= since + self.options.peer_timeout || here == [false, false] {
+            if refused
+                || now >= since + self.options.peer_timeout + connection.lag
+                || here == [false, false]
+            {
                 lost.push(*id);
             }
         }
@@ -54,8 +60,9 @@ impl State {
         !lost.is_empty()
     }
 
-    /// Sides that reach each other tell of their role and disk.
-    fn hear(&mut self) {
+    /// Sides that reach each other tell of their role and disk. Tells whether one has learned that its peer is UpToDate.
+    fn hear(&mut self) -> bool {
+        let mut learned = false;
         let mut connections = std::mem::take(&mut self.connections);
         for connection in connections
             .values_mut()
@@ -66,8 +73,16 @@ impl State {
                     *heard = (resource.role, resource.disk());
                 }
             }
+            for (side, (_, disk)) in connection.sides.iter().rev().zip(connection.heard) {
+                if let Some(resource) = self.resources.get_mut(side) {
+                    let is = disk == DiskState::UpToDate;
+                    learned |= is && !resource.peer_up_to_date;
+                    resource.peer_up_to_date = is;
+                }
+            }
         }
         self.connections = connections;
+        learned
     }
 
     /// A side leaves its connection in good order: a peer that can be reached knows at once,
@@ -107,7 +122,7 @@ impl State {
         let Some(own) = self.resources.get_mut(key) else {
             return;
         };
-        own.connection = None;
+        (own.connection, own.peer_up_to_date) = (None, false);
         own.md(|m| {
             // Without quorum they wait, and are sent again when the peer is back.
             let under_way = match own.config.strict {
@@ -178,6 +193,9 @@ impl State {
         {
             return self.stand_alone(a, b, false);
         }
+        if own.detached || peer.detached {
+            return self.join(a, b, None, &Bitmap::default(), now);
+        }
         let mut meeting = own.md(|m| m.clone());
         let verdict = {
             let theirs = peer.md(|m| m.clone());
@@ -192,6 +210,13 @@ impl State {
                 (false, true) => Handshake::Source { full: false },
                 _ => return self.stand_alone(a, b, true),
             },
+            // A peer that was restarted does not get held writes sent again, but a resync.
+            Handshake::Same if own.holds_writes() && !peer.was_connected => {
+                Handshake::Source { full: false }
+            }
+            Handshake::Same if peer.holds_writes() && !own.was_connected => {
+                Handshake::Target { full: false }
+            }
             other => other,
         };
         let target = match verdict {
@@ -222,10 +247,11 @@ impl State {
         {
             return;
         }
-        self.join(a, b, verdict, &meeting.dirty, now);
+        self.join(a, b, Some(verdict), &meeting.dirty, now);
     }
 
-    fn join(&mut self, a: &Key, b: &Key, verdict: Handshake, dirty: &Bitmap, now: Instant) {
+    /// Without a verdict, one side has no disk to compare.
+    fn join(&mut self, a: &Key, b: &Key, verdict: Option<Handshake>, dirty: &Bitmap, now: Instant) {
         let id = self.number();
         let blocks = [a, b]
             .iter()
@@ -239,6 +265,7 @@ impl State {
                 side.connection = Some(id);
                 side.discard_my_data = false;
                 side.split_brain = false;
+                side.was_connected = true;
                 side.md(|m| m.crashed_primary = false);
             }
         }
@@ -248,13 +275,15 @@ impl State {
                 sides: [a.clone(), b.clone()],
                 heard: [(Role::Unknown, DiskState::DUnknown); 2],
                 silent_since: None,
+                lag: Duration::ZERO,
                 sync: None,
             },
         );
         match verdict {
-            Handshake::Source { full } => self.begin_sync(id, a, b, full, dirty, now),
-            Handshake::Target { full } => self.begin_sync(id, b, a, full, dirty, now),
-            _ => self.same_data(a, b),
+            Some(Handshake::Source { full }) => self.begin_sync(id, a, b, full, dirty, now),
+            Some(Handshake::Target { full }) => self.begin_sync(id, b, a, full, dirty, now),
+            Some(_) => self.same_data(a, b),
+            None => {}
         }
         self.touch(&a.0);
         self.touch(&b.0);

@@ -221,6 +221,27 @@ impl Kernel for NodeKernel {
         Box::pin(async move { self.change(|state| state.lift_quorum(&key)) })
     }
 
+    fn suspend_io(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
+        let key = self.key(resource);
+        Box::pin(async move { self.change(|state| state.suspend(&key, true)) })
+    }
+
+    fn resume_io(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
+        let key = self.key(resource);
+        Box::pin(async move { self.change(|state| state.suspend(&key, false)) })
+    }
+
+    fn new_generation(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
+        let key = self.key(resource);
+        Box::pin(async move {
+            self.change(|state| {
+                state.resource(&key)?;
+                state.new_generation(&key);
+                Ok(())
+            })
+        })
+    }
+
     fn disconnect(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
         let key = self.key(resource);
         Box::pin(async move {

@@ -5,12 +5,14 @@
 //! Followed is DRBD 9 with two nodes, protocol C and a fencing policy: a side that has lost its
 //! peer calls its data UpToDate only if it was the last Primary; the other falls back to
 //! Consistent (or Outdated, when the Primary said goodbye) and is promoted by force alone. In strict
-//! mode a side without its peer has no quorum: its I/O waits, and it cannot be promoted.
+//! mode a side without its peer has no quorum: its I/O waits, and it cannot be promoted. With
+//! `quorum-minimum-redundancy` that also holds while a disk is not UpToDate, with the traps that DRBD 9.2.18 has there.
 //!
 //! [`Kernel`]: farshore_agent::kernel::Kernel
 
 mod bitmap;
 mod device;
+mod failure;
 mod handshake;
 mod kernel;
 mod metadata;
@@ -132,6 +134,20 @@ impl Drbd {
         self.shared.change(|state| state.blocked_ports = ports);
     }
 
+    /// Has each connection notice a silence this much later than the one before it, as their keep-alive timers do.
+    pub fn stagger_timeouts(&self, by: Duration) {
+        self.shared.change(|state| state.stagger = by);
+    }
+
+    /// Has every write to the disk below a device fail from now on, or repairs it. DRBD notices it at the next write.
+    pub fn fail_disk(&self, cluster: &str, node: &str, minor: i32, fails: bool) {
+        let disk = (Place::new(cluster, node), minor);
+        self.shared.change(|state| match fails {
+            true => state.failing.insert(disk),
+            false => state.failing.remove(&disk),
+        });
+    }
+
     /// Has another program listen on a port of a node, or end.
     pub fn occupy_port(&self, cluster: &str, node: &str, port: u16, taken: bool) {
         let mut state = self.shared.lock();
@@ -216,8 +232,8 @@ async fn run(shared: Arc<Shared>, shutdown: CancellationToken) {
             () = shared.moved.notified() => continue,
             () = due => {}
         }
-        let lost = shared.lock().settle(Instant::now());
-        if lost {
+        let may_go_on = shared.lock().settle(Instant::now());
+        if may_go_on {
             shared.changes.notify();
         }
     }

@@ -54,6 +54,18 @@ pub(crate) struct Resource {
     pub(crate) life: u64,
     /// Whether it was demoted while it was open. Its I/O fails until it is closed.
     pub(crate) fails_io: bool,
+    /// Whether it has had a connection since it is up.
+    pub(crate) was_connected: bool,
+    /// Whether it has given up its disk after an I/O error.
+    pub(crate) detached: bool,
+    /// Whether the peer's disk was UpToDate when it was last heard of.
+    pub(crate) peer_up_to_date: bool,
+    /// Whether new I/O waits for `resume-io`.
+    pub(crate) suspended: bool,
+    /// Blocks that failed on the peer, and that no bitmap has.
+    pub(crate) failed_on_peer: Vec<u64>,
+    /// Blocks written to its disk since it is up.
+    pub(crate) written: u64,
 }
 
 impl Resource {
@@ -68,11 +80,21 @@ impl Resource {
     }
 
     pub(crate) fn lacks_quorum(&self) -> bool {
-        self.config.strict && self.connection.is_none()
+        let is_redundant = || self.disk() == DiskState::UpToDate && self.peer_up_to_date;
+        self.config.strict
+            && (self.connection.is_none() || self.config.two_copies && !is_redundant())
     }
 
     pub(crate) fn disk(&self) -> DiskState {
-        self.md(|m| m.disk)
+        match self.detached {
+            true => DiskState::Diskless,
+            false => self.md(|m| m.disk),
+        }
+    }
+
+    /// Whether writes that were in flight wait for quorum.
+    pub(crate) fn holds_writes(&self) -> bool {
+        self.lacks_quorum() && self.md(|m| !m.active.is_empty())
     }
 }
 
@@ -83,6 +105,8 @@ pub(crate) struct Connection {
     pub(crate) heard: [(Role, DiskState); 2],
     /// Since when packets do not arrive.
     pub(crate) silent_since: Option<Instant>,
+    /// How much later than the timeout that is noticed.
+    pub(crate) lag: Duration,
     pub(crate) sync: Option<Resync>,
 }
 
@@ -92,6 +116,8 @@ pub(crate) struct Resync {
     /// Dirty blocks at its start.
     pub(crate) total: u64,
     pub(crate) next: Instant,
+    /// Whether the source holds writes. The bitmaps are not exchanged before it has acknowledged them.
+    pub(crate) blocked: bool,
 }
 
 impl Connection {
@@ -128,6 +154,9 @@ pub(crate) struct State {
     pub(crate) options: Options,
     pub(crate) link_up: bool,
     pub(super) blocked_ports: Option<RangeInclusive<u16>>,
+    pub(super) stagger: Duration,
+    /// The devices whose disks fail, by node and minor number.
+    pub(super) failing: BTreeSet<(Place, i32)>,
     /// The receivers of link tests.
     pub(super) listeners: BTreeMap<SocketAddr, oneshot::Sender<Received>>,
     pub(super) nodes: BTreeMap<Place, Node>,
@@ -142,6 +171,8 @@ impl State {
             options,
             link_up: true,
             blocked_ports: None,
+            stagger: Duration::ZERO,
+            failing: BTreeSet::new(),
             listeners: BTreeMap::new(),
             nodes: BTreeMap::new(),
             resources: BTreeMap::new(),
@@ -250,12 +281,14 @@ impl State {
                 || resource.config.peer != config.peer
                 || resource.config.shared_secret != config.shared_secret
                 || resource.config.protocol != config.protocol;
-            let requorum = resource.config.strict != config.strict;
+            let requorum = resource.config.strict != config.strict
+                || resource.config.two_copies != config.two_copies;
             resource.config = config.clone();
             let was_alone = !std::mem::replace(&mut resource.wants_peer, true);
             if reconnect {
                 self.part(&key, true);
             }
+            self.reattach(&key);
             self.resume(&key);
             if reconnect || was_alone || requorum {
                 self.touch(place);
@@ -280,6 +313,12 @@ impl State {
                 openers: BTreeMap::new(),
                 life,
                 fails_io: false,
+                was_connected: false,
+                detached: false,
+                peer_up_to_date: false,
+                suspended: false,
+                failed_on_peer: Vec::new(),
+                written: 0,
             },
         );
         self.touch(place);
@@ -428,6 +467,10 @@ impl State {
     /// Acknowledges the writes that waited for quorum, if a side without its peer no longer needs it.
     fn resume(&mut self, key: &Key) {
         let own = self.resources.get(key);
+        if own.is_some_and(|r| !r.config.strict && !r.failed_on_peer.is_empty()) {
+            self.new_generation(key);
+        }
+        let own = self.resources.get(key);
         if own.is_some_and(|r| {
             r.connection.is_none() && !r.config.strict && r.md(|m| !m.active.is_empty())
         }) {
@@ -435,9 +478,16 @@ impl State {
         }
     }
 
+    /// Lets no new I/O begin, or lets it again.
+    pub(crate) fn suspend(&mut self, key: &Key, suspended: bool) -> Result<(), KernelError> {
+        self.resource_mut(key)?.suspended = suspended;
+        self.touch(&key.0);
+        Ok(())
+    }
+
     /// DRBD refuses to disconnect in order if that would take a Primary's quorum.
     pub(crate) fn may_part(&self, key: &Key) -> Result<(), KernelError> {
-        let needs = |r: &Resource| r.role == Role::Primary && r.config.strict;
+        let needs = |r: &Resource| r.role == Role::Primary && r.config.strict && !r.lacks_quorum();
         match self.reachable_peer(key).is_some_and(needs) {
             true => Err(refused(key, "(-10) State change was refused by peer node")),
             false => Ok(()),
@@ -551,6 +601,10 @@ impl State {
             replication_state: match (connection, sync) {
                 (None, _) => ReplicationState::Off,
                 (Some(_), None) => ReplicationState::Established,
+                (Some(_), Some(sync)) if sync.blocked && sync.source == *key => {
+                    ReplicationState::WFBitMapS
+                }
+                (Some(_), Some(sync)) if sync.blocked => ReplicationState::WFBitMapT,
                 (Some(_), Some(sync)) if sync.source == *key => ReplicationState::SyncSource,
                 (Some(_), Some(_)) => ReplicationState::SyncTarget,
             },
@@ -559,6 +613,9 @@ impl State {
             sync_percent: percent(total, left),
             split_brain: own.split_brain,
             no_quorum: own.lacks_quorum(),
+            suspended: own.suspended,
+            holds_writes: own.holds_writes(),
+            written_bytes: (own.written * BLOCK_BYTES as u64) as i64,
         }
     }
 
@@ -569,7 +626,7 @@ impl State {
             .values()
             .flat_map(|c| {
                 [
-                    c.silent_since.map(|s| s + timeout),
+                    c.silent_since.map(|s| s + timeout + c.lag),
                     c.sync.as_ref().map(|s| s.next),
                 ]
             })

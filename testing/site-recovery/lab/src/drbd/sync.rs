@@ -27,11 +27,16 @@ impl State {
         else {
             return;
         };
-        let dirty = if full {
+        let mut dirty = if full {
             Bitmap::all(from.blocks)
         } else {
             dirty.clone()
         };
+        let blocked = from.holds_writes();
+        if blocked {
+            from.md(|m| m.active.values().for_each(|b| dirty.set(*b, b + 1)));
+        }
+        let before = to.disk();
         let total = dirty.count();
         from.md(|m| {
             m.begin_source(generation);
@@ -40,6 +45,9 @@ impl State {
         });
         to.md(|m| {
             m.begin_target(generation);
+            if blocked {
+                m.disk = before.min(DiskState::Outdated);
+            }
             m.dirty = dirty;
             m.last_primary = false;
         });
@@ -52,6 +60,7 @@ impl State {
                 source: source.clone(),
                 total,
                 next: now + TICK,
+                blocked,
             });
         }
         if total == 0 {
@@ -74,6 +83,30 @@ impl State {
         if let Handshake::Source { full } = b.md(|theirs| handshake(&own, theirs)) {
             self.begin_sync(id, key, &peer, full, &own.dirty, Instant::now());
         }
+    }
+
+    /// Begins each resync whose source has quorum again. Its held writes are acknowledged, and reach the peer by the resync.
+    /// Tells whether there was one.
+    pub(crate) fn unblock(&mut self) -> bool {
+        let mut touched = Vec::new();
+        for connection in self.connections.values_mut() {
+            let Some(sync) = connection.sync.as_mut().filter(|s| s.blocked) else {
+                continue;
+            };
+            let source = self.resources.get(&sync.source);
+            let Some(from) = source.filter(|from| !from.holds_writes()) else {
+                continue;
+            };
+            from.md(|m| m.active.clear());
+            sync.blocked = false;
+            let source = sync.source.clone();
+            if let Some(to) = self.resources.get(connection.other(&source)) {
+                to.md(|m| m.disk = DiskState::Inconsistent);
+            }
+            touched.extend(connection.sides.iter().map(|side| side.0.clone()));
+        }
+        touched.iter().for_each(|place| self.touch(place));
+        !touched.is_empty()
     }
 
     /// Moves every sync on that is due.
@@ -112,6 +145,13 @@ impl State {
         else {
             return;
         };
+        if sync.blocked {
+            return;
+        }
+        if let Some((block, _)) = from.md(|m| m.dirty.first()).filter(|_| self.fails(&target)) {
+            return self.detach(&target, block);
+        }
+        let mut copied = 0;
         let before = percent(total, from.md(|m| m.dirty.count()));
         while budget > 0 {
             let Some((start, end)) = from.md(|m| m.dirty.first()) else {
@@ -119,6 +159,7 @@ impl State {
             };
             let end = end.min(start + budget);
             budget -= end - start;
+            copied += end - start;
             let mut blocks = from.data.written(start, end);
             blocks.extend(to.data.written(start, end));
             for block in blocks {
@@ -131,6 +172,9 @@ impl State {
             to.md(|m| m.dirty.unset(start, end));
         }
         let left = from.md(|m| m.dirty.count());
+        if let Some(to) = self.resources.get_mut(&target) {
+            to.written += copied;
+        }
         if left == 0 {
             self.finish_sync(id);
         } else if percent(total, left) != before {

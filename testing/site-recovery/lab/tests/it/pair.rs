@@ -111,6 +111,7 @@ impl Pair {
             net: Default::default(),
             resync_rate: Default::default(),
             strict: false,
+            two_copies: false,
         }
     }
 

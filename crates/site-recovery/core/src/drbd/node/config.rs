@@ -43,8 +43,13 @@ pub fn config(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<ResourceConfig
     // The same on both sides without a word between them: the clusters' names decide.
     let own_id = i32::from(spec.cluster > spec.peer_cluster);
     seen.anchor.as_ref().filter(|a| a.running)?;
+    let name = kernel_name(&seen.resource, volume);
+    // A disk that joins is not recoverable yet, and must not freeze the VM.
+    let strict = seen.options().strict && seen.series == Series::V9 && !is_joining(seen, volume);
     Some(ResourceConfig {
-        name: kernel_name(&seen.resource, volume),
+        strict,
+        two_copies: strict && super::strict::needs_two_copies(seen, &name),
+        name,
         owner: seen.resource.metadata.uid.clone().unwrap_or_default(),
         minor: names::minor(volume.port),
         protocol: spec.protocol,
@@ -68,8 +73,6 @@ pub fn config(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<ResourceConfig
         size_bytes: volume.size_bytes,
         net: spec.net.clone(),
         resync_rate: spec.resync_rate.clone(),
-        // A disk that joins is not recoverable yet, and must not freeze the VM.
-        strict: seen.options().strict && seen.series == Series::V9 && !is_joining(seen, volume),
     })
 }
 

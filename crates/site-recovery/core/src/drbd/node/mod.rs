@@ -23,6 +23,7 @@ pub mod taint;
 #[cfg(test)]
 mod tests;
 mod volume;
+mod watch;
 
 use std::time::Duration;
 
@@ -31,7 +32,7 @@ use farshore_common::conditions::Truth;
 use farshore_common::{Note, meta};
 use farshore_site_recovery_api::drbd::{ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeSpec};
-use farshore_site_recovery_api::meta::{annotations, finalizers};
+use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::{DRBDResource, names};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -44,6 +45,7 @@ use snapshot_hold::SnapshotHold;
 use super::model::{Disk, ResourceConfig};
 use super::options::Options;
 use volume::{join, set_up};
+pub use watch::Watch;
 
 /// How long until a wait is looked at again; most changes trigger it before.
 const WAITING: Duration = Duration::from_secs(5);
@@ -148,6 +150,12 @@ pub enum Step {
     ForceSecondary(String),
     /// Turn quorum off until the next `Adjust`. Suspended I/O goes on.
     LiftQuorum(String),
+    /// Let no new I/O begin.
+    SuspendIo(String),
+    /// End that, and have DRBD judge its quorum again by the present configuration.
+    ResumeIo(String),
+    /// Begin a new data generation, so that the next connection begins with a resync.
+    NewGeneration(String),
     /// Create the PV and PVC that the VM uses.
     EnsureFrontend(i32),
     /// Detach and forget.
@@ -257,6 +265,13 @@ fn label(resource: &DRBDResource) -> String {
     meta::path(&resource.metadata)
 }
 
+/// Name of the request that the resource was made for.
+fn protection_request(resource: &DRBDResource) -> &str {
+    let labels = resource.metadata.labels.as_ref();
+    let name = labels.and_then(|l| l.get(labels::PROTECTION_REQUEST));
+    name.map_or("<protectionrequest>", String::as_str)
+}
+
 fn node(seen: &Observed) -> &str {
     seen.resource.spec.node_name.as_deref().unwrap_or("?")
 }
@@ -284,7 +299,7 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             ),
         );
     }
-    strict::resume(seen, plan);
+    strict::suspend_or_resume(seen, plan);
     let found = problems(resource, seen.secret.as_ref(), &seen.others);
     if !found.is_empty() {
         return plan.fail(
@@ -375,10 +390,9 @@ fn tear_down(seen: &Observed, plan: &mut Plan) {
         return;
     }
     // A guest that is frozen would never let go of the device.
-    let frozen = seen.kernel.values().filter(|s| s.no_quorum);
-    let own = frozen.filter(|s| s.role == Role::Primary && resource.spec.role == Role::Primary);
-    plan.steps
-        .extend(own.map(|s| Step::LiftQuorum(s.name.clone())));
+    let frozen = seen.kernel.values().filter(|s| s.is_frozen());
+    let own = frozen.filter(|_| resource.spec.role == Role::Primary);
+    plan.steps.extend(own.flat_map(strict::thaw));
     let left = seen.left.iter().filter_map(|l| l.kernel.as_ref());
     for name in seen.kernel.keys().chain(left) {
         plan.steps.push(roles::demotion(seen, name));

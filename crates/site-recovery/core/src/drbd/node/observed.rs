@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::super::model::{Conflict, Disk, ResourceConfig, ResourceState, Secret, Series};
 use super::super::options::Options;
+use super::super::skew::Interruption;
 
 /// What the agent looks at.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -52,6 +53,9 @@ pub struct Observed {
     /// Since when each of the kernel's resources has been [`super::stalled::is_drained`] at every look.
     #[serde(default)]
     pub drained_since: BTreeMap<String, Timestamp>,
+    /// What [`super::Watch`] has recorded.
+    #[serde(default)]
+    pub interruption: Option<Interruption>,
     /// How this process found the resource.
     #[serde(default)]
     pub found: Found,

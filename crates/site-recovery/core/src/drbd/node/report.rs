@@ -14,6 +14,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::super::model::{ResourceConfig, ResourceState, Series};
+use super::super::skew::{Alignment, Interruption};
 use super::config::known;
 use super::{
     DISK_DETACHED, Decision, Finding, Observed, Plan, SETTLED, SLOW, Step, WAITING, anchor, events,
@@ -38,6 +39,8 @@ const OPTIONAL: [&str; 7] = [
     condition::STRICT_MODE,
     condition::ANCHOR_LOST,
 ];
+/// Those that hold an [`Interruption`].
+const RECORDS: [&str; 2] = [condition::DISKS_ALIGNED, condition::PEER_DISKS_ALIGNED];
 /// Reason of condition UpToDate until the first time that it holds.
 const NEVER_YET: &str = "AwaitingFirstSync";
 /// Numbers of a running sync are written at most this often.
@@ -68,6 +71,13 @@ pub(super) fn conclude(seen: &Observed, mut plan: Plan, now: Timestamp) -> Decis
         // The kernel does not tell of each block that the peer misses.
         plan.again(SLOW);
     }
+    if seen
+        .interruption
+        .is_some_and(|i| i.disks == Alignment::Disconnecting)
+    {
+        // Nor does it tell of writes to the disks that are still connected.
+        plan.again(WAITING);
+    }
     let requeue = match plan.requeue {
         _ if seen.failure.is_some() => WAITING,
         Some(after) => after,
@@ -87,8 +97,12 @@ fn own_part(status: Option<&DRBDResourceStatus>) -> DRBDResourceStatus {
     let mut own = status.cloned().unwrap_or_default();
     own.anchor_pod = None;
     own.backing_uids.clear();
-    own.conditions
-        .retain(|c| OWN.iter().chain(&OPTIONAL).any(|t| *t == c.type_));
+    own.conditions.retain(|c| {
+        OWN.iter()
+            .chain(&OPTIONAL)
+            .chain(&RECORDS)
+            .any(|t| *t == c.type_)
+    });
     own
 }
 
@@ -356,6 +370,7 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
             None => conditions::remove(&mut conditions, type_),
         }
     }
+    Interruption::store(seen.interruption, &mut conditions, generation);
     status.conditions = conditions;
     status.phase = Some(phase(seen, plan, status, up == total && known));
     status.message = message;

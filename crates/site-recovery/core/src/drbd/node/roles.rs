@@ -4,12 +4,14 @@
 //! source of two empty generations, once in the life of a pair. And an unplanned failover: the
 //! manager names the very epoch for which it takes the responsibility.
 
+use farshore_site_recovery_api::conditions::request;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::names;
 use jiff::Timestamp;
 
 use super::super::model::ResourceState;
+use super::super::skew::Skew;
 use super::observed::is_stale;
 use super::{Observed, Plan, Step, WAITING, kernel_name, label, strict, was_up_to_date};
 use crate::refs;
@@ -56,7 +58,7 @@ pub(super) fn demote(seen: &Observed, plan: &mut Plan) {
 /// has written since was never acknowledged: once the role is taken from this side, those writes fail.
 pub(super) fn demotion(seen: &Observed, name: &str) -> Step {
     let state = seen.kernel.get(name);
-    let is_frozen = state.is_some_and(|s| s.no_quorum && s.role == Role::Primary);
+    let is_frozen = state.is_some_and(ResourceState::is_frozen);
     match is_frozen && seen.resource.spec.role != Role::Primary {
         true => Step::ForceSecondary(name.into()),
         false => Step::Secondary(name.into()),
@@ -77,6 +79,15 @@ pub(super) fn promote(seen: &Observed, now: Timestamp, plan: &mut Plan) {
     // All or none: a VM starts only when every disk is Primary.
     if states.len() < spec.volumes.len() {
         return;
+    }
+    if let Some(why) = not_one_moment(seen, &states) {
+        return plan.hold(
+            request::DISKS_SKEWED,
+            format!(
+                "Cannot promote the disks of {}: {why}. They are promoted when they are in sync, or by a failover with force: true.",
+                label(&seen.resource)
+            ),
+        );
     }
     for state in states.iter().filter(|s| s.role != Role::Primary) {
         if state.connection_state == ConnectionState::Connected && state.peer_role == Role::Primary
@@ -138,9 +149,9 @@ pub(super) fn promote(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             plan.hold(
                 "NoQuorum",
                 format!(
-                    "Cannot promote {}: strict mode needs the peer on {}, which is not connected. {}",
+                    "Cannot promote {} in strict mode: {}. {}",
                     state.name,
-                    spec.peer_cluster,
+                    strict::cause(seen, state),
                     strict::remedy(seen)
                 ),
             );
@@ -175,6 +186,27 @@ pub(super) fn promote(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             force: false,
         });
     }
+}
+
+/// Why an unplanned failover without `force` may not have these disks. It has checked them, but a site that returns can
+/// begin to resync one before they are promoted.
+fn not_one_moment(seen: &Observed, states: &[&ResourceState]) -> Option<String> {
+    let resource = &seen.resource;
+    let notes = resource.metadata.annotations.as_ref()?;
+    let carried_out = resource.status.as_ref().and_then(|s| s.role_epoch);
+    if !notes.contains_key(annotations::CONSISTENT_ONLY)
+        || carried_out >= Some(resource.spec.role_epoch)
+        || states.iter().all(|s| s.role == Role::Primary)
+    {
+        return None;
+    }
+    let is_half_synced = |s: &&&ResourceState| {
+        s.disk_state == DiskState::Inconsistent && s.peer_disk_state != DiskState::UpToDate
+    };
+    if let Some(state) = states.iter().find(is_half_synced) {
+        return Some(format!("{} is Inconsistent", state.name));
+    }
+    Skew::recorded(seen.interruption?.disks).map(|skew| skew.to_string())
 }
 
 /// Whether the role that is asked for is known to hold still. What a process finds when it begins may have

@@ -1,25 +1,131 @@
-//! Strict mode: DRBD's quorum suspends I/O while the peer is away.
+//! Strict mode: DRBD's quorum suspends I/O unless a write reaches two UpToDate disks.
+//!
+//! `quorum-minimum-redundancy` needs the agent's help, as seen on DRBD 9.2.18 and 9.3.3:
+//!
+//! - A Primary refuses every change that would take its quorum. So it gets the option only with both disks UpToDate, or
+//!   while it has no quorum anyway ([`needs_two_copies`]). Until then the agent suspends it.
+//! - It also refuses the report that the peer's disk has failed, and goes StandAlone. Reconnected like that, both sides
+//!   count as equal although the failed write is missing ([`adjust`], [`before_attach`]).
+//! - A resync does not begin before the writes in flight are acknowledged, and those wait for its end
+//!   ([`blocks_resync`]).
 
 use farshore_common::conditions::Truth;
 use farshore_site_recovery_api::conditions::resource as condition;
-use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::names;
 
-use super::super::model::Series;
+use super::super::model::{ResourceConfig, ResourceState, Series};
 use super::observed::is_stale;
-use super::volume::protection_request;
-use super::{Finding, Observed, Plan, Step, kernel_name, node};
+use super::{Finding, Observed, Plan, Step, kernel_name, node, protection_request};
 
-/// Ends a suspension when strict mode is no longer asked for. `Adjust` does so too, but needs the devices to be seen.
+/// Suspends a Primary that does not have `quorum-minimum-redundancy` yet, until both disks are UpToDate. Ends every
+/// suspension when strict mode is no longer asked for: `Adjust` does so too, but needs the devices to be seen.
 ///
 /// A Primary that has lost its role is not resumed: it would acknowledge writes that the new Primary does not have.
-pub(super) fn resume(seen: &Observed, plan: &mut Plan) {
-    let keeps_role = seen.resource.spec.role == Role::Primary && !is_stale(seen);
-    if keeps_role && !seen.options().strict {
-        let suspended = seen.kernel.values().filter(|s| s.no_quorum);
-        plan.steps
-            .extend(suspended.map(|s| Step::LiftQuorum(s.name.clone())));
+pub(super) fn suspend_or_resume(seen: &Observed, plan: &mut Plan) {
+    let resource = &seen.resource;
+    let keeps_role = resource.spec.role == Role::Primary && !is_stale(seen);
+    let strict = seen.options().strict && seen.series == Series::V9;
+    if keeps_role && !strict {
+        return plan.steps.extend(seen.kernel.values().flat_map(thaw));
+    }
+    for state in states(seen) {
+        let name = state.name.clone();
+        if keeps_role && has_one_copy(state) {
+            plan.steps
+                .extend((!state.suspended).then_some(Step::SuspendIo(name)));
+        } else if state.suspended && (keeps_role || state.role != Role::Primary) {
+            plan.steps.push(Step::ResumeIo(name));
+        }
+    }
+}
+
+/// The steps that let the I/O of a resource go on with one copy.
+pub(super) fn thaw(state: &ResourceState) -> impl Iterator<Item = Step> {
+    let name = || state.name.clone();
+    let lift = state.no_quorum.then(|| Step::LiftQuorum(name()));
+    let resume = state.suspended.then(|| Step::ResumeIo(name()));
+    lift.into_iter().chain(resume)
+}
+
+/// The resources that strict mode covers: all but that of a disk that joins.
+fn states(seen: &Observed) -> impl Iterator<Item = &ResourceState> {
+    let volumes = seen.resource.spec.volumes.iter();
+    volumes.filter_map(|v| seen.kernel.get(&kernel_name(&seen.resource, v)))
+}
+
+/// Whether held writes keep a resync from beginning, as after a reboot of the standby's node.
+fn blocks_resync(state: &ResourceState) -> bool {
+    state.holds_writes && state.replication_state == ReplicationState::WFBitMapS
+}
+
+/// Whether they do although the peer lacks only the writes that were in flight. They are then acknowledged, and reach it
+/// a moment later. A full resync, which can take hours, waits for `allow-single-site`.
+pub(super) fn blocks_short_resync(state: &ResourceState) -> bool {
+    blocks_resync(state) && state.out_of_sync_bytes < state.size_bytes
+}
+
+/// Whether a resource in strict mode gets `quorum-minimum-redundancy`.
+pub(super) fn needs_two_copies(seen: &Observed, name: &str) -> bool {
+    let Some(state) = seen.kernel.get(name) else {
+        return true;
+    };
+    let applied = seen.applied.get(name);
+    let has_it = applied.is_some_and(|a| a.config.strict && a.config.two_copies);
+    !blocks_short_resync(state) && (has_it || !has_one_copy(state))
+}
+
+/// Whether this is a connected Primary that has quorum although a disk is not UpToDate.
+fn has_one_copy(state: &ResourceState) -> bool {
+    state.role == Role::Primary
+        && !state.no_quorum
+        && state.connection_state == ConnectionState::Connected
+        && state.disk_state.min(state.peer_disk_state) < DiskState::UpToDate
+}
+
+/// The steps that configure a resource that is up, and connect it.
+pub(super) fn adjust(state: &ResourceState, wanted: ResourceConfig) -> Vec<Step> {
+    let name = || state.name.clone();
+    let has_left_peer = wanted.strict
+        && state.no_quorum
+        && state.role == Role::Primary
+        && state.disk_state == DiskState::UpToDate
+        && state.connection_state == ConnectionState::StandAlone;
+    let before = has_left_peer.then(|| Step::NewGeneration(name()));
+    // Not by turning quorum off: if the connection ended meanwhile, DRBD would refuse to turn it on again.
+    let after = (wanted.strict && blocks_short_resync(state))
+        .then(|| [Step::ResumeIo(name()), Step::SuspendIo(name())]);
+    let steps = before.into_iter().chain([Step::Adjust(wanted)]);
+    steps.chain(after.into_iter().flatten()).collect()
+}
+
+/// A suspended Primary drops the write that failed on the standby only in a handshake that begins a resync. Otherwise
+/// every later connection ends with a protocol error.
+pub(super) fn before_attach(state: &ResourceState) -> Option<Step> {
+    let applies = state.no_quorum
+        && state.role != Role::Primary
+        && state.connection_state != ConnectionState::StandAlone;
+    applies.then(|| Step::Disconnect(state.name.clone()))
+}
+
+/// Why a resource is suspended, as a clause.
+pub(super) fn cause(seen: &Observed, state: &ResourceState) -> String {
+    let spec = &seen.resource.spec;
+    let (own, peer) = (&spec.cluster, &spec.peer_cluster);
+    let detached = |disk| disk < DiskState::Inconsistent;
+    if detached(state.disk_state) {
+        format!("a disk on {own} has failed")
+    } else if state.connection_state != ConnectionState::Connected {
+        format!("the peer on {peer} is not connected")
+    } else if detached(state.peer_disk_state) {
+        format!("a disk on {peer} has failed")
+    } else if blocks_resync(state) && !blocks_short_resync(state) {
+        format!(
+            "a disk on {peer} needs a full resync, which DRBD does not begin until you allow writes on one site"
+        )
+    } else {
+        "a disk is resyncing".into()
     }
 }
 
@@ -44,21 +150,20 @@ pub(super) fn finding(seen: &Observed) -> Option<Finding> {
         let applied = seen.applied.get(&name);
         seen.kernel.contains_key(&name) && applied.is_some_and(|a| a.config.strict)
     });
-    let mut states = seen.kernel.values();
     Some(if seen.series == Series::V84 {
         let message = format!(
             "Strict mode is not in force: node {node} runs DRBD 8.4, which has no quorum. Writes continue without the peer. Load DRBD 9 on that node."
         );
         (Truth::False, "DRBD84", message)
-    } else if states.any(|s| s.no_quorum && s.role == Role::Primary) {
+    } else if let Some(state) = states(seen).find(|s| s.is_frozen()) {
         let message = format!(
-            "The VM's I/O is suspended until the peer on {} is connected. {}",
-            resource.spec.peer_cluster,
+            "The VM's I/O is suspended: {}. {}",
+            cause(seen, state),
             remedy(seen)
         );
         (Truth::True, condition::SUSPENDED, message)
-    } else if is_configured {
-        let message = format!("Node {node} acknowledges no write without its peer.");
+    } else if is_configured && !states(seen).any(has_one_copy) {
+        let message = format!("Node {node} acknowledges no write with one copy.");
         (Truth::True, "Enforced", message)
     } else {
         let message = format!("Strict mode is not configured on node {node} yet.");

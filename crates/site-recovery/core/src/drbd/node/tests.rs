@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::*;
 use crate::drbd::model::ResourceState;
+use crate::drbd::skew::{Alignment, Interruption};
 
 #[derive(Deserialize)]
 struct Cases {
@@ -459,4 +460,92 @@ fn a_resync_that_stands_at_its_end_is_reconnected_after_a_while() {
         matches!(late.steps[..], [Step::Disconnect(_), Step::Adjust(_)]),
         "{late:?}"
     );
+}
+
+/// A standby with two disks. In each letter of `disks`, `c` is connected and `-` is not.
+fn standby(disks: &str, written_bytes: i64) -> Observed {
+    let mut seen = settled(&base(), now()).0;
+    let (first, spec) = (state(&mut seen).clone(), &mut seen.resource.spec);
+    spec.role = Role::Secondary;
+    let mut second = spec.volumes[0].clone();
+    (second.index, second.port, second.pvc_name) = (1, second.port + 1, "second".into());
+    spec.volumes.push(second);
+    seen.volumes.push(seen.volumes[0].clone());
+    for (volume, letter) in seen.resource.spec.volumes.iter().zip(disks.chars()) {
+        let mut state = ResourceState {
+            name: kernel_name(&seen.resource, volume),
+            role: Role::Secondary,
+            peer_role: Role::Primary,
+            written_bytes,
+            ..first.clone()
+        };
+        if letter == '-' {
+            (state.connection_state, state.disk_state) =
+                (ConnectionState::StandAlone, DiskState::Consistent);
+            (state.peer_role, state.peer_disk_state) = (Role::Unknown, DiskState::DUnknown);
+        }
+        seen.kernel.insert(state.name.clone(), state);
+    }
+    seen
+}
+
+#[test]
+fn a_skew_is_a_write_or_a_live_peer_after_the_first_disconnect() {
+    use Alignment::*;
+    const RESTART: (&str, i64, i64) = ("", 0, 0);
+    // Each look has the connections, the bytes written and the second.
+    for (looks, expected) in [
+        (&[("-c", 5, 1), ("--", 5, 11)][..], Some(Aligned)),
+        (&[("--", 5, 1)], Some(Aligned)),
+        (&[("-c", 5, 1), ("-c", 5, 11)], Some(Disconnecting)),
+        (&[("-c", 5, 1), ("--", 6, 2)], Some(Skewed)),
+        (&[("-c", 5, 1), ("-c", 5, 30), ("--", 5, 40)], Some(Skewed)),
+        (&[("--", 5, 1), ("c-", 5, 2), ("--", 5, 3)], Some(Skewed)),
+        (&[("--", 5, 1), ("--", 6, 60)], Some(Skewed)),
+        (&[("-c", 5, 1), ("-c", 6, 2), ("cc", 7, 3)], None),
+        (
+            &[("-c", 5, 1), ("-c", 6, 2), RESTART, ("--", 0, 90)],
+            Some(Skewed),
+        ),
+        (&[("-c", 5, 1), RESTART, ("-c", 5, 30)], Some(Skewed)),
+        (&[("-c", 5, 1), RESTART, ("--", 5, 9)], Some(Unobserved)),
+        (&[RESTART, ("--", 5, 1)], Some(Unobserved)),
+    ] {
+        let mut stored = standby("cc", 0).resource;
+        let mut watch = Watch::new(&stored);
+        for (disks, written, second) in [("cc", 0, 0)].iter().chain(looks) {
+            if disks.is_empty() {
+                watch = Watch::new(&stored);
+                continue;
+            }
+            let states = Vec::from_iter(standby(disks, *written).kernel.into_values());
+            watch.follow(&stored);
+            watch.look(Some(&states), now() + SignedDuration::from_secs(*second));
+            let all = &mut stored.status.as_mut().unwrap().conditions;
+            Interruption::store(watch.record(), all, None);
+        }
+        assert_eq!(watch.record().map(|r| r.disks), expected, "{looks:?}");
+    }
+}
+
+/// The lost site has returned after the failover's checks.
+#[test]
+fn disks_that_were_skewed_after_the_role_change_are_promoted_by_force_alone() {
+    for (disks, consistent_only, promoted) in [
+        (Alignment::Aligned, true, 2),
+        (Alignment::Skewed, true, 0),
+        (Alignment::Skewed, false, 2),
+    ] {
+        let mut seen = standby("--", 0);
+        let epoch = seen.resource.spec.role_epoch + 1;
+        (seen.resource.spec.role, seen.resource.spec.role_epoch) = (Role::Primary, epoch);
+        let notes = seen.resource.metadata.annotations.get_or_insert_default();
+        notes.insert(annotations::FORCE_PRIMARY.into(), epoch.to_string());
+        notes.extend(consistent_only.then(|| (annotations::CONSISTENT_ONLY.into(), "true".into())));
+        let (since, role) = (now(), Role::Secondary);
+        seen.interruption = Some(Interruption { since, role, disks });
+        let mut steps = decide(&seen, now()).steps;
+        steps.retain(|step| matches!(step, Step::Primary { .. }));
+        assert_eq!(steps.len(), promoted, "{disks:?} {consistent_only}");
+    }
 }

@@ -4,14 +4,14 @@ use farshore_common::meta;
 use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
-use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::{DRBDResource, names};
 use jiff::Timestamp;
 use std::time::Duration;
 
 use super::{
     DISK_DETACHED, Observed, Plan, SLOW, Step, UNREADABLE, WAITING, anchor, config, images,
-    kernel_name, label, origin, stalled, was_up_to_date,
+    kernel_name, label, origin, protection_request, stalled, strict, was_up_to_date,
 };
 use crate::drbd::model::ResourceState;
 
@@ -118,15 +118,24 @@ pub(super) fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, p
     let wait = SLOW.as_secs() as i64 - applied.map_or(0, |a| now.as_second() - a.at.as_second());
     if is_detached {
         if applied.is_none() || wait <= 0 && state.role != Role::Primary {
-            attach(seen, volume, plan);
+            let mut own = Plan::default();
+            attach(seen, volume, &mut own);
+            if !own.steps.is_empty() {
+                plan.steps.extend(strict::before_attach(state));
+            }
+            plan.steps.extend(own.steps);
+            own.requeue.into_iter().for_each(|after| plan.again(after));
         }
-    } else if changed || given_up && seen.held.is_some() {
+    } else if changed
+        || wanted.strict && strict::blocks_short_resync(state)
+        || given_up && seen.held.is_some()
+    {
         // After a hold, the connection was not given up but taken back.
-        plan.steps.push(Step::Adjust(wanted));
+        plan.steps.extend(strict::adjust(state, wanted));
     } else if given_up || is_short {
         // A wrong secret or unrelated data ends here too: trying at once again would never rest.
         if wait <= 0 {
-            plan.steps.push(Step::Adjust(wanted));
+            plan.steps.extend(strict::adjust(state, wanted));
         }
         plan.again(Duration::from_secs(
             u64::try_from(wait).unwrap_or(0).clamp(1, SLOW.as_secs()),
@@ -231,6 +240,9 @@ fn needed_bytes(seen: &Observed, volume: &DRBDVolumeSpec, state: &ResourceState)
 /// hang, and the VM with it, so that is left to a person.
 fn detached(resource: &DRBDResource, volume: &DRBDVolumeSpec, state: &ResourceState) -> String {
     let next = match state.role {
+        Role::Primary if state.is_frozen() => {
+            "Strict mode suspends the VM's I/O. Fix the storage, then delete the agent's pod on this node to reattach the disk."
+        }
         Role::Primary => {
             "The VM now depends on the replica alone, and freezes if that disconnects. Fix the storage, then delete the agent's pod on this node to reattach the disk."
         }
@@ -242,13 +254,6 @@ fn detached(resource: &DRBDResource, volume: &DRBDVolumeSpec, state: &ResourceSt
         label(resource),
         volume.pvc_name
     )
-}
-
-/// Name of the request that the resource was made for.
-pub(super) fn protection_request(resource: &DRBDResource) -> &str {
-    let labels = resource.metadata.labels.as_ref();
-    let name = labels.and_then(|l| l.get(labels::PROTECTION_REQUEST));
-    name.map_or("<protectionrequest>", String::as_str)
 }
 
 fn split_brain(seen: &Observed, volume: &DRBDVolumeSpec, state: &ResourceState, plan: &mut Plan) {

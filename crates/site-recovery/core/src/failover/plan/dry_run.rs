@@ -14,6 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::super::hooks::{self, When};
 use super::super::{Decision, Observed, Side, Step};
+use crate::drbd::skew::{Alignment, Interruption};
 use crate::protection::roles;
 
 /// Stores a decision's status and takes its steps. What was never seen stays unseen.
@@ -72,6 +73,7 @@ pub fn take(seen: &mut Observed, step: &Step) {
             protection_request,
             to,
             answers_for,
+            consistent_only,
         } => {
             let name = Some(protection_request);
             let members = seen.members.iter_mut().chain(&mut seen.former);
@@ -81,6 +83,9 @@ pub fn take(seen: &mut Observed, step: &Step) {
                 notes.remove(annotations::FORCE_PRIMARY);
                 let epoch = answers_for.map(|e| (annotations::FORCE_PRIMARY.into(), e.to_string()));
                 notes.extend(epoch);
+                notes.remove(annotations::CONSISTENT_ONLY);
+                let only = (annotations::CONSISTENT_ONLY.into(), "true".into());
+                notes.extend(consistent_only.then_some(only));
             }
         }
     }
@@ -115,7 +120,12 @@ pub fn lose_peers(side: &mut Side) {
     let Seen::Present(all) = &mut side.resources else {
         return;
     };
-    for status in all.values_mut().filter_map(|r| r.status.as_mut()) {
+    for resource in all.values_mut() {
+        let record = Interruption::of(resource).filter(|r| r.disks != Alignment::Disconnecting);
+        let Some(status) = &mut resource.status else {
+            continue;
+        };
+        Interruption::store(record, &mut status.conditions, None);
         status.connection_state = Some(ConnectionState::Connecting);
         for volume in &mut status.volumes {
             volume.connection_state = ConnectionState::Connecting;

@@ -183,6 +183,8 @@ impl Plan {
                 }
             });
         }
+        let skew = unplanned::skew_warning(seen);
+        lines.extend(skew.clone());
         let [not_on, cluster] = RISKS;
         if !self.missing.is_empty() {
             lines.push(format!(
@@ -192,7 +194,8 @@ impl Plan {
             ));
         }
         // Of what stands still before anything is stopped, not everything was looked at.
-        let known = self.ends == FailoverState::Completed && self.unknown.is_empty();
+        let known =
+            self.ends == FailoverState::Completed && self.unknown.is_empty() && skew.is_none();
         let left_behind =
             readiness::left_behind(seen).filter(|_| self.ends == FailoverState::Completed);
         if let Some(what) = left_behind {

@@ -64,6 +64,7 @@ pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
                 protection_request: request.metadata.name.clone()?,
                 to: to.clone(),
                 answers_for: unplanned::answers_for(seen, request),
+                consistent_only: unplanned::is(seen) && !seen.request.spec.force,
             })
         };
         let steps = to_flip.iter().filter_map(flip).collect();

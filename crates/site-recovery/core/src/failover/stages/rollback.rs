@@ -208,6 +208,7 @@ fn return_roles(stage: &Stage) -> Vec<Step> {
                 protection_request: r.metadata.name.clone()?,
                 to: seen.source.cluster.clone(),
                 answers_for: None,
+                consistent_only: false,
             })
         })
         .collect()

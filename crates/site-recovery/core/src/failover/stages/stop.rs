@@ -16,7 +16,7 @@ use crate::failover::journal::Journal;
 use crate::failover::preflight::{self};
 use crate::failover::safety::{self, Verdict};
 use crate::failover::step::Step;
-use crate::failover::{grace, unplanned};
+use crate::failover::{PREFLIGHT_LIMIT, grace, unplanned};
 use crate::{refs, remedy};
 
 /// Tells the source's mirror to stop, and waits until it says that it has.
@@ -175,6 +175,13 @@ pub(super) fn removing_taints(stage: &Stage, journal: &mut Journal) -> Next {
     }
     // Only now, with no writer left, equal disks mean that every acknowledged write is there.
     if let Some(obstacle) = preflight::disks(seen) {
+        // Without a source nothing repairs them, and a request with `force` needs the lock.
+        let is_final = obstacle.reason == reason::TARGET_INCONSISTENT
+            && !preflight::resync_runs(seen)
+            && stage.now >= stage.since + PREFLIGHT_LIMIT;
+        if is_final {
+            return stage.fail_or_roll_back(obstacle.reason, obstacle.problem);
+        }
         return stage.wait(obstacle.reason, obstacle.problem, vec![]);
     }
     match stage.hold() {

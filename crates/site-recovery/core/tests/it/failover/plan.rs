@@ -161,6 +161,7 @@ fn a_plan_for_many_vms_is_short_and_one_that_will_be_cut_does_not_call_itself_wh
         protection_request: format!("vm-{n:03}"),
         to: "west".into(),
         answers_for: None,
+        consistent_only: false,
     };
     let mut long = Plan {
         steps: (0..200).map(flip).collect(),

@@ -5,6 +5,7 @@ use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Protocol, Rol
 use farshore_site_recovery_api::failover_request::FailoverState::*;
 use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_core::drbd::skew::{Alignment, Interruption};
 use farshore_site_recovery_core::failover::plan::plan;
 use farshore_site_recovery_core::failover::{Side, Step, unplanned};
 
@@ -369,5 +370,111 @@ fn a_plan_tells_both_ends_while_drbd_has_not_noticed_a_loss() {
     );
     alone(&mut world, DiskState::Consistent);
     assert_eq!(early[1..], plan(&world.seen, world.now).lines(&world.seen));
+    assert_eq!(world.run(), Completed);
+}
+
+/// Each VM has two disks, and the first so many of them are connected on this side.
+fn two_disks(side: &mut Side, connected: usize, record: Option<(Role, Alignment)>) {
+    for resource in World::resources(side).values_mut() {
+        resource.spec.volumes.push(resource.spec.volumes[0].clone());
+        let status = resource.status.as_mut().unwrap();
+        status.volumes.push(status.volumes[0].clone());
+        for (volume, index) in status.volumes.iter_mut().zip(0..) {
+            volume.connection_state = match index < connected {
+                true => ConnectionState::Connected,
+                false => ConnectionState::Connecting,
+            };
+        }
+        let since = jiff::Timestamp::UNIX_EPOCH;
+        let record = record.map(|(role, disks)| Interruption { since, role, disks });
+        Interruption::store(record, &mut status.conditions, None);
+    }
+}
+
+#[test]
+fn disks_from_different_moments_are_taken_by_force_alone() {
+    use Alignment::*;
+    // The standby's record, whether the hub remembers the primary's report of a skew, and the protocol.
+    for (record, remembered, protocol, end) in [
+        (Some(Aligned), false, Protocol::C, Completed),
+        (Some(Aligned), true, Protocol::C, Completed),
+        (Some(Skewed), false, Protocol::C, Failed),
+        (Some(Unobserved), false, Protocol::C, Completed),
+        (Some(Unobserved), true, Protocol::C, Failed),
+        (None, false, Protocol::C, Completed),
+        (None, true, Protocol::C, Failed),
+        (Some(Aligned), false, Protocol::A, Failed),
+    ] {
+        for force in [false, true] {
+            let mut world = lost();
+            world.seen.request.spec.force = force;
+            let stored = record.map(|disks| (Role::Secondary, disks));
+            two_disks(&mut world.seen.target, 0, stored);
+            for member in &mut world.seen.members {
+                member.spec.replication_protocol = protocol;
+                let all = &mut member.status.get_or_insert_default().conditions;
+                if remembered {
+                    let why = "ReplicatedSeparately";
+                    conditions::set(all, "DisksSkewed", Truth::True, why, "", None, world.now);
+                }
+            }
+            let case = format!("{record:?} {remembered} {protocol} {force}");
+            let lines = plan(&world.seen, world.now).lines(&world.seen).concat();
+            assert_eq!(
+                lines.contains("different moments"),
+                end == Failed,
+                "{case}: {lines}"
+            );
+            assert_eq!(
+                lines.contains("protocol A"),
+                protocol == Protocol::A,
+                "{case}"
+            );
+            assert_eq!(world.run(), if force { Completed } else { end }, "{case}");
+            if end == Failed && !force {
+                assert_eq!(reason(&world, "Failed"), said("True", "TargetInconsistent"));
+                assert!(flips(&world).is_empty());
+            }
+        }
+    }
+}
+
+/// An agent of an earlier release keeps no record.
+#[test]
+fn a_source_that_is_connected_on_one_disk_is_not_left() {
+    for (force, why) in [(false, "TargetInconsistent"), (true, "ClusterUnreachable")] {
+        let mut world = lost();
+        world.seen.request.spec.force = force;
+        two_disks(&mut world.seen.target, 1, None);
+        assert_eq!(world.run(), Failed);
+        assert_eq!(reason(&world, "Failed"), said("True", why));
+    }
+}
+
+#[test]
+fn the_primary_reports_a_skew_that_no_agent_of_the_standby_has_seen() {
+    let mut world = unplanned();
+    alone(&mut world, DiskState::Consistent);
+    two_disks(
+        &mut world.seen.target,
+        0,
+        Some((Role::Secondary, Alignment::Unobserved)),
+    );
+    two_disks(
+        &mut world.seen.source,
+        0,
+        Some((Role::Primary, Alignment::Skewed)),
+    );
+    assert_eq!(world.run(), Failed);
+}
+
+#[test]
+fn protocol_a_needs_no_force_if_the_source_stops_and_sends_the_rest() {
+    let mut world = unplanned();
+    two_disks(&mut world.seen.target, 2, None);
+    two_disks(&mut world.seen.source, 2, None);
+    for member in &mut world.seen.members {
+        member.spec.replication_protocol = Protocol::A;
+    }
     assert_eq!(world.run(), Completed);
 }

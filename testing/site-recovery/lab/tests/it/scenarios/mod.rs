@@ -25,6 +25,7 @@ mod lost_hub;
 mod metrics;
 mod module;
 mod nodes;
+mod one_moment;
 mod placement;
 mod ports;
 mod protection;
@@ -161,6 +162,12 @@ async fn request_says(
     let requests = user(lab).hub("ProtectionRequest");
     let poll = (Duration::from_millis(200), TIMEOUT);
     message(&requests.until(name, poll, &says).await.unwrap())
+}
+
+/// The port of one disk of a protected VM.
+async fn port(lab: &SiteRecoveryLab, name: &str, disk: usize) -> u16 {
+    let request = user(lab).hub("ProtectionRequest").get(name).await.unwrap();
+    serde_json::from_value(request["status"]["volumes"][disk]["port"].clone()).unwrap()
 }
 
 /// The UID of a VM's instance, or null. It changes with every restart.

@@ -1,10 +1,11 @@
 //! Strict mode: no write is acknowledged on one site alone.
 
+use farshore_site_recovery_api::names;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::Vm;
 use serde_json::json;
 
-use super::{assert_no_data_loss, lab_with_group, pass, request_says, user};
+use super::{assert_no_data_loss, lab_with_group, pass, port, request_says, user};
 
 const STRICT: (&str, &str) = ("Strict", "True");
 
@@ -76,4 +77,79 @@ async fn an_unplanned_failover_after_a_cut_link_loses_nothing_and_the_vms_write_
     lab.set_site("east", true).await.unwrap();
     request_says(&lab, "db01", STRICT, "No write").await;
     assert_no_data_loss(&lab, "east", &vms).await;
+}
+
+fn acknowledged(lab: &SiteRecoveryLab, vm: &Vm) -> u64 {
+    let ledger = lab.guests.ledger();
+    ledger.last_acknowledged(&vm.key(), &vm.disks[0].0)
+}
+
+async fn fail_disk(lab: &SiteRecoveryLab, cluster: &str, fails: bool) {
+    let request = user(lab)
+        .hub("ProtectionRequest")
+        .get("db01")
+        .await
+        .unwrap();
+    let node = request["status"]["nodes"][cluster].as_str().unwrap();
+    let minor = names::minor(port(lab, "db01", 0).await.into());
+    lab.drbd.fail_disk(cluster, node, minor, fails);
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_wait_while_the_standbys_disk_fails_and_it_then_gets_them_all() {
+    let (lab, vms) = strict_lab().await;
+    let before = acknowledged(&lab, &vms[0]);
+    fail_disk(&lab, "west", true).await;
+    pass(60).await;
+    // DRBD completes the write that meets the failure.
+    assert!(acknowledged(&lab, &vms[0]) <= before + 1);
+    request_says(&lab, "db01", STRICT, "on west has failed").await;
+
+    fail_disk(&lab, "west", false).await;
+    request_says(&lab, "db01", STRICT, "No write").await;
+    pass(5).await;
+    assert!(acknowledged(&lab, &vms[0]) > before + 1);
+    assert_no_data_loss(&lab, "west", &vms).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_wait_after_the_primarys_disk_has_failed_until_one_site_is_allowed() {
+    let (lab, vms) = strict_lab().await;
+    let before = acknowledged(&lab, &vms[0]);
+    fail_disk(&lab, "east", true).await;
+    request_says(&lab, "db01", STRICT, "on east has failed").await;
+    pass(30).await;
+    assert!(acknowledged(&lab, &vms[0]) <= before + 1);
+
+    let allow =
+        json!({"metadata": {"annotations": {"siterecovery.trilio.io/allow-single-site": "true"}}});
+    let requests = user(&lab).hub("ProtectionRequest");
+    requests.patch("db01", allow).await.unwrap();
+    pass(30).await;
+    assert!(acknowledged(&lab, &vms[0]) > before + 1);
+    assert_no_data_loss(&lab, "west", &vms).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_resume_by_themselves_after_a_reboot_of_the_standby() {
+    for disk_fails in [false, true] {
+        let (lab, vms) = strict_lab().await;
+        lab.set_site("west", false).await.unwrap();
+        request_says(&lab, "db01", STRICT, "suspended").await;
+        pass(30).await;
+        let before = acknowledged(&lab, &vms[0]);
+        fail_disk(&lab, "west", disk_fails).await;
+        lab.set_site("west", true).await.unwrap();
+        if disk_fails {
+            // The resync for which a held write was released fails.
+            request_says(&lab, "db01", STRICT, "on west has failed").await;
+            pass(60).await;
+            assert!(acknowledged(&lab, &vms[0]) <= before + 1);
+            fail_disk(&lab, "west", false).await;
+        }
+        request_says(&lab, "db01", STRICT, "No write").await;
+        pass(10).await;
+        assert!(acknowledged(&lab, &vms[0]) > before + 1);
+        assert_no_data_loss(&lab, "west", &vms).await;
+    }
 }

@@ -261,7 +261,7 @@ cases:
   strict-mode-promotes-nothing-without-the-peer:
     resource: {metadata: {annotations: {siterecovery.trilio.io/options: '{"strict":true}'}}}
     kernel: {drbd-shop-db01-1a2b3c4d: {role: Secondary, connectionState: Connecting, peerRole: Unknown, replicationState: "Off", peerDiskState: DUnknown, noQuorum: true}}
-    applied: {drbd-shop-db01-1a2b3c4d: {config: {strict: true}}}
+    applied: {drbd-shop-db01-1a2b3c4d: {config: {strict: true, twoCopies: true}}}
   staged-a-minor-of-another-resource-is-named:
     resource: {metadata: {annotations: {siterecovery.trilio.io/options: '{"staged":true}'}}}
     kernel: null

@@ -1,0 +1,123 @@
+//! How a node finds out whether replication to a VM's disks stopped at one moment. [`crate::drbd::skew`] has the reasoning.
+
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use jiff::{SignedDuration, Timestamp};
+
+use super::super::model::ResourceState;
+use super::super::skew::{Alignment, Interruption};
+use super::{kernel_name, was_up_to_date};
+
+/// Keeps the [`Interruption`] of one DRBDResource. It is shown every state of the kernel, also while the API server is
+/// unreachable.
+#[derive(Clone, Debug, Default)]
+pub struct Watch {
+    /// The kernel's resources. Empty while there is nothing to record.
+    names: Vec<String>,
+    /// Whether this side was promoted. After a reboot it is still the primary.
+    promoted: bool,
+    /// The longest time between the first and the last disconnect after the loss of a site.
+    window: SignedDuration,
+    /// Whether this process has seen every state since all disks were in sync.
+    continuous: bool,
+    /// Bytes written to the disks of a standby, at the last look.
+    written: Option<i64>,
+    record: Option<Interruption>,
+}
+
+impl Watch {
+    /// Continues from what an earlier process has recorded.
+    pub fn new(resource: &DRBDResource) -> Self {
+        Self {
+            record: Interruption::of(resource),
+            ..Self::default()
+        }
+    }
+
+    /// Takes the disks and the timeouts of a resource.
+    pub fn follow(&mut self, resource: &DRBDResource) {
+        let spec = &resource.spec;
+        let applies = spec.volumes.len() > 1 && was_up_to_date(resource);
+        let volumes = spec.volumes.iter().filter(|_| applies);
+        self.names = volumes.map(|v| kernel_name(resource, v)).collect();
+        let carried_out = resource.status.as_ref().and_then(|s| s.role_epoch);
+        self.promoted = spec.role == Role::Primary && carried_out >= Some(spec.role_epoch);
+        // DRBD 8.4 skips one ping on a connection that has just had data. Two seconds are for rounding.
+        let net = &spec.net;
+        let seconds =
+            2 * i64::from(net.ping_interval_seconds) + i64::from(net.ping_timeout_tenths) / 10 + 2;
+        self.window = SignedDuration::from_secs(seconds);
+    }
+
+    /// What goes into the status.
+    pub fn record(&self) -> Option<Interruption> {
+        self.record
+    }
+
+    /// Learns from the state of the node's resources. `None` is a kernel that cannot be read.
+    pub fn look(&mut self, kernel: Option<&[ResourceState]>, now: Timestamp) {
+        let Some(kernel) = kernel else {
+            self.continuous = false;
+            return;
+        };
+        let own = kernel.iter().filter(|s| self.names.contains(&s.name));
+        let (states, disks) = (Vec::from_iter(own), self.names.len());
+        let count = |is: &dyn Fn(&ResourceState) -> bool| states.iter().filter(|s| is(s)).count();
+        let role = match self.promoted || count(&|s| s.role == Role::Primary) == disks {
+            true => Role::Primary,
+            false => Role::Secondary,
+        };
+        if count(&|s| is_current(s, role)) == disks {
+            (self.record, self.written, self.continuous) = (None, None, true);
+            return;
+        }
+        if self.record.is_some_and(|record| record.role != role) {
+            (self.record, self.written, self.continuous) = (None, None, false);
+        }
+        let record = self.record.get_or_insert(Interruption {
+            since: now,
+            role,
+            disks: Alignment::Disconnecting,
+        });
+        let receiving = count(&|s| receives(s, role));
+        let written = states.iter().map(|s| s.written_bytes).sum();
+        let before = self.written.replace(written);
+        let was_written = role != Role::Primary && before.is_some_and(|before| written > before);
+        // A connection that outlasts the window has a peer that is alive, and can write at any time.
+        let is_leaving = record.disks == Alignment::Disconnecting
+            && receiving < disks
+            && now.duration_since(record.since) <= self.window;
+        record.disks = match receiving {
+            _ if record.disks == Alignment::Skewed || was_written => Alignment::Skewed,
+            0 if self.continuous => Alignment::Aligned,
+            0 => Alignment::Unobserved,
+            _ if is_leaving => Alignment::Disconnecting,
+            _ => Alignment::Skewed,
+        };
+    }
+}
+
+fn replica(state: &ResourceState, role: Role) -> DiskState {
+    match role {
+        Role::Primary => state.peer_disk_state,
+        _ => state.disk_state,
+    }
+}
+
+/// Whether writes can reach the replica.
+fn receives(state: &ResourceState, role: Role) -> bool {
+    state.connection_state == ConnectionState::Connected
+        && replica(state, role) >= DiskState::Inconsistent
+}
+
+/// Whether the replica has every acknowledged write.
+fn is_current(state: &ResourceState, role: Role) -> bool {
+    // Until the bitmaps are exchanged, the target of a resync can still be UpToDate.
+    let awaits = match role {
+        Role::Primary => ReplicationState::WFBitMapS,
+        _ => ReplicationState::WFBitMapT,
+    };
+    receives(state, role)
+        && replica(state, role) == DiskState::UpToDate
+        && state.replication_state != awaits
+}
