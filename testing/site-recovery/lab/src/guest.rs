@@ -99,6 +99,8 @@ struct Account {
     acknowledged: u64,
     /// Numbers that were gone when a guest booted.
     lost: Vec<u64>,
+    /// The place of each recent number among all acknowledgements.
+    order: BTreeMap<u64, u64>,
 }
 
 #[derive(Default)]
@@ -106,6 +108,7 @@ struct Inner {
     /// By VM and disk.
     accounts: BTreeMap<(String, String), Account>,
     times: BTreeMap<String, Times>,
+    acknowledgements: u64,
 }
 
 struct Times {
@@ -185,6 +188,25 @@ impl Ledger {
         found.is_some_and(|there| there >= number)
     }
 
+    /// Two disks from different moments, given the highest number on each: the first lacks a write that was acknowledged
+    /// before one that the second has.
+    pub fn skew<'a>(&self, vm: &str, highest: &'a [(String, u64)]) -> Option<(&'a str, &'a str)> {
+        let inner = self.lock();
+        let place = |disk: &str, number: u64| {
+            let account = inner.accounts.get(&(vm.to_string(), disk.to_string()))?;
+            account.order.get(&number).copied()
+        };
+        let disks = || {
+            highest
+                .iter()
+                .map(|(disk, number)| (disk.as_str(), *number))
+        };
+        let missing = disks().filter_map(|(disk, number)| Some((place(disk, number + 1)?, disk)));
+        let present = disks().filter_map(|(disk, number)| Some((place(disk, number)?, disk)));
+        let (first, last) = (missing.min()?, present.max()?);
+        (first.0 < last.0).then_some((first.1, last.1))
+    }
+
     /// When the first and the last write of a VM were acknowledged.
     pub fn first_and_last(&self, vm: &str) -> Option<(Instant, Instant)> {
         self.lock().times.get(vm).map(|t| (t.first, t.last))
@@ -209,11 +231,15 @@ impl Ledger {
     pub(crate) fn acknowledge(&self, vm: &str, disk: &str, number: u64) {
         let now = Instant::now();
         let mut inner = self.lock();
+        inner.acknowledgements += 1;
+        let place = inner.acknowledgements;
         let account = inner
             .accounts
             .entry((vm.to_string(), disk.to_string()))
             .or_default();
         account.acknowledged = account.acknowledged.max(number);
+        account.order.insert(number, place);
+        account.order.remove(&number.saturating_sub(RING_BLOCKS));
         let times = inner.times.entry(vm.to_string()).or_insert_with(|| Times {
             first: now,
             last: now,
@@ -239,6 +265,8 @@ impl Ledger {
             numbers.get(&block).copied()
         });
         account.lost.extend(gone);
+        let highest = numbers.values().max().copied().unwrap_or(0);
+        account.order.retain(|number, _| *number <= highest);
     }
 }
 

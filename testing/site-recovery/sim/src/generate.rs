@@ -303,7 +303,23 @@ pub fn with_a_lost_site(seed: u64) -> Schedule {
     if let EventKind::FailOver { unplanned, .. } = &mut event.what {
         *unplanned = true;
     }
+    let has_several =
+        group.vms.iter().any(|disks| *disks > 1) || group.is(Variant::PersistentState);
+    let rng = &mut Rng::new(seed, "connections");
+    let early = rng.between(2_000, 40_000).min(at_ms);
+    let what = match rng.chance(50) {
+        true => EventKind::Port {
+            for_ms: early + rng.between(0, for_ms),
+        },
+        false => EventKind::Stagger {
+            ms: rng.between(100, 3_000),
+        },
+    };
     let events = &mut schedule.drill.events;
+    events.extend(has_several.then(|| Event {
+        at_ms: at_ms - early,
+        what,
+    }));
     events.extend(lost.chain([event]));
     events.sort_by_key(|e| e.at_ms);
     schedule

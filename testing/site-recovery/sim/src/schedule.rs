@@ -340,6 +340,17 @@ pub enum EventKind {
         /// How long.
         for_ms: u64,
     },
+    /// A firewall drops the port of one disk of a VM that has several.
+    #[serde(rename_all = "camelCase")]
+    Port {
+        /// How long.
+        for_ms: u64,
+    },
+    /// From now on, each DRBD connection notices a silence later than the one before it.
+    Stagger {
+        /// By how much.
+        ms: u64,
+    },
     /// A node loses power.
     #[serde(rename_all = "camelCase")]
     Node {
@@ -419,6 +430,7 @@ impl EventKind {
             | Self::Suspend { for_ms, .. }
             | Self::Rehearse { for_ms, .. }
             | Self::Link { for_ms }
+            | Self::Port { for_ms }
             | Self::Plug { for_ms, .. }
             | Self::GiveUp { for_ms, .. }
             | Self::Quota { for_ms, .. }

@@ -430,6 +430,7 @@ impl Inner {
             (_, "DRBDResource", before) => {
                 self.note_preparation(object);
                 self.roles_in_order(cluster, before, object);
+                self.promoted_at_one_moment(cluster, before, object);
                 self.differs(cluster, object);
                 self.nothing_is_given_up_alone(cluster, object);
                 self.the_chosen_side_is_kept(cluster, object);

@@ -47,6 +47,47 @@ impl Inner {
         }
     }
 
+    /// Disks that are promoted without their peer are from one moment, unless a failover of their group was forced.
+    pub(super) fn promoted_at_one_moment(
+        &mut self,
+        cluster: &str,
+        before: Option<&Value>,
+        after: &Value,
+    ) {
+        let is_primary = |resource| text(resource, "/status/role") == "Primary";
+        let is_alone = text(after, "/status/connectionState") != "Connected";
+        if !is_primary(after) || before.is_some_and(is_primary) || !is_alone {
+            return;
+        }
+        let namespace = text(after, "/metadata/namespace");
+        let name = format!("{namespace}/{}", text(after, "/spec/vmRef/name"));
+        let Some((group, vm)) = self.vms.get(&name) else {
+            return;
+        };
+        let is_forced = |failover: &Value| {
+            text(failover, "/spec/protectionGroupRef/name") == group
+                && text(failover, "/spec/failoverType") == "unplanned"
+                && failover["spec"]["force"] == true
+        };
+        if self.model.all("hub", "FailoverRequest").any(is_forced)
+            || self.withdrawn.iter().any(is_forced)
+        {
+            return;
+        }
+        let ledger = self.guests.ledger();
+        let highest = self.disks(&name, vm).into_iter().filter_map(|disk| {
+            let (volume, blocks) = self.replica(vm, &disk, cluster)?;
+            let found = ledger.verify(&name, &disk, |block| volume.read(block), blocks);
+            Some((disk, found.highest))
+        });
+        if let Some((old, new)) = ledger.skew(&name, &Vec::from_iter(highest)) {
+            let what = format!(
+                "{name} is promoted on {cluster} without force, but disk {old} lacks a write that is older than those on {new}"
+            );
+            self.broken("one-moment", &what);
+        }
+    }
+
     /// Notes what users have decided about a VM.
     pub(super) fn note_user_choices(&mut self, request: &Value) {
         let notes = &request["metadata"]["annotations"];

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use farshore_lab::topology::CLUSTERS;
 use futures::future::join_all;
+use serde_json::Value;
 use tokio::time::Instant;
 
 use super::SiteRecoveryRun;
@@ -30,6 +31,15 @@ impl SiteRecoveryRun<'_> {
                 lasts.await;
                 self.lab.drbd.link(true);
             }
+            EventKind::Port { .. } => {
+                let resources = self.checker.objects("east", "DRBDResource");
+                let second = |r: &Value| r["spec"]["volumes"][1]["port"].as_u64()?.try_into().ok();
+                let port: Option<u16> = resources.iter().find_map(second);
+                self.lab.drbd.block_ports(port.map(|port| port..=port));
+                lasts.await;
+                self.lab.drbd.block_ports(None);
+            }
+            EventKind::Stagger { ms } => self.lab.drbd.stagger_timeouts(Duration::from_millis(*ms)),
             EventKind::Node { cluster, node, .. } => {
                 let _ = self.lab.set_node(cluster, node, false).await;
                 lasts.await;
