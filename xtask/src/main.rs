@@ -15,7 +15,7 @@ usage: cargo xtask <task>
   bed up|down|test   run the test bed, which has real nodes
   bench [what]       benchmark the lab, or: site-recovery (1,000 VMs), testudo (200 instances),
                      ramen (500 VRGs), apiserver (against the real one in KUBEBUILDER_ASSETS)
-  e2e-drbd           run the node agent on a real kernel, in two QEMU virtual machines;
+  e2e-drbd [step …]  run the node agent on a real kernel, in two QEMU virtual machines;
                      --benchmark compares our DRBD configuration with one tuned by hand
   mutants [name …]   check that the simulation detects the faults in testing/mutations
   fuzz [target …] [--seconds N]
@@ -46,8 +46,11 @@ fn main() -> anyhow::Result<()> {
         }
         Some("mutants") => xtask::mutants::check(&arguments),
         Some("fuzz") => xtask::fuzz::run(&arguments),
-        Some("bench") => exit_with(with_operator("farshore")?.arg("bench").args(arguments)),
-        Some("e2e-drbd") => exit_with(with_operator("farshore-e2e-drbd")?.args(arguments)),
+        Some("bench") => {
+            let mut lab = with_operator("farshore", "release")?;
+            exit_with(lab.arg("bench").args(arguments))
+        }
+        Some("e2e-drbd") => exit_with(with_operator("farshore-e2e-drbd", "dev")?.args(arguments)),
         _ => bail!("{USAGE}"),
     }
 }
@@ -56,12 +59,16 @@ fn exit_with(command: &mut Command) -> anyhow::Result<()> {
     std::process::exit(command.status()?.code().unwrap_or(1))
 }
 
-/// Builds a program and `farshore-operator`, which it starts, in release mode.
-fn with_operator(program: &str) -> anyhow::Result<Command> {
-    let mut build = cargo("build --release --workspace --bin farshore-operator --bin");
+/// Builds a program and `farshore-operator`, which it starts.
+fn with_operator(program: &str, profile: &str) -> anyhow::Result<Command> {
+    let mut build = cargo("build --workspace --bin farshore-operator --bin");
     ensure!(
-        build.arg(program).status()?.success(),
+        build
+            .args([program, "--profile", profile])
+            .status()?
+            .success(),
         "{program} does not build"
     );
-    Ok(Command::new(target()?.join("release").join(program)))
+    let folder = if profile == "dev" { "debug" } else { profile };
+    Ok(Command::new(target()?.join(folder).join(program)))
 }

@@ -47,30 +47,25 @@ pub struct Image {
     pub folder: PathBuf,
     pub kernel: PathBuf,
     pub initramfs: PathBuf,
-    /// Whether the folder `/peers` has the modules of DRBD 9.
+    /// Whether it has the modules of DRBD 9. Those for the benchmark are in the folder `/peers`.
     pub has_drbd_9: bool,
 }
 
 impl Image {
+    /// With DRBD 9 in place of the kernel's own, if `FARSHORE_PEERS` has it.
     pub fn with_agent(folder: &Path, agent: &Path) -> anyhow::Result<Self> {
-        Self::build(folder, (agent, "drbd-node-agent"))
+        Self::build(folder, (agent, "drbd-node-agent"), true)
     }
 
     /// With fio in place of the agent, and with DRBD 9 if `FARSHORE_PEERS` has it.
     pub fn for_benchmark(folder: &Path) -> anyhow::Result<Self> {
         let fio =
             shell(folder, "command -v fio").context("fio is missing. Run: apt-get install fio")?;
-        let peers = std::env::var_os("FARSHORE_PEERS").map(|peers| Path::new(&peers).join("drbd"));
-        for module in peers.iter().flat_map(fs::read_dir).flatten() {
-            let module = module?;
-            let place = format!("peers/{}", module.file_name().display());
-            copy(&module.path(), &folder.join("root"), &place)?;
-        }
-        Self::build(folder, (Path::new(&fio), "bin/fio"))
+        Self::build(folder, (Path::new(&fio), "bin/fio"), false)
     }
 
-    /// `program` is a file, and its place in the image.
-    fn build(folder: &Path, program: (&Path, &str)) -> anyhow::Result<Self> {
+    /// `program` is a file, and its place in the image. With `prefers_9`, modprobe finds DRBD 9 first.
+    fn build(folder: &Path, program: (&Path, &str), prefers_9: bool) -> anyhow::Result<Self> {
         for program in ["qemu-system-x86_64", "cpio", "depmod", "strip"]
             .iter()
             .chain(&TOOLS)
@@ -97,6 +92,14 @@ impl Image {
             fs::create_dir_all(root.join(empty))?;
         }
         add_programs(&root, program)?;
+        let has_drbd_9 = add_drbd_9(&root, &version)?;
+        if has_drbd_9 && prefers_9 {
+            let updates = format!("lib/modules/{version}/updates");
+            shell(
+                &root,
+                &format!("mkdir -p {updates} && mv peers/* {updates}"),
+            )?;
+        }
         add_modules(&root, &kernel, &version)?;
         fs::write(root.join("init"), include_str!("init.sh"))?;
         fs::set_permissions(root.join("init"), fs::Permissions::from_mode(0o755))?;
@@ -108,7 +111,7 @@ impl Image {
             folder: folder.into(),
             kernel: kernel.join(format!("boot/vmlinuz-{version}")),
             initramfs: folder.join("initramfs"),
-            has_drbd_9: root.join("peers/drbd.ko").exists(),
+            has_drbd_9,
         })
     }
 }
@@ -132,6 +135,25 @@ fn add_programs(root: &Path, (program, place): (&Path, &str)) -> anyhow::Result<
     }
     // Where the kernel looks for it.
     Ok(symlink("/bin/busybox", root.join("sbin/modprobe"))?)
+}
+
+/// Copies DRBD 9 from `FARSHORE_PEERS` to `/peers`, and returns whether it is there.
+fn add_drbd_9(root: &Path, version: &str) -> anyhow::Result<bool> {
+    let peers = std::env::var_os("FARSHORE_PEERS").map(|peers| Path::new(&peers).join("drbd"));
+    for module in peers.iter().flat_map(fs::read_dir).flatten() {
+        let module = module?;
+        let place = format!("peers/{}", module.file_name().display());
+        copy(&module.path(), root, &place)?;
+    }
+    if !root.join("peers/drbd.ko").exists() {
+        return Ok(false);
+    }
+    let built_for = shell(root, "modinfo --field vermagic peers/drbd.ko")?;
+    ensure!(
+        built_for.split(' ').next() == Some(version),
+        "FARSHORE_PEERS: drbd/drbd.ko was built for {built_for}, and the nodes run {version}"
+    );
+    Ok(true)
 }
 
 fn add_modules(root: &Path, kernel: &Path, version: &str) -> anyhow::Result<()> {

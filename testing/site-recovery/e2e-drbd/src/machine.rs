@@ -54,7 +54,8 @@ impl Machine {
         );
         for disk in disks {
             words += &format!(
-                " -drive file={disk},id={disk},if=none,format=raw,cache=unsafe,discard=unmap -device virtio-blk-pci,drive={disk},serial={disk}"
+                " -blockdev file,node-name={disk}-file,filename={disk},cache.no-flush=on,discard=unmap \
+                 -blockdev raw,node-name={disk},file={disk}-file,discard=unmap -device virtio-blk-pci,drive={disk},serial={disk}"
             );
         }
         let mut qemu = Command::new("qemu-system-x86_64")
@@ -119,6 +120,27 @@ impl Machine {
             ensure!(answer["error"].is_null(), "{command}: {answer}");
             if answer.get("return").is_some() {
                 return Ok(());
+            }
+        }
+    }
+
+    /// Has every write to a disk fail from now on, or repairs it.
+    pub async fn fail_disk(&mut self, disk: &str, fails: bool) -> anyhow::Result<()> {
+        let (file, faulty) = (format!("{disk}-file"), format!("{disk}-faulty"));
+        if fails {
+            let errors = json!([{"event": "write_aio", "iotype": "write", "errno": 5}]);
+            let node = json!({"driver": "blkdebug", "node-name": faulty, "image": file, "inject-error": errors});
+            self.control("blockdev-add", node).await?;
+        }
+        let below = if fails { &faulty } else { &file };
+        let node = json!({"driver": "raw", "node-name": disk, "file": below, "discard": "unmap"});
+        self.control("blockdev-reopen", json!({"options": [node]}))
+            .await?;
+        match fails {
+            true => Ok(()),
+            false => {
+                self.control("blockdev-del", json!({"node-name": faulty}))
+                    .await
             }
         }
     }

@@ -5,8 +5,11 @@ mod cluster;
 mod data_path;
 mod image;
 mod machine;
+mod one_moment;
+mod pair;
 mod site;
 mod story;
+mod strict;
 
 use image::{Image, Scratch};
 use site::Site;
@@ -14,12 +17,19 @@ use site::Site;
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let folder = Scratch::within(&std::env::temp_dir())?;
-    match &Vec::from_iter(std::env::args().skip(1))[..] {
-        [] => {}
+    let steps = Vec::from_iter(std::env::args().skip(1));
+    match &steps[..] {
+        steps
+            if steps
+                .iter()
+                .all(|step| story::STEPS.contains(&step.as_str())) => {}
         [one] if one == "--benchmark" => {
             return data_path::run(&Image::for_benchmark(&folder.0)?).await;
         }
-        _ => anyhow::bail!("usage: cargo xtask e2e-drbd [--benchmark]"),
+        _ => anyhow::bail!(
+            "usage: cargo xtask e2e-drbd [{} | --benchmark]",
+            story::STEPS.join(" | ")
+        ),
     }
     let agent = std::env::current_exe()?.with_file_name("farshore-operator");
     anyhow::ensure!(
@@ -29,7 +39,7 @@ async fn main() -> anyhow::Result<()> {
     );
     let image = Image::with_agent(&folder.0, &agent)?;
     let (east, west) = tokio::try_join!(Site::start(&image, 0), Site::start(&image, 1))?;
-    let told = story::run(&east, &west).await;
+    let told = story::run(&east, &west, &steps).await;
     if told.is_err() {
         for site in [&east, &west] {
             eprintln!("{}", site.evidence().await);

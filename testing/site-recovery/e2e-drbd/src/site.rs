@@ -126,6 +126,7 @@ impl<'a> Site<'a> {
     /// Gives the node its power back. Its disks have other names than before.
     pub async fn restart(&self) -> anyhow::Result<()> {
         *self.machine.lock().await = boot(self.image, self.side, true).await?;
+        self.forget_status().await?;
         // A real node keeps the agent's folder. This one has lost it, as one does that was installed anew.
         self.start_pods().await
     }
@@ -204,6 +205,35 @@ impl<'a> Site<'a> {
             .await
     }
 
+    pub async fn resource(&self) -> anyhow::Result<DRBDResource> {
+        let stored = self.cluster.ask("GET", &path(), json!({})).await?;
+        Ok(serde_json::from_value(stored)?)
+    }
+
+    /// Begins a new generation of the spec, so that [`Self::until`] takes no status of an earlier agent.
+    pub async fn forget_status(&self) -> anyhow::Result<()> {
+        let generation = self.resource().await?.metadata.generation;
+        let hint = format!("any-{}", generation.unwrap_or_default());
+        self.patch(json!({"spec": {"nodeHint": hint}})).await
+    }
+
+    /// Replaces the agent with a new process.
+    pub async fn restart_agent(&self) -> anyhow::Result<()> {
+        self.kill_agent().await?;
+        self.forget_status().await?;
+        self.start_agent().await
+    }
+
+    pub fn has_drbd_9(&self) -> bool {
+        self.image.has_drbd_9
+    }
+
+    /// Has every write to a disk fail from now on, or repairs it.
+    pub async fn fail_disk(&self, index: i32, fails: bool) -> anyhow::Result<()> {
+        let disk = format!("{}-data{index}", self.name);
+        self.machine.lock().await.fail_disk(&disk, fails).await
+    }
+
     /// Deletes the DRBDResource and waits until it is gone.
     pub async fn unprotect(&self) -> anyhow::Result<()> {
         self.cluster.ask("DELETE", &path(), json!({})).await?;
@@ -245,7 +275,7 @@ impl<'a> Site<'a> {
             .await
             .unwrap_or_default();
         let node = self
-            .run("sed 's/reconciling object{[^}]*}//' /agent.log | tail -15 | cut -c-300; dmesg | tail -30; cat /proc/drbd")
+            .run("sed 's/reconciling object{[^}]*}//' /agent.log | tail -15 | cut -c-300; dmesg | tail -50; cat /proc/drbd; drbdsetup status --verbose --statistics")
             .await;
         format!(
             "--- {}\n{}\n{}",

@@ -3,20 +3,44 @@
 use anyhow::{Result, ensure};
 use farshore_runtime::node_report::NodeReport;
 use farshore_site_recovery_api::conditions::resource as condition;
-use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
+use farshore_site_recovery_api::drbd::{DiskState, Role};
+use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
 use farshore_site_recovery_api::meta::annotations::{FORCE_PRIMARY, RESOLVE_SPLIT_BRAIN};
 use serde_json::json;
-use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
+use crate::pair::{
+    acknowledged, ask, both_hold, checksum, count, cut_link, give, is_alone, numbers, read, says,
+    set_link, stop_counting, write,
+};
 use crate::site::{DISK_BYTES, RESOURCE, SECRET, Site, device, volume};
+use crate::{one_moment, strict};
 
-pub async fn run(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+/// The steps that can run by themselves, after the first sync.
+pub const STEPS: [&str; 2] = ["strict", "one-moment"];
+
+/// Runs these [`STEPS`], or the whole story.
+pub async fn run(east: &Site<'_>, west: &Site<'_>, only: &[String]) -> Result<()> {
     let begun = Instant::now();
     let kept = |what: &str| println!("{:>4} s  kept  {what}", begun.elapsed().as_secs());
     first_sync(east, west).await?;
     kept("the agents load the module, and two disks are copied");
+    let runs = |step: &str| only.is_empty() || only.iter().any(|named| named == step);
+    if runs("strict") && east.has_drbd_9() {
+        strict::run(east, west, kept).await?;
+    } else if runs("strict") {
+        println!(
+            "        SKIPPED  strict: it needs DRBD 9, in the folder that FARSHORE_PEERS names"
+        );
+    }
+    if runs("one-moment") {
+        one_moment::run(east, west, kept).await?;
+    }
+    let version = east.run("head -1 /proc/drbd").await?;
+    if !only.is_empty() {
+        println!("DRBD {version}");
+        return Ok(());
+    }
     planned_failover(east, west).await?;
     kept("a planned failover waits for the open device and loses nothing, there and back");
     standstill(east, west).await?;
@@ -38,10 +62,7 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
     kept("a node whose state cannot be read stops saying Ready");
     farewell(east, west).await?;
     kept("nothing is left but the data, and no log or report has the shared secret");
-    println!(
-        "DRBD {}; memory of an agent: {memory}",
-        east.run("head -1 /proc/drbd").await?
-    );
+    println!("DRBD {version}; memory of an agent: {memory}");
     Ok(())
 }
 
@@ -58,7 +79,7 @@ async fn first_sync(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
             .any(|c| c.type_ == type_ && c.status == "True")
     };
     east.until("names its module and offers its devices", |s| {
-        has(s, condition::LEGACY_MODULE) && has(s, condition::FRONTEND_READY)
+        has(s, condition::LEGACY_MODULE) != east.has_drbd_9() && has(s, condition::FRONTEND_READY)
     })
     .await
 }
@@ -100,8 +121,7 @@ async fn standstill(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
         west.run("nft list tables").await?.is_empty(),
         "the barrier stays"
     );
-    east.run("rm /counting; until [ -e /counted ]; do sleep 0.1; done")
-        .await?;
+    stop_counting(east).await?;
     west.patch(json!({"spec": {"heldUntil": null}})).await?;
     both_hold(east, west, 1, &read(east, 1).await?).await
 }
@@ -148,7 +168,7 @@ async fn split_brain(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
         .await?;
     witness.kill_agent().await?;
     // A new generation, which the second agent alone can speak of.
-    witness.patch(json!({"spec": {"nodeHint": "any"}})).await?;
+    witness.forget_status().await?;
     tells(witness).await?;
     ensure!(
         checksum(&east.disk(0)?) == given_up,
@@ -168,7 +188,7 @@ async fn split_brain(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
 async fn growth(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
     let (bytes, third) = (2 * DISK_BYTES, checksum(&east.disk(2)?));
     for site in [west, east] {
-        let disk = json!({"device": format!("{}-data0", site.name), "size": bytes});
+        let disk = json!({"node-name": format!("{}-data0", site.name), "size": bytes});
         site.machine
             .lock()
             .await
@@ -273,7 +293,7 @@ async fn farewell(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
         for part in [
             "shared-secret \"***\"",
             "_this_host",
-            "Handshake successful",
+            "successful: Agreed network protocol",
         ] {
             ensure!(log.contains(part), "no report of {} has {part}", site.name);
         }
@@ -285,116 +305,4 @@ async fn farewell(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
         );
     }
     Ok(())
-}
-
-async fn ask(site: &Site<'_>, role: Role, epoch: i64) -> Result<()> {
-    site.patch(json!({"spec": {"role": role, "roleEpoch": epoch}}))
-        .await
-}
-
-/// Asks for a role, and waits until it is carried out.
-async fn give(site: &Site<'_>, role: Role, epoch: i64) -> Result<()> {
-    ask(site, role, epoch).await?;
-    site.until(&format!("is {role} in epoch {epoch}"), |s| {
-        s.role == Some(role) && s.role_epoch == Some(epoch)
-    })
-    .await
-}
-
-fn says(status: &DRBDResourceStatus, words: &str) -> bool {
-    status.message.as_ref().is_some_and(|m| m.contains(words))
-}
-
-fn is_alone(status: &DRBDResourceStatus) -> bool {
-    status
-        .volumes
-        .iter()
-        .all(|v| v.connection_state != ConnectionState::Connected)
-}
-
-async fn set_link(site: &Site<'_>, up: bool) -> Result<()> {
-    site.machine
-        .lock()
-        .await
-        .control("set_link", json!({"name": "link", "up": up}))
-        .await
-}
-
-async fn cut_link(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
-    set_link(east, false).await?;
-    east.until("is alone", is_alone).await?;
-    west.until("is alone", is_alone).await
-}
-
-/// As soon as both sides say Ready, this disk has this checksum on both.
-async fn both_hold(east: &Site<'_>, west: &Site<'_>, index: i32, wanted: &str) -> Result<()> {
-    for site in [east, west] {
-        site.until("is Ready", |s| s.phase == Some(DRBDResourcePhase::Ready))
-            .await?;
-    }
-    for site in [east, west] {
-        ensure!(
-            checksum(&site.disk(index)?) == wanted,
-            "disk {index} on {} has other data",
-            site.name
-        );
-    }
-    Ok(())
-}
-
-fn checksum(bytes: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(bytes))
-}
-
-/// Checksum of a disk as a VM would read it.
-async fn read(site: &Site<'_>, index: i32) -> Result<String> {
-    site.run(&format!(
-        "sha256sum <{} >/sum; cut -c-64 /sum",
-        device(index)
-    ))
-    .await
-}
-
-/// Writes noise to a block of 256 KiB, by its number, and gives the disk's checksum.
-async fn write(site: &Site<'_>, index: i32, at: u64) -> Result<String> {
-    site.run(&format!(
-        "dd if=/dev/urandom of={} bs=256k count=1 seek={at} conv=fsync",
-        device(index)
-    ))
-    .await?;
-    read(site, index).await
-}
-
-/// Starts a writer that puts each number at the beginning of the first disk, then of the second. It goes on from where an
-/// earlier one stopped.
-async fn count(site: &Site<'_>) -> Result<()> {
-    let both = format!(
-        "for d in {} {}; do echo $n | dd of=$d bs=4k conv=sync,fsync; done",
-        device(0),
-        device(1)
-    );
-    site.run(&format!("touch /counting /acknowledged; n=$(wc -l </acknowledged); (while [ -e /counting ]; do n=$((n + 1)); {both}; echo >>/acknowledged; done; touch /counted) >/dev/null 2>&1 &")).await?;
-    acknowledged(site, acknowledged(site, 0).await? + 3)
-        .await
-        .map(drop)
-}
-
-/// Waits until the writer has got so far, and gives the last number that both disks have acknowledged.
-async fn acknowledged(site: &Site<'_>, least: i64) -> Result<i64> {
-    let last = site
-        .run(&format!(
-            "until n=$(wc -l </acknowledged); [ $n -ge {least} ]; do sleep 0.1; done; echo $n"
-        ))
-        .await?;
-    Ok(last.parse()?)
-}
-
-/// The writer's numbers on the two disks.
-fn numbers(site: &Site<'_>) -> Result<[i64; 2]> {
-    let number = |index| -> Result<i64> {
-        Ok(str::from_utf8(&site.disk(index)?[..16])?
-            .trim_end_matches(['\0', '\n'])
-            .parse()?)
-    };
-    Ok([number(0)?, number(1)?])
 }

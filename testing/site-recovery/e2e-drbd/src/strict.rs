@@ -1,0 +1,131 @@
+//! Strict mode on DRBD 9: writes wait unless they reach two UpToDate disks.
+
+use anyhow::{Result, ensure};
+use farshore_common::conditions;
+use farshore_site_recovery_api::conditions::resource::{STRICT_MODE, SUSPENDED};
+use farshore_site_recovery_api::meta::annotations::OPTIONS;
+
+use crate::pair::{acknowledged, count, is_alone, numbers, settled, stop_counting};
+use crate::site::Site;
+
+/// Begins and ends without strict mode.
+pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Result<()> {
+    set_strict(east, west, true).await?;
+    upgrade(east, west).await?;
+    kept("strict: the configuration of an earlier release is replaced without a disconnect");
+    standby_disk_fails(east, west).await?;
+    kept("strict: writes wait while the standby's disk fails, and it then gets all of them");
+    standby_reboots(east, west).await?;
+    kept("strict: writes wait for a standby that has lost power, and resume by themselves");
+    primary_disk_fails(east, west).await?;
+    kept("strict: writes wait after the primary's disk has failed, until one copy is allowed");
+    Ok(())
+}
+
+async fn set_strict(east: &Site<'_>, west: &Site<'_>, on: bool) -> Result<()> {
+    for site in [east, west] {
+        site.annotate(OPTIONS, on.then_some(r#"{"strict":true}"#))
+            .await?;
+    }
+    for site in [east, west].into_iter().filter(|_| on) {
+        reports(site, "Enforced", "").await?;
+    }
+    Ok(())
+}
+
+async fn reports(site: &Site<'_>, reason: &str, words: &str) -> Result<()> {
+    site.until(&format!("reports {reason}: {words}"), |status| {
+        let mode = conditions::get(&status.conditions, STRICT_MODE);
+        mode.is_some_and(|c| c.reason == reason && c.message.contains(words))
+    })
+    .await
+}
+
+/// Waits until the writer has made progress.
+async fn goes_on(site: &Site<'_>) -> Result<()> {
+    acknowledged(site, acknowledged(site, 0).await? + 3)
+        .await
+        .map(drop)
+}
+
+async fn upgrade(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    const OPTION: &str = "quorum-minimum-redundancy";
+    let changes = async || {
+        east.run("dmesg | grep -cE ' (conn|susp-io|repl)[(] '")
+            .await
+    };
+    count(east).await?;
+    let before = changes().await?;
+    for site in [west, east] {
+        site.run(&format!("cd /var/lib/drbd/farshore; sed -i 's/{OPTION} 2; //' *.res; for file in *.res; do drbdsetup resource-options ${{file%.res}} --{OPTION}=off; done")).await?;
+        site.restart_agent().await?;
+        reports(site, "Enforced", "").await?;
+        let disks = site
+            .run(&format!("drbdsetup show | grep -c {OPTION}"))
+            .await?;
+        ensure!(disks == "2", "{disks} disks on {} have {OPTION}", site.name);
+    }
+    ensure!(changes().await? == before, "replication was interrupted");
+    stop_counting(east).await
+}
+
+async fn standby_disk_fails(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    // The agent attaches the disk again and again, and each resync fails.
+    let failed = async |times: i32| {
+        west.run(&format!("until [ $(dmesg | grep -c 'disk( Failed -> Diskless') -ge {times} ]; do sleep 0.5; done")).await
+    };
+    count(east).await?;
+    west.fail_disk(0, true).await?;
+    failed(2).await?;
+    reports(east, SUSPENDED, "a disk on west has failed").await?;
+    let last = acknowledged(east, 0).await?;
+    failed(3).await?;
+    let (now, found) = (acknowledged(east, 0).await?, numbers(west)?[0]);
+    // DRBD completes the write that meets the failure, and one may follow when a held write is released.
+    ensure!(
+        now == last && now <= found + 2,
+        "write {now} was acknowledged, after {last}, and west has {found}"
+    );
+    west.fail_disk(0, false).await?;
+    goes_on(east).await?;
+    reports(east, "Enforced", "").await?;
+    stop_counting(east).await?;
+    settled(east, west).await
+}
+
+async fn standby_reboots(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    count(east).await?;
+    west.machine.lock().await.cut_power().await?;
+    east.until("is alone", is_alone).await?;
+    reports(east, SUSPENDED, "is not connected").await?;
+    let (last, found) = (acknowledged(east, 0).await?, numbers(west)?);
+    ensure!(
+        found.iter().all(|n| *n >= last),
+        "write {last} was acknowledged, and west has {found:?}"
+    );
+    west.restart().await?;
+    goes_on(east).await?;
+    reports(east, "Enforced", "").await?;
+    stop_counting(east).await?;
+    settled(east, west).await
+}
+
+async fn primary_disk_fails(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    count(east).await?;
+    east.fail_disk(0, true).await?;
+    reports(east, SUSPENDED, "a disk on east has failed").await?;
+    // An agent's look takes as long as several writes.
+    west.restart_agent().await?;
+    reports(west, "Enforced", "").await?;
+    let (last, found) = (acknowledged(east, 0).await?, numbers(east)?[0]);
+    ensure!(
+        last <= found + 1,
+        "write {last} was acknowledged, and east has {found}"
+    );
+    set_strict(east, west, false).await?;
+    goes_on(east).await?;
+    stop_counting(east).await?;
+    east.fail_disk(0, false).await?;
+    east.restart_agent().await?;
+    settled(east, west).await
+}
