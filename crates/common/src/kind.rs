@@ -14,6 +14,21 @@ pub struct Kind {
     pub plural: &'static str,
 }
 
+impl Kind {
+    /// The API path of an object, or of a collection if `name` is empty. None if a name is invalid: names come from stored
+    /// objects, and must not lead to another resource.
+    pub fn path(self, namespace: &str, name: &str) -> Option<String> {
+        let part = |prefix: &str, name: &str| match name {
+            "" => Some(String::new()),
+            name => crate::text::is_name(name).then(|| format!("{prefix}/{name}")),
+        };
+        let (scope, name) = (part("/namespaces", namespace)?, part("", name)?);
+        let (api_version, plural) = (self.api_version, self.plural);
+        let root = if api_version == "v1" { "api" } else { "apis" };
+        Some(format!("/{root}/{api_version}{scope}/{plural}{name}"))
+    }
+}
+
 /// The kind of these names.
 pub const fn kind(api_version: &'static str, kind: &'static str, plural: &'static str) -> Kind {
     Kind {
@@ -41,6 +56,7 @@ kinds! {
     CONFIG_MAP = "v1" "ConfigMap" "configmaps";
     SERVICE = "v1" "Service" "services";
     SECRET = "v1" "Secret" "secrets";
+    SERVICE_ACCOUNT = "v1" "ServiceAccount" "serviceaccounts";
     DEPLOYMENT = "apps/v1" "Deployment" "deployments";
     STATEFUL_SET = "apps/v1" "StatefulSet" "statefulsets";
     DAEMON_SET = "apps/v1" "DaemonSet" "daemonsets";
@@ -50,4 +66,8 @@ kinds! {
     INGRESS = "networking.k8s.io/v1" "Ingress" "ingresses";
     INGRESS_CLASS = "networking.k8s.io/v1" "IngressClass" "ingressclasses";
     VOLUME_ATTACHMENT = "storage.k8s.io/v1" "VolumeAttachment" "volumeattachments";
+    CSI_DRIVER = "storage.k8s.io/v1" "CSIDriver" "csidrivers";
+    PRIORITY_CLASS = "scheduling.k8s.io/v1" "PriorityClass" "priorityclasses";
+    RUNTIME_CLASS = "node.k8s.io/v1" "RuntimeClass" "runtimeclasses";
+    SELF_ACCESS_REVIEW = "authorization.k8s.io/v1" "SelfSubjectAccessReview" "selfsubjectaccessreviews";
 }

@@ -5,12 +5,13 @@ use std::ops::Range;
 
 use farshore_common::kind::Kind;
 use farshore_common::object::{items, name, namespace};
+use farshore_common::pod::{self, Dependency};
 use farshore_common::text::shell;
 use farshore_common::{Cause, ObjectRef, Problem};
 use farshore_velero::errors::quote;
 use serde_json::{Value, json};
 
-use super::reference::{self, kinds};
+use super::reference::kinds;
 use super::{Observed, Report, Severity, Standby};
 use crate::application::{Application, Workload, WorkloadKind};
 
@@ -211,17 +212,18 @@ pub(super) fn judge(
 ) {
     for (launch, trial) in standby.objects.launches.iter().zip(&standby.trials) {
         // Admission refuses a pod for these too, and they are reported by name.
-        let lacks = reference::of_pod(&launch.pod())
-            .iter()
-            .any(|(reference, _)| {
-                [
-                    kinds::PRIORITY_CLASS,
-                    kinds::RUNTIME_CLASS,
-                    kinds::SERVICE_ACCOUNT,
-                ]
-                .contains(&reference.kind)
-                    && standby.absent.contains(reference)
-            });
+        let lacks =
+            pod::dependencies(&launch.pod())
+                .iter()
+                .any(|Dependency { reference, .. }| {
+                    [
+                        kinds::PRIORITY_CLASS,
+                        kinds::RUNTIME_CLASS,
+                        kinds::SERVICE_ACCOUNT,
+                    ]
+                    .contains(&reference.kind)
+                        && standby.absent.contains(reference)
+                });
         let of_pod = match &trial.pod {
             Admission::OverQuota(_) if explained.contains(launch.namespace()) => None,
             Admission::OverQuota(why) | Admission::Refused(why) if !lacks => Some(why),

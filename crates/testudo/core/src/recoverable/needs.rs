@@ -13,7 +13,7 @@ use farshore_testudo_api::instance::DisasterInstance;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::reference::{Reference, kinds};
+use super::reference::{Reference, kinds, role_of};
 use super::{Objects, Observed, Report, Severity, Standby, is_restoring};
 use crate::app_restore::{Contents, Plan, takes};
 
@@ -189,7 +189,7 @@ impl SourceNeeds {
 
 impl Binding {
     fn role(&self) -> Reference {
-        Reference::role(&self.role_kind, &self.namespace, &self.role)
+        role_of(&self.role_kind, &self.namespace, &self.role)
     }
 
     fn reference(&self) -> Reference {
@@ -392,7 +392,7 @@ fn judge_binding(
             format!("Cluster {target} lacks {role}"),
             format!("it is needed by {reference}"),
         );
-        report.add(lacks, problem.run(role.copy_command(seen)));
+        report.add(lacks, problem.run(seen.copy_command(&role)));
     }
     let lacking: Vec<_> = (binding.subjects.iter())
         .filter(|subject| !binding.is_granted(subject, there))
@@ -407,7 +407,7 @@ fn judge_binding(
     );
     let problem = match same {
         None => Problem::new(format!("Cluster {target} lacks {reference}"), cause)
-            .run(reference.copy_command(seen)),
+            .run(seen.copy_command(&reference)),
         Some(_) => {
             let object =
                 ObjectRef::new(reference.kind.kind, &binding.namespace, &binding.name).on(target);

@@ -4,25 +4,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::object::{annotation, find, is_deleted, items, namespace, path, phase, text};
 use farshore_common::text::shell;
-use farshore_common::{Problem, words};
+use farshore_common::{Problem, pod, words};
 use serde_json::Value;
 
-use super::reference::{Need, Reference, kinds, of_pod};
+use super::reference::{Need, Reference, kinds, role_of};
 use super::{Launch, Observed, Report, Severity, Standby, is_restoring};
 
-impl Reference {
-    /// The command that copies it to the standby.
-    pub(super) fn copy_command(&self, seen: &Observed) -> String {
-        let scope = match self.namespace.as_str() {
+impl Observed<'_> {
+    /// The command that copies an object to the standby.
+    pub(super) fn copy_command(&self, object: &Reference) -> String {
+        let scope = match object.namespace.as_str() {
             "" => String::new(),
             namespace => format!("-n {} ", shell(namespace)),
         };
         format!(
             "kubectl --context {} {scope}get {} {} -o yaml | {}",
-            shell(seen.source),
-            self.kind.kind.to_lowercase(),
-            shell(&self.name),
-            seen.on_standby("create -f -"),
+            shell(self.source),
+            object.kind.kind.to_lowercase(),
+            shell(&object.name),
+            self.on_standby("create -f -"),
         )
     }
 }
@@ -77,15 +77,15 @@ impl Objects {
         }
         for binding in &self.role_bindings {
             let role = &binding["roleRef"];
-            let role =
-                Reference::role(text(&role["kind"]), namespace(binding), text(&role["name"]));
+            let role = role_of(text(&role["kind"]), namespace(binding), text(&role["name"]));
             add(role, Need::Work, format!("RoleBinding {}", path(binding)));
         }
         all
     }
 
     fn of_launch(&self, launch: &Launch) -> Vec<(Reference, Need)> {
-        let mut all = of_pod(&launch.pod());
+        let named = pod::dependencies(&launch.pod()).into_iter();
+        let mut all = Vec::from_iter(named.map(|it| (it.reference, it.need)));
         // The StatefulSet creates these.
         let own: Vec<_> = launch.claim_templates(launch.ordinals().start).collect();
         all.retain(|(r, _)| {
@@ -181,10 +181,10 @@ fn remedy(seen: &Observed, reference: &Reference, problem: Problem) -> Problem {
             .run(format!("{list} -n {}", shell(&reference.namespace))),
         _ if reference.namespace.is_empty() => problem
             .advise("Syncs do not copy cluster-scoped objects")
-            .run(reference.copy_command(seen)),
+            .run(seen.copy_command(reference)),
         _ => problem
             .advise("Check that the instance's filters include it and sync, or copy it")
-            .run(reference.copy_command(seen)),
+            .run(seen.copy_command(reference)),
     }
 }
 

@@ -10,7 +10,7 @@ use farshore_testudo_core::recoverable::{
     Admission, Api, Launch, Needs, Observed, Standby, Trial, kinds,
 };
 use futures::try_join;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::all;
 use super::reader::{Reader, namespaces};
@@ -163,15 +163,10 @@ fn refusal(why: Cause) -> Result<Cause, Cause> {
     }
 }
 
-/// RBAC and admission both answer with 403.
 async fn may_create_pods(cluster: &ClusterClient, namespace: &str) -> Result<bool, Cause> {
-    let review = json!({
-        "apiVersion": kinds::ACCESS_REVIEW.api_version,
-        "kind": kinds::ACCESS_REVIEW.kind,
-        "spec": {"resourceAttributes": {"verb": "create", "resource": "pods", "namespace": namespace}},
-    });
+    let review = farshore_common::pod::access_review("create", namespace);
     let answer = cluster
-        .json(kinds::ACCESS_REVIEW, "")
+        .json(kinds::SELF_ACCESS_REVIEW, "")
         .dry_run_admitted(&review)
         .await?;
     Ok(answer.is_some_and(|answer| answer["status"]["allowed"] == true))
