@@ -3,7 +3,7 @@
 use farshore_common::Seen;
 use farshore_common::kind::NAMESPACE;
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::meta::{finalizers, labels};
+use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::{ReplicationGroupStatus, names};
 use farshore_site_recovery_core::group::hub::{Observed, Step};
 use kube::ResourceExt;
@@ -29,6 +29,10 @@ pub async fn run(
             hub.beside(&seen.group)
                 .set_finalizer(group, finalizers::GROUP_CLEANUP, wanted)
                 .await
+        }
+        Step::ClearInterrupted => {
+            let patch = json!({"metadata": {"annotations": {annotations::INTERRUPTED: null}}});
+            hub.beside(&seen.group).patch(group, patch).await
         }
         Step::CreateMirror { cluster, mirror } => {
             let namespace = hub.mirror_namespace(cluster);

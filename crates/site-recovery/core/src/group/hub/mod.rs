@@ -19,9 +19,9 @@ pub use adoption::GROUP_UID;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, meta};
 use farshore_site_recovery_api::conditions::group as condition;
-use farshore_site_recovery_api::meta::{finalizers, labels};
+use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_group::{
-    CurrentState, GroupMember, ProtectionGroupStatus,
+    CurrentState, DesiredState, GroupMember, ProtectionGroupStatus,
 };
 use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
@@ -72,6 +72,8 @@ pub enum Step {
     AddFinalizer,
     /// Lets the group go.
     RemoveFinalizer,
+    /// Removes the mark of an interrupted failover, so that a later stop counts as the owner's.
+    ClearInterrupted,
     /// Creates the mirror of a cluster, and its namespace if that is absent.
     CreateMirror {
         /// Where.
@@ -142,6 +144,11 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         (false, _) => {
             if !held {
                 hub.decision.steps.push(Step::AddFinalizer);
+            }
+            if seen.group.spec.desired_state == DesiredState::Running
+                && !meta::annotation(&seen.group.metadata, annotations::INTERRUPTED).is_empty()
+            {
+                hub.decision.steps.push(Step::ClearInterrupted);
             }
             hub.keep();
         }

@@ -112,7 +112,7 @@ fn after(seen: &Observed, decision: &Decision) -> Observed {
                 live.spec.rpo_objective_seconds =
                     patch["spec"]["rpoObjectiveSeconds"].as_i64().unwrap();
             }
-            Step::AddFinalizer | Step::RemoveFinalizer => {}
+            Step::AddFinalizer | Step::RemoveFinalizer | Step::ClearInterrupted => {}
         }
     }
     seen
@@ -840,4 +840,19 @@ fn requests_restored_with_an_outdated_source_do_not_stop_the_group() {
         );
     }
     assert_eq!(states(&settle(seen)), before);
+}
+
+#[test]
+fn the_mark_of_an_interrupted_failover_stays_until_the_group_is_started() {
+    let mut seen = settle(observed());
+    seen.group.metadata.annotations =
+        Some([(annotations::INTERRUPTED.into(), "true".into())].into());
+    for (desired, is_cleared) in [
+        (DesiredState::Stopped, false),
+        (DesiredState::Running, true),
+    ] {
+        seen.group.spec.desired_state = desired;
+        let steps = decide(&seen, now()).steps;
+        assert_eq!(steps.contains(&Step::ClearInterrupted), is_cleared);
+    }
 }
