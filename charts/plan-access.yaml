@@ -25,6 +25,30 @@ rules:
   - apiGroups: ["kubevirt.io"]
     resources: ["virtualmachineinstances"]
     verbs: ["get"]
+  # Whether a Job's pod could start. Both are created only as dry runs: that of a Secret shows whether it exists, without
+  # the permission to read it.
+  - apiGroups: [""]
+    resources: ["pods", "secrets"]
+    verbs: ["create"]
+  - apiGroups: [""]
+    resources: ["serviceaccounts", "configmaps", "persistentvolumeclaims", "services"]
+    verbs: ["get"]
+  - apiGroups: ["scheduling.k8s.io", "node.k8s.io", "storage.k8s.io"]
+    resources: ["priorityclasses", "runtimeclasses", "csidrivers"]
+    verbs: ["get"]
+  # Whether Ramen's applications have started.
+  - apiGroups: [""]
+    resources: ["pods"]
+    verbs: ["list"]
+  - apiGroups: ["apps"]
+    resources: ["deployments", "statefulsets"]
+    verbs: ["list"]
+  - apiGroups: ["batch"]
+    resources: ["cronjobs"]
+    verbs: ["list"]
+  - apiGroups: ["kubevirt.io"]
+    resources: ["virtualmachines"]
+    verbs: ["list"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -14,6 +14,26 @@ rules:
   - apiGroups: ["farshore.io"]
     resources: ["recoveryplans/status", "recoveryruns/status"]
     verbs: ["update"]
+  # The clusters that the engines know, against which it checks a plan's sites.
+  - apiGroups: ["siterecovery.trilio.io"]
+    resources: ["protectionzones"]
+    verbs: ["list", "watch"]
+  - apiGroups: ["testudo.softcdata.com"]
+    resources: ["clusters"]
+    verbs: ["list", "watch"]
+  - apiGroups: ["ramendr.openshift.io"]
+    resources: ["drclusters", "drpolicies"]
+    verbs: ["get", "list", "watch"]
+  # Whether a Job's pod could start. It creates pods only as dry runs.
+  - apiGroups: [""]
+    resources: ["pods"]
+    verbs: ["create"]
+  - apiGroups: [""]
+    resources: ["serviceaccounts", "configmaps", "persistentvolumeclaims", "services"]
+    verbs: ["get"]
+  - apiGroups: ["scheduling.k8s.io", "node.k8s.io", "storage.k8s.io"]
+    resources: ["priorityclasses", "runtimeclasses", "csidrivers"]
+    verbs: ["get"]
   # It uses all below only after it has checked that the run's user may do the same.
   - apiGroups: ["authorization.k8s.io"]
     resources: ["subjectaccessreviews"]
@@ -42,7 +62,7 @@ rules:
   - apiGroups: ["batch"]
     resources: ["jobs"]
     verbs: ["get", "create", "delete"]
-  # The sites' kubeconfigs.
+  # The sites' kubeconfigs, and whether a Job's Secrets and their keys exist.
   - apiGroups: [""]
     resources: ["secrets"]
     verbs: ["get"]
@@ -97,6 +117,41 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: plan-operator
+subjects:
+  - kind: ServiceAccount
+    name: plan-operator
+    namespace: {{ .Release.Namespace }}
+---
+# The hub's epoch, which all engines share.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: plan-operator-hub-record
+  namespace: kube-system
+  labels:
+    {{- include "plan.labels" . | nindent 4 }}
+rules:
+  - apiGroups: ["coordination.k8s.io"]
+    resources: ["leases"]
+    resourceNames: ["farshore-hub"]
+    verbs: ["get"]
+  # Its UID is the hub's identity.
+  - apiGroups: [""]
+    resources: ["namespaces"]
+    resourceNames: ["kube-system"]
+    verbs: ["get"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: plan-operator-hub-record
+  namespace: kube-system
+  labels:
+    {{- include "plan.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: plan-operator-hub-record
 subjects:
   - kind: ServiceAccount
     name: plan-operator

@@ -97,6 +97,8 @@ pub struct Cause {
     pub kind: CauseKind,
     /// The object at fault, if there is one.
     pub object: Option<Box<ObjectRef>>,
+    /// Whether the API server refused the object that was sent (400 or 422), so that sending it again cannot help.
+    pub is_invalid: bool,
     text: String,
 }
 
@@ -106,6 +108,7 @@ impl Cause {
         Self {
             kind,
             object: None,
+            is_invalid: false,
             text: text.into(),
         }
     }

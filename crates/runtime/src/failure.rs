@@ -19,13 +19,15 @@ pub fn cause_of(error: &kube::Error) -> Cause {
                 502..=504 => CauseKind::Unreachable,
                 _ => CauseKind::Other,
             };
-            match status.message.as_str() {
+            let mut cause = match status.message.as_str() {
                 "" => Cause::new(kind, error.to_string()),
                 message => Cause::new(
                     kind,
                     format!("{message} ({} {})", status.code, status.reason),
                 ),
-            }
+            };
+            cause.is_invalid = matches!(status.code, 400 | 422);
+            cause
         }
         kube::Error::Service(_) | kube::Error::HyperError(_) => match is_certificate(error) {
             true => Cause::new(CauseKind::InvalidCertificate, cause(error)),

@@ -29,9 +29,7 @@ pub async fn decide<T>(hub: &Hub, decide: impl Fn(&Facts) -> T) -> T {
 
 async fn answer(hub: &Hub, query: &Query) -> Seen<Value> {
     let client = &hub.cluster.client;
-    let (Query::Get(key) | Query::List(key) | Query::Warnings(key, _) | Query::DryRun(key, _)) =
-        query;
-    let Some(path) = key.path() else {
+    let Some(path) = query.key().path() else {
         return Seen::Absent;
     };
     let answer = match query {
@@ -42,7 +40,7 @@ async fn answer(hub: &Hub, query: &Query) -> Seen<Value> {
             let warnings = dry_run::warnings(client, &path, &manifest).await;
             warnings.map(Into::into)
         }
-        Query::DryRun(..) => return Seen::Unknown("only the operator checks this".into()),
+        _ => return Seen::Unknown("only the operator checks this".into()),
     };
     match answer {
         Ok(found) => Seen::Present(found),

@@ -278,13 +278,13 @@ pub struct RecoveryPlanStatus {
 /// One check of one step.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Check {
-    /// The step.
+    /// The step. Empty for a check of the plan's sites.
     pub step: String,
     /// What is checked, often a condition of the engine.
     pub name: String,
     /// Failed and Unknown keep a planned run or a test from starting; Warning does not.
     pub result: CheckResult,
-    /// The problem, its cause and its fix.
+    /// The problem, its cause and its fix. Of a check that passes: a note, such as what it could not verify.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
 }

@@ -196,6 +196,15 @@ pub struct Task {
     /// Whether its request or Job was seen to exist. It is not created a second time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub requested: bool,
+    /// Of a Job or probe: when its deletion began, after an abort or its timeout.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cancel_time: Option<MicroTime>,
+    /// Whether its request or Job was not seen to end. The message names it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_still_run: bool,
+    /// Whether a workload of it is on the target and does not run, because its owner keeps it off.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub kept_off: bool,
     /// The writes that the target lacks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_loss: Option<DataLoss>,

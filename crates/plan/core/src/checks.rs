@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::facts::{DRPC, Facts, GROUP, INSTANCE, Key, LEVELS, Settings};
 use crate::graph::is_in;
+use crate::sites;
 use crate::steps::{self, Scope};
 
 /// The checks of a resolved plan for a planned failover to its standby site, and that site. They need no dry run of a
@@ -30,10 +31,13 @@ pub fn readiness<'a>(
         is_last_check: false,
     };
     let mut checks = of_steps(&scope, |step| {
-        is_in(step, Mode::Planned) || is_in(step, Mode::Unplanned)
+        is_in(step, Mode::Planned)
+            || is_in(step, Mode::Unplanned)
+            || (is_in(step, Mode::Failback) && *target == plan.primary)
     });
+    checks.extend(sites::checks(plan, target, facts));
     for step in &plan.steps {
-        if steps::location(step, facts).is_some_and(|site| site == target.name) {
+        if steps::locations(step, facts).contains(&target.name) {
             checks.push(Check {
                 step: step.name.clone(),
                 name: "Location".into(),
@@ -55,7 +59,7 @@ pub(crate) fn of_steps(scope: &Scope, include: impl Fn(&Step) -> bool) -> Vec<Ch
 
 /// The recovery site, unless all workloads are there.
 pub(crate) fn standby<'a>(plan: &'a RecoveryPlanSpec, facts: &Facts) -> &'a Site {
-    let sites = Vec::from_iter(plan.steps.iter().filter_map(|s| steps::location(s, facts)));
+    let sites = Vec::from_iter(plan.steps.iter().flat_map(|s| steps::locations(s, facts)));
     match !sites.is_empty() && sites.iter().all(|site| *site == plan.recovery.name) {
         true => &plan.primary,
         false => &plan.recovery,
@@ -75,11 +79,20 @@ pub fn summary(checks: &[Check]) -> Option<String> {
         1 => String::new(),
         n => format!("{} do not pass. ", words::count(n, "check")),
     };
-    let step = match worst.step.as_str() {
-        "" => String::new(),
-        step => format!("Step {step}: "),
-    };
-    Some(format!("{count}{step}{}", worst.message))
+    Some(format!("{count}{}", with_step(worst)))
+}
+
+/// What the checks that pass have to add, such as what they could not verify.
+pub(crate) fn notes(checks: &[Check]) -> impl Iterator<Item = String> {
+    let noted = |check: &&Check| check.result == CheckResult::Passed && !check.message.is_empty();
+    checks.iter().filter(noted).map(with_step)
+}
+
+fn with_step(check: &Check) -> String {
+    match check.step.as_str() {
+        "" => check.message.clone(),
+        step => format!("Step {step}: {}", check.message),
+    }
 }
 
 /// The workloads that cannot be read now.
@@ -140,7 +153,7 @@ fn of_one(step: Value, facts: &Facts, now: Timestamp) -> Vec<Check> {
     let plan = serde_json::from_value(plan).unwrap_or_default();
     let plan = crate::graph::resolve(&plan, facts).unwrap_or(plan);
     let mut checks = readiness(&plan, "", facts, &Settings::default(), now).1;
-    checks.retain(|check| !["Sites", "GlobalGroup"].contains(&check.name.as_str()));
+    checks.retain(|check| !["Sites", "GlobalGroup", "Pods"].contains(&check.name.as_str()));
     for check in &mut checks {
         check.step = check.step.strip_prefix("it.").unwrap_or_default().into();
     }

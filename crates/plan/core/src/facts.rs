@@ -1,25 +1,30 @@
 //! What a decision reads, and what it writes.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Deref, DerefMut};
 
+use farshore_common::hub::Hub;
 use farshore_common::kind::Kind;
-use farshore_common::{Cause, ObjectRef, Seen, kinds};
-use farshore_plan_api::plan::{self, SecretRef};
+use farshore_common::{ObjectRef, Seen, kinds};
+use farshore_plan_api::plan::{self, SecretRef, Site};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 kinds! {
     PLAN = "farshore.io/v1alpha1" "RecoveryPlan" "recoveryplans";
     RUN = "farshore.io/v1alpha1" "RecoveryRun" "recoveryruns";
+    ZONE = "siterecovery.trilio.io/v1alpha1" "ProtectionZone" "protectionzones";
     GROUP = "siterecovery.trilio.io/v1alpha1" "ProtectionGroup" "protectiongroups";
     FAILOVER = "siterecovery.trilio.io/v1alpha1" "FailoverRequest" "failoverrequests";
     TEST = "siterecovery.trilio.io/v1alpha1" "TestFailover" "testfailovers";
+    CLUSTER = "testudo.softcdata.com/v1" "Cluster" "clusters";
     INSTANCE = "testudo.softcdata.com/v1" "DisasterInstance" "disasterinstances";
     LEVELS = "testudo.softcdata.com/v1" "DisasterGroup" "disastergroups";
     OPERATION = "testudo.softcdata.com/v1" "DisasterOperation" "disasteroperations";
     DRILL = "testudo.softcdata.com/v1" "DisasterDrill" "disasterdrills";
     DRPC = "ramendr.openshift.io/v1alpha1" "DRPlacementControl" "drplacementcontrols";
+    DR_POLICY = "ramendr.openshift.io/v1alpha1" "DRPolicy" "drpolicies";
+    DR_CLUSTER = "ramendr.openshift.io/v1alpha1" "DRCluster" "drclusters";
+    VM = "kubevirt.io/v1" "VirtualMachine" "virtualmachines";
     VMI = "kubevirt.io/v1" "VirtualMachineInstance" "virtualmachineinstances";
     ACCESS_REVIEW = "authorization.k8s.io/v1" "SubjectAccessReview" "subjectaccessreviews";
 }
@@ -33,6 +38,8 @@ pub struct Settings {
     pub probe_user: Option<i64>,
     /// The values of the chart that a rebuilt hub needs.
     pub values: Value,
+    /// The hub, for the copies that it writes.
+    pub hub: Hub,
 }
 
 impl Default for Settings {
@@ -41,6 +48,7 @@ impl Default for Settings {
             probe_image: "busybox:1.36".into(),
             probe_user: Some(65534),
             values: Value::Null,
+            hub: Hub::default(),
         }
     }
 }
@@ -67,6 +75,26 @@ impl Key {
         }
     }
 
+    /// An object on a site. None if the site has no kubeconfig.
+    pub(crate) fn on(site: &Site, kind: Kind, namespace: &str, name: &str) -> Option<Self> {
+        Some(Self {
+            site: Some((site.name.clone(), site.kubeconfig_secret_ref.clone()?)),
+            ..Self::new(kind, namespace, name)
+        })
+    }
+
+    /// Another object on the same cluster.
+    pub(crate) fn beside(&self, kind: Kind, namespace: &str, name: &str) -> Self {
+        Self {
+            site: self.site.clone(),
+            ..Self::new(kind, namespace, name)
+        }
+    }
+
+    pub(crate) fn site_name(&self) -> Option<&str> {
+        self.site.as_ref().map(|(site, _)| site.as_str())
+    }
+
     pub(crate) fn of(kind: Kind, object: &plan::ObjectRef) -> Self {
         Self::new(kind, &object.namespace, &object.name)
     }
@@ -74,13 +102,7 @@ impl Key {
     /// Its API path, or that of its collection if it has no name. None if a name is invalid: names come from users'
     /// objects, and must not lead to another resource.
     pub fn path(&self) -> Option<String> {
-        let part = |prefix: &str, name: &str| match name {
-            "" => Some(String::new()),
-            name => farshore_common::text::is_name(name).then(|| format!("{prefix}/{name}")),
-        };
-        let (scope, name) = (part("/namespaces", &self.namespace)?, part("", &self.name)?);
-        let (api_version, plural) = (self.kind.api_version, self.kind.plural);
-        Some(format!("/apis/{api_version}{scope}/{plural}{name}"))
+        self.kind.path(&self.namespace, &self.name)
     }
 
     /// How messages name it.
@@ -98,12 +120,33 @@ impl Key {
 pub enum Query {
     /// The object. One of a kind that is not served is absent.
     Get(Key),
+    /// The object's metadata alone.
+    Metadata(Key),
+    /// An array of the keys of a Secret or ConfigMap, without their values.
+    Keys(Key),
+    /// The name of the current context in the kubeconfig of the key's site.
+    Context(Key),
     /// An array of all objects of the key's kind and namespace.
     List(Key),
-    /// What a server-side dry run would create. A refusal is unknown, with its cause.
+    /// What a strict server-side dry run would create; absent if the object exists. A refusal is unknown, with its cause.
     DryRun(Key, String),
     /// An array of the warnings of a server-side dry run on the hub.
     Warnings(Key, String),
+}
+
+impl Query {
+    /// What it is about.
+    pub fn key(&self) -> &Key {
+        match self {
+            Self::Get(key)
+            | Self::Metadata(key)
+            | Self::Keys(key)
+            | Self::Context(key)
+            | Self::List(key)
+            | Self::DryRun(key, _)
+            | Self::Warnings(key, _) => key,
+        }
+    }
 }
 
 /// A write. Each can be repeated.
@@ -113,42 +156,29 @@ pub enum Command {
     Create(Key, Value),
     /// Sends a merge patch.
     Patch(Key, Value),
-    /// Deletes the object, and what it owns.
+    /// Deletes the object, and what it owns. A Job stays until its pods have gone.
     Delete(Key),
 }
 
-/// The answers that were read so far. What a decision needs depends on what it finds, so it asks here, and is made again
-/// until nothing is [missing](Self::take_missing). Only that last decision counts.
+/// The answers that were read so far.
 #[derive(Debug, Default)]
-pub struct Facts {
-    answers: BTreeMap<Query, Seen<Value>>,
-    missing: RefCell<BTreeSet<Query>>,
+pub struct Facts(farshore_common::facts::Facts<Query>);
+
+impl Deref for Facts {
+    type Target = farshore_common::facts::Facts<Query>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl DerefMut for Facts {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.0
+    }
 }
 
 impl Facts {
-    /// The queries that were asked since the last call, and have no answer.
-    pub fn take_missing(&mut self) -> Vec<Query> {
-        self.missing.take().into_iter().collect()
-    }
-
-    /// Records an answer.
-    pub fn answer(&mut self, query: Query, answer: Seen<Value>) {
-        self.answers.insert(query, answer);
-    }
-
-    pub(crate) fn ask<T: DeserializeOwned>(&self, query: Query) -> Seen<T> {
-        match self.answers.get(&query) {
-            Some(Seen::Present(value)) => T::deserialize(value)
-                .map_or_else(|why| Seen::Unknown(why.to_string().into()), Seen::Present),
-            Some(Seen::Absent) => Seen::Absent,
-            Some(Seen::Unknown(cause)) => Seen::Unknown(cause.clone()),
-            None => {
-                self.missing.borrow_mut().insert(query);
-                Seen::Unknown(Cause::from("not read yet"))
-            }
-        }
-    }
-
     pub(crate) fn get<T: DeserializeOwned>(&self, key: &Key) -> Seen<T> {
         self.ask(Query::Get(key.clone()))
     }

@@ -108,6 +108,9 @@ pub(crate) fn task(action: Action, step: &str, stage: Stage, depends_on: Vec<Str
         owners: Vec::new(),
         timeout_seconds: None,
         requested: false,
+        cancel_time: None,
+        may_still_run: false,
+        kept_off: false,
         data_loss: None,
         test_namespaces: BTreeMap::new(),
     }

@@ -10,10 +10,13 @@ pub mod checks;
 pub mod copies;
 mod facts;
 pub mod graph;
+pub mod needs;
 mod predict;
 pub mod preview;
 pub mod readiness;
+pub mod rebuild;
 pub mod run;
+pub mod sites;
 mod steps;
 pub mod validate;
 

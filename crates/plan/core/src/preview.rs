@@ -71,13 +71,17 @@ pub fn preview(
                     .cloned(),
             );
         }
+        let of_sites = status.checks.iter().filter(|check| check.step.is_empty());
+        checks.extend(of_sites.filter(|_| is_same_site).cloned());
     }
     let moves = steps().filter(|step| {
-        mode == Mode::Unplanned && steps::location(step, facts).as_ref() != Some(&target.name)
+        let sites = steps::locations(step, facts);
+        mode == Mode::Unplanned && (sites.is_empty() || sites.iter().any(|s| *s != target.name))
     });
     let at_risk =
         moves.filter_map(|step| Some((step.name.clone(), steps::data_at_risk(&scope, step)?)));
     let (mut blockers, mut cautions) = (blockers(mode, &tasks, &checks), cautions(&scope));
+    cautions.extend(checks::notes(&checks));
     for other in predict::history(plan, facts) {
         let name = meta::name(&other.metadata);
         match (other.has_ended(), run::supersedes(mode, other.spec.mode)) {
@@ -88,7 +92,7 @@ pub fn preview(
             )),
         }
     }
-    blockers.extend(copies::superseded(plan).map(String::from));
+    blockers.extend(copies::refused(plan).map(String::from));
     Ok(Preview {
         mode,
         target_cluster: target.name.clone(),

@@ -6,7 +6,7 @@ use farshore_common::conditions::{self, Truth};
 use farshore_common::schedule::{self, Schedule};
 use farshore_common::{Cause, Note, meta, words};
 use farshore_plan_api::plan::{
-    Mode, RecoveryPlanSpec, RecoveryPlanStatus, Verification, condition, reason,
+    Check, Mode, RecoveryPlanSpec, RecoveryPlanStatus, Verification, condition, reason,
 };
 use farshore_plan_api::run::{Action, Phase, State, User};
 use farshore_plan_api::{AUTHOR, RecoveryPlan, RecoveryRun, SCHEDULED};
@@ -57,11 +57,7 @@ pub fn decide(
         Ok(resolved) => {
             let (target, all) = checks::readiness(&resolved, namespace, facts, settings, now);
             let ready = match checks::summary(&all) {
-                None => (
-                    true,
-                    reason::CHECKS_PASSED,
-                    format!("The plan can fail over to {}.", target.name),
-                ),
+                None => (true, reason::CHECKS_PASSED, passed(&target.name, &all)),
                 Some(problem) if all.iter().any(checks::blocks) => {
                     (false, reason::CHECKS_FAILED, problem)
                 }
@@ -114,10 +110,20 @@ pub fn decide(
         .list::<serde_json::Value>(RUN, namespace)
         .present()
         .is_some();
-    if knows_runs && copied != reason::SUPERSEDED {
+    if knows_runs && !copies::is_refusal(copied) {
         test_on_schedule(plan, &history, &mut out, now);
     }
     out
+}
+
+/// The message of a plan that is ready.
+fn passed(target: &str, all: &[Check]) -> String {
+    let ready = format!("The plan can fail over to {target}.");
+    match &Vec::from_iter(checks::notes(all))[..] {
+        [] => ready,
+        [note] => format!("{ready} {note}"),
+        all @ [first, ..] => format!("{ready} status.checks has {} notes. {first}", all.len()),
+    }
 }
 
 fn ended_at(run: &RecoveryRun) -> Option<Timestamp> {
@@ -275,9 +281,10 @@ fn test_on_schedule(
         );
         return out.notes.push(Note::warning("TestSkipped", message));
     }
-    // Without an author it runs as no user, and fails its check.
-    let author: User =
-        serde_json::from_str(meta::annotation(&plan.metadata, AUTHOR)).unwrap_or_default();
+    let Ok(author) = serde_json::from_str::<User>(meta::annotation(&plan.metadata, AUTHOR)) else {
+        let message = "Skipped the scheduled test: the plan has no author, as after `pgctl recover`. Change its spec as a user who may run the test.";
+        return out.notes.push(Note::warning("TestSkipped", message));
+    };
     let owner = json!({ "apiVersion": PLAN.api_version, "kind": PLAN.kind, "name": name, "uid": plan.metadata.uid });
     let run = json!({
         "apiVersion": RUN.api_version, "kind": RUN.kind,

@@ -1,13 +1,15 @@
 //! Answers a decision's queries, and carries out its commands.
 
+use farshore_common::kind::{JOB, SECRET};
 use farshore_common::{Seen, meta};
 use farshore_plan_core::{Command, Facts, Key, Query};
-use farshore_runtime::frame::{ClusterRef, Frame, Objects};
+use farshore_runtime::frame::{ClusterRef, Frame, Objects, SecretKey};
+use farshore_runtime::kubeconfig::Stored;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_runtime::{dry_run, failure};
 use futures::{StreamExt, stream};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::Result;
 
@@ -55,6 +57,18 @@ async fn answer(frame: &Frame, owner: &ObjectMeta, query: &Query) -> Seen<Value>
                 .get_if_served(&key.name)
                 .await
         }
+        Query::Metadata(key) => {
+            let objects = objects(frame, owner, key).await;
+            return objects
+                .look_metadata(&key.name)
+                .await
+                .map(|found| json!(found));
+        }
+        Query::Keys(key) => {
+            let found = objects(frame, owner, key).await.get(&key.name).await;
+            found.map(|found| found.as_ref().map(keys))
+        }
+        Query::Context(key) => context(frame, owner, key).await,
         Query::List(key) => {
             let all = objects(frame, owner, key).await.list_if_served("").await;
             all.map(|all| Some(all.into()))
@@ -62,7 +76,7 @@ async fn answer(frame: &Frame, owner: &ObjectMeta, query: &Query) -> Seen<Value>
         Query::DryRun(key, manifest) => {
             let objects = objects(frame, owner, key).await;
             objects
-                .dry_run_admitted(&parse(manifest))
+                .dry_run_strict(&parse(manifest))
                 .await
                 .map_err(ReconcileError)
         }
@@ -85,19 +99,51 @@ async fn answer(frame: &Frame, owner: &ObjectMeta, query: &Query) -> Seen<Value>
     }
 }
 
-/// Tries all commands, and returns the first error: one step's trouble must not hold up the others.
+fn keys(object: &Value) -> Value {
+    let maps = ["data", "binaryData"].into_iter();
+    let maps = maps.filter_map(|field| object[field].as_object());
+    maps.flat_map(|map| map.keys().cloned()).collect()
+}
+
+async fn context(frame: &Frame, owner: &ObjectMeta, key: &Key) -> Result<Option<Value>> {
+    let Some((_, secret)) = &key.site else {
+        return Ok(None);
+    };
+    let at = SecretKey {
+        namespace: meta::namespace(owner).into(),
+        name: secret.name.clone(),
+        key: secret.key.clone(),
+    };
+    let found = frame
+        .local::<Value>(SECRET, &at.namespace)
+        .get(&at.name)
+        .await?;
+    let stored = Stored::parse(&at.kubeconfig(found.as_ref())?);
+    Ok(stored.ok().map(|stored| stored.context().into()))
+}
+
+/// Tries all commands: one step's trouble must not hold up the others. Returns the first error, or one about an invalid
+/// object, which ends its step.
 pub async fn execute(frame: &Frame, owner: &ObjectMeta, commands: &[Command]) -> Result<()> {
     let all = Vec::from_iter(commands.iter().map(|command| send(frame, owner, command)));
     let results: Vec<_> = stream::iter(all).buffered(CONCURRENCY).collect().await;
-    results.into_iter().collect()
+    let errors = results.into_iter().filter_map(Result::err);
+    errors
+        .min_by_key(|error| !error.0.is_invalid)
+        .map_or(Ok(()), Err)
 }
 
 async fn send(frame: &Frame, owner: &ObjectMeta, command: &Command) -> Result<()> {
     let (Command::Create(key, _) | Command::Patch(key, _) | Command::Delete(key)) = command;
     let objects = objects(frame, owner, key).await;
-    match command {
+    let sent = match command {
         Command::Create(_, manifest) => objects.create(manifest).await.map(drop),
         Command::Patch(_, patch) => objects.merge(&key.name, patch).await,
+        Command::Delete(_) if key.kind == JOB => objects.delete_foreground(&key.name).await,
         Command::Delete(_) => objects.delete(&key.name).await,
-    }
+    };
+    sent.map_err(|error| match error.0.is_invalid {
+        true => ReconcileError(error.0.about(key.object())),
+        false => error,
+    })
 }

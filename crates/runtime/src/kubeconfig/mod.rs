@@ -84,6 +84,7 @@ fn header(field: &str, text: &str) -> Result<String, ConnectError> {
 
 /// One context of a kubeconfig.
 struct Context {
+    name: String,
     cluster: Cluster,
     /// None if the context names a user that the file does not have.
     user: Option<AuthInfo>,
@@ -116,6 +117,7 @@ impl Context {
             None => user_name.is_empty().then(AuthInfo::default),
         };
         Ok(Self {
+            name: name.into(),
             cluster: cluster.cluster.clone().unwrap_or_default(),
             user,
             namespace: context.namespace.clone().filter(|n| !n.is_empty()),

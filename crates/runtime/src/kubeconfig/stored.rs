@@ -22,6 +22,11 @@ impl Stored {
         self.0.embedded()
     }
 
+    /// The name of the context.
+    pub fn context(&self) -> &str {
+        &self.0.name
+    }
+
     /// The URL of the API server.
     pub fn server(&self) -> Result<String, ConnectError> {
         self.0.server()

@@ -121,11 +121,17 @@ pub fn run(run: &RecoveryRun) -> String {
     });
     lines.push(format!("\n{}\n", table("STEP STATE TIME PREDICTED", rows)));
     let result = status.message.unwrap_or_default();
+    // Such a step reports each of its DRPCs, and whose pods it could not verify.
+    let steps = || status.plan.iter().flat_map(|plan| &plan.steps);
+    let has_drpcs = |name| steps().any(|s| s.name == name && !s.dr_placement_controls.is_empty());
     for task in run.tasks() {
+        let is_recovery = matches!(task.action, Action::Start | Action::Failover);
         let is_news = matches!(
             task.state,
             State::Running | State::Failed | State::NotTested
-        ) || (task.action == Action::Approval && task.state == State::Completed)
+        ) || task.kept_off
+            || (is_recovery && task.state == State::Completed && has_drpcs(task.step.as_str()))
+            || (task.action == Action::Approval && task.state == State::Completed)
             || (task.action == Action::Reprotect && task.state == State::Skipped);
         let message = task
             .message

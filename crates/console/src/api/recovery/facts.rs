@@ -38,9 +38,7 @@ async fn get(hub: &Hub, path: &str) -> kube::Result<Value> {
 }
 
 async fn answer(hub: &Hub, query: &Query) -> Seen<Value> {
-    let (Query::Get(key) | Query::List(key) | Query::Warnings(key, _) | Query::DryRun(key, _)) =
-        query;
-    let Some(path) = key.path() else {
+    let Some(path) = query.key().path() else {
         return Seen::Absent;
     };
     let answer = match query {
@@ -51,7 +49,7 @@ async fn answer(hub: &Hub, query: &Query) -> Seen<Value> {
             let warnings = dry_run::warnings(&hub.client, &path, &manifest).await;
             warnings.map(Into::into)
         }
-        Query::DryRun(..) => return Seen::Unknown("only the operator checks this".into()),
+        _ => return Seen::Unknown("only the operator checks this".into()),
     };
     match answer {
         Ok(found) => Seen::Present(found),

@@ -1,7 +1,7 @@
 //! A run's phase and message, and the record at its end.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::{Cause, Note, words};
+use farshore_common::{Note, words};
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Action, Phase, Stage, State, Task, condition};
@@ -10,6 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
 use super::{Decision, Round, SLOW_POLL};
 use crate::predict::seconds;
+use crate::steps::request::was_on_target;
 
 pub(super) fn end(
     out: &mut Decision,
@@ -50,11 +51,11 @@ fn is_move(task: &Task) -> bool {
 }
 
 impl Round<'_> {
-    pub(super) fn close(mut self, last_error: Option<&Cause>) -> Decision {
+    pub(super) fn close(mut self) -> Decision {
         if self.tasks.iter().all(|task| task.state.has_ended()) {
             self.record();
         } else {
-            self.report_progress(last_error);
+            self.report_progress();
         }
         self.out.status.steps = Some(self.tasks);
         self.out
@@ -65,7 +66,7 @@ impl Round<'_> {
         tasks.map(|task| task.step.as_str()).collect()
     }
 
-    fn report_progress(&mut self, last_error: Option<&Cause>) {
+    fn report_progress(&mut self) {
         let running = Vec::from_iter(
             self.tasks
                 .iter()
@@ -95,7 +96,7 @@ impl Round<'_> {
             }
             _ => Phase::Running,
         };
-        if let Some(cause) = last_error {
+        if let Some(cause) = self.last_error {
             message = format!("Last error: {cause}. {message}");
         }
         if running.iter().all(|task| task.action == Action::Approval) {
@@ -171,13 +172,20 @@ impl Round<'_> {
             return "Nothing was changed.".into();
         }
         let target = &self.scope.target.name;
-        let arrived =
-            self.names(|t| is_move(t) && matches!(t.state, State::Completed | State::Unchanged));
-        let behind =
-            self.names(|t| is_move(t) && matches!(t.state, State::Failed | State::Skipped));
-        let (there, not_there) = match self.scope.mode {
-            Mode::Test => (format!("Tested on {target}"), "Not started".into()),
-            _ => (format!("On {target}"), "Not failed over".to_owned()),
+        let is_there = |t: &Task| {
+            matches!(t.state, State::Completed | State::Unchanged)
+                || (t.state == State::Skipped && was_on_target(&self.tasks, t))
+        };
+        let arrived = self.names(|t| is_move(t) && is_there(t));
+        let behind = self.names(|t| is_move(t) && t.state == State::Skipped && !is_there(t));
+        let failed = self.names(|t| is_move(t) && t.state == State::Failed);
+        let (there, not_there, not_running) = match self.scope.mode {
+            Mode::Test => (
+                format!("Tested on {target}"),
+                "Not started",
+                "Failed to start",
+            ),
+            _ => (format!("On {target}"), "Not failed over", "Not recovered"),
         };
         let unprotected = |t: &Task| match t.action {
             Action::Reprotect => {
@@ -187,7 +195,12 @@ impl Round<'_> {
         };
         let parts = [
             (there, arrived.clone()),
-            (not_there, behind),
+            (
+                "Kept off by their owners".into(),
+                self.names(|t| t.kept_off),
+            ),
+            (not_there.into(), behind),
+            (not_running.into(), failed),
             (
                 "Rolled back".into(),
                 self.names(|t| t.action == Action::Rollback && t.state == State::Completed),
@@ -197,6 +210,7 @@ impl Round<'_> {
                 self.names(|t| t.state == State::NotTested),
             ),
             ("Without a standby".into(), self.names(unprotected)),
+            ("May still run".into(), self.names(|t| t.may_still_run)),
         ];
         let parts = parts.into_iter().filter(|(_, names)| !names.is_empty());
         let parts = Vec::from_iter(

@@ -22,6 +22,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 pub(crate) use self::begin::target;
 use crate::access::{self, Refused};
 use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
+use crate::steps::job::Cancelled;
+use crate::steps::request::was_on_target;
 use crate::steps::{self, Context, Halt, Scope};
 use crate::{copies, graph};
 
@@ -31,6 +33,8 @@ const POLL: Duration = Duration::from_secs(2);
 const SLOW_POLL: Duration = Duration::from_secs(15);
 /// A rollback or cleanup has at least this long, whatever the step's timeout.
 const UNDO_TIMEOUT: i32 = 600;
+/// How long a deleted Job may take to end. A pod's default grace period is 30 s.
+const CANCEL_TIMEOUT: SignedDuration = SignedDuration::from_secs(90);
 
 /// What to write: the status first, then the commands.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,6 +50,8 @@ pub struct Decision {
 struct Round<'a> {
     run: &'a RecoveryRun,
     scope: Scope<'a>,
+    /// Why the last decision's commands failed.
+    last_error: Option<&'a Cause>,
     tasks: Vec<Task>,
     out: Decision,
 }
@@ -91,6 +97,7 @@ pub fn decide(
     let mut round = Round {
         run,
         scope,
+        last_error,
         tasks: run.tasks().to_vec(),
         out,
     };
@@ -98,10 +105,10 @@ pub fn decide(
         round.out.status.abort_reason = round.interruption();
     }
     for index in 0..round.tasks.len() {
-        round.advance(index, last_error);
+        round.advance(index);
     }
     round.settle();
-    round.close(last_error)
+    round.close()
 }
 
 fn step_of<'a>(plan: &'a RecoveryPlanSpec, task: &Task) -> Option<&'a Step> {
@@ -140,7 +147,7 @@ impl<'a> Round<'a> {
         let plan = Key::new(PLAN, self.scope.namespace, &self.run.spec.plan_ref.name);
         let plan = self.scope.facts.get::<RecoveryPlan>(&plan);
         // The engines refuse this hub too, but its Jobs would still run.
-        if let Some(why) = plan.present().and_then(copies::superseded) {
+        if let Some(why) = plan.present().and_then(copies::refused) {
             return Some(why.into());
         }
         let others = self.others();
@@ -167,22 +174,23 @@ impl<'a> Round<'a> {
             run: self.run,
             step,
             commands: &mut self.out.commands,
+            last_error: self.last_error,
         }
     }
 
     /// Whether a running action is cancelled. What has gone too far to return runs to its end.
     fn is_cancelled(&self, task: &Task) -> bool {
         let goes_on = task.stage == Stage::Finish
-            || matches!(
+            || (matches!(
                 task.action,
                 Action::Start | Action::Failover | Action::Resync
-            );
+            ) && !was_on_target(&self.tasks, task));
         let start = self.find(&graph::name(Action::Start, &task.step));
         let is_in_vain = task.action == Action::Stop && start.is_some_and(|s| s.state.has_ended());
         !goes_on && (self.out.status.abort_reason.is_some() || is_in_vain)
     }
 
-    fn advance(&mut self, index: usize, last_error: Option<&Cause>) {
+    fn advance(&mut self, index: usize) {
         let mut task = self.tasks[index].clone();
         let step = step_of(self.scope.plan, &task);
         if let Some(step) =
@@ -193,20 +201,6 @@ impl<'a> Round<'a> {
         if task.state != State::Running {
             return;
         }
-        let outcome = match step {
-            _ if self.is_cancelled(&task) => {
-                if let Some(step) =
-                    step.filter(|_| matches!(task.action, Action::Job | Action::Probe))
-                {
-                    steps::job::cancel(&mut self.context(step), &task);
-                }
-                Err(Halt::Skip("Cancelled.".into()))
-            }
-            Some(step) => self
-                .authorize(&task, step)
-                .and_then(|()| steps::advance(&mut self.context(step), &mut task)),
-            None => self.check(&task),
-        };
         let timeout = match step {
             Some(step) if task.stage == Stage::Finish => step.timeout_seconds.max(UNDO_TIMEOUT),
             Some(step) => step.timeout_seconds,
@@ -216,21 +210,67 @@ impl<'a> Round<'a> {
             .start_time
             .as_ref()
             .map_or(self.scope.now, |time| time.0);
-        let is_late = self.scope.now >= began + SignedDuration::from_secs(timeout.into());
-        let (state, message) = match outcome {
-            Ok(message) => (State::Completed, message),
-            Err(Halt::Wait(message)) if is_late => (
-                State::Failed,
-                timed_out(&task, timeout, &message, last_error),
-            ),
-            Err(Halt::Wait(message)) => (State::Running, message),
-            Err(Halt::Fail(message)) => (State::Failed, message),
-            Err(Halt::Unchanged(message)) => (State::Unchanged, message),
-            Err(Halt::NotTested(message)) => (State::NotTested, message),
-            Err(Halt::Skip(message)) => (State::Skipped, message),
+        let deadline = began + SignedDuration::from_secs(timeout.into());
+        let job = step.filter(|_| matches!(task.action, Action::Job | Action::Probe));
+        let outcome = match step {
+            _ if task.cancel_time.is_some() => {
+                Err(Halt::Skip(task.message.clone().unwrap_or_default()))
+            }
+            _ if self.is_cancelled(&task) => Err(Halt::Skip("Cancelled.".into())),
+            Some(step) => self
+                .authorize(&task, step)
+                .and_then(|()| steps::advance(&mut self.context(step), &mut task)),
+            None => self.check(&task),
+        };
+        let (state, message) = match (outcome, job) {
+            (Ok(message), _) => (State::Completed, message),
+            (Err(Halt::Wait(message)), _) if self.scope.now >= deadline => {
+                let message = timed_out(&mut task, timeout, &message, self.last_error);
+                match job {
+                    Some(step) => self.end_job(step, &mut task, deadline, message),
+                    None => (State::Failed, message),
+                }
+            }
+            (Err(Halt::Skip(message)), Some(step)) => {
+                self.end_job(step, &mut task, deadline, message)
+            }
+            (Err(Halt::Wait(message)), _) => (State::Running, message),
+            (Err(Halt::Fail(message)), _) => (State::Failed, message),
+            (Err(Halt::Unchanged(message)), _) => (State::Unchanged, message),
+            (Err(Halt::NotTested(message)), _) => (State::NotTested, message),
+            (Err(Halt::Skip(message)), None) => (State::Skipped, message),
         };
         self.tasks[index] = task;
         self.set(index, state, message);
+    }
+
+    /// Keeps the action of a cancelled or late Job open until the Job has ended. `why` is its message until then.
+    fn end_job(
+        &mut self,
+        step: &'a Step,
+        task: &mut Task,
+        deadline: Timestamp,
+        why: String,
+    ) -> (State, String) {
+        let now = self.scope.now;
+        let since = task.cancel_time.get_or_insert(MicroTime(now)).0;
+        let is_late = since >= deadline;
+        match steps::job::cancel(&mut self.context(step), task) {
+            Cancelled::Succeeded(message) => (State::Completed, message),
+            Cancelled::Ended if is_late => (State::Failed, why),
+            Cancelled::Ended => (State::Skipped, "Cancelled.".into()),
+            Cancelled::MayRun(message) if now >= since.min(deadline) + CANCEL_TIMEOUT => {
+                task.may_still_run = true;
+                let what = if is_late {
+                    "Timed out"
+                } else {
+                    "Not cancelled"
+                };
+                (State::Failed, format!("{what}. {message}"))
+            }
+            Cancelled::MayRun(_) if is_late => (State::Running, why),
+            Cancelled::MayRun(_) => (State::Running, "Deleting its Job.".into()),
+        }
     }
 
     /// A permission that was withdrawn during the run stops what has not been requested yet. Undoing needs none.
@@ -294,19 +334,25 @@ impl<'a> Round<'a> {
     }
 }
 
-fn timed_out(task: &Task, seconds: i32, waiting: &str, last_error: Option<&Cause>) -> String {
+fn timed_out(task: &mut Task, seconds: i32, waiting: &str, last_error: Option<&Cause>) -> String {
     // Its last message has the command to approve, which would be refused now.
     if task.action == Action::Approval {
         let owners = words::list(&task.owners);
         return format!("Timed out after {seconds} s without an approval by {owners}.");
     }
-    let continues = match task.action {
+    // A rollback follows a stop, and a cleanup a test.
+    task.may_still_run = matches!(
+        task.action,
         Action::Start
-        | Action::Failover
-        | Action::Resync
-        | Action::Reprotect
-        | Action::Rollback => " The engine's request is not cancelled.",
-        _ => "",
+            | Action::Failover
+            | Action::Resync
+            | Action::Reprotect
+            | Action::Rollback
+            | Action::Cleanup
+    );
+    let continues = match task.may_still_run {
+        true => " The engine's request is not cancelled.",
+        false => "",
     };
     let error = last_error.map_or(String::new(), |cause| format!(" Last error: {cause}."));
     format!("Timed out after {seconds} s.{continues}{error} {waiting}")

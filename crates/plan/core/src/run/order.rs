@@ -90,12 +90,9 @@ impl Round<'_> {
         if !before.iter().all(|before| before.state.has_ended()) {
             return Next::Wait;
         }
-        match before.first() {
-            Some(stop) if task.action == Action::Start && stop.state == State::Unchanged => {
-                Next::End(State::Unchanged, stop.message.clone().unwrap_or_default())
-            }
-            _ if self.run.spec.paused => Next::Wait,
-            _ => Next::Begin,
+        match self.run.spec.paused {
+            true => Next::Wait,
+            false => Next::Begin,
         }
     }
 

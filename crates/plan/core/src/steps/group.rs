@@ -6,6 +6,7 @@ use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_site_recovery_api::conditions::{failover, group, test};
 use farshore_site_recovery_api::failover_request::{FailoverState, plan};
+use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::replication_group_status::RpoStatus;
 use farshore_site_recovery_api::test_failover::TestPhase;
@@ -13,7 +14,8 @@ use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, TestFailover}
 use serde_json::{Value, json};
 
 use super::request::{
-    Context, Finding, Halt, Outcome, Scope, condition, no_loss, passed, quote, with_command,
+    Context, Finding, Halt, Outcome, Running, Scope, condition, no_loss, passed, quote, runs,
+    with_command,
 };
 use crate::facts::{FAILOVER, Facts, GROUP, Key, Query, TEST};
 
@@ -27,12 +29,13 @@ pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
 
 pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
     let key = Key::of(GROUP, at);
-    let status = match scope.find::<ProtectionGroup>(&key) {
-        Ok(group) => group.status.unwrap_or_default(),
+    let found = match scope.find::<ProtectionGroup>(&key) {
+        Ok(group) => group,
         Err(finding) => return vec![finding],
     };
+    let status = found.status.clone().unwrap_or_default();
     if status.active_cluster.as_ref() == Some(&scope.target.name) {
-        return vec![scope.arrived(&key)];
+        return vec![scope.arrived(&key, running(scope, at, false))];
     }
     let clusters = Vec::from_iter(status.clusters.iter().map(|c| c.cluster.as_str()));
     let replication = match status.rpo_status.unwrap_or(RpoStatus::Unknown) {
@@ -58,10 +61,39 @@ pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
         ),
         replication,
     ];
+    if scope.mode != Mode::Test && found.spec.desired_state == DesiredState::Stopped {
+        findings.push(runs(running(scope, at, true)));
+    }
     if scope.is_last_check && scope.mode.is_planned() {
         findings.push(dry_run(scope, at));
     }
     findings
+}
+
+/// A failover that has completed has seen the VMs in the state that the group asks for.
+fn running(scope: &Scope, at: &ObjectRef, has_moved: bool) -> Running {
+    let key = Key::of(GROUP, at);
+    let group: ProtectionGroup = scope.workload(&key)?;
+    let (object, target) = (key.object(), &scope.target.name);
+    let ObjectRef { namespace, name } = at;
+    if group.spec.desired_state == DesiredState::Stopped {
+        return match meta::annotation(&group.metadata, annotations::INTERRUPTED) {
+            "" => Ok(Some(format!(
+                "{object} stays stopped, as its spec.desiredState asks."
+            ))),
+            _ => Err(Halt::Fail(format!(
+                "{object} is stopped, because the hub was lost during its failover. Start it, then run the plan again. Run: pgctl -n {namespace} group start {name} --wait"
+            ))),
+        };
+    }
+    let status = group.status.unwrap_or_default();
+    let is_running = status.current_state == Some(CurrentState::Running);
+    match has_moved || (is_running && status.active_cluster.as_ref() == Some(target)) {
+        true => Ok(None),
+        false => Err(Halt::Wait(format!(
+            "The VMs of {object} are not all running on {target}. Run: pgctl -n {namespace} explain pg/{name}"
+        ))),
+    }
 }
 
 /// The engine's own preflight. Without its plan, the failover still makes those checks before it stops this group.
@@ -129,7 +161,11 @@ pub(super) fn advance(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outc
         Action::Test => run_test(cx, task, at),
         Action::Cleanup => cx.clean_up(&cx.key(TEST, &at.namespace, task.action)),
         Action::Rollback => roll_back(cx, at),
-        _ => fail_over(cx, task, at),
+        _ => cx.recover(
+            task,
+            |cx, task| fail_over(cx, task, at),
+            |scope, has_moved| running(scope, at, has_moved),
+        ),
     }
 }
 

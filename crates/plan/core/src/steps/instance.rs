@@ -2,18 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::conditions;
 use farshore_common::hold::HELD;
+use farshore_common::{Seen, conditions, meta};
+use farshore_plan_api::RUN;
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_testudo_api::drill::DrillState;
 use farshore_testudo_api::instance::{self, FsmState, StandbyLock};
-use farshore_testudo_api::operation::{self, OperationState};
+use farshore_testudo_api::operation::{self, OperationState, OperationType};
 use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
 use serde_json::{Value, json};
 
 use super::request::{
-    Context, Finding, Halt, Outcome, Scope, condition, no_loss, quote, with_command,
+    Context, Finding, Halt, Outcome, Running, Scope, condition, no_loss, quote, unreadable,
+    with_command,
 };
 use crate::facts::{DRILL, Facts, INSTANCE, Key, OPERATION};
 
@@ -39,7 +41,7 @@ pub(super) fn checks(scope: &Scope, step: &Step, at: &ObjectRef) -> Vec<Finding>
     }
     let clusters = instance.roles().map_or(Vec::new(), |(a, b)| vec![a, b]);
     if clusters.first() == Some(&scope.target.name.as_str()) {
-        return vec![scope.arrived(&key)];
+        return vec![scope.arrived(&key, running(scope, at))];
     }
     let mut findings = vec![scope.sites(&key, &clusters)];
     if scope.mode == Mode::Failback && needs_reprotect(&instance) && !scope.is_last_check {
@@ -75,6 +77,42 @@ pub(super) fn checks(scope: &Scope, step: &Step, at: &ObjectRef) -> Vec<Finding>
     findings
 }
 
+/// Whether an instance runs on the target, which is its primary. The roles alone do not show a failover that stopped halfway.
+fn running(scope: &Scope, at: &ObjectRef) -> Running {
+    use instance::reason::{
+        BOTH_STANDBY, EXPECTED_ROLE_MATCHED, FAILBACK_OPERATION_FAILED, FAILBACK_OPERATION_MISSING,
+        FAILOVER_OPERATION_FAILED, FAILOVER_OPERATION_MISSING, ROLE_REVERSED,
+    };
+    let key = Key::of(INSTANCE, at);
+    let found: DisasterInstance = scope.workload(&key)?;
+    let (object, target) = (key.object(), &scope.target.name);
+    let down = |why: &str| with_command(&key, &format!("{object} does not run on {target}. {why}"));
+    let state = found.state();
+    if matches!(state, FsmState::FailingOver | FsmState::FailingBack) {
+        return Err(Halt::Wait(down(&format!("It is {state}."))));
+    }
+    if found.roles().is_none_or(|(primary, _)| primary != target) {
+        return Err(Halt::Fail(down("Its primary cluster has changed.")));
+    }
+    let status = found.status.unwrap_or_default();
+    let drift = conditions::get(&status.conditions, instance::condition::ROLE_DRIFT);
+    let is_halfway = matches!(
+        status.reason.as_deref(),
+        Some(
+            FAILOVER_OPERATION_FAILED
+                | FAILOVER_OPERATION_MISSING
+                | FAILBACK_OPERATION_FAILED
+                | FAILBACK_OPERATION_MISSING
+        )
+    );
+    match drift.map(|drift| (drift.reason.as_str(), &drift.message)) {
+        Some((BOTH_STANDBY | ROLE_REVERSED, why)) => Err(Halt::Fail(down(why))),
+        Some((EXPECTED_ROLE_MATCHED, _)) => Ok(None),
+        _ if is_halfway => Err(Halt::Fail(down(&status.message.unwrap_or_default()))),
+        _ => Ok(None),
+    }
+}
+
 pub(super) fn data_at_risk(scope: &Scope, at: &ObjectRef) -> Option<DataLoss> {
     let instance: DisasterInstance = scope.find(&Key::of(INSTANCE, at)).ok()?;
     Some(scope.loss_since(instance.status?.rpo.map(|rpo| rpo.recovery_point.0)))
@@ -86,7 +124,18 @@ pub(super) fn advance(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outc
         Action::Cleanup => cx.clean_up(&cx.key(DRILL, &at.namespace, task.action)),
         Action::Rollback => roll_back(cx, at),
         Action::Resync | Action::Reprotect => reprotect(cx, task, at),
-        _ => fail_over(cx, task, at),
+        // A failover that has completed has checked the replicas.
+        _ => cx.recover(
+            task,
+            |cx, task| fail_over(cx, task, at),
+            |scope, has_moved| {
+                if has_moved {
+                    Ok(None)
+                } else {
+                    running(scope, at)
+                }
+            },
+        ),
     }
 }
 
@@ -188,21 +237,60 @@ fn reprotect(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     let key = cx.key(OPERATION, &at.namespace, task.action);
     let operation: DisasterOperation = cx.request(task, &key, |cx, task| {
         let instance: DisasterInstance = cx.scope.workload(&Key::of(INSTANCE, at))?;
-        let is_there = instance.roles().is_some_and(|(on, _)| on == cx.scope.target.name);
+        let is_there = instance
+            .roles()
+            .is_some_and(|(on, _)| on == cx.scope.target.name);
         if task.action == Action::Resync && is_there {
             return cx.scope.already_there();
         }
         if !needs_reprotect(&instance) {
             return Err(Halt::Unchanged("The instance has a standby.".into()));
         }
-        let failover = cx.key(OPERATION, &at.namespace, Action::Failover);
-        if task.action == Action::Reprotect && !cx.earlier(&failover)?.as_ref().is_some_and(is_lossless) {
-            let message = "The instance has no standby: the source may hold data that the target lacks. Save it, then reprotect.";
-            return Err(Halt::Skip(with_command(&failover, message)));
+        if task.action == Action::Reprotect {
+            left_nothing_behind(cx, at, &instance)?;
         }
         Ok(cx.manifest(&key, task, spec(cx, at, "reprotect")))
     })?;
     outcome(&key, &operation)
+}
+
+/// Whether the former primary may be overwritten, by the failover that made it one. That may be an earlier run's.
+fn left_nothing_behind(cx: &Context, at: &ObjectRef, instance: &DisasterInstance) -> Outcome<()> {
+    let all = match cx
+        .scope
+        .facts
+        .list::<DisasterOperation>(OPERATION, &at.namespace)
+    {
+        Seen::Unknown(cause) => {
+            return Err(Halt::Wait(unreadable(
+                &Key::new(OPERATION, &at.namespace, "*"),
+                cause,
+            )));
+        }
+        all => all.present().cloned().unwrap_or_default(),
+    };
+    let status = instance.status.clone().unwrap_or_default();
+    let began = |op: &DisasterOperation| op.status.as_ref()?.start_time.clone();
+    // One from before the last reprotect says nothing about a later failover, whose operation may have been deleted.
+    let failovers = all.iter().filter(|op| {
+        op.spec.instance_name.as_ref() == Some(&at.name)
+            && op.spec.operation_type == OperationType::Failover
+            && op.state() == OperationState::Completed
+            && began(op) >= status.standby_unlock_time
+    });
+    let last = failovers.max_by_key(|op| began(op));
+    let has_drifted = conditions::is_true(&status.conditions, instance::condition::ROLE_DRIFT);
+    let is_own = |op: &DisasterOperation| meta::label(&op.metadata, RUN) == cx.run_uid();
+    // The source of an earlier failover may have been started since.
+    let about = match last {
+        Some(op) if !is_lossless(op) => {
+            Key::new(OPERATION, &at.namespace, meta::name(&op.metadata))
+        }
+        Some(op) if is_own(op) || !has_drifted => return Ok(()),
+        _ => Key::of(INSTANCE, at),
+    };
+    let message = "The instance has no standby: the source may hold data that the target lacks. Save it, then reprotect.";
+    Err(Halt::Skip(with_command(&about, message)))
 }
 
 fn drill(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {

@@ -48,13 +48,21 @@ fn no_members(group: &Key) -> String {
     Problem::new("There is nothing to recover", cause).into()
 }
 
-/// The site that a step's workload runs on, if that is known and it is one.
-pub(crate) fn location(step: &Step, facts: &Facts) -> Option<String> {
-    match (&step.protection_group, &step.disaster_instance) {
-        (Some(group), _) => group::location(group, facts),
-        (_, Some(instance)) => instance::location(instance, facts),
-        _ => drpc::location(&step.dr_placement_controls, facts),
-    }
+/// The site of each of a step's workloads, as far as it is known.
+pub(crate) fn locations(step: &Step, facts: &Facts) -> Vec<String> {
+    let groups = step
+        .protection_group
+        .iter()
+        .map(|at| group::location(at, facts));
+    let instances = step
+        .disaster_instance
+        .iter()
+        .map(|at| instance::location(at, facts));
+    let drpcs = step
+        .dr_placement_controls
+        .iter()
+        .map(|at| drpc::location(at, facts));
+    groups.chain(instances).chain(drpcs).flatten().collect()
 }
 
 /// What an unplanned failover of the workload would lose now.

@@ -4,7 +4,7 @@ use farshore_common::hold::{HOLD_UNTIL, Hold};
 use farshore_common::kind::Kind;
 use farshore_common::{Cause, Problem, Seen, conditions, words};
 use farshore_plan_api::plan::{CheckResult, Mode, RecoveryPlanSpec, Site, Step};
-use farshore_plan_api::run::{Action, DataLoss, Task};
+use farshore_plan_api::run::{Action, DataLoss, State, Task};
 use farshore_plan_api::{RUN, RecoveryRun};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::facts::{Command, Facts, Key, Settings};
+use crate::graph;
 
 /// A hold lasts this long and is renewed halfway. Without the operator, stopped workloads are back after that.
 const HOLD: SignedDuration = SignedDuration::from_mins(10);
@@ -37,6 +38,7 @@ pub(crate) struct Scope<'a> {
 pub(crate) type Finding = (&'static str, CheckResult, String);
 
 /// Why an action has not completed. Each has a message.
+#[derive(Clone)]
 pub(crate) enum Halt {
     Wait(String),
     Fail(String),
@@ -45,8 +47,22 @@ pub(crate) enum Halt {
     Skip(String),
 }
 
+impl Halt {
+    pub fn into_message(self) -> String {
+        let (Self::Wait(message)
+        | Self::Fail(message)
+        | Self::Unchanged(message)
+        | Self::NotTested(message)
+        | Self::Skip(message)) = self;
+        message
+    }
+}
+
 /// An action that has completed says what it did.
 pub(crate) type Outcome<T = String> = Result<T, Halt>;
+
+/// Whether a workload on the target runs. One that its owner keeps off has the sentence that reports it.
+pub(crate) type Running = Outcome<Option<String>>;
 
 /// An action of a step at work.
 pub(crate) struct Context<'a> {
@@ -54,6 +70,8 @@ pub(crate) struct Context<'a> {
     pub run: &'a RecoveryRun,
     pub step: &'a Step,
     pub commands: &'a mut Vec<Command>,
+    /// Why the last decision's commands failed.
+    pub last_error: Option<&'a Cause>,
 }
 
 pub(crate) fn unreadable(key: &Key, cause: Cause) -> String {
@@ -98,22 +116,25 @@ impl Scope<'_> {
 
     /// Whether a workload on these clusters can go to the target.
     pub fn sites(&self, key: &Key, clusters: &[&str]) -> Finding {
-        let target = self.target.name.as_str();
-        if clusters.is_empty() || clusters.contains(&target) {
-            return passed("Sites");
-        }
+        let (site, result) = match (self.target.name.as_str(), self.source()) {
+            _ if clusters.is_empty() => return passed("Sites"),
+            (target, _) if !clusters.contains(&target) => (target, CheckResult::Failed),
+            // This run would work, but not the one back.
+            (_, source) if !clusters.contains(&source) => (source, CheckResult::Warning),
+            _ => return passed("Sites"),
+        };
         let message = format!(
-            "{} is protected on {}, not on {target}. Correct the plan's sites.",
+            "{} is protected on {}, not on {site}. Correct the plan's sites.",
             key.object(),
             clusters.join(" and ")
         );
-        ("Sites", CheckResult::Failed, message)
+        ("Sites", result, message)
     }
 
     /// The only check of a workload that is on the target already.
-    pub fn arrived(&self, key: &Key) -> Finding {
+    pub fn arrived(&self, key: &Key, running: Running) -> Finding {
         if self.mode != Mode::Test {
-            return passed("Sites");
+            return runs(running);
         }
         let message = format!(
             "{} runs on {}, where the test would. Bring all workloads of the plan to one site.",
@@ -151,6 +172,14 @@ pub(crate) fn passed(name: &'static str) -> Finding {
     (name, CheckResult::Passed, String::new())
 }
 
+/// Whether a workload would run on the target, as a check.
+pub(crate) fn runs(running: Running) -> Finding {
+    match running {
+        Ok(off) => ("Running", CheckResult::Passed, off.unwrap_or_default()),
+        Err(halt) => ("Running", CheckResult::Failed, halt.into_message()),
+    }
+}
+
 /// An engine's condition as a check, with this result unless it is True.
 pub(crate) fn condition(
     key: &Key,
@@ -186,6 +215,15 @@ pub(crate) fn with_command(key: &Key, message: &str) -> String {
 pub(crate) fn quote(key: &Key, message: Option<&str>) -> String {
     let message = message.unwrap_or("Waiting for its operator.");
     format!("{}: {message}", key.object())
+}
+
+/// Whether this is the start of a workload that its stop found on the target. It requests nothing.
+pub(crate) fn was_on_target(tasks: &[Task], start: &Task) -> bool {
+    let stop = graph::name(Action::Stop, &start.step);
+    start.action == Action::Start
+        && tasks
+            .iter()
+            .any(|t| t.name == stop && t.state == State::Unchanged)
 }
 
 impl Context<'_> {
@@ -241,10 +279,51 @@ impl Context<'_> {
                 Err(Halt::Fail(format!("{} was deleted.", key.object())))
             }
             Seen::Absent => {
+                self.accepted(key)?;
                 let manifest = manifest(self, task)?;
                 self.commands.push(Command::Create(key.clone(), manifest));
                 Err(Halt::Wait(format!("Creating {}.", key.object())))
             }
+        }
+    }
+
+    /// Fails if the API server has refused the last write of this object as invalid.
+    pub fn accepted(&self, key: &Key) -> Outcome<()> {
+        let is_about_it = |cause: &&Cause| cause.object.as_deref() == Some(&key.object());
+        match self
+            .last_error
+            .filter(|cause| cause.is_invalid)
+            .filter(is_about_it)
+        {
+            Some(cause) => Err(Halt::Fail(format!("Refused: {cause}."))),
+            None => Ok(()),
+        }
+    }
+
+    /// Stops, starts or fails over a workload by `request`. A start has not completed until `running` agrees, which is told
+    /// whether this run has moved the workload.
+    pub fn recover(
+        &mut self,
+        task: &mut Task,
+        request: impl FnOnce(&mut Self, &mut Task) -> Outcome,
+        running: impl FnOnce(&Scope, bool) -> Running,
+    ) -> Outcome {
+        let outcome = match was_on_target(self.run.tasks(), task) {
+            true => self.scope.already_there(),
+            false => request(self, task),
+        };
+        let (message, has_moved) = match outcome {
+            Ok(message) if task.action != Action::Stop => (message, true),
+            Err(Halt::Unchanged(message)) if task.action != Action::Stop => (message, false),
+            other => return other,
+        };
+        let off = running(&self.scope, has_moved)?;
+        task.kept_off = off.is_some();
+        let message = off.unwrap_or(message);
+        if has_moved {
+            Ok(message)
+        } else {
+            Err(Halt::Unchanged(message))
         }
     }
 

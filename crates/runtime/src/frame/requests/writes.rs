@@ -13,6 +13,8 @@ use serde_json::{Value, json};
 use super::{Built, Requests, decode};
 use crate::frame::{Result, compare};
 
+const STRICT: &str = "&fieldValidation=Strict";
+
 impl Requests {
     /// The object as written; None if the API server refuses for one of the `expected` reasons.
     fn write<'a>(
@@ -62,23 +64,19 @@ impl Requests {
         strict: bool,
     ) -> BoxFuture<'a, Result<Option<Value>>> {
         Box::pin(async move {
-            let validation = if strict {
-                "&fieldValidation=Strict"
-            } else {
-                ""
-            };
-            let url = format!(
-                "{}?fieldManager={}{validation}",
-                self.collection.path(),
-                self.scope.manager
-            );
-            let request = http::Request::post(url)
-                .header(http::header::CONTENT_TYPE, "application/json")
-                .body(object.to_string().into_bytes())
-                .map_err(request::Error::BuildRequest);
+            let request = self.posting(&object, if strict { STRICT } else { "" });
             self.write("creating", name_of(&object), request, expected)
                 .await
         })
+    }
+
+    /// `options` are further parameters of the query.
+    fn posting(&self, object: &Value, options: &str) -> Built {
+        let (path, manager) = (self.collection.path(), self.scope.manager);
+        http::Request::post(format!("{path}?fieldManager={manager}{options}"))
+            .header(http::header::CONTENT_TYPE, "application/json")
+            .body(object.to_string().into_bytes())
+            .map_err(request::Error::BuildRequest)
     }
 
     /// Creates an object, of which the API server drops the fields that it does not know. None if one of its name exists.
@@ -114,6 +112,12 @@ impl Requests {
         let request = self
             .request()
             .create(&params, object.to_string().into_bytes());
+        self.send(request, &["AlreadyExists"]).await
+    }
+
+    /// As [`Self::dry_run_admitted`], and an unknown field is refused.
+    pub async fn dry_run_strict(&self, object: &Value) -> Result<Option<Value>, Cause> {
+        let request = self.posting(object, &format!("&dryRun=All{STRICT}"));
         self.send(request, &["AlreadyExists"]).await
     }
 
@@ -314,6 +318,14 @@ impl Requests {
     /// Deletes an object if it is there.
     pub async fn delete(&self, name: &str) -> Result<()> {
         self.delete_as(name, None, None, &["NotFound"]).await
+    }
+
+    /// Deletes an object if it is there. It stays until what it owns has gone.
+    pub async fn delete_foreground(&self, name: &str) -> Result<()> {
+        let request = self.request().delete(name, &DeleteParams::foreground());
+        self.write("deleting", name, request, &["NotFound"])
+            .await
+            .map(drop)
     }
 
     /// Deletes an object if it is there, without a grace period.
