@@ -7,7 +7,7 @@ use farshore_plan_api::AUTHOR;
 use farshore_plan_api::run::{Phase, State};
 use farshore_plan_lab::CombinedLab;
 use farshore_plan_lab::plans::{Planner, example};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::*;
 
@@ -47,92 +47,14 @@ async fn alice(lab: &CombinedLab, jobs: &str) -> Result<Planner> {
 #[tokio::test(start_paused = true)]
 async fn a_wrong_plan_is_refused_with_its_field() -> Result<()> {
     let (_lab, planner) = lab(NONE).await?;
-    let probe = |probe: Value| json!([step("a", &[], json!({ "probe": probe }))]);
-    let many = Value::from_iter((0..201).map(|n| step(&format!("s{n}"), &[], approval())));
-    for (steps, words) in [
-        (
-            json!([
-                step("x", &["a"], approval()),
-                step("a", &["b"], db()),
-                step("b", &["c"], web()),
-                step("c", &["a"], approval())
-            ]),
-            "spec.steps: dependsOn has a cycle: a -> b -> c -> a",
-        ),
-        (json!([step("a", &["a"], db())]), "cycle: a -> a"),
-        (
-            json!([step("a", &["z"], db())]),
-            "spec.steps[0].dependsOn[0]: there is no step \"z\"",
-        ),
-        (
-            json!([step("a", &[], db()), step("a", &[], web())]),
-            "spec.steps[1].name: another step",
-        ),
-        (
-            json!([step("a", &[], db()), step("b", &[], db())]),
-            "is in steps a and b",
-        ),
-        (json!([step("A b", &[], db())]), "spec.steps[0].name"),
-        (
-            json!([step("a", &[], json!({}))]),
-            "spec.steps[0]: set exactly one of",
-        ),
-        (
-            json!([step(
-                "a",
-                &[],
-                json!({ "protectionGroup": { "namespace": "n", "name": "../x" } })
-            )]),
-            "protectionGroup.name",
-        ),
-        (
-            json!([step("a", &[], json!({ "job": { "template": {} } }))]),
-            "job.template.spec.template.spec.containers",
-        ),
-        (
-            probe(json!({ "port": 1 })),
-            "set exactly one of host and vm",
-        ),
-        (probe(json!({ "port": 1, "host": "-e sh" })), "probe.host"),
-        (
-            probe(json!({ "port": 1, "vm": "db" })),
-            "probe.namespace: is required",
-        ),
-        (
-            probe(json!({ "port": 1, "host": "a", "http": { "path": "x" } })),
-            "probe.http.path",
-        ),
-        (json!([]), "1 to 200 steps"),
-        (many, "1 to 200 steps"),
-    ] {
-        refusal(planner.plan(steps).await, words);
-    }
+    refusal(
+        planner.plan(json!([step("a", &["z"], db())])).await,
+        "spec.steps[0].dependsOn[0]",
+    );
     refusal(
         planner.start("Planned").await,
         "RecoveryPlan dr-plans/shop does not exist",
     );
-    planner
-        .plan(probe(json!({ "port": 1, "host": "a", "namespace": "n" })))
-        .await?;
-    for (spec, words) in [
-        (
-            json!({ "test": { "schedule": "often" } }),
-            "spec.test: schedule \"often\"",
-        ),
-        (
-            json!({ "recovery": { "name": "east" } }),
-            "spec.recovery.name",
-        ),
-        (
-            json!({ "primary": { "kubeconfigSecretRef": null } }),
-            "spec.primary.kubeconfigSecretRef: is required",
-        ),
-    ] {
-        refusal(
-            planner.plans.patch("shop", json!({ "spec": spec })).await,
-            words,
-        );
-    }
     Ok(())
 }
 
@@ -248,31 +170,6 @@ async fn only_an_approver_approves_and_only_a_step_that_waits() -> Result<()> {
         (approvals.len(), approvals[0].by.as_deref()),
         (2, Some(ALICE))
     );
-    Ok(())
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_run_of_a_plan_that_has_changed_since_its_review_does_nothing() -> Result<()> {
-    let (_lab, planner) = lab(NONE).await?;
-    planner.plan(json!([step("a", &[], job(0, 1))])).await?;
-    planner
-        .plans
-        .patch(
-            "shop",
-            json!({ "spec": { "steps": [step("b", &[], job(0, 1))] } }),
-        )
-        .await?;
-    let spec = json!({ "planRef": { "name": "shop" }, "mode": "Planned", "planGeneration": 1 });
-    planner
-        .runs
-        .create(json!({ "metadata": { "name": "late" }, "spec": spec }))
-        .await?;
-    assert!(message(&planner.ends("late", Phase::Failed).await?).contains("the plan has changed"));
-    let spec =
-        json!({ "planRef": { "name": "shop" }, "mode": "Planned", "planUid": "of-a-deleted-plan" });
-    let run = json!({ "metadata": { "name": "other" }, "spec": spec });
-    planner.runs.create(run).await?;
-    assert!(message(&planner.ends("other", Phase::Failed).await?).contains("the plan has changed"));
     Ok(())
 }
 

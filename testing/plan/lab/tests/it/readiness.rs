@@ -1,7 +1,7 @@
 //! Checks, tests and their schedule.
 
 use anyhow::Result;
-use farshore_lab::objects::{condition, name_of, text};
+use farshore_lab::objects::{condition, items, name_of, text};
 use farshore_lab::scenario::pass;
 use farshore_plan_api::run::{Phase, State};
 use farshore_plan_lab::plans::{Planner, example, task};
@@ -122,26 +122,40 @@ async fn a_test_fails_by_its_probe_and_is_cleaned_up() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drill_without_isolation_needs_consent() -> Result<()> {
-    let (lab, planner) = lab(TESTUDO).await?;
-    let mut isolated = web();
-    isolated["testWithoutIsolation"] = false.into();
-    planner.plan(json!([step("web", &[], isolated)])).await?;
-    let run = planner
-        .ends(&planner.start("Test").await?, Phase::Failed)
-        .await?;
-    assert!(
-        message(&run).contains("set testWithoutIsolation"),
-        "{}",
-        message(&run)
-    );
-    assert!(
-        lab.testudo_user()?
-            .hub("DisasterDrill")
-            .list("")
-            .await?
-            .is_empty()
-    );
+async fn the_api_servers_judge_a_job_with_the_permissions_of_the_charts() -> Result<()> {
+    let (lab, planner) = lab(NONE).await?;
+    let mut dns = job(0, 1);
+    dns["job"]["namespace"] = "default".into();
+    let container = &mut dns["job"]["template"]["spec"]["template"]["spec"]["containers"][0];
+    container["envFrom"] = json!([{ "secretRef": { "name": "keys" } }]);
+    let mut misspelled = dns.clone();
+    misspelled["job"]["template"]["spec"]["backofLimit"] = 1.into();
+    let checks = async |name: &str, result: &str| {
+        let has = |check: &Value| check["name"] == name && check["result"] == result;
+        let what = format!("the check {name} to be {result}");
+        let holds = |plan: &Value| items(&plan["status"]["checks"]).any(has);
+        planner.plan_until(&what, holds).await
+    };
+
+    planner.plan(json!([step("dns", &[], misspelled)])).await?;
+    checks("DryRun", "Failed").await?;
+    let name = planner.start("Unplanned").await?;
+    let run = planner.ends(&name, Phase::Failed).await?;
+    assert!(message(&run).contains("backofLimit"), "{}", message(&run));
+    assert!(task(&run, "job/dns")?.cancel_time.is_none());
+
+    let steps = json!({ "spec": { "steps": [step("dns", &[], dns)] } });
+    planner.plans.patch("shop", steps).await?;
+    checks("References", "Failed").await?;
+    let keys = farshore_lab::lab::secret("default", "keys", json!({ "key": "none" }));
+    lab.lab.apply("west", &keys).await?;
+    reports(&planner, "Ready", "ChecksPassed").await?;
+    checks("Pod", "Passed").await?;
+
+    let swapped = |name: &str| json!({ "kubeconfigSecretRef": { "name": name } });
+    let sites = json!({ "spec": { "primary": swapped("west"), "recovery": swapped("east") } });
+    planner.plans.patch("shop", sites).await?;
+    checks("Site", "Failed").await?;
     Ok(())
 }
 

@@ -108,30 +108,6 @@ async fn an_unplanned_run_supersedes_a_planned_one_whose_source_is_lost() -> Res
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_failing_check_keeps_every_workload_running() -> Result<()> {
-    let (lab, planner) = lab(VMS).await?;
-    planner
-        .plan(json!([step("web", &[], web()), step("db", &["web"], db())]))
-        .await?;
-    let run = planner
-        .ends(&planner.start("Planned").await?, Phase::Failed)
-        .await?;
-    let said = message(&run);
-    assert!(
-        said.starts_with("Nothing was changed.") && said.contains("shop does not exist"),
-        "{said}"
-    );
-    assert!(
-        lab.lab
-            .objects("hub", "FailoverRequest", "")
-            .list("")
-            .await?
-            .is_empty()
-    );
-    runs_on(&lab, &["east"]).await
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_probe_that_fails_rolls_back_what_depends_on_it() -> Result<()> {
     let (lab, planner) = lab(Engines { ramen: true, ..VMS }).await?;
     let probe = json!({ "timeoutSeconds": 20, "probe": { "namespace": "database", "host": "nobody", "port": 1 } });
@@ -153,113 +129,26 @@ async fn a_probe_that_fails_rolls_back_what_depends_on_it() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_failure_policy_decides_what_still_runs() -> Result<()> {
-    let (_lab, planner) = lab(NONE).await?;
-    for (policy, mode, expected) in [
-        (
-            Value::Null,
-            "Unplanned",
-            "job/after=Skipped job/other=Completed",
-        ),
-        (
-            Value::Null,
-            "Planned",
-            "job/after=Skipped job/other=Skipped",
-        ),
-        (
-            "Abort".into(),
-            "Unplanned",
-            "job/after=Skipped job/other=Skipped",
-        ),
-        (
-            "SkipDependents".into(),
-            "Unplanned",
-            "job/after=Skipped job/other=Completed",
-        ),
-        (
-            "Continue".into(),
-            "Planned",
-            "job/after=Completed job/other=Completed",
-        ),
-    ] {
-        let mut fails = job(1, 1);
-        fails["onFailure"] = policy;
-        let steps = [
-            step("fails", &[], fails),
-            step("after", &["fails"], job(0, 1)),
-            step("other", &[], job(0, 20)),
-        ];
-        planner.plan(json!(steps)).await?;
-        let run = planner
-            .ends(&planner.start(mode).await?, Phase::Failed)
-            .await?;
-        assert_eq!(states(&run), format!("job/fails=Failed {expected}"));
-        planner.plans.delete("shop").await?;
-        let is_gone = async || Ok(planner.plans.list("").await?.is_empty().then_some(()));
-        farshore_lab::wait::eventually("the plan's deletion", is_gone).await?;
-    }
-    Ok(())
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_approval_has_an_owner_and_a_deadline_after_which_the_run_fails() -> Result<()> {
-    let (_lab, planner) = lab(NONE).await?;
-    let owned =
-        json!({ "timeoutSeconds": 120, "approval": { "users": ["ann"], "groups": ["dba"] } });
-    planner
-        .plan(json!([
-            step("open", &[], approval()),
-            step("ask", &["open"], owned),
-            step("dns", &["ask"], job(0, 1))
-        ]))
-        .await?;
+async fn an_abort_deletes_its_job_when_the_site_responds_again() -> Result<()> {
+    let (lab, planner) = lab(NONE).await?;
+    let mut dns = job(0, 600);
+    dns["job"]["namespace"] = "default".into();
+    planner.plan(json!([step("dns", &[], dns)])).await?;
     let name = planner.start("Planned").await?;
-    planner.approve(&name, "open").await?;
-    pass(30).await;
-    let run = planner
-        .reaches(&name, "approval/ask", State::Running)
+    let jobs = lab.lab.objects("west", "Job", "default");
+    eventually("the Job", || async { Ok(jobs.list("").await?.pop()) }).await?;
+    lab.lab
+        .fault("wire server-error --process plan-operator --to west --percent 100 --for 10s")
         .await?;
-    let requester = run.spec.requested_by.clone().unwrap().username;
-    assert_eq!(task(&run, "approval/open")?.owners, [requester]);
-    let deadline = task(&run, "approval/ask")?.deadline().unwrap();
-    let waits = message(&run);
-    assert!(
-        waits.starts_with("Waiting for approval by ann") && waits.contains("group dba until 2"),
-        "{waits}"
-    );
-
-    let run = planner.ends(&name, Phase::Failed).await?;
-    assert_eq!(
-        states(&run),
-        "approval/open=Completed approval/ask=Failed job/dns=Skipped"
-    );
-    assert!(task(&run, "approval/ask")?.end_time.as_ref().unwrap().0 >= deadline.0);
-    let ended = message(&run);
-    assert!(
-        ended.contains("Timed out after 120 s without an approval by ann")
-            && !ended.contains("Run:"),
-        "{ended}"
-    );
+    planner.change(&name, json!({ "abort": true })).await?;
+    let run = planner.ends(&name, Phase::Aborted).await?;
+    assert_eq!(states(&run), "job/dns=Skipped");
+    assert!(jobs.list("").await?.is_empty());
     Ok(())
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_second_run_does_not_start_beside_the_first() -> Result<()> {
-    let (_lab, planner) = lab(NONE).await?;
-    planner.plan(json!([step("ask", &[], approval())])).await?;
-    let first = planner.start("Planned").await?;
-    planner
-        .reaches(&first, "approval/ask", State::Running)
-        .await?;
-    let second = planner
-        .ends(&planner.start("Failback").await?, Phase::Failed)
-        .await?;
-    assert!(message(&second).contains(&format!("Run {first} of this plan has not ended")));
-    Ok(())
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_global_group_must_be_in_one_step() -> Result<()> {
+async fn a_global_group_relocates_in_one_step() -> Result<()> {
     let (lab, planner) = lab(RAMEN).await?;
     let apps = ["a", "b"]
         .map(|name| farshore_ramen_lab::App::of(name, farshore_ramen_lab::classes::GLOBAL));
@@ -274,19 +163,7 @@ async fn a_global_group_must_be_in_one_step() -> Result<()> {
             json!({ "drPlacementControls": Value::from_iter(all) })
         )])
     };
-    planner.plan(of(&["a"])).await?;
-    let run = planner
-        .ends(&planner.start("Planned").await?, Phase::Failed)
-        .await?;
-    assert!(
-        message(&run).contains("Add its other members to this step: b-ns/b."),
-        "{}",
-        message(&run)
-    );
-    planner
-        .plans
-        .patch("shop", json!({ "spec": { "steps": of(&["a", "b"]) } }))
-        .await?;
+    planner.plan(of(&["a", "b"])).await?;
     planner.run("Planned").await?;
     for app in &apps {
         lab.ramen_user()?.runs(app, "west").await?;

@@ -1,0 +1,8 @@
+//! Decisions, as cases. Each case states its result; the snapshots have the messages.
+
+#![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
+
+mod admission;
+mod readiness;
+mod runs;
+mod world;
