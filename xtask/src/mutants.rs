@@ -1,6 +1,6 @@
 //! Mutation testing: each patch in `testing/mutations` breaks one decision, and the simulation must detect it.
-//! A patch whose name begins with `testudo-` or `ramen-` runs in that engine's simulation. One with a schedule beside
-//! it (`NAME.json`) is tried on that instead of seeds.
+//! A patch whose name begins with `testudo-` or `ramen-` runs in that engine's simulation, and with `night-` in the
+//! worst night. One with a schedule beside it (`NAME.json`) is tried on that instead of seeds.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -75,6 +75,7 @@ fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
         }
         let story = match name.split_once('-') {
             Some((story @ ("testudo" | "ramen"), _)) => story,
+            Some(("night", _)) => "worst-night",
             _ => "site-recovery",
         };
         let mut simulation = Command::new(target.join(PROFILE).join("farshore-sim"));

@@ -1,19 +1,24 @@
 //! The schedule of a seed.
 
 use farshore_lab::rng::Rng;
-use farshore_site_recovery_api::meta::images::{PROTECTIONZONE, TSR_MANAGER};
 
+use crate::PROCESSES;
 use crate::network::Connection::{self, EastPower, HubPower, HubToEast, HubToWest};
-use crate::schedule::Phase::{self, Failback, Failover, Lost, Recover, Rejoin, Resync, Return};
-use crate::schedule::{Checkpoint, Event, EventKind, Request, Schedule};
+use crate::schedule::Phase::{
+    self, Calm, Failback, Failover, Lost, Recover, Rejoin, Resync, Return,
+};
+use crate::schedule::{ApiErrors, Checkpoint, Event, EventKind, Request, Schedule};
 
-/// The processes of a hub.
-const PROCESSES: [&str; 4] = [
-    PROTECTIONZONE,
-    TSR_MANAGER,
-    farshore_testudo_lab::OPERATOR,
-    farshore_plan_api::IMAGE,
+/// The actions of a planned run after which every workload can still return.
+const ABORTABLE: [&str; 5] = [
+    "job/notice",
+    "job/notice",
+    "stop/web",
+    "stop/billing",
+    "stop/db",
 ];
+/// Those in which the disaster may strike.
+const INTERRUPTIBLE: [&str; 5] = ["job/notice", "stop/web", "stop/db", "start/db", "start/web"];
 /// So many seeds in a row share a checkpoint.
 const SHARED: u64 = 8;
 
@@ -41,7 +46,15 @@ pub fn schedule(seed: u64) -> Schedule {
         let phases = [Lost, Failover, Return, Return, Resync, Failback];
         events.push(event(&mut rng, &phases, 15, what));
     }
+    if rng.chance(35) {
+        events.push(event(&mut rng, &[Lost], 5, EventKind::FillNewHub));
+    }
+    if rng.chance(35) {
+        let phases = [Return, Resync, Failback];
+        events.push(event(&mut rng, &phases, 15, EventKind::RecreatePlan));
+    }
     events.sort_by_cached_key(|event| (event.during as u8, rng.number()));
+    events.splice(..0, planned_runs(&mut rng));
     Schedule {
         checkpoint: Checkpoint {
             seed: seed / SHARED,
@@ -53,8 +66,28 @@ pub fn schedule(seed: u64) -> Schedule {
         lost,
         retires_first: rng.chance(40),
         reprotects: rng.chance(50),
+        refills: rng.chance(50),
         events,
     }
+}
+
+/// The runs on the old hub before the disaster.
+fn planned_runs(rng: &mut Rng) -> Vec<Event> {
+    let mut events = Vec::new();
+    if rng.chance(35) {
+        let errors = ApiErrors {
+            from: rng.one_of(&["west", "west", "hub"]).to_string(),
+            percent: *rng.one_of(&[50, 100, 100]),
+            for_ms: rng.between(1_000, 30_000),
+        };
+        let what = EventKind::Abort(rng.one_of(&ABORTABLE).to_string(), errors);
+        events.push(event(rng, &[Calm], 5, what));
+    }
+    if rng.chance(35) {
+        let what = EventKind::RunUntil(rng.one_of(&INTERRUPTIBLE).to_string());
+        events.push(event(rng, &[Calm], 5, what));
+    }
+    events
 }
 
 fn event(rng: &mut Rng, phases: &[Phase], seconds: u64, what: EventKind) -> Event {
@@ -84,7 +117,7 @@ fn returns(rng: &mut Rng, lost: &[Connection]) -> Vec<Event> {
 }
 
 fn request(rng: &mut Rng) -> Request {
-    match rng.between(0, 4) {
+    match rng.between(0, 5) {
         0 | 1 => Request::Group {
             to: rng.one_of(&["west", "west", "east"]).to_string(),
             planned: rng.chance(40),
@@ -92,6 +125,7 @@ fn request(rng: &mut Rng) -> Request {
         2 | 3 => Request::Instance {
             force: rng.chance(60),
         },
+        4 => Request::Application,
         _ => Request::Plan,
     }
 }

@@ -11,6 +11,7 @@ pub mod schedule;
 use farshore_simulation::forks::Forks;
 use farshore_simulation::outcome::Outcome;
 use farshore_simulation::simulation::Simulation;
+use farshore_site_recovery_api::meta::images::{PROTECTIONZONE, TSR_MANAGER};
 
 use schedule::{Checkpoint, Schedule};
 
@@ -24,6 +25,7 @@ impl Simulation for WorstNight {
         " FailoverRequest ",
         " ProtectionRequest ",
         " Disaster",
+        " DRPlacementControl ",
         " VirtualMachineInstance ",
     ];
     type Schedule = Schedule;
@@ -49,5 +51,15 @@ impl Simulation for WorstNight {
 const ZONE_NAMESPACE: &str = "dr-metro";
 /// The protected VM, by namespace and name.
 const VM: &str = "database/db01";
+/// The namespace of Ramen's application, on the hub and on the sites.
+const BILLING: &str = "billing-ns";
+/// The images of a hub's processes.
+const PROCESSES: [&str; 5] = [
+    PROTECTIONZONE,
+    TSR_MANAGER,
+    farshore_testudo_lab::OPERATOR,
+    farshore_ramen_api::meta::HUB_IMAGE,
+    farshore_plan_api::IMAGE,
+];
 /// In the log, before the name of a phase that begins.
 const PHASE: &str = "phase ";

@@ -24,6 +24,9 @@ pub struct Schedule {
     pub retires_first: bool,
     /// Whether the user reprotects the instance, as the manual does, or leaves that to the failback.
     pub reprotects: bool,
+    /// Whether GitOps recreates what the user removes from the old hub.
+    #[serde(default)]
+    pub refills: bool,
     /// Those of a phase happen one after the other, beside what the user does in it.
     pub events: Vec<Event>,
 }
@@ -89,6 +92,26 @@ pub enum EventKind {
     Restore(Connection),
     /// A user of the old hub requests a failover there.
     OldHub(Request),
+    /// A planned run on the old hub is aborted when this action runs, while the plan operator gets API errors.
+    Abort(String, ApiErrors),
+    /// A planned run on the old hub goes on until this action runs. As the last event of the calm, it meets the disaster.
+    RunUntil(String),
+    /// GitOps installs the operators on west and applies the old hub's manifests, before `pgctl recover`.
+    FillNewHub,
+    /// The user deletes the plan on the old hub, and GitOps recreates it.
+    RecreatePlan,
+}
+
+/// Responses 500 and 503.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ApiErrors {
+    /// The cluster that sends them.
+    pub from: String,
+    /// Their share of its responses.
+    pub percent: u64,
+    /// For how many milliseconds.
+    pub for_ms: u64,
 }
 
 /// A failover that is requested on the old hub.
@@ -107,6 +130,8 @@ pub enum Request {
         /// Whether it goes on without the source.
         force: bool,
     },
+    /// The DRPC's action Failover, to west.
+    Application,
     /// An unplanned RecoveryRun.
     Plan,
 }

@@ -2,12 +2,15 @@
 
 pub mod data;
 mod old_hub;
+mod one_hub;
 mod order;
 mod split_brain;
+mod true_result;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_lab::faults::Traffic;
+use farshore_lab::objects::is_deleting;
 use farshore_plan_lab::workloads::{GROUP, SHOP};
 use farshore_simulation::invariant;
 use farshore_simulation::model::{Model, key, number, text};
@@ -16,6 +19,7 @@ use serde_json::Value;
 
 use crate::network::Connection;
 use crate::schedule::Phase;
+use crate::{BILLING, VM};
 
 /// Kinds that change often, and that no rule reads.
 const IGNORED: [&str; 4] = ["Lease", "Event", "Node", "Pod"];
@@ -40,6 +44,10 @@ pub struct Checker {
     promoted_apart: BTreeSet<String>,
     /// When a site got the new hub's claim, by site and engine.
     claimed: BTreeMap<(String, old_hub::Engine), f64>,
+    /// The hub that has last written each record.
+    writers: BTreeMap<String, String>,
+    /// Whether `pgctl recover` has begun to write.
+    is_recovered: bool,
 }
 
 /// One commit.
@@ -59,6 +67,7 @@ impl Change<'_> {
     fn effect(&self) -> Option<Effect> {
         let is_on = |object: &Value| match self.kind {
             "DRBDResource" => object["spec"]["role"] == "Primary",
+            "VolumeReplicationGroup" => object["spec"]["replicationState"] == "primary",
             "VirtualMachineInstance" => {
                 !object.is_null() && object["metadata"]["deletionTimestamp"].is_null()
             }
@@ -67,7 +76,7 @@ impl Change<'_> {
         };
         let namespace = text(self.object, "/metadata/namespace");
         let (before, after) = (is_on(self.before), is_on(self.after));
-        ([GROUP, SHOP].contains(&namespace) && before != after).then_some(match after {
+        ([GROUP, SHOP, BILLING].contains(&namespace) && before != after).then_some(match after {
             true => Effect::Start,
             false => Effect::Stop,
         })
@@ -125,16 +134,18 @@ impl Checker {
         self.note_claim(now, &change);
         self.note_role(&change);
         self.recover_disturbs_nothing(&change)?;
+        self.results_are_true(&change)?;
         self.check_order(&change)?;
         self.nothing_is_discarded(&change)
     }
 
     /// Checks a request that was answered.
-    pub fn requested(&self, now: f64, traffic: &Traffic<'_>) -> Result<(), Broken> {
+    pub fn requested(&mut self, now: f64, traffic: &Traffic<'_>) -> Result<(), Broken> {
         let is_write = traffic.method != "GET" && !traffic.target.contains("dryRun=");
         if !is_write || !traffic.outcome.starts_with('2') {
             return Ok(());
         }
+        self.stored(traffic)?;
         self.old_hub_is_refused(now, traffic)
     }
 
@@ -150,6 +161,23 @@ impl Checker {
             "{change} was started, stopped, promoted or demoted during pgctl recover"
         );
         Ok(())
+    }
+
+    /// The Deployments and StatefulSets of a namespace.
+    fn workloads(&self, site: &str, namespace: &str) -> impl Iterator<Item = &Value> {
+        let all = ["Deployment", "StatefulSet"].map(|kind| self.model.all(site, kind));
+        let all = all.into_iter().flatten();
+        all.filter(move |one| one["metadata"]["namespace"] == namespace)
+    }
+
+    /// Whether the workload of a namespace runs on a site.
+    fn runs(&self, site: &str, namespace: &str) -> bool {
+        if namespace == GROUP {
+            let instance = self.get(site, "VirtualMachineInstance", VM);
+            return instance["status"]["phase"] == "Running" && !is_deleting(instance);
+        }
+        let mut all = self.workloads(site, namespace).peekable();
+        all.peek().is_some() && all.all(|one| number(one, "/status/readyReplicas") > 0)
     }
 
     /// An object, or null.

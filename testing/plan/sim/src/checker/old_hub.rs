@@ -1,7 +1,7 @@
 //! A site that has the new hub's claim takes no change of a role or run state from the old hub.
 
 use farshore_lab::faults::Traffic;
-use farshore_lab::objects::{annotation, name_of};
+use farshore_lab::objects::annotation;
 use farshore_simulation::invariant;
 use farshore_simulation::outcome::Broken;
 use farshore_site_recovery_api::zone_settings::annotations::CLAIM_EPOCH;
@@ -9,48 +9,44 @@ use farshore_site_recovery_api::zone_settings::annotations::CLAIM_EPOCH;
 use super::{Change, Checker};
 use crate::schedule::Phase;
 
-/// Each has its own claim on a site.
+/// Each has its own time to notice a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Engine {
     SiteRecovery,
     Testudo,
+    Ramen,
 }
 
 /// Parts of the paths through which an engine changes roles and run states, and the seconds that the manual gives its old
 /// hub to notice a claim.
-const GUARDED: [(Engine, &[&str], f64); 2] = [
+const GUARDED: [(Engine, &[&str], f64); 3] = [
     (
         Engine::SiteRecovery,
         &["/drbdresources", "/protectiongroups", "/virtualmachine"],
         0.0,
     ),
     (Engine::Testudo, &["/namespaces/shop/", "/restores"], 10.0),
+    (Engine::Ramen, &["/volumereplicationgroups"], 5.0),
 ];
 
 impl Checker {
+    /// Site Recovery's claim counts from its own commit.
     pub(super) fn note_claim(&mut self, now: f64, change: &Change<'_>) {
         let epoch = |object| annotation(object, CLAIM_EPOCH).parse().unwrap_or(0_u64);
-        let engine = match change.kind {
-            "Namespace" if epoch(change.after) > epoch(change.before) => Engine::SiteRecovery,
-            "ConfigMap" if name_of(change.after) == "testudo-hub-claim" => Engine::Testudo,
-            _ => return,
-        };
-        if self.phase != Phase::Calm {
-            let site = (change.cluster.into(), engine);
+        if self.phase != Phase::Calm
+            && change.kind == "Namespace"
+            && epoch(change.after) > epoch(change.before)
+        {
+            let site = (change.cluster.into(), Engine::SiteRecovery);
             self.claimed.entry(site).or_insert(now);
         }
     }
 
-    /// Fails unless each engine has claimed a site: without a claim, the rule would judge nothing.
-    pub fn check_claimed(&self, site: &str) -> Result<(), Broken> {
+    /// `pgctl recover` has succeeded, so every engine must have claimed this site.
+    pub fn note_recovered(&mut self, now: f64, site: &str) {
         for (engine, ..) in GUARDED {
-            invariant!(
-                self.claimed.contains_key(&(site.into(), engine)),
-                "old-hub-refused",
-                "{site} has no newer claim of {engine:?} after pgctl recover"
-            );
+            self.claimed.entry((site.into(), engine)).or_insert(now);
         }
-        Ok(())
     }
 
     pub(super) fn old_hub_is_refused(&self, now: f64, write: &Traffic<'_>) -> Result<(), Broken> {

@@ -5,10 +5,9 @@ use farshore_plan_lab::workloads::{GROUP, SHOP};
 use farshore_simulation::invariant;
 use farshore_simulation::model::{number, text};
 use farshore_simulation::outcome::Broken;
-use serde_json::Value;
 
 use super::{Change, Checker, Effect};
-use crate::VM;
+use crate::BILLING;
 use crate::schedule::Phase;
 
 impl Checker {
@@ -22,9 +21,8 @@ impl Checker {
         let is_target = change.cluster == target;
         match (change.kind, change.effect()) {
             (_, Some(Effect::Start)) if is_target && namespace != GROUP => {
-                let instance = self.get(target, "VirtualMachineInstance", VM);
                 invariant!(
-                    instance["status"]["phase"] == "Running" && self.has_answered(target, GROUP),
+                    self.runs(target, GROUP) && self.has_answered(target, GROUP),
                     "order",
                     "{change} was started before the database had answered there"
                 );
@@ -33,16 +31,16 @@ impl Checker {
                 if self.phase == Phase::Failback && change.cluster == "west" =>
             {
                 invariant!(
-                    self.workloads("west")
+                    self.workloads("west", SHOP)
+                        .chain(self.workloads("west", BILLING))
                         .all(|one| number(one, "/spec/replicas") == 0),
                     "order",
                     "{change} was stopped before the applications that need it"
                 );
             }
             ("Job", _) if change.before.is_null() && is_dns(change) => {
-                let is_ready = |one| number(one, "/status/readyReplicas") > 0;
                 invariant!(
-                    self.workloads(target).all(is_ready) && self.has_answered(target, SHOP),
+                    self.runs(target, SHOP) && self.has_answered(target, SHOP),
                     "order",
                     "{change} was created before the shop had answered on {target}"
                 );
@@ -50,12 +48,6 @@ impl Checker {
             _ => {}
         }
         Ok(())
-    }
-
-    fn workloads(&self, site: &str) -> impl Iterator<Item = &Value> {
-        let all = ["Deployment", "StatefulSet"].map(|kind| self.model.all(site, kind));
-        let all = all.into_iter().flatten();
-        all.filter(|one| one["metadata"]["namespace"] == SHOP)
     }
 
     /// Whether a probe has succeeded. Each site is the target of one run.

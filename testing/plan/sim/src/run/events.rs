@@ -18,7 +18,15 @@ use tokio::time::sleep;
 use super::{Night, refused};
 use crate::network::Connection;
 use crate::schedule::{EventKind, Phase, Request, Schedule};
-use crate::{PHASE, ZONE_NAMESPACE};
+use crate::{BILLING, PHASE, ZONE_NAMESPACE};
+
+/// What the old hub made of a request, for the log. It may be down.
+fn answer(result: anyhow::Result<()>) -> String {
+    result.map_or_else(
+        |error| format!("refused: {error:#}"),
+        |()| "accepted".into(),
+    )
+}
 
 impl Night {
     /// Runs the user's part of a phase beside its events, until both have ended.
@@ -52,10 +60,13 @@ impl Night {
             EventKind::KillAtWrite(image, n) => processes
                 .kill_at_write(image, Some("west"), *n, CrashPoint::AfterApplied)
                 .join(" "),
-            EventKind::OldHub(request) => match self.ask_old_hub(request).await {
-                Ok(()) => "created".into(),
-                Err(error) => format!("refused: {error:#}"),
-            },
+            EventKind::OldHub(request) => answer(self.ask_old_hub(request).await),
+            EventKind::RecreatePlan => answer(self.recreate_plan().await),
+            EventKind::FillNewHub => self.fill_new_hub().await.map(|()| String::new())?,
+            EventKind::RunUntil(action) => self.run_until(action).await?,
+            EventKind::Abort(action, errors) => {
+                self.abort(action, errors).await.map(|()| String::new())?
+            }
             EventKind::Interrupt(_) => return Ok(()),
         };
         self.trace.event(&format!("{what:?} {result}"));
@@ -77,6 +88,11 @@ impl Night {
                 let user = self.engines.testudo_user()?;
                 user.begin(SHOP, "failover", json!({ "force": force }))
                     .await?;
+            }
+            Request::Application => {
+                let controls = self.lab().objects("hub", "DRPlacementControl", BILLING);
+                let action = json!({ "spec": { "action": "Failover", "failoverCluster": "west" } });
+                controls.patch("billing", action).await?;
             }
             Request::Plan => drop(Planner::on(self.lab(), "hub").start("Unplanned").await?),
         }

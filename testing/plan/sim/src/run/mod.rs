@@ -1,18 +1,22 @@
 //! One run: the lab starts, the shop is protected, and the story is executed with the schedule's events.
 
 mod events;
+mod gitops;
+mod planned;
 mod story;
 mod writes;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context;
+use farshore_lab::faults::sender;
 use farshore_lab::lab::Lab;
 use farshore_lab::objects::condition;
 use farshore_plan_lab::plans::{Planner, example};
-use farshore_plan_lab::workloads::{SHOP, protect_shop, protect_vm};
+use farshore_plan_lab::workloads::{SHOP, protect_application, protect_shop, protect_vm};
 use farshore_plan_lab::{CombinedLab, Engines, Options};
+use farshore_ramen_lab::{Ramen, Transport};
 use farshore_runtime::CancellationToken;
 use farshore_simulation::forks::Forks;
 use farshore_simulation::invariant;
@@ -24,7 +28,7 @@ use farshore_simulation::steps::{
 use farshore_simulation::trace::{Fields, Trace};
 use farshore_site_recovery_lab::guests::Guests;
 use farshore_testudo_lab::Testudo;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use self::writes::Writes;
@@ -36,6 +40,9 @@ struct Night {
     engines: CombinedLab,
     guests: Guests,
     testudo: Arc<Testudo>,
+    ramen: Arc<Ramen>,
+    /// The old hub's manifests, as GitOps has them.
+    git: OnceLock<Vec<Value>>,
     trace: Trace,
     checker: Mutex<Checker>,
     writes: Mutex<Writes>,
@@ -55,6 +62,8 @@ const FIELDS: Fields = &[
     ("Cluster", "/status/status /status/reason"),
     ("DisasterInstance", "/status/fsmState /status/primaryCluster /status/standbyLock /status/reason"),
     ("DisasterOperation DataSync ResourceSync", "/status/state /status/message"),
+    ("DRPlacementControl", "/spec/action /status/phase /status/progression"),
+    ("VolumeReplicationGroup", "/spec/replicationState /status/state"),
     ("Backup Restore PodVolumeRestore", "/status/phase"),
 ];
 
@@ -85,18 +94,18 @@ impl Night {
         lab.webhooks = true;
         // The guest's ring of blocks must hold the whole night.
         lab.timings.guest_write = Duration::from_secs(2);
-        let engines = Engines {
-            ramen: false,
-            ..Engines::ALL
-        };
         let options = Options {
+            transport: Transport::Direct,
             plans: true,
-            ..Options::default()
+            bare: false,
         };
-        let engines = CombinedLab::start(lab, engines, options, CancellationToken::new()).await?;
+        let engines =
+            CombinedLab::start(lab, Engines::ALL, options, CancellationToken::new()).await?;
         let night = Arc::new(Self {
             guests: engines.site_recovery_user()?.lab.guests.clone(),
             testudo: engines.testudo_user()?.testudo.clone(),
+            ramen: engines.ramen_user()?.ramen.clone(),
+            git: OnceLock::new(),
             engines,
             checker: Mutex::default(),
             writes: Mutex::default(),
@@ -108,6 +117,9 @@ impl Night {
             let (now, object) = (own.trace.seconds(), commit.object);
             let checked = own.checker().changed(now, cluster, object, commit.deleted);
             own.violation.note(checked);
+            if let Some(route) = sender() {
+                own.violation.note(own.checker().wrote(&route, object));
+            }
             own.note_start(cluster, object);
         });
         let own = night.clone();
@@ -121,6 +133,7 @@ impl Night {
     async fn protect(&self, checkpoint: &Checkpoint) -> anyhow::Result<()> {
         protect_vm(&self.engines).await?;
         protect_shop(&self.engines).await?;
+        protect_application(&self.engines).await?;
         if checkpoint.scheduled {
             let policy = json!({ "dataSyncPolicy": "data-every-minute" });
             let user = self.engines.testudo_user()?;
@@ -128,19 +141,14 @@ impl Night {
         }
         let mut plan = example()?;
         let steps = plan["spec"]["steps"].as_array_mut().context("no steps")?;
-        steps.retain(|step| step["name"] != "billing");
-        for before in steps
-            .iter_mut()
-            .filter_map(|s| s.get_mut("dependsOn")?.as_array_mut())
-        {
-            before.retain(|name| name != "billing");
-        }
+        steps.push(planned::notice());
         let planner = Planner::on(self.lab(), "hub");
         planner.plans.create(plan).await?;
         let is_copied = |plan: &_| condition(plan, "Copied")["status"] == "True";
         planner.plan_until("its copies", is_copied).await?;
         // Testudo's copies follow a change after 5 s.
         sleep(Duration::from_secs(10)).await;
+        self.commit_to_git().await?;
         self.trace.event(CHECKPOINT_REACHED);
         Ok(())
     }

@@ -8,6 +8,7 @@ use farshore_lab::simulators::apps::Contents;
 use farshore_lab::storage::Volume;
 use farshore_lab::topology::SITES;
 use farshore_plan_api::RecoveryRun;
+use farshore_plan_api::run::State;
 use farshore_plan_lab::plans::task;
 use farshore_plan_lab::workloads::{SHOP, vm};
 use farshore_simulation::invariant;
@@ -52,7 +53,8 @@ impl Night {
     }
 
     pub(super) fn check_oracles(&self) -> Result<(), Broken> {
-        let broken = self.testudo.oracle.take_violations();
+        let mut broken = self.testudo.oracle.take_violations();
+        broken.extend(self.ramen.oracle.take_violations());
         invariant!(broken.is_empty(), "oracle", "{}", broken.join("; "));
         // Site Recovery's oracle reports every second start. This story allows some.
         let starts = self.guests.violations();
@@ -106,18 +108,19 @@ impl Night {
         }
     }
 
-    /// Compares what the workloads found on west with the loss that the unplanned run reports.
-    pub(super) fn check_failover(&self, run: &RecoveryRun) -> Result<(), Broken> {
+    /// Compares what the workloads found on west with the loss that the unplanned runs report.
+    pub(super) fn check_failover(&self, runs: &[RecoveryRun]) -> Result<(), Broken> {
         let lost = self.guests.ledger().lost().into_iter();
         let missing = Vec::from_iter(lost.flat_map(|(_, _, numbers)| numbers));
         self.checker().has_diverged |= !missing.is_empty();
-        let reported = task(run, "failover/db")
-            .map_err(refused)?
-            .data_loss
-            .as_ref();
+        let actions = |name: &'static str| runs.iter().filter_map(move |run| task(run, name).ok());
+        let reported = actions("failover/db").find_map(|db| db.data_loss.as_ref());
         data::vm_loss(&missing, self.writes().replicated, reported)?;
 
-        let web = task(run, "failover/web").map_err(refused)?;
+        // Otherwise an earlier planned run has brought it there, with all of its data.
+        let Some(web) = actions("failover/web").find(|web| web.state == State::Completed) else {
+            return Ok(());
+        };
         let began = web.start_time.as_ref().map(|at| at.0).unwrap_or_default();
         let starts = self.testudo.site("west").apps.starts();
         let oldest = starts.iter().map(|start| start.last_write).min().flatten();

@@ -2,6 +2,7 @@
 
 use farshore_lab::faults::{Route, Traffic};
 use farshore_plan_api::run::DataLoss;
+use farshore_plan_api::{IMAGE, RUN};
 use farshore_plan_sim::checker::{Checker, data};
 use farshore_plan_sim::network::Connection::{self, HubPower};
 use farshore_plan_sim::schedule::Phase;
@@ -71,16 +72,14 @@ fn recover_promotes_starts_and_stops_nothing() {
 #[test]
 fn a_claimed_site_refuses_the_old_hub_after_its_window() {
     let mut checker = during(Phase::Recover);
-    assert_eq!(rule(checker.check_claimed("west")), "old-hub-refused");
     let epoch = json!({ "metadata": { "annotations": { CLAIM_EPOCH: "2" } } });
     commit(
         &mut checker,
         "west",
         &object("Namespace", "", "system", epoch),
     );
-    let claim = object("ConfigMap", "velero", "testudo-hub-claim", json!({}));
-    commit(&mut checker, "west", &claim);
-    assert_eq!(rule(checker.check_claimed("west")), "");
+    checker.note_recovered(100.0, "west");
+    let group = "/volumereplicationgroups/billing";
     let (role, scale) = ("/drbdresources/db01", "/namespaces/shop/deployments/web");
     let definition = "/customresourcedefinitions/drbdresources.siterecovery.trilio.io";
     for (now, on, to, target, outcome, broken) in [
@@ -89,6 +88,8 @@ fn a_claimed_site_refuses_the_old_hub_after_its_window() {
         (101.0, "hub", "west", role, "409", ""),
         (101.0, "hub", "east", role, "200", ""),
         (101.0, "west", "west", role, "200", ""),
+        (104.0, "hub", "west", group, "200", ""),
+        (106.0, "hub", "west", group, "200", "old-hub-refused"),
         (109.0, "hub", "west", scale, "200", ""),
         (111.0, "hub", "west", scale, "200", "old-hub-refused"),
     ] {
@@ -223,4 +224,110 @@ fn a_missing_write_must_have_been_reported() {
         ],
         ["", "data", "data"]
     );
+}
+
+fn route(process: &str, on: &str, to: &str) -> Route {
+    Route {
+        process: process.into(),
+        on: on.into(),
+        to: to.into(),
+    }
+}
+
+#[test]
+fn only_recover_lets_a_hub_change_the_records_of_another() {
+    let copy = object("ConfigMap", "farshore-access", "copy", json!({}));
+    let first_broken = |writers: &[(&str, &str)]| {
+        let mut checker = Checker::default();
+        let mut write =
+            |(process, on): &(&str, &str)| rule(checker.wrote(&route(process, on, "east"), &copy));
+        writers.iter().position(|writer| write(writer) == "one-hub")
+    };
+    let (old, new, recover) = ((IMAGE, "hub"), (IMAGE, "west"), ("pgctl", "west"));
+    let site = ("farshore/workload-manager", "east");
+    assert_eq!(first_broken(&[old, site, old, recover, new]), None);
+    assert_eq!(first_broken(&[old, site, new]), Some(2));
+    assert_eq!(first_broken(&[old, recover, old]), Some(2));
+
+    let mut checker = Checker::default();
+    assert_eq!(rule(checker.check_has_records()), "one-hub");
+    for (on, method, target, broken) in [
+        ("hub", "PUT", "/bucket/_hub/west/index?signature=1", ""),
+        ("hub", "PUT", "/bucket/probe", ""),
+        ("west", "PUT", "/bucket/probe", ""),
+        ("west", "GET", "/bucket/_hub/west/index", ""),
+        ("west", "DELETE", "/bucket/_hub/west/index", "one-hub"),
+    ] {
+        let write = Traffic {
+            route: &route(IMAGE, on, "store"),
+            method,
+            target,
+            outcome: "200",
+        };
+        assert_eq!(rule(checker.requested(0.0, &write)), broken, "{target}");
+    }
+}
+
+/// A run to west with one action.
+fn run(phase: &str, step: &str, action: &str, state: &str) -> Value {
+    let task =
+        json!({ "name": step, "step": step, "action": action, "stage": "Recover", "state": state });
+    let mut status = json!({ "phase": phase, "targetCluster": "west", "steps": [task] });
+    if phase != "Running" {
+        status["completionTime"] = "2026-01-01T00:00:00.000000Z".into();
+    }
+    let more = json!({
+        "apiVersion": "farshore.io/v1alpha1", "metadata": { "uid": "1" },
+        "spec": { "planRef": { "name": "shop" }, "mode": "Planned" }, "status": status,
+    });
+    object("RecoveryRun", "dr-plans", "a", more)
+}
+
+#[test]
+fn what_a_run_reports_as_completed_runs() {
+    for (step, workload) in [("db", vm()), ("web", web(1))] {
+        let arrived = |phase| run(phase, step, "Failover", "Completed");
+        let mut checker = Checker::default();
+        commit(&mut checker, "east", &workload);
+        assert_eq!(
+            commit(&mut checker, "hub", &arrived("Running")),
+            "true-result"
+        );
+
+        let mut checker = Checker::default();
+        commit(&mut checker, "west", &workload);
+        assert_eq!(commit(&mut checker, "hub", &arrived("Running")), "");
+        assert_eq!(rule(checker.changed(0.0, "west", &workload, true)), "");
+        assert_eq!(
+            commit(&mut checker, "hub", &arrived("Completed")),
+            "true-result"
+        );
+    }
+}
+
+#[test]
+fn what_a_run_reports_as_cancelled_has_ended_or_is_named() {
+    let own = |kind, name, status: Value| {
+        let more = json!({ "metadata": { "labels": { RUN: "1" } }, "status": status });
+        object(kind, "default", name, more)
+    };
+    let job = |status| own("Job", "dns-job-1", status);
+    let request = |state| own("FailoverRequest", "a", json!({ "state": state }));
+    for (work, is_named, broken) in [
+        (job(json!({})), false, "true-result"),
+        (job(json!({})), true, ""),
+        (job(probe("shop")["status"].take()), false, ""),
+        (request("StoppingOnSource"), false, "true-result"),
+        (request("Failed"), false, ""),
+    ] {
+        let mut checker = Checker::default();
+        commit(&mut checker, "hub", &work);
+        let mut aborted = run("Aborted", "dns", "Job", "Skipped");
+        aborted["status"]["steps"][0]["mayStillRun"] = is_named.into();
+        assert_eq!(commit(&mut checker, "hub", &aborted), broken, "{work}");
+    }
+    let mut checker = Checker::default();
+    let aborted = run("Aborted", "dns", "Job", "Skipped");
+    assert_eq!(commit(&mut checker, "hub", &aborted), "");
+    assert_eq!(commit(&mut checker, "west", &job(json!({}))), "true-result");
 }
