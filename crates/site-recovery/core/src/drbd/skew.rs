@@ -13,7 +13,7 @@ use farshore_site_recovery_api::conditions::{
     request as condition, resource as resource_condition,
 };
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Protocol, Role};
-use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
+use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -84,12 +84,13 @@ pub fn is_usable(disk: DiskState, force: bool) -> bool {
 
 /// Why the standby's disks may be from different moments if the primary is lost now. A side that cannot be read is `None`.
 ///
-/// The standby's record decides. Where its agent was down or is of a release without records, the primary's report does,
-/// which the request remembers when that site is lost.
+/// A skew that either side has seen counts, and the request remembers it when the primary's site is lost. Disks that
+/// disconnect one by one on the primary count too, unless the standby's agent watches them. `is_stale`: that agent is down.
 pub fn of(
     request: &ProtectionRequest,
     primary: Option<&DRBDResource>,
     standby: Option<&DRBDResource>,
+    is_stale: bool,
 ) -> Option<Skew> {
     let disks = match standby.or(primary) {
         Some(resource) => resource.spec.volumes.len(),
@@ -98,15 +99,20 @@ pub fn of(
     if disks < 2 {
         return None;
     }
-    let by_primary = || match primary {
-        Some(primary) => (alignment(primary, Role::Primary).and_then(Skew::recorded)).is_some(),
-        None => Skew::reported(request) == Some(Skew::ReplicatedSeparately),
+    let live = standby.filter(|_| !is_stale);
+    let in_sync = live.and_then(|r| r.status.as_ref()?.phase) == Some(DRBDResourcePhase::Ready);
+    let record = live.and_then(Interruption::of);
+    let is_watched = record.is_some_and(|r| r.disks != Alignment::Unobserved);
+    let by_standby = standby.and_then(|r| Skew::recorded(alignment(r, Role::Secondary)?));
+    let by_primary = match primary {
+        Some(primary) => alignment(primary, Role::Primary).and_then(Skew::recorded),
+        None => Skew::reported(request).filter(|s| *s == Skew::ReplicatedSeparately && !in_sync),
     };
-    let found = match standby.and_then(|r| alignment(r, Role::Secondary)) {
-        Some(Alignment::Unobserved) | None => by_primary().then_some(Skew::ReplicatedSeparately),
-        // The primary's word is kept, in case the standby's agent restarts before it knows more.
-        Some(Alignment::Disconnecting) if by_primary() => Some(Skew::ReplicatedSeparately),
-        Some(observed) => Skew::recorded(observed),
+    let found = match by_primary {
+        Some(Skew::Disconnecting) if is_watched => by_standby,
+        Some(Skew::Disconnecting) if in_sync => by_primary,
+        Some(_) => Some(Skew::ReplicatedSeparately),
+        None => by_standby,
     };
     found.or((request.spec.replication_protocol == Protocol::A).then_some(Skew::ProtocolA))
 }

@@ -11,7 +11,7 @@ use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionReques
 
 use super::context::{FailoverContext, Member};
 use super::observed::{Observed, Side};
-use crate::drbd::skew::{self, Skew};
+use crate::drbd::skew::{self, Interruption, Skew};
 use crate::drbd::volume_lost;
 use crate::replication::is_stale;
 use crate::run_state::is_off;
@@ -234,21 +234,25 @@ fn current_status<'a>(side: &'a Side, vm: &VmRef) -> Option<&'a DRBDResourceStat
     resource.status.as_ref().filter(|_| reports)
 }
 
-/// The VMs whose role is still on the source, and whose disks on the target may be from different moments.
+/// The VMs whose disks on the target are not promoted yet, and may be from different moments.
 pub fn skewed(seen: &Observed) -> Vec<(VmRef, Skew)> {
     let of = |member: &ProtectionRequest| {
         let vm = member.vm();
         let [primary, standby] =
             [&seen.source, &seen.target].map(|side| side.resource(&vm).present().copied());
-        let skew = skew::of(member, primary, standby)?;
+        if seen.flipped(member) {
+            // An earlier failover has changed the role, and the agent has not promoted the disks.
+            let record = Interruption::of(standby?).filter(|r| r.role != Role::Primary)?;
+            return Some((vm, Skew::recorded(record.disks)?));
+        }
+        let skew = skew::of(member, primary, standby, standby.is_some_and(is_stale))?;
         // A source that is alive stops the VM first, and then sends the rest.
         let catches_up = skew == Skew::ProtocolA
             && is_in_sync(seen, &vm)
             && seen.source.node(&vm).is_none_or(|(_, reports)| reports);
         (!catches_up).then_some((vm, skew))
     };
-    let stays = seen.members.iter().filter(|m| !seen.flipped(m));
-    stays.filter_map(of).collect()
+    seen.members.iter().filter_map(of).collect()
 }
 
 /// The VMs that write to disks of which the target has no copy at all, with what was seen of that.

@@ -163,7 +163,12 @@ pub(crate) fn progress(ctx: &RequestContext, decision: &mut Decision, health: &H
 pub(crate) fn skew(ctx: &RequestContext, decision: &mut Decision, flips: bool) {
     let type_ = condition::DISKS_SKEWED;
     let [primary, standby] = [ctx.s, ctx.t].map(|side| side.resource.present());
-    let found = skew::of(&ctx.seen.request, primary, standby);
+    let found = skew::of(
+        &ctx.seen.request,
+        primary,
+        standby,
+        health::is_agent_down(ctx.t),
+    );
     let Some(found) = found.filter(|found| !flips || *found == Skew::ProtocolA) else {
         return conditions::remove(&mut decision.status.conditions, type_);
     };

@@ -9,7 +9,7 @@
 //! - A resync does not begin before the writes in flight are acknowledged, and those wait for its end
 //!   ([`blocks_resync`]).
 
-use farshore_common::conditions::Truth;
+use farshore_common::conditions::{self, Truth};
 use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::meta::annotations;
@@ -27,6 +27,13 @@ pub(super) fn suspend_or_resume(seen: &Observed, plan: &mut Plan) {
     let resource = &seen.resource;
     let keeps_role = resource.spec.role == Role::Primary && !is_stale(seen);
     let strict = seen.options().strict && seen.series == Series::V9;
+    if !strict && !was_strict(seen) {
+        // A suspension by `drbdsetup suspend-io` is then an administrator's.
+        let frozen = seen.kernel.values().filter(|s| s.no_quorum && keeps_role);
+        return plan
+            .steps
+            .extend(frozen.map(|s| Step::LiftQuorum(s.name.clone())));
+    }
     if keeps_role && !strict {
         return plan.steps.extend(seen.kernel.values().flat_map(thaw));
     }
@@ -39,6 +46,12 @@ pub(super) fn suspend_or_resume(seen: &Observed, plan: &mut Plan) {
             plan.steps.push(Step::ResumeIo(name));
         }
     }
+}
+
+/// Whether the mode is still reported. That ends only when nothing is suspended any more.
+fn was_strict(seen: &Observed) -> bool {
+    let status = seen.resource.status.as_ref();
+    status.is_some_and(|s| conditions::get(&s.conditions, condition::STRICT_MODE).is_some())
 }
 
 /// The steps that let the I/O of a resource go on with one copy.
@@ -94,10 +107,9 @@ pub(super) fn adjust(state: &ResourceState, wanted: ResourceConfig) -> Vec<Step>
         && state.connection_state == ConnectionState::StandAlone;
     let before = has_left_peer.then(|| Step::NewGeneration(name()));
     // Not by turning quorum off: if the connection ended meanwhile, DRBD would refuse to turn it on again.
-    let after = (wanted.strict && blocks_short_resync(state))
-        .then(|| [Step::ResumeIo(name()), Step::SuspendIo(name())]);
+    let after = (wanted.strict && blocks_short_resync(state)).then(|| Step::ReleaseWrites(name()));
     let steps = before.into_iter().chain([Step::Adjust(wanted)]);
-    steps.chain(after.into_iter().flatten()).collect()
+    steps.chain(after).collect()
 }
 
 /// A suspended Primary drops the write that failed on the standby only in a handshake that begins a resync. Otherwise
@@ -142,9 +154,13 @@ pub(super) fn remedy(seen: &Observed) -> String {
 /// The condition `StrictMode`.
 pub(super) fn finding(seen: &Observed) -> Option<Finding> {
     let (resource, node) = (&seen.resource, node(seen));
-    if !seen.options().strict {
+    let is_leaving = was_strict(seen) && states(seen).any(|s| s.suspended);
+    if !seen.options().strict && !is_leaving {
         return None;
     }
+    // After a reboot, the primary is not promoted without quorum.
+    let waits =
+        |s: &&ResourceState| s.is_frozen() || s.no_quorum && resource.spec.role == Role::Primary;
     let is_configured = resource.spec.volumes.iter().all(|v| {
         let name = kernel_name(resource, v);
         let applied = seen.applied.get(&name);
@@ -155,7 +171,7 @@ pub(super) fn finding(seen: &Observed) -> Option<Finding> {
             "Strict mode is not in force: node {node} runs DRBD 8.4, which has no quorum. Writes continue without the peer. Load DRBD 9 on that node."
         );
         (Truth::False, "DRBD84", message)
-    } else if let Some(state) = states(seen).find(|s| s.is_frozen()) {
+    } else if let Some(state) = states(seen).find(waits) {
         let message = format!(
             "The VM's I/O is suspended: {}. {}",
             cause(seen, state),

@@ -11,7 +11,8 @@ use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use jiff::SignedDuration;
 
 use super::{Next, Stage, safety_unknown, set_desired_state};
-use crate::failover::evidence::source_stopped;
+use crate::drbd::skew::Skew;
+use crate::failover::evidence::{skewed, source_stopped};
 use crate::failover::journal::Journal;
 use crate::failover::preflight::{self};
 use crate::failover::safety::{self, Verdict};
@@ -175,8 +176,11 @@ pub(super) fn removing_taints(stage: &Stage, journal: &mut Journal) -> Next {
     }
     // Only now, with no writer left, equal disks mean that every acknowledged write is there.
     if let Some(obstacle) = preflight::disks(seen) {
-        // Without a source nothing repairs them, and a request with `force` needs the lock.
+        // Without a source nothing ends a skew, and a request with `force` needs the lock.
         let is_final = obstacle.reason == reason::TARGET_INCONSISTENT
+            && !seen.request.spec.force
+            && seen.target.resources.unknown().is_none()
+            && (skewed(seen).iter()).any(|(_, skew)| *skew != Skew::Disconnecting)
             && !preflight::resync_runs(seen)
             && stage.now >= stage.since + PREFLIGHT_LIMIT;
         if is_final {

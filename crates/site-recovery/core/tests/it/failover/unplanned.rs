@@ -397,7 +397,7 @@ fn disks_from_different_moments_are_taken_by_force_alone() {
     // The standby's record, whether the hub remembers the primary's report of a skew, and the protocol.
     for (record, remembered, protocol, end) in [
         (Some(Aligned), false, Protocol::C, Completed),
-        (Some(Aligned), true, Protocol::C, Completed),
+        (Some(Aligned), true, Protocol::C, Failed),
         (Some(Skewed), false, Protocol::C, Failed),
         (Some(Unobserved), false, Protocol::C, Completed),
         (Some(Unobserved), true, Protocol::C, Failed),
