@@ -130,3 +130,41 @@ subjects:
   - kind: ServiceAccount
     name: testudo-operator
     namespace: {{ .Release.Namespace }}
+---
+# The hub's epoch, which all engines share. RBAC cannot limit `create` to a name.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: testudo-operator-hub-record
+  namespace: kube-system
+  labels:
+    {{- include "testudo.labels" . | nindent 4 }}
+rules:
+  - apiGroups: ["coordination.k8s.io"]
+    resources: ["leases"]
+    verbs: ["create"]
+  - apiGroups: ["coordination.k8s.io"]
+    resources: ["leases"]
+    resourceNames: ["farshore-hub"]
+    verbs: ["get", "update"]
+  # Its UID is the hub's identity.
+  - apiGroups: [""]
+    resources: ["namespaces"]
+    resourceNames: ["kube-system"]
+    verbs: ["get"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: testudo-operator-hub-record
+  namespace: kube-system
+  labels:
+    {{- include "testudo.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: testudo-operator-hub-record
+subjects:
+  - kind: ServiceAccount
+    name: testudo-operator
+    namespace: {{ .Release.Namespace }}

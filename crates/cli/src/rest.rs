@@ -97,6 +97,13 @@ pub fn patch<'a>(client: &'a Client, path: &str, patch: &Value) -> Response<'a> 
     )
 }
 
+/// Replaces the whole status of the object at `path`, whatever its resourceVersion.
+pub fn replace_status<'a>(client: &'a Client, path: &str, status: &Value) -> Response<'a> {
+    let patch = serde_json::json!([{ "op": "add", "path": "/status", "value": status }]);
+    let (path, content) = (format!("{path}/status"), "application/json-patch+json");
+    send(client, Method::PATCH, &path, content, Some(&patch))
+}
+
 /// A server-side apply.
 pub fn apply<'a>(client: &'a Client, path: &str, object: &Value) -> Response<'a> {
     send(

@@ -46,6 +46,15 @@ impl Process {
         (!value.is_empty()).then_some(value)
     }
 
+    /// The values `image` and `imagePullSecrets` of the operator's chart, for the hub's copies.
+    pub fn image_values(&self) -> serde_json::Value {
+        let image = [("registry", "IMAGE_REGISTRY"), ("tag", "IMAGE_TAG")].into_iter();
+        let image = image.filter_map(|(key, set)| Some((key, self.env.get(set)?.clone())));
+        let secrets = self.optional("IMAGE_PULL_SECRETS");
+        let secrets = secrets.and_then(|list| serde_json::from_str::<serde_json::Value>(list).ok());
+        serde_json::json!({ "image": serde_json::Value::from_iter(image), "imagePullSecrets": secrets })
+    }
+
     /// A variable that must be set and not blank.
     pub fn required(&self, variable: &str) -> Result<&str, ProcessError> {
         self.optional(variable).ok_or_else(|| {

@@ -71,9 +71,10 @@ pub fn object(value: &mut Value) {
 }
 
 /// The variables whose values stay.
-const SETTINGS: [&str; 11] = [
+const SETTINGS: [&str; 12] = [
     "ANCHOR_IMAGE",
     "CLUSTER_NAME",
+    "IMAGE_PULL_SECRETS",
     "IMAGE_REGISTRY",
     "IMAGE_TAG",
     "RAMEN_TRANSPORT",

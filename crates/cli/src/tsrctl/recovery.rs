@@ -1,9 +1,10 @@
-//! Gives a rebuilt hub its credential for a site.
+//! Gives a new or rebuilt hub its credential for a site.
 
 use std::path::Path;
 
 use farshore_api::meta::labels;
 use farshore_api::names;
+use farshore_common::object::text;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::json;
@@ -16,6 +17,28 @@ use crate::rest;
 
 /// A year, the default of `zone-credential create`.
 const LIFETIME: u64 = 365 * 24 * 60 * 60;
+
+/// A kubeconfig with a new token of a site's ServiceAccount.
+pub async fn token(site: &Cluster, namespace: &str, account: &str) -> anyhow::Result<Vec<u8>> {
+    let path = format!(
+        "{}/{namespace}/serviceaccounts/{account}/token",
+        rest::NAMESPACES
+    );
+    let request = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": { "expirationSeconds": LIFETIME } });
+    let issued = rest::create(&site.client, &path, &request).await;
+    let issued = issued.map_err(|error| site.failed(error))?;
+    Ok(Kubeconfig::new(
+        &kubeconfig::endpoint_of(site),
+        text(&issued["status"]["token"]),
+    )
+    .0)
+}
+
+/// The kubeconfig in a file, if it is a zone's own.
+pub fn zone_credential(file: Option<&Path>, cluster: &str) -> Option<Kubeconfig> {
+    let given = Kubeconfig(std::fs::read(file?).ok()?);
+    (given.account().is_some() && given.connect(cluster).is_ok()).then_some(given)
+}
 
 /// Where a cluster's credential belongs.
 pub struct Credential<'a> {
@@ -42,11 +65,7 @@ pub async fn store_credential(
     {
         return Ok(());
     }
-    let given = file
-        .and_then(|file| std::fs::read(file).ok())
-        .map(Kubeconfig);
-    let given =
-        given.filter(|given| given.account().is_some() && given.connect(wanted.cluster).is_ok());
+    let given = zone_credential(file, wanted.cluster);
     let new = match &given {
         Some(given) => given.clone(),
         None => {

@@ -4,7 +4,7 @@ use farshore_common::admission::{Change, Reason, Refusal};
 use farshore_common::{Seen, meta};
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Action, GivenApproval, RecoveryRunSpec, State, User};
-use farshore_plan_api::{AUTHOR, RecoveryPlan, RecoveryRun};
+use farshore_plan_api::{AUTHOR, RESTORED, RecoveryPlan, RecoveryRun};
 use serde_json::{Value, json};
 
 use crate::access::{self, Refused};
@@ -55,7 +55,16 @@ pub fn plan(change: &Change<RecoveryPlan>, user: &User, facts: &Facts) -> Admiss
             validate::plan(spec).map_err(|why| refusal(Reason::Invalid, &why.field, why.why))?;
             let needed = access::to_plan(spec, meta::namespace(&new.metadata));
             authorize(user, &needed, "spec", facts)?;
-            (new, json!(user).to_string())
+            let is_restored = matches!(change, Change::Create { .. })
+                && !meta::annotation(&new.metadata, RESTORED).is_empty();
+            (
+                new,
+                if is_restored {
+                    String::new()
+                } else {
+                    json!(user).to_string()
+                },
+            )
         }
     };
     let mut annotations = new.metadata.annotations.clone().unwrap_or_default();

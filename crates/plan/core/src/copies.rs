@@ -2,22 +2,28 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::hub::{self, Access, Body, Hub, Refusal, Slot, Stored, epoch_in};
 use farshore_common::kind::CONFIG_MAP;
-use farshore_common::object::text;
+use farshore_common::object::annotation;
 use farshore_common::{Cause, Seen, conditions, meta};
 use farshore_plan_api::plan::{
     RecoveryPlanSpec, RecoveryPlanStatus, Verification, condition, reason,
 };
 use farshore_plan_api::{COPY, RecoveryPlan, SITE_NAMESPACE};
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::facts::{Command, Facts, Key, Settings};
+use crate::sites;
 
-/// The key of the ConfigMap.
-const DATA: &str = "plan.json";
+const SLOT: Slot = Slot {
+    body: Body::Data("plan.json"),
+    saved_at: None,
+    epoch: None,
+};
 
 /// What a site keeps. The plan only names its Secrets.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -27,7 +33,7 @@ pub struct PlanCopy {
     pub site: String,
     pub namespace: String,
     pub name: String,
-    /// When the hub's object was created. That of a rebuilt hub is later.
+    /// When the hub's object was created.
     pub created: Option<Timestamp>,
     pub generation: Option<i64>,
     pub spec: RecoveryPlanSpec,
@@ -54,38 +60,85 @@ impl Record {
     }
 }
 
-impl PlanCopy {
-    /// The copy in a ConfigMap.
-    pub fn of(map: &Value) -> Option<Self> {
-        serde_json::from_str(text(&map["data"][DATA])).ok()
+/// A plan's ConfigMap on a site.
+pub(crate) struct OnSite {
+    /// The epoch of the hub that `pgctl recover` has given it to.
+    pub claimed: i64,
+    pub copy: Option<Stored>,
+    version: Value,
+}
+
+impl OnSite {
+    pub fn of(map: &Value) -> Self {
+        Self {
+            claimed: annotation(map, hub::EPOCH).parse().unwrap_or(0),
+            copy: SLOT.read(map),
+            version: map["metadata"]["resourceVersion"].clone(),
+        }
     }
 
-    /// Of two copies of a plan, the one with the greater value is newer.
-    pub fn age(&self) -> (Option<Timestamp>, Option<i64>) {
-        (self.created, self.generation)
+    fn decoded(&self) -> Option<PlanCopy> {
+        self.copy.as_ref()?.decode()
     }
 }
 
-fn keys(plan: &RecoveryPlan) -> impl Iterator<Item = (&str, Option<Key>)> {
+fn created(plan: &RecoveryPlan) -> Option<Timestamp> {
+    plan.metadata.creation_timestamp.as_ref().map(|time| time.0)
+}
+
+/// Whether a hub may write a plan's copy on `site`, which is one of `all`.
+pub(crate) fn check(
+    plan: &RecoveryPlan,
+    hub: &Hub,
+    site: &OnSite,
+    all: &[&OnSite],
+) -> Result<(), Refusal> {
+    let uid = hub.uid.as_deref();
+    let is_own = |it: &&&OnSite| {
+        (it.copy.as_ref()).is_some_and(|it| uid.is_some() && it.writer.uid.as_deref() == uid)
+    };
+    // A plan that GitOps has created again has lost its annotation, but the claim on its other site still shows the grant.
+    let held = all
+        .iter()
+        .filter(is_own)
+        .filter_map(|it| Some(it.claimed.min(it.copy.as_ref()?.writer.epoch)));
+    // Whoever edits the plan can set the annotation, so it counts only up to the hub's own epoch.
+    let granted = held.fold(
+        epoch_in(&plan.metadata, hub::EPOCH).min(hub.epoch),
+        i64::max,
+    );
+    // Release 0.1.0 knew a hub only by the time at which it had created the plan.
+    let nameless = site.copy.as_ref().filter(|it| it.writer.uid.is_none());
+    let written = nameless.and_then(|_| site.decoded()?.created);
+    let later = written.filter(|at| created(plan).is_some_and(|own| *at > own));
+    let claimed = site.claimed.max(later.map_or(0, |at| at.as_second()));
+    let access = Access {
+        uid,
+        granted,
+        highest: granted,
+    };
+    access.check(claimed, site.copy.as_ref(), || {
+        written.is_some() && written == created(plan)
+    })
+}
+
+/// The sites that have a kubeconfig, with the plan's ConfigMap there.
+fn read<'a>(plan: &'a RecoveryPlan, facts: &Facts) -> Vec<(&'a str, Key, Seen<OnSite>)> {
     let name = format!("plan-{:.16x}", Sha256::digest(meta::path(&plan.metadata)));
-    [&plan.spec.recovery, &plan.spec.primary]
-        .into_iter()
-        .map(move |site| {
-            let key = site.kubeconfig_secret_ref.clone().map(|secret| Key {
-                site: Some((site.name.clone(), secret)),
-                ..Key::new(CONFIG_MAP, SITE_NAMESPACE, &name)
-            });
-            (site.name.as_str(), key)
-        })
+    let all = [&plan.spec.recovery, &plan.spec.primary].into_iter();
+    Vec::from_iter(all.filter_map(|site| {
+        let key = Key::on(site, CONFIG_MAP, SITE_NAMESPACE, &name)?;
+        let seen = sites::get::<Value>(&plan.spec, &key, facts).map(OnSite::of);
+        Some((site.name.as_str(), key, seen))
+    }))
 }
 
 /// Gives a plan without a record that of a site's copy.
 pub(crate) fn with_record(plan: &RecoveryPlan, facts: &Facts) -> RecoveryPlan {
     let mut status = plan.status.clone().unwrap_or_default();
     if Record::of(&status) == Record::default() {
-        let stored =
-            keys(plan).filter_map(|(_, key)| PlanCopy::of(facts.get::<Value>(&key?).present()?));
-        let mut records = stored.map(|copy| copy.record);
+        let stored = read(plan, facts).into_iter();
+        let mut records = stored.filter_map(|(.., seen)| Some(seen.present()?.decoded()?.record));
         let record = records
             .find(|record| *record != Record::default())
             .unwrap_or_default();
@@ -98,10 +151,19 @@ pub(crate) fn with_record(plan: &RecoveryPlan, facts: &Facts) -> RecoveryPlan {
     }
 }
 
-/// The message of a plan that a newer hub has taken over.
-pub(crate) fn superseded(plan: &RecoveryPlan) -> Option<&str> {
-    let copied = conditions::get(&plan.status.as_ref()?.conditions, condition::COPIED)?;
-    (copied.reason == reason::SUPERSEDED).then_some(&copied.message)
+/// Whether a reason of `Copied` says that another hub has the plan. It then neither runs nor is tested here.
+pub(crate) fn is_refusal(reason: &str) -> bool {
+    [reason::SUPERSEDED, hub::NOT_RECOVERED].contains(&reason)
+}
+
+fn refusal(plan: &RecoveryPlan) -> Option<&Condition> {
+    let copied = conditions::get(&plan.status.as_ref()?.conditions, condition::COPIED);
+    copied.filter(|it| is_refusal(&it.reason))
+}
+
+/// The message of a plan that another hub has.
+pub(crate) fn refused(plan: &RecoveryPlan) -> Option<&str> {
+    Some(&refusal(plan)?.message)
 }
 
 /// The writes that bring the copies up to date, and the condition `Copied`: its reason and message.
@@ -112,56 +174,73 @@ pub(crate) fn keep(
     settings: &Settings,
     last_error: Option<&Cause>,
 ) -> (Vec<Command>, &'static str, String) {
-    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
-    let (mut commands, mut problem) = (Vec::new(), None);
-    for (site, key) in keys(plan) {
-        let Some(key) = key else {
-            problem.get_or_insert(format!("The plan has no kubeconfigSecretRef for {site}."));
-            continue;
+    let (sites, hub) = (read(plan, facts), &settings.hub);
+    let present = Vec::from_iter(sites.iter().filter_map(|(.., seen)| seen.present()));
+    for (site, _, seen) in &sites {
+        match seen.present().map(|it| check(plan, hub, it, &present)) {
+            Some(Err(why @ Refusal::Superseded { .. })) => {
+                return (Vec::new(), reason::SUPERSEDED, why.problem(site).into());
+            }
+            Some(Err(why)) => {
+                let problem = why
+                    .problem(site)
+                    .advise("If its plan only has the same name, rename this one");
+                return (Vec::new(), why.reason(), problem.into());
+            }
+            _ => {}
+        }
+    }
+    // An unreachable site may be the one that has the other hub's copy.
+    if let Some(last) =
+        refusal(plan).filter(|_| sites.iter().any(|(.., seen)| seen.unknown().is_some()))
+    {
+        let reason = if last.reason == reason::SUPERSEDED {
+            reason::SUPERSEDED
+        } else {
+            hub::NOT_RECOVERED
         };
+        return (Vec::new(), reason, last.message.clone());
+    }
+    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
+    let both = [&plan.spec.recovery, &plan.spec.primary].into_iter();
+    let mut unnamed = both.filter(|site| site.kubeconfig_secret_ref.is_none());
+    let mut problem = (unnamed.next())
+        .map(|site| format!("The plan has no kubeconfigSecretRef for {}.", site.name));
+    let mut commands = Vec::new();
+    for (site, key, seen) in sites {
         let own = PlanCopy {
             site: site.into(),
             namespace: namespace.into(),
             name: name.into(),
-            created: plan.metadata.creation_timestamp.as_ref().map(|time| time.0),
+            created: created(plan),
             generation: plan.metadata.generation,
             spec: plan.spec.clone(),
             values: settings.values.clone(),
             record: Record::of(status),
         };
-        let mut map = json!({
-            "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": key.name, "labels": { COPY: "true" } },
-            "data": { DATA: json!(own).to_string() },
-        });
-        let cause = match facts.get::<Value>(&key) {
-            Seen::Present(stored) => match PlanCopy::of(&stored) {
-                Some(copy) if copy == own => continue,
-                Some(copy) if copy.created > own.created => {
-                    let message = format!(
-                        "A newer hub has this plan on {site}. Delete it here, and use that hub."
-                    );
-                    return (Vec::new(), reason::SUPERSEDED, message);
+        let mut map = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": key.name, "labels": { COPY: "true" } } });
+        SLOT.write(&mut map, &own, hub, Timestamp::UNIX_EPOCH);
+        let cause = match seen {
+            Seen::Present(stored) if stored.copy.as_ref().is_some_and(|it| it.is(&own, hub)) => {
+                continue;
+            }
+            Seen::Present(stored) => {
+                map["metadata"]["resourceVersion"] = stored.version.clone();
+                commands.push(Command::Patch(key, map));
+                // The plan can be restored without its latest record.
+                if stored
+                    .decoded()
+                    .is_some_and(|it| (it.created, it.spec) == (own.created, own.spec))
+                {
+                    continue;
                 }
-                copy => {
-                    map["metadata"]["resourceVersion"] =
-                        stored["metadata"]["resourceVersion"].clone();
-                    commands.push(Command::Patch(key, map));
-                    // The plan can be restored without its latest record.
-                    if copy.is_some_and(|copy| copy.age() == own.age() && copy.spec == own.spec) {
-                        continue;
-                    }
-                    last_error.cloned()
-                }
-            },
+                last_error.cloned()
+            }
             Seen::Absent => {
                 commands.push(Command::Create(key, map));
                 last_error.cloned()
             }
-            Seen::Unknown(cause) => match superseded(plan) {
-                // This may be the site that has the newer copy.
-                Some(message) => return (Vec::new(), reason::SUPERSEDED, message.into()),
-                None => Some(cause),
-            },
+            Seen::Unknown(cause) => Some(cause),
         };
         let cause = cause.map_or(String::new(), |cause| format!(": {cause}"));
         problem.get_or_insert(format!("The copy on {site} is not confirmed{cause}."));
@@ -177,12 +256,13 @@ pub(crate) fn keep(
 }
 
 /// The deletion of a plan's own copies. One on an unreachable site stays: a plan must be deletable in a disaster.
-pub fn remove(plan: &RecoveryPlan, facts: &Facts) -> Vec<Command> {
-    let created = plan.metadata.creation_timestamp.as_ref().map(|time| time.0);
-    let is_own = |key: &Key| {
-        let copy = facts.get::<Value>(key).present().and_then(PlanCopy::of);
-        copy.is_some_and(|copy| copy.created <= created)
-    };
-    let own = keys(plan).filter_map(|(_, key)| key).filter(is_own);
-    own.map(Command::Delete).collect()
+pub fn remove(plan: &RecoveryPlan, facts: &Facts, settings: &Settings) -> Vec<Command> {
+    let sites = read(plan, facts);
+    let present = Vec::from_iter(sites.iter().filter_map(|(.., seen)| seen.present()));
+    let is_own = |it: &OnSite| check(plan, &settings.hub, it, &present).is_ok();
+    let own = sites
+        .iter()
+        .filter(|(.., seen)| seen.present().is_some_and(is_own));
+    own.map(|(_, key, _)| Command::Delete(key.clone()))
+        .collect()
 }

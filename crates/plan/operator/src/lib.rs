@@ -41,6 +41,7 @@ fn settings(process: &Process) -> Result<Settings, ProcessError> {
         probe_user: user.map_err(|_| {
             ProcessError::new("PROBE_USER must be a number; set the value probe.runAsUser")
         })?,
+        ..Settings::default()
     })
 }
 
@@ -85,10 +86,16 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
 }
 
 async fn reconcile_plan(cx: &Context, mut plan: RecoveryPlan) -> Result<Requeue> {
-    let Context { frame, settings } = cx;
+    let frame = &cx.frame;
+    let settings = &Settings {
+        hub: frame.hub_at_least(0).await?,
+        ..cx.settings.clone()
+    };
     if plan.metadata.deletion_timestamp.is_some() {
-        let copies =
-            facts::decide(frame, &plan.metadata, |facts| copies::remove(&plan, facts)).await;
+        let copies = facts::decide(frame, &plan.metadata, |facts| {
+            copies::remove(&plan, facts, settings)
+        })
+        .await;
         if let Err(error) = facts::execute(frame, &plan.metadata, &copies).await {
             tracing::warn!(%error, "the copy of a deleted plan stays on a site");
         }

@@ -1,21 +1,17 @@
 //! What a site keeps of its hub, in annotations of its DRClusterConfig, which both transports carry. The hub writes the
 //! copy, and `pgctl recover` reads it. Only `pgctl recover` writes the epoch.
 
-use std::io::{Read, Write};
-
-use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_common::hub::{Body, Hub, Slot};
 use farshore_common::object::annotation;
-use flate2::Compression;
-use flate2::read::GzDecoder;
-use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// Annotation of a DRClusterConfig: the [`HubCopy`] as gzipped JSON, in base64.
 pub const COPY: &str = "ramendr.openshift.io/hub-copy";
 /// Annotation of a DRClusterConfig: when the copy last changed, in seconds since 1970.
 pub const SAVED_AT: &str = "ramendr.openshift.io/hub-copy-saved-at";
-/// Annotation of a DRCluster and a DRClusterConfig: a number that rises each time the hub is rebuilt. Absent is 0.
+/// Annotation of a DRCluster: the epoch at which the hub was handed Ramen's sites. On a DRClusterConfig: the epoch of the
+/// newest hub that has claimed the site. Absent is 0.
 pub const EPOCH: &str = "ramendr.openshift.io/hub-epoch";
 /// Annotation of a DRCluster: the higher [`EPOCH`] that its site has shown. It outlasts the loss of that site.
 pub const SUPERSEDED_BY: &str = "ramendr.openshift.io/superseded-by";
@@ -26,8 +22,12 @@ pub const ACCESS_STORED_AT: &str = "ramendr.openshift.io/access-stored-at";
 /// Reason of a DRCluster or DRPC that a newer hub has taken over.
 pub const SUPERSEDED: &str = "HubSuperseded";
 
-/// Largest copy after unpacking, in bytes.
-const LARGEST: u64 = 64 << 20;
+/// Where a DRClusterConfig has its copy.
+pub const SLOT: Slot = Slot {
+    body: Body::Packed(COPY),
+    saved_at: Some(SAVED_AT),
+    epoch: None,
+};
 
 /// The hub's objects that concern one site.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -37,7 +37,7 @@ pub struct HubCopy {
     pub epoch: i64,
     /// The operator's namespace.
     pub namespace: String,
-    /// The values `image`, `transport` and `config` of the operator's chart.
+    /// The values `image`, `imagePullSecrets`, `transport` and `config` of the operator's chart.
     pub values: Value,
     /// Manifests of the site's DRCluster and those of its peers.
     pub clusters: Vec<Value>,
@@ -62,21 +62,15 @@ pub struct Application {
 }
 
 impl HubCopy {
-    /// The value of the annotation [`COPY`].
+    /// The value of the annotation [`COPY`], of a hub without an identity.
     pub fn encode(&self) -> String {
-        let mut packed = GzEncoder::new(Vec::new(), Compression::default());
-        let written = packed.write_all(json!(self).to_string().as_bytes());
-        // Writing to memory cannot fail.
-        BASE64_STANDARD.encode(written.and_then(|()| packed.finish()).unwrap_or_default())
+        let (uid, epoch) = (None, self.epoch);
+        SLOT.text(self, &Hub { uid, epoch })
     }
 
     /// The copy on a DRClusterConfig, unless it is absent or damaged.
     pub fn of(config: &Value) -> Option<Self> {
-        let packed = BASE64_STANDARD.decode(annotation(config, COPY)).ok()?;
-        let mut text = Vec::new();
-        let mut reader = GzDecoder::new(&packed[..]).take(LARGEST);
-        reader.read_to_end(&mut text).ok()?;
-        serde_json::from_slice(&text).ok()
+        SLOT.read(config)?.decode()
     }
 }
 

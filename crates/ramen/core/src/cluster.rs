@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use farshore_common::conditions::{self, CERTIFICATE_INVALID, Truth};
+use farshore_common::hub::COPIED;
 use farshore_common::meta::{self, annotation};
 use farshore_common::text::shell;
 use farshore_common::{Cause, CauseKind, Problem, Seen, words};
@@ -44,6 +45,8 @@ pub struct Observed {
     pub config: Seen<Config>,
     /// Why the cluster does not accept that.
     pub refusal: Option<Cause>,
+    /// The reason and the message of the condition Copied, unless that stays as it is.
+    pub copied: Option<(&'static str, String)>,
     /// Its fence.
     pub fence: Verdict,
     /// The policies that name it.
@@ -169,6 +172,14 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     report.set(VALIDATED, truth, reason, message);
     let (valid, reason, message) = cidrs::validate(&o.cluster);
     report.set(CIDRS_VALIDATED, valid, reason, message);
+    if let Some((reason, message)) = &o.copied {
+        report.set(
+            COPIED,
+            Truth::from(*reason == COPIED),
+            reason,
+            message.clone(),
+        );
+    }
     let before = o.cluster.status.clone().unwrap_or_default();
     if o.fence.state == State::Available
         && truth != Truth::True
@@ -316,6 +327,7 @@ mod tests {
             target_id: "r".into(),
         };
         let mut o = Observed {
+            copied: None,
             cluster: serde_json::from_value(cluster).unwrap(),
             identity: Ok("id".into()),
             store: Ok(()),

@@ -1,17 +1,21 @@
 //! What each site keeps of the hub's objects.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_common::hub::{self, Access, Hub, Stored, only, portable};
 use farshore_common::object::{annotation, has_finalizer, is_deleted, items, label, name};
 use farshore_common::object::{namespace, text};
-use farshore_ramen_api::API_VERSION;
+use farshore_common::{Cause, Seen, conditions, meta, words};
 use farshore_ramen_api::conditions::{CLEAN, FENCED};
 use farshore_ramen_api::hub_copy::{
-    ACCESS_STORED_AT, Application, COPY, EPOCH, HubCopy, RECOVERING, SAVED_AT, SUPERSEDED_BY, epoch,
+    ACCESS_STORED_AT, Application, COPY, EPOCH, HubCopy, RECOVERING, SAVED_AT, SLOT, SUPERSEDED_BY,
+    epoch,
 };
 use farshore_ramen_api::meta::annotations::ACCEPT_DATA_LOSS;
 use farshore_ramen_api::meta::{NO_S3, finalizers, labels};
+use farshore_ramen_api::{API_VERSION, DRCluster, DRPlacementControl};
 use jiff::Timestamp;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// Largest annotation, in bytes. An API server takes 256 KiB for all of an object's.
@@ -19,10 +23,10 @@ const LARGEST: usize = 200 << 10;
 
 /// The hub's objects, as manifests.
 #[derive(Clone, Debug, Default)]
-pub struct Hub {
+pub struct Objects {
     /// The operator's namespace.
     pub namespace: String,
-    /// The values `image` and `transport` of its chart.
+    /// The values `image`, `imagePullSecrets` and `transport` of its chart.
     pub values: Value,
     /// Its RamenConfig.
     pub config: Value,
@@ -39,7 +43,7 @@ pub struct Hub {
 }
 
 /// The copy for a site. A hub that is being rebuilt has none: it would replace the complete one that it is rebuilt from.
-pub fn for_site(hub: &Hub, site: &str) -> Option<HubCopy> {
+fn for_site(hub: &Objects, site: &str) -> Option<HubCopy> {
     let mut all = hub.clusters.iter().chain(&hub.drpcs);
     if all.any(|object| !annotation(object, RECOVERING).is_empty()) {
         return None;
@@ -59,26 +63,150 @@ pub fn for_site(hub: &Hub, site: &str) -> Option<HubCopy> {
     values["config"] = only(&hub.config, |key| settings.contains(&key));
     let drpcs = sorted(hub.drpcs.iter().filter(is_protected));
     Some(HubCopy {
-        epoch: hub.clusters.iter().map(epoch).max().unwrap_or(0),
         namespace: hub.namespace.clone(),
         values,
         clusters: (sorted(hub.clusters.iter().filter(is_here)).map(cluster)).collect(),
         policies: sorted(hub.policies.iter()).map(policy).collect(),
         applications: drpcs.map(|drpc| application(hub, drpc)).collect(),
-        omitted: 0,
+        ..HubCopy::default()
     })
 }
 
-/// The annotations of a site's DRClusterConfig, given the one that was last sent. Without a copy they stay as they are.
-pub fn annotations(copy: Option<HubCopy>, sent: &Value, now: Timestamp) -> Value {
-    match copy.map(fitted) {
-        Some(new) if new != annotation(sent, COPY) => {
-            json!({COPY: new, SAVED_AT: now.as_second().to_string()})
-        }
-        _ => only(&sent["metadata"]["annotations"], |key| {
-            [COPY, SAVED_AT].contains(&key)
-        }),
+/// What the hub with these DRClusters can show to a site.
+pub fn access<'a>(site: &str, uid: Option<&'a str>, clusters: &[DRCluster]) -> Access<'a> {
+    Access::to(site, uid, clusters.iter().map(|it| &it.metadata), EPOCH)
+}
+
+/// Whether the hub with this DRCluster and these DRPCs wrote a copy of release 0.1.0. Only the hub that began an action has
+/// its time in a status, or has gone on to further actions with a DRPC that is older. A copy without an action needs a
+/// DRCluster that is older than it is.
+pub fn wrote(stored: &Stored, cluster: Option<&DRCluster>, own: &[DRPlacementControl]) -> bool {
+    let last_action = |drpc: &DRPlacementControl| {
+        let status = drpc.status.as_ref()?;
+        let count = status.failovers.unwrap_or(0) + status.relocations.unwrap_or(0);
+        Some((status.action_start_time.clone()?, count))
+    };
+    let copied = stored.decode::<HubCopy>().unwrap_or_default().applications;
+    let copied = copied
+        .iter()
+        .filter_map(|it| DRPlacementControl::deserialize(&it.drpc).ok());
+    let copied = BTreeMap::from_iter(
+        copied.filter_map(|it| Some((meta::path(&it.metadata), last_action(&it)?))),
+    );
+    if copied.is_empty() {
+        let created = cluster.and_then(|it| it.metadata.creation_timestamp.as_ref());
+        return created.is_some_and(|at| at.0.as_second() <= stored.saved_at);
     }
+    own.iter().any(|drpc| {
+        let both = copied
+            .get(&meta::path(&drpc.metadata))
+            .zip(last_action(drpc));
+        both.is_some_and(|((then, earlier), (began, count))| {
+            let is_older = (drpc.metadata.creation_timestamp.as_ref()).is_some_and(|at| at <= then);
+            began == *then || (is_older && count > *earlier)
+        })
+    })
+}
+
+/// Whether the hub with this identity may delete the DRClusterConfig of a DRCluster that leaves, and with it the copy.
+pub fn may_delete(cluster: &DRCluster, uid: Option<&str>, shown: &Seen<Value>) -> bool {
+    let copied =
+        (cluster.status.as_ref()).and_then(|it| conditions::get(&it.conditions, hub::COPIED));
+    let is_refused =
+        copied.map(|it| [hub::SUPERSEDED, hub::NOT_RECOVERED].contains(&it.reason.as_str()));
+    match shown
+        .present()
+        .and_then(|it| SLOT.read(it))
+        .map(|it| it.writer.uid)
+    {
+        Some(Some(writer)) => Some(writer.as_str()) == uid,
+        Some(None) => is_refused == Some(false),
+        None => is_refused != Some(true),
+    }
+}
+
+/// A site's DRClusterConfig.
+#[derive(Clone, Copy, Debug)]
+pub struct Carrier<'a> {
+    /// The name of the site.
+    pub site: &'a str,
+    /// As the site shows it.
+    pub shown: &'a Seen<Value>,
+    /// As it was last sent.
+    pub sent: &'a Seen<Value>,
+}
+
+/// What follows for a site's copy.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Kept {
+    /// The annotations of its DRClusterConfig. Without them none is sent, because that would remove the copy.
+    pub annotations: Option<Value>,
+    /// The reason and the message of the condition Copied, unless that stays as it is.
+    pub condition: Option<(&'static str, String)>,
+}
+
+/// Decides about a site's copy. `read` is the hub and its objects, or why they are unknown.
+pub fn keep(read: Result<(&Hub, &Objects), Cause>, config: Carrier, now: Timestamp) -> Kept {
+    let as_in = |config: &Value| {
+        only(&config["metadata"]["annotations"], |key| {
+            [COPY, SAVED_AT].contains(&key)
+        })
+    };
+    let last = config.sent.present().or(config.shown.present());
+    let mut kept = Kept {
+        annotations: last
+            .map(as_in)
+            .or(config.shown.is_absent().then(|| json!({}))),
+        condition: None,
+    };
+    let (hub, objects) = match read {
+        Ok(read) if config.shown.unknown().is_none() => read,
+        Ok(_) => return kept,
+        Err(why) => {
+            kept.condition = Some((
+                hub::NOT_COPIED,
+                format!("The hub's copy cannot be updated: {why}."),
+            ));
+            return kept;
+        }
+    };
+    let Some(copy) = for_site(objects, config.site) else {
+        return kept;
+    };
+    let shown = config.shown.present().unwrap_or(&Value::Null);
+    let (stored, clusters) = (SLOT.read(shown), typed::<DRCluster>(&objects.clusters));
+    let access = access(config.site, hub.uid.as_deref(), &clusters);
+    let checked = access.check(epoch(shown), stored.as_ref(), || {
+        let cluster = clusters
+            .iter()
+            .find(|it| meta::name(&it.metadata) == config.site);
+        (stored.as_ref()).is_some_and(|it| wrote(it, cluster, &typed(&objects.drpcs)))
+    });
+    if let Err(refusal) = checked {
+        return Kept {
+            annotations: Some(as_in(shown)),
+            condition: Some((refusal.reason(), refusal.problem(config.site).into())),
+        };
+    }
+    let (text, omitted) = fitted(copy, hub);
+    if last.is_none_or(|last| annotation(last, COPY) != text) {
+        kept.annotations = Some(json!({ COPY: text, SAVED_AT: now.as_second().to_string() }));
+    }
+    if omitted > 0 {
+        let omitted = words::count(omitted, "DRPC");
+        let message =
+            format!("The hub's copy has no room for {omitted}. Keep their manifests elsewhere.");
+        kept.condition = Some((hub::NOT_COPIED, message));
+    } else if stored.is_some_and(|it| it.writer.uid == hub.uid) {
+        kept.condition = Some((hub::COPIED, "The site has the hub's copy.".into()));
+    }
+    kept
+}
+
+fn typed<K: for<'a> Deserialize<'a>>(all: &[Value]) -> Vec<K> {
+    all.iter()
+        .filter_map(|it| K::deserialize(it).ok())
+        .collect()
 }
 
 /// What the stores keep of a site's DRClusterConfig.
@@ -90,12 +218,16 @@ pub struct Upload {
     pub key: String,
     /// For `kubectl create -f`. None if the copy has no application.
     pub manifest: Option<String>,
+    writer: Hub,
+    claimed: i64,
+    applications: BTreeSet<String>,
 }
 
 impl Upload {
     /// None if the DRClusterConfig has no copy.
     pub fn of(config: &Value) -> Option<Self> {
-        let copy = HubCopy::of(config)?;
+        let stored = SLOT.read(config)?;
+        let copy: HubCopy = stored.decode()?;
         let profiles = (copy.clusters.iter()).map(|it| text(&it["spec"]["s3ProfileName"]));
         let profiles = profiles.filter(|profile| !["", NO_S3].contains(profile));
         let annotations = only(&config["metadata"]["annotations"], |key| {
@@ -109,19 +241,43 @@ impl Upload {
             profiles: profiles.map(String::from).collect(),
             key: format!("_hub/{}/drclusterconfig.json", name(config)),
             manifest: (!copy.applications.is_empty()).then(|| manifest.to_string()),
+            writer: stored.writer,
+            claimed: epoch(config),
+            applications: drpcs(&copy),
+        })
+    }
+
+    /// Whether it may replace this file of a store. The site may have lost its own copy, and have got another hub's since.
+    pub fn check(&self, file: &[u8]) -> Result<(), hub::Refusal> {
+        let stored = SLOT.read(&serde_json::from_slice(file).unwrap_or_default());
+        let access = Access {
+            uid: self.writer.uid.as_deref(),
+            granted: self.claimed,
+            highest: self.claimed.max(self.writer.epoch),
+        };
+        access.check(0, stored.as_ref(), || {
+            let copy = stored.as_ref().and_then(Stored::decode).unwrap_or_default();
+            self.writer.uid.is_none() || !self.applications.is_disjoint(&drpcs(&copy))
         })
     }
 }
 
-/// A DRClusterConfig that is too large would be refused, and the cluster with it.
-fn fitted(mut copy: HubCopy) -> String {
+fn drpcs(copy: &HubCopy) -> BTreeSet<String> {
+    let all = copy.applications.iter();
+    all.map(|it| farshore_common::object::path(&it.drpc))
+        .collect()
+}
+
+/// The text of a copy, and how many applications it leaves out. A DRClusterConfig that is too large would be refused, and
+/// the cluster with it.
+fn fitted(mut copy: HubCopy, hub: &Hub) -> (String, usize) {
     loop {
-        let (encoded, count) = (copy.encode(), copy.applications.len());
+        let (encoded, count) = (SLOT.text(&copy, hub), copy.applications.len());
         if encoded.len() <= LARGEST {
-            return encoded;
+            return (encoded, copy.omitted);
         }
         if count == 0 {
-            return String::new();
+            return (String::new(), copy.omitted);
         }
         let kept = count * LARGEST / encoded.len() * 9 / 10;
         copy.applications.truncate(kept);
@@ -136,29 +292,15 @@ fn sorted<'a>(objects: impl Iterator<Item = &'a Value>) -> impl Iterator<Item = 
     all.into_iter()
 }
 
-fn only(object: &Value, keep: impl Fn(&str) -> bool) -> Value {
-    let fields = object.as_object().into_iter().flatten();
-    let kept = fields.filter(|(key, value)| keep(key) && !value.is_null());
-    Value::Object(kept.map(|(k, v)| (k.clone(), v.clone())).collect())
-}
-
 /// An object as a new hub gets it, with the fields of its status that `keep` names.
 fn manifest(object: &Value, keep: impl Fn(&str) -> bool) -> Value {
-    let mut copy = only(object, |key| matches!(key, "apiVersion" | "kind" | "spec"));
-    copy["metadata"] = only(&object["metadata"], |key| {
-        matches!(key, "name" | "namespace" | "labels")
-    });
     // A consent, and what a recovery run asks for, hold for one action of one hub.
-    copy["metadata"]["annotations"] = only(&object["metadata"]["annotations"], |key| {
+    let lasts = |key: &str| {
         ![EPOCH, SUPERSEDED_BY, ACCESS_STORED_AT, ACCEPT_DATA_LOSS].contains(&key)
             && !key.starts_with("farshore.io/")
             && !key.starts_with("kubectl.kubernetes.io/")
-    });
-    let status = only(&object["status"], keep);
-    if status != json!({}) {
-        copy["status"] = status;
-    }
-    copy
+    };
+    portable(object, lasts, keep)
 }
 
 fn cluster(object: &Value) -> Value {
@@ -180,7 +322,7 @@ fn policy(object: &Value) -> Value {
     manifest(object, |key| key != "conditions")
 }
 
-fn application(hub: &Hub, drpc: &Value) -> Application {
+fn application(hub: &Objects, drpc: &Value) -> Application {
     let reference = &drpc["spec"]["placementRef"];
     let beside = |other: &&Value| namespace(other) == namespace(drpc);
     let placement = (hub.placements.iter().filter(beside))
@@ -247,10 +389,10 @@ mod tests {
         })
     }
 
-    fn hub() -> Hub {
+    fn hub() -> Objects {
         let cluster = |name| json!({"metadata": {"name": name}});
         let placed = json!({"decisions": [{"clusterName": "east"}]});
-        Hub {
+        Objects {
             clusters: ["west", "east", "north"].map(cluster).into(),
             policies: vec![
                 json!({"metadata": {"name": "p"}, "spec": {"drClusters": ["east", "west"]}}),
@@ -262,13 +404,61 @@ mod tests {
             decisions: vec![
                 json!({"metadata": {"namespace": "ns", "labels": {labels::PLACEMENT: "shop"}}, "status": placed}),
             ],
-            ..Hub::default()
+            ..Objects::default()
         }
     }
 
-    fn sent(hub: &Hub, before: &Value, second: i64) -> Value {
+    fn kept(uid: &str, hub: &Objects, before: &Value, second: i64) -> Kept {
         let now = Timestamp::from_second(second).unwrap();
-        json!({"metadata": {"annotations": annotations(for_site(hub, "west"), before, now)}})
+        let (uid, config) = (Some(uid.into()), Seen::Present(before.clone()));
+        let carrier = Carrier {
+            site: "west",
+            shown: &config,
+            sent: &config,
+        };
+        keep(Ok((&Hub { uid, epoch: 0 }, hub)), carrier, now)
+    }
+
+    fn sent(hub: &Objects, before: &Value, second: i64) -> Value {
+        json!({"metadata": {"annotations": kept("this", hub, before, second).annotations}})
+    }
+
+    #[test]
+    fn another_hub_replaces_the_copy_neither_on_the_site_nor_in_a_store() {
+        let (first, mut fresh) = (sent(&hub(), &Value::Null, 1), hub());
+        assert_eq!(
+            kept("this", &hub(), &first, 2).condition.unwrap().0,
+            "Copied"
+        );
+        fresh.drpcs.clear();
+        let refused = kept("fresh", &fresh, &first, 2);
+        assert_eq!(
+            refused.annotations.unwrap(),
+            first["metadata"]["annotations"]
+        );
+        let (reason, message) = refused.condition.unwrap();
+        assert_eq!(reason, hub::NOT_RECOVERED);
+        assert!(
+            message.ends_with("Run: pgctl recover --from west"),
+            "{message}"
+        );
+
+        let (cluster, shown) = (
+            DRCluster::new("west", Default::default()),
+            Seen::Present(first.clone()),
+        );
+        assert!(
+            may_delete(&cluster, Some("this"), &shown)
+                && !may_delete(&cluster, Some("fresh"), &shown)
+        );
+
+        let file = Upload::of(&first).unwrap().manifest.unwrap();
+        let on_an_empty_site = |uid| {
+            let annotations = kept(uid, &fresh, &Value::Null, 3).annotations;
+            Upload::of(&json!({"metadata": {"annotations": annotations}})).unwrap()
+        };
+        assert!(on_an_empty_site("fresh").check(file.as_bytes()).is_err());
+        assert_eq!(on_an_empty_site("this").check(file.as_bytes()), Ok(()));
     }
 
     #[test]

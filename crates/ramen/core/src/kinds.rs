@@ -4,6 +4,9 @@ pub use farshore_common::kind::*;
 use farshore_common::kinds;
 
 kinds! {
+    DR_CLUSTER = "ramendr.openshift.io/v1alpha1" "DRCluster" "drclusters";
+    DR_POLICY = "ramendr.openshift.io/v1alpha1" "DRPolicy" "drpolicies";
+    DRPC = "ramendr.openshift.io/v1alpha1" "DRPlacementControl" "drplacementcontrols";
     VRG = "ramendr.openshift.io/v1alpha1" "VolumeReplicationGroup" "volumereplicationgroups";
     DR_CLUSTER_CONFIG = "ramendr.openshift.io/v1alpha1" "DRClusterConfig" "drclusterconfigs";
     RECIPE = "ramendr.openshift.io/v1alpha1" "Recipe" "recipes";

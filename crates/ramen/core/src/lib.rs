@@ -21,6 +21,7 @@ pub mod policy;
 pub mod recipe;
 mod report;
 pub mod stored;
+pub mod rebuild;
 pub mod superseded;
 pub mod vrg;
 mod write;

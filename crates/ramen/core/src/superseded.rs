@@ -1,69 +1,71 @@
 //! When a newer hub has taken a site over, and what this hub then reports.
 
 use farshore_common::conditions::Truth;
-use farshore_common::meta::{self, annotation};
-use farshore_common::{Cause, Problem};
+use farshore_common::hub::{COPIED, Refusal, Stored, epoch_in};
+use farshore_common::{Cause, Problem, meta};
 use farshore_ramen_api::cluster::DRClusterStatus;
 use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY, PROTECTED, READY_TO_MOVE, VALIDATED};
 use farshore_ramen_api::drpc::DRPlacementControlStatus;
-use farshore_ramen_api::hub_copy::{EPOCH, SUPERSEDED, SUPERSEDED_BY};
+use farshore_ramen_api::hub_copy::{SUPERSEDED, SUPERSEDED_BY};
 use farshore_ramen_api::{DRCluster, DRPlacementControl};
 use jiff::Timestamp;
 
+use crate::hub_copy::access;
 use crate::report::Report;
 
+/// What a site's DRClusterConfig has last shown.
+#[derive(Clone, Debug, Default)]
+pub struct Shown {
+    /// The epoch of its claim.
+    pub claimed: i64,
+    /// Its copy, for the writer alone.
+    pub copy: Option<Stored>,
+}
+
 /// A site has seen a newer hub than this one.
+///
+/// Another hub's copy alone does not stop this one: a hub that is restored from a backup resumes from the VRGs, and Open
+/// Cluster Management would delete those that it did not send again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Superseded {
     /// The site.
     pub cluster: String,
     /// The epoch that it has seen.
     pub claimed: i64,
-    /// This hub's.
-    pub own: i64,
-}
-
-fn number(cluster: &DRCluster, key: &str) -> i64 {
-    annotation(&cluster.metadata, key).parse().unwrap_or(0)
+    refusal: Refusal,
 }
 
 impl Superseded {
-    /// From all DRClusters of this hub, and the epoch that the site has last shown to this process. The hub's epoch is
-    /// their highest: one that was added after a recovery has none.
-    pub fn of(site: &str, shown: i64, all: &[DRCluster]) -> Option<Self> {
-        let own = all.iter().map(|it| number(it, EPOCH)).max().unwrap_or(0);
+    /// From the hub's identity, all its DRClusters, and what the site has shown to this process.
+    pub fn of(site: &str, shown: &Shown, uid: Option<&str>, all: &[DRCluster]) -> Option<Self> {
         let cluster = all.iter().find(|it| meta::name(&it.metadata) == site);
-        let claimed = shown.max(cluster.map_or(0, |it| number(it, SUPERSEDED_BY)));
-        (claimed > own).then(|| Self {
+        let remembered = cluster.map_or(0, |it| epoch_in(&it.metadata, SUPERSEDED_BY));
+        let claimed = shown.claimed.max(remembered);
+        let checked = access(site, uid, all).check(claimed, shown.copy.as_ref(), || false);
+        let refusal = (checked.err()).filter(|it| matches!(it, Refusal::Superseded { .. }))?;
+        Some(Self {
             cluster: site.into(),
             claimed,
-            own,
+            refusal,
         })
     }
 
     /// Why nothing is written.
     pub fn cause(&self) -> Cause {
-        let Self {
-            cluster,
-            claimed,
-            own,
-        } = self;
-        format!(
-            "a newer hub has taken cluster {cluster} over (epoch {claimed}; this hub has {own})"
-        )
-        .into()
+        self.refusal.cause(&self.cluster)
     }
 
     fn problem(&self) -> Problem {
-        Problem::new("This hub is superseded and changes nothing", self.cause())
-            .advise("Use the newer hub, and uninstall this one")
+        self.refusal.problem(&self.cluster)
     }
 
     /// The status of the site's DRCluster, or of a peer's.
     pub fn cluster_status(&self, cluster: &DRCluster, now: Timestamp) -> DRClusterStatus {
         let mut status = cluster.status.clone().unwrap_or_default();
         let mut report = Report::new(&status.conditions, cluster.metadata.generation, now);
-        report.set(VALIDATED, Truth::False, SUPERSEDED, self.problem());
+        for type_ in [VALIDATED, COPIED] {
+            report.set(type_, Truth::False, SUPERSEDED, self.problem());
+        }
         status.conditions = report.conditions;
         status
     }
@@ -87,6 +89,7 @@ impl Superseded {
 
 #[cfg(test)]
 mod tests {
+    use farshore_ramen_api::hub_copy::EPOCH;
     use serde_json::{Value, json};
 
     use super::*;
@@ -97,7 +100,11 @@ mod tests {
             serde_json::from_value(json!({"metadata": metadata, "spec": {"s3ProfileName": "s3"}}))
         };
         let all = [cluster("east", east), cluster("west", json!({}))].map(Result::unwrap);
-        Superseded::of(site, shown, &all).map(|it| it.claimed)
+        let shown = Shown {
+            claimed: shown,
+            copy: None,
+        };
+        Superseded::of(site, &shown, None, &all).map(|it| it.claimed)
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! What a reconcile is given: its own cluster, the others, the time.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -28,6 +28,7 @@ use crate::metrics::Figures;
 use crate::process::Process;
 
 mod clusters;
+mod hub;
 
 pub use clusters::{ClusterClient, kubeconfig};
 
@@ -79,6 +80,7 @@ struct Shared {
     due: Mutex<BTreeMap<Arc<Reader>, Timestamp>>,
     failed_steps: Mutex<BTreeMap<Arc<Reader>, Cause>>,
     statistics: Statistics,
+    hub_identity: OnceLock<String>,
 }
 
 /// The clusters, for one reconcile. An object that is read through it, or found missing, wakes the reconciled object
@@ -122,6 +124,7 @@ impl Frame {
             due: Mutex::default(),
             failed_steps: Mutex::default(),
             statistics: Statistics::default(),
+            hub_identity: OnceLock::new(),
         };
         let requests = scope::Shared {
             caches: Mutex::default(),

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::hub::{Body, Hub, Slot, only};
 use farshore_site_recovery_api::zone_settings::annotations::{ADOPTED_FROM, HUB_COPY};
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -13,6 +14,13 @@ use serde_json::{Map, Value, json};
 
 /// The longest copy. All annotations of an object may take 256 KiB.
 const LIMIT: usize = 128 << 10;
+
+/// Where each copy is. The zone's claim on a cluster guards them all: no other hub writes to that cluster.
+const SLOT: Slot = Slot {
+    body: Body::Annotation(HUB_COPY),
+    saved_at: None,
+    epoch: None,
+};
 
 /// Set in the copy of a group whose hooks are longer than `LIMIT`.
 pub const HOOKS_OMITTED: &str = "hooksOmitted";
@@ -37,8 +45,13 @@ pub struct ZoneCopy {
 
 impl ZoneCopy {
     /// The annotation's value, unless it is too long.
-    pub fn annotation(&self) -> Option<String> {
-        Some(json!(self).to_string()).filter(|text| text.len() <= LIMIT)
+    pub fn annotation(&self, hub: &Hub) -> Option<String> {
+        Some(SLOT.text(self, hub)).filter(|text| text.len() <= LIMIT)
+    }
+
+    /// The copy in that value, unless it is damaged.
+    pub fn of(annotation: &str) -> Option<Self> {
+        SLOT.parse(annotation)?.decode()
     }
 }
 
@@ -74,10 +87,14 @@ pub fn of_group(group: &ProtectionGroup) -> Option<String> {
     text(short)
 }
 
-/// The copy that an object on a site carries, as a part of the hub's manifest. Null if it has none.
-pub fn read(of: &ObjectMeta) -> Result<Value, serde_json::Error> {
-    let text = of.annotations.as_ref().and_then(|all| all.get(HUB_COPY));
-    text.map_or(Ok(Value::Null), |text| serde_json::from_str(text))
+/// The copy that an object on a site carries, as a part of the hub's manifest. Null if it has none; None if it is damaged.
+pub fn read(of: &ObjectMeta) -> Option<Value> {
+    let Some(text) = of.annotations.as_ref().and_then(|all| all.get(HUB_COPY)) else {
+        return Some(Value::Null);
+    };
+    let mut copy = SLOT.parse(text)?.content;
+    copy["annotations"] = only(&copy["annotations"], |key| key == ADOPTED_FROM);
+    Some(copy)
 }
 
 /// Other annotations are choices for one situation, which a rebuilt hub must not repeat.

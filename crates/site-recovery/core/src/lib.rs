@@ -16,6 +16,7 @@ mod message;
 pub mod needs;
 pub mod placement;
 pub mod protection;
+pub mod rebuild;
 pub mod recovery;
 mod refs;
 pub mod remedy;

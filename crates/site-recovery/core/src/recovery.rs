@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::{meta, words};
 use farshore_site_recovery_api::drbd::Role;
-use farshore_site_recovery_api::meta::{finalizers, labels};
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, labels};
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::{DRBDResource, GROUP, ProtectionGroup, VmRef, names};
 use serde_json::{Value, json};
@@ -128,8 +128,8 @@ pub fn rebuild(sites: &[Site]) -> Result<Rebuilt, String> {
 /// A site that release 0.1.0 has managed last has no copy. Its DRBDResources still name the zone and both clusters.
 fn zone_copy(site: &Site, warnings: &mut Vec<String>) -> Result<ZoneCopy, String> {
     if let Some(text) = &site.record.hub_copy {
-        return serde_json::from_str(text)
-            .map_err(|why| format!("the copy of zone {} cannot be read: {why}", site.zone));
+        return ZoneCopy::of(text)
+            .ok_or_else(|| format!("the copy of zone {} is damaged", site.zone));
     }
     let mut resources = site.resources.iter().map(|r| &r.spec);
     let Some(spec) = resources.find(|spec| site.zone.is_empty() || spec.zone == site.zone) else {
@@ -250,8 +250,15 @@ fn holder<'a>(requests: &'a BTreeMap<VmRef, Value>, vm: &VmRef) -> Option<&'a st
     requests.get(vm)?["spec"]["sourceCluster"].as_str()
 }
 
+/// A namespace's user may be allowed to create groups, and with them hooks. Only the hub writes to these two namespaces.
 fn mirrors<'a>(zone: &'a str, site: &'a Site) -> impl Iterator<Item = &'a ProtectionGroup> {
-    (site.mirrors.iter()).filter(move |mirror| meta::label(&mirror.metadata, labels::ZONE) == zone)
+    let homes = [names::zone_namespace(zone), WORKLOAD_NAMESPACE.into()];
+    site.mirrors.iter().filter(move |mirror| {
+        meta::label(&mirror.metadata, labels::ZONE) == zone
+            && homes
+                .iter()
+                .any(|home| home == meta::namespace(&mirror.metadata))
+    })
 }
 
 /// A site that was cut off has outdated mirrors. Those of the later hub count, and then those where the VMs are.
@@ -299,6 +306,7 @@ fn groups(
         if is_stopped && group.manifest["spec"]["desiredState"] != "stopped" {
             group.is_interrupted = true;
             group.manifest["spec"]["desiredState"] = "stopped".into();
+            group.manifest["metadata"]["annotations"][annotations::INTERRUPTED] = "true".into();
             warnings.push(format!(
                 "A failover of ProtectionGroup {name} was interrupted. Its VMs stay stopped until you start them."
             ));
@@ -358,11 +366,8 @@ fn group(
     if let Some(failover) = &mirror.spec.failover {
         spec["failover"] = json!(failover);
     }
-    let mut manifest = manifest(zone, "ProtectionGroup", name, &copy, spec);
-    // By it a site that hosts the hub knows the group as the hub's from the first moment.
-    manifest["metadata"]["finalizers"] = json!([finalizers::GROUP_CLEANUP]);
     Some(Group {
-        manifest,
+        manifest: manifest(zone, "ProtectionGroup", name, &copy, spec),
         is_split: holders.iter().any(|holder| holder != active),
         is_interrupted: false,
         active: active.clone(),
@@ -370,10 +375,10 @@ fn group(
 }
 
 /// A damaged copy must not keep a VM from being recovered.
-fn readable(copy: Result<Value, serde_json::Error>, of: &str, warnings: &mut Vec<String>) -> Value {
-    copy.unwrap_or_else(|why| {
+fn readable(copy: Option<Value>, of: &str, warnings: &mut Vec<String>) -> Value {
+    copy.unwrap_or_else(|| {
         warnings.push(format!(
-            "The settings of {of} cannot be read ({why}). The defaults are used."
+            "The settings of {of} cannot be read. The defaults are used."
         ));
         Value::Null
     })

@@ -33,7 +33,7 @@ impl Zones {
         let message = format!(
             "Took over the clusters from the hub whose namespace has the UID {}. The epoch is now {}.",
             given.holder,
-            given.epoch.saturating_add(1)
+            observed.hub_epoch.max(i64::from(given.epoch) + 1)
         );
         let notes = [Note::normal("HandedOver", message)];
         self.with_manager(CONTROLLER_LEASE)

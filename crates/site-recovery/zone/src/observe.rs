@@ -91,6 +91,9 @@ impl Zones {
             }
             observed.clusters.push(cluster);
         }
+        let held = (observed.clusters.iter()).filter(|it| it.claim() == Some(&Claim::Held));
+        let held = held.map(|it| it.details.record.epoch).max().unwrap_or(0);
+        observed.hub_epoch = self.hub_at_least(held.into()).await?.epoch;
         Ok(Seen {
             observed,
             clients,

@@ -157,7 +157,7 @@ pub struct ClusterStatus {
     /// The generation that was probed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Ready, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded.
+    /// Ready, Copied, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

@@ -1,14 +1,16 @@
 //! What a site keeps of its hub, in ConfigMaps of Velero's namespace. The operator writes the copies, and
 //! `pgctl recover` reads them. Only `pgctl recover` writes the claim.
 
-use farshore_common::object::{annotation, text};
+use farshore_common::hub::{Body, Hub, Slot};
+use farshore_common::object::annotation;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::names;
 
-/// Annotation of a Cluster and of the [`CLAIM`]: a number that rises each time the hub is rebuilt. Absent is 0.
+/// Annotation of a Cluster: the epoch at which the hub was handed Testudo's sites. On the [`CLAIM`] and on a copy: the
+/// epoch of the hub that wrote it. Absent is 0.
 pub const EPOCH: &str = "testudo.softcdata.com/hub-epoch";
 /// Annotation of what `pgctl recover` has not finished. An instance or a sync with it is not reconciled, and no copy
 /// is written while a Cluster has it.
@@ -23,6 +25,13 @@ pub const CLAIM: &str = "testudo-hub-claim";
 pub const INDEX: &str = "testudo-hub-index";
 /// Reason of a Cluster that a newer hub has claimed.
 pub const SUPERSEDED: &str = "HubSuperseded";
+
+/// Where a ConfigMap has its copy.
+pub const SLOT: Slot = Slot {
+    body: Body::Data(KEY),
+    saved_at: Some(SAVED_AT),
+    epoch: Some(EPOCH),
+};
 
 const KEY: &str = "copy";
 
@@ -64,18 +73,18 @@ pub fn prefix(cluster: &str) -> String {
     format!("_hub/{cluster}/")
 }
 
-/// The ConfigMap that holds a copy.
+/// The ConfigMap that holds a copy, of a hub without an identity.
 pub fn config_map(name: &str, copy: &impl Serialize, epoch: i64) -> Value {
     json!({
         "apiVersion": "v1", "kind": "ConfigMap",
         "metadata": {"name": name, "labels": {LABEL: "true"}, "annotations": {EPOCH: epoch.to_string()}},
-        "data": {KEY: json!(copy).to_string()},
+        "data": {KEY: SLOT.text(copy, &Hub { uid: None, epoch })},
     })
 }
 
 /// The copy in a ConfigMap, unless it is damaged.
 pub fn read<T: DeserializeOwned>(config_map: &Value) -> Option<T> {
-    serde_json::from_str(text(&config_map["data"][KEY])).ok()
+    SLOT.read(config_map)?.decode()
 }
 
 /// The [`EPOCH`] of an object.
@@ -85,6 +94,5 @@ pub fn epoch(object: &Value) -> i64 {
 
 /// Orders two copies of the same thing: the later is the greater.
 pub fn revision(config_map: &Value) -> (i64, i64) {
-    let saved = annotation(config_map, SAVED_AT).parse().unwrap_or(0);
-    (epoch(config_map), saved)
+    (SLOT.read(config_map)).map_or((epoch(config_map), 0), |copy| copy.revision())
 }

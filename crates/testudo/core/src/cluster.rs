@@ -1,6 +1,7 @@
 //! Whether a registered cluster and its Velero can take backups and restore them.
 
 use farshore_common::conditions::{self, CERTIFICATE_INVALID};
+use farshore_common::hub::{self, COPIED, NOT_COPIED};
 use farshore_common::meta;
 use farshore_common::text::shell;
 use farshore_common::{Cause, CauseKind, Note, ObjectRef, Problem, Seen, words};
@@ -55,6 +56,8 @@ pub struct Observed {
     pub token_expires: Option<Timestamp>,
     /// Its answers, or why there are none.
     pub probed: Result<Probe, Fault>,
+    /// How the last write of the hub's copy ended, on the site and in its buckets. None before the first.
+    pub copied: Option<Result<(), Cause>>,
 }
 
 /// The result of a probe.
@@ -281,6 +284,50 @@ fn report_installation(
     }
 }
 
+/// Sets the condition Copied.
+fn report_copy(
+    report: &mut Report,
+    name: &str,
+    fault: Option<&Fault>,
+    copied: Option<&Result<(), Cause>>,
+) {
+    match (fault, copied) {
+        (Some(fault), _) if [hub::SUPERSEDED, hub::NOT_RECOVERED].contains(&fault.reason) => {
+            report.set(COPIED, false, fault.reason, &fault.cause.to_string());
+        }
+        (_, None) => {}
+        (Some(_), _) => {
+            let message = "The hub's copy is not updated while the cluster is not Ready.";
+            report.set(COPIED, false, NOT_COPIED, message);
+        }
+        (None, Some(Ok(()))) => {
+            report.set(
+                COPIED,
+                true,
+                COPIED,
+                "The site and its buckets have the hub's copy.",
+            );
+        }
+        (None, Some(Err(why))) => {
+            let problem = Problem::new(
+                format!("The hub's copy for cluster {name} is not written"),
+                why,
+            );
+            let message = problem
+                .advise("If the hub is lost, it may be rebuilt from an outdated copy, or from none")
+                .to_string();
+            if report.set(COPIED, false, NOT_COPIED, &message) {
+                report.notes.push(Note::warning(NOT_COPIED, message));
+            }
+        }
+    }
+}
+
+/// The fault of a cluster that this hub must leave alone.
+pub fn refused(name: &str, refusal: hub::Refusal) -> Fault {
+    Fault::new(refusal.reason(), refusal.problem(name).to_string())
+}
+
 /// The fault of a cluster whose probe failed.
 pub fn probe_failed(name: &str, cause: Cause) -> Fault {
     let (reason, state, advice) = match cause.kind {
@@ -370,6 +417,7 @@ pub fn decide(
         fault.as_ref(),
         "The cluster is reachable and Velero is running.",
     );
+    report_copy(&mut report, name, fault.as_ref(), seen.copied.as_ref());
     let untested = status
         .velero_version
         .as_ref()
@@ -434,6 +482,7 @@ mod tests {
         };
         change(&mut probed);
         let seen = Observed {
+            copied: None,
             endpoint: None,
             token_expires: None,
             probed: Ok(probed),

@@ -1,18 +1,39 @@
-//! What each site keeps of the hub's objects, and when a site refuses this hub.
+//! What each site keeps of the hub's objects.
 
-use farshore_common::Cause;
+use farshore_common::hub::{Stored, only, portable};
+use farshore_common::meta;
 use farshore_common::object::{annotation, is_deleted, items, name, text};
-use farshore_testudo_api::hub_copy::{EPOCH, Index, InstanceCopy, RECOVERING, epoch};
+use farshore_testudo_api::hub_copy::{EPOCH, Index, InstanceCopy, RECOVERING};
 use farshore_testudo_api::instance::condition::OVERLAP;
+use farshore_testudo_api::sync::{Run, SyncStatus};
 use farshore_testudo_api::{GROUP, names};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::readiness::cluster_ref;
+/// The released [`Index`], and what it has gained since.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct SiteIndex {
+    /// The released fields.
+    #[serde(flatten)]
+    pub index: Index,
+    /// The value `imagePullSecrets` of the operator's chart.
+    pub image_pull_secrets: Value,
+}
+
+impl SiteIndex {
+    /// The values with which the chart installs the same image again.
+    pub fn values(&self) -> Value {
+        let all = json!({ "image": self.index.image, "imagePullSecrets": self.image_pull_secrets });
+        only(&all, |_| true)
+    }
+}
 
 /// The copies for one site.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SiteCopy {
-    /// Without the operator's namespace and image.
+    /// Without the operator's namespace and values.
     pub index: Index,
     /// Without the replica counts.
     pub instances: Vec<InstanceCopy>,
@@ -20,19 +41,47 @@ pub struct SiteCopy {
     pub repositories: Vec<String>,
 }
 
-/// The epoch of the hub that has these Clusters. One that was added after a recovery has none of its own.
-pub fn hub_epoch<'a>(clusters: impl IntoIterator<Item = &'a Value>) -> i64 {
-    clusters.into_iter().map(epoch).max().unwrap_or(0)
+/// A DataSync or a ResourceSync, read for its runs.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Runs {
+    metadata: ObjectMeta,
+    #[serde(default)]
+    status: SyncStatus,
 }
 
-/// Why a hub of this epoch must leave a cluster with this claim alone.
-pub fn refusal(cluster: &str, claim: &Value, own: i64) -> Option<Cause> {
-    let claimed = epoch(claim);
-    (claimed > own).then(|| {
-        let why = format!(
-            "a newer hub has taken cluster {cluster} over (epoch {claimed}; this hub has {own}), so this hub changes nothing there. Use the newer hub, and uninstall this one"
-        );
-        Cause::from(why).about(cluster_ref(cluster))
+impl Runs {
+    /// Whether a run has succeeded.
+    pub fn has_synced(&self) -> bool {
+        self.status.last_success.is_some()
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Run> {
+        self.status.history.iter().chain(&self.status.last_success)
+    }
+}
+
+/// Whether this hub wrote an index of release 0.1.0, given some of its `instances`, and the hub's Cluster and syncs.
+/// Only the hub that made a run has it in a status. Copies without a run need a Cluster that is older than they are.
+pub fn wrote(
+    index: &Stored,
+    instances: &[InstanceCopy],
+    cluster: Option<&ObjectMeta>,
+    own: &[Runs],
+) -> bool {
+    let copied = instances.iter().flat_map(|it| &it.syncs);
+    let copied = Vec::from_iter(copied.filter_map(|it| Runs::deserialize(it).ok()));
+    if copied.iter().all(|sync| sync.all().next().is_none()) {
+        let created = cluster.and_then(|it| it.creation_timestamp.as_ref());
+        return created.is_some_and(|at| at.0.as_second() <= index.saved_at);
+    }
+    copied.iter().any(|sync| {
+        let same = (own.iter()).filter(|it| meta::name(&it.metadata) == meta::name(&sync.metadata));
+        same.flat_map(Runs::all).any(|known| {
+            let is_it = |run: &Run| {
+                (&run.start_time, &run.backup_name) == (&known.start_time, &known.backup_name)
+            };
+            sync.all().any(is_it)
+        })
     })
 }
 
@@ -114,22 +163,12 @@ fn for_site(all: &[Value], cluster: &str) -> SiteCopy {
     }
 }
 
-fn only(object: &Value, keep: impl Fn(&str) -> bool) -> Value {
-    let fields = object.as_object().into_iter().flatten();
-    let kept = fields.filter(|(key, _)| keep(key));
-    Value::Object(kept.map(|(k, v)| (k.clone(), v.clone())).collect())
-}
-
 /// An object as a new hub gets it: without credentials, and with the status that cannot be observed again.
 fn manifest(object: &Value) -> Value {
-    let mut metadata = only(&object["metadata"], |key| {
-        matches!(key, "name" | "namespace" | "labels")
-    });
     // Other tools' annotations can repeat the spec with its credentials, as kubectl's does.
-    metadata["annotations"] = only(&object["metadata"]["annotations"], |key| {
-        key.split_once('/').is_some_and(|(group, _)| group == GROUP) && key != EPOCH
-    });
-    let mut copy = json!({"apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": metadata, "spec": only(&object["spec"], |_| true)});
+    let is_own =
+        |key: &str| key.split_once('/').is_some_and(|(group, _)| group == GROUP) && key != EPOCH;
+    let mut copy = portable(object, is_own, |_| false);
     let status = &object["status"];
     let mut by_reference = |inline: &[&str], reference: &str, suffix: &str| {
         copy["spec"] = only(&object["spec"], |key| !inline.contains(&key));

@@ -16,6 +16,7 @@ pub mod operation;
 pub mod policy;
 pub mod queue;
 pub mod readiness;
+pub mod rebuild;
 pub mod recoverable;
 pub mod schedule;
 pub mod settings;

@@ -9,11 +9,10 @@ use farshore_common::{Cause, CauseKind};
 use farshore_runtime::kubeconfig::Stored;
 use farshore_runtime::metrics::{Figures, labels};
 use farshore_testudo_api::cluster_settings::ClusterSettings;
-use farshore_testudo_api::hub_copy::SUPERSEDED;
 use farshore_testudo_api::meta::annotations::{ENSURE_STORAGE, ENSURE_STORAGE_SOURCE};
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{Cluster, StorageRepository, velero};
-use farshore_testudo_core::cluster::{Observed, Probe, decide, probe_failed};
+use farshore_testudo_core::cluster::{Observed, Probe, decide, probe_failed, refused};
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::readiness::Fault;
 use farshore_testudo_core::velero_install::decide as decide_installation;
@@ -118,11 +117,8 @@ async fn observe(cx: &Context, cluster: &Cluster, namespace: &str) -> Observed {
             .map_err(|why| Fault::new("ConfigError", why))?;
         remote.namespace = namespace.into();
         let probed = probe::confirmed(cluster.is_ready(), || async {
-            Ok::<_, Cause>(match cx.newer_hub(&remote).await? {
-                Some(why) => Err(Fault::new(
-                    SUPERSEDED,
-                    format!("This hub is superseded: {why}."),
-                )),
+            Ok::<_, Cause>(match cx.copies.refusal(cx, &remote).await? {
+                Some(refusal) => Err(refused(&name, refusal)),
                 None => Ok(ask(&remote, cluster).await?),
             })
         });
@@ -132,6 +128,7 @@ async fn observe(cx: &Context, cluster: &Cluster, namespace: &str) -> Observed {
         endpoint,
         token_expires,
         probed: probed.await,
+        copied: cx.copies.outcome(&name),
     }
 }
 

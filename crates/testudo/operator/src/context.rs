@@ -1,6 +1,5 @@
 //! What a reconcile is given: the frame, the settings and the object stores.
 
-use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -14,20 +13,16 @@ use farshore_runtime::frame::{
     ClusterClient, Engine, Frame, Objects, Own, Watch, kubeconfig, lock,
 };
 use farshore_testudo_api::cluster_settings::ClusterSettings;
-use farshore_testudo_api::hub_copy::CLAIM;
 use farshore_testudo_api::meta::MANAGER;
 use farshore_testudo_api::{API_VERSION, Cluster, GROUP, StorageRepository, velero};
+use farshore_testudo_core::readiness;
 use farshore_testudo_core::settings::Settings;
-use farshore_testudo_core::{hub_copy, kinds};
 use futures::future::BoxFuture;
 use kube::ResourceExt;
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
+use crate::hub_access::Copies;
 use crate::store::{Store, Stores};
-
-/// How long a cluster is used before its claim is read again: so long a newer hub can go unnoticed.
-const CLAIM_TRUSTED_FOR: Duration = Duration::from_secs(10);
 
 /// The context of one reconcile. Objects of Testudo and Velero wake who has read them; other kinds must be polled.
 #[derive(Clone)]
@@ -35,8 +30,7 @@ pub(crate) struct Context {
     frame: Frame,
     settings: Arc<Mutex<Settings>>,
     stores: Arc<Mutex<Stores>>,
-    /// When each cluster was last seen to have no newer hub.
-    unclaimed: Arc<Mutex<BTreeMap<String, Instant>>>,
+    pub copies: Arc<Copies>,
 }
 
 impl Deref for Context {
@@ -77,7 +71,7 @@ impl Context {
             frame: Frame::new(process, engine),
             settings: Arc::default(),
             stores: Arc::default(),
-            unclaimed: Arc::default(),
+            copies: Arc::default(),
         }
     }
 
@@ -89,7 +83,7 @@ impl Context {
         }
     }
 
-    /// As [`Frame::cluster`], with the namespace of the cluster's Velero. If a newer hub has the cluster, every request fails.
+    /// As [`Frame::cluster`], with the namespace of the cluster's Velero. If another hub has the cluster, every request fails.
     pub fn cluster<'a>(&'a self, name: &'a str) -> BoxFuture<'a, ClusterClient> {
         Box::pin(async move {
             let mut client = self.frame.cluster(name).await;
@@ -104,37 +98,15 @@ impl Context {
             if let Err(why) = settings {
                 return client.refusing(why.into());
             }
-            match self.newer_hub(&client).await {
+            match self.copies.refusal(self, &client).await {
                 Ok(None) => client,
-                Ok(Some(why)) | Err(why) => client.refusing(why),
+                Ok(Some(refusal)) => {
+                    let why = refusal.cause(name).about(readiness::cluster_ref(name));
+                    client.refusing(why)
+                }
+                Err(why) => client.refusing(why),
             }
         })
-    }
-
-    /// Why this hub must leave a cluster alone. The Cluster's status would not do: a hub that returns resumes its
-    /// restores before its first probe ends.
-    pub async fn newer_hub(&self, cluster: &ClusterClient) -> Result<Option<Cause>, Cause> {
-        let checked = lock(&self.unclaimed).get(&cluster.name).copied();
-        if checked.is_some_and(|at| at.elapsed() < CLAIM_TRUSTED_FOR) {
-            return Ok(None);
-        }
-        let claim = match cluster.velero::<Value>(kinds::CONFIG_MAP).look(CLAIM).await {
-            Seen::Present(claim) => Some(claim),
-            Seen::Absent => None,
-            // Such a credential cannot restore either, and the probe names the Role that it lacks.
-            Seen::Unknown(why) if why.kind == CauseKind::Forbidden => None,
-            Seen::Unknown(why) => return Err(why),
-        };
-        if let Some(claim) = claim {
-            let own = self.frame.unwatched().cached().own::<Cluster>("");
-            let own = own.filter_map("", |c| Some(json!({"metadata": c.metadata})));
-            let own = hub_copy::hub_epoch(&own.await?);
-            if let Some(why) = hub_copy::refusal(&cluster.name, &claim, own) {
-                return Ok(Some(why));
-            }
-        }
-        lock(&self.unclaimed).insert(cluster.name.clone(), Instant::now());
-        Ok(None)
     }
 
     pub fn settings(&self) -> Settings {

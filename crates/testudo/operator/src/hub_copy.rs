@@ -2,27 +2,26 @@
 //! no failover waits for a copy.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::Duration;
 
-use farshore_common::Cause;
+use farshore_common::hub::Hub;
 use farshore_common::object::{name, text};
-use farshore_runtime::frame::{Objects, Own, lock};
-use farshore_testudo_api::hub_copy::{
-    self, CLAIM, INDEX, Index, InstanceCopy, SAVED_AT, config_map,
-};
+use farshore_common::{Cause, ObjectRef};
+use farshore_runtime::frame::{Own, lock};
+use farshore_testudo_api::hub_copy::{self, CLAIM, INDEX, InstanceCopy, LABEL, SLOT};
 use farshore_testudo_api::{
     Cluster, DataSync, DisasterConfig, DisasterGroup, DisasterInstance, DisasterPolicy,
     OperatorRuntimeConfig, ResourceSync, StorageRepository, names,
 };
-use farshore_testudo_core::hub_copy::{SiteCopy, copies, hub_epoch};
+use farshore_testudo_core::hub_copy::{SiteCopy, SiteIndex, copies};
 use farshore_testudo_core::kinds;
 use futures::future::join_all;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::store::Store;
-use crate::{ClusterClient, Context, Result, Velero};
+use crate::hub_access::{self, Place};
+use crate::{ClusterClient, Context, Result};
 
 /// Time between two comparisons. One that finds no change reads only caches.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -38,11 +37,11 @@ type Known = Mutex<BTreeMap<(String, Option<String>, String), (Value, Instant)>>
 pub(crate) async fn run(cx: &Context) {
     let mut cx = cx.clone();
     *cx.as_mut() = cx.cached();
-    let known = Known::default();
+    let (known, mut hub) = (Known::default(), None);
     loop {
         sleep(INTERVAL).await;
         lock(&known).retain(|_, (_, at)| at.elapsed() < TRUSTED_FOR);
-        if let Err(error) = round(&cx, &known).await {
+        if let Err(error) = round(&cx, &known, &mut hub).await {
             tracing::warn!(%error, "cannot read the objects for the hub's copies");
         }
     }
@@ -62,10 +61,21 @@ async fn list<K: Own>(cx: &Context, all: &mut Vec<Value>) -> Result<()> {
     Ok(())
 }
 
-async fn round(cx: &Context, known: &Known) -> Result<()> {
+async fn round(cx: &Context, known: &Known, last: &mut Option<(Hub, Instant)>) -> Result<()> {
     let mut all = Vec::new();
     list::<Cluster>(cx, &mut all).await?;
-    let epoch = hub_epoch(&all);
+    let granted = all.iter().map(hub_copy::epoch).max().unwrap_or(0);
+    let is_current =
+        |(hub, at): &(Hub, Instant)| hub.epoch >= granted && at.elapsed() < TRUSTED_FOR;
+    let hub = match last.clone().filter(is_current) {
+        Some((hub, _)) => hub,
+        None => {
+            lock(known).clear();
+            last.insert((cx.hub_at_least(granted).await?, Instant::now()))
+                .0
+                .clone()
+        }
+    };
     list::<OperatorRuntimeConfig>(cx, &mut all).await?;
     list::<StorageRepository>(cx, &mut all).await?;
     list::<DisasterPolicy>(cx, &mut all).await?;
@@ -74,80 +84,115 @@ async fn round(cx: &Context, known: &Known) -> Result<()> {
     list::<DisasterInstance>(cx, &mut all).await?;
     list::<DataSync>(cx, &mut all).await?;
     list::<ResourceSync>(cx, &mut all).await?;
-    let (mut copies, process) = (copies(&all), cx.process());
-    for copy in &mut copies {
-        copy.index.namespace.clone_from(&process.namespace);
-        let image = [("registry", "IMAGE_REGISTRY"), ("tag", "IMAGE_TAG")].into_iter();
-        let image = image.filter_map(|(key, set)| Some((key, process.env.get(set)?.clone())));
-        copy.index.image = image.collect();
-    }
-    let mut saves = Vec::new();
-    for copy in &copies {
-        let repositories = copy.repositories.iter().map(|name| Some(name.as_str()));
-        for repository in repositories.chain([None]) {
-            saves.push(Box::pin(async move {
-                let saved = timeout(LIMIT, save(cx, known, copy, repository, epoch)).await;
-                if let Ok(Err(error)) = saved {
-                    let cluster = &copy.index.cluster;
-                    tracing::warn!(cluster, repository, %error, "cannot write the hub's copy");
-                }
-            }));
-        }
-    }
+    let (hub, copies) = (&hub, copies(&all));
+    let saves = copies.iter().map(|copy| {
+        Box::pin(async move {
+            let repositories = copy.repositories.iter().map(|name| Some(name.as_str()));
+            let places = [None].into_iter().chain(repositories);
+            let saves = places.map(|repository| save_in_time(cx, known, hub, copy, repository));
+            let (cluster, outcome) = (
+                &copy.index.cluster,
+                Result::from_iter(join_all(saves).await),
+            );
+            if cx.copies.record(cluster, outcome) {
+                cx.wake("Cluster", "", cluster);
+            }
+        })
+    });
     join_all(saves).await;
     Ok(())
+}
+
+async fn save_in_time(
+    cx: &Context,
+    known: &Known,
+    hub: &Hub,
+    copy: &SiteCopy,
+    repository: Option<&str>,
+) -> Result<(), Cause> {
+    let saved = timeout(LIMIT, Box::pin(save(cx, known, hub, copy, repository))).await;
+    let saved =
+        saved.unwrap_or_else(|_| Err(format!("timed out after {} s", LIMIT.as_secs()).into()));
+    saved.map_err(|why| match repository {
+        None => why,
+        Some(name) => {
+            let repository = ObjectRef::new("StorageRepository", &cx.process().namespace, name);
+            why.during(format!("writing to {repository}"))
+                .about(repository)
+        }
+    })
 }
 
 /// Writes what differs to a bucket, or to the site itself.
 async fn save(
     cx: &Context,
     known: &Known,
+    hub: &Hub,
     copy: &SiteCopy,
     repository: Option<&str>,
-    epoch: i64,
 ) -> Result<(), Cause> {
-    let cluster = &copy.index.cluster;
-    let key = |map: &Value| {
-        (
-            cluster.clone(),
-            repository.map(Into::into),
-            name(map).into(),
-        )
+    let (cluster, process) = (&copy.index.cluster, cx.process());
+    let key = |name: &String| (cluster.clone(), repository.map(Into::into), name.clone());
+    let mut values = process.image_values();
+    let mut index = SiteIndex {
+        index: copy.index.clone(),
+        image_pull_secrets: values["imagePullSecrets"].take(),
     };
-    let of_instance =
-        |copy: &InstanceCopy| config_map(&hub_copy::name_of(name(&copy.instance)), copy, epoch);
+    (index.index.namespace, index.index.image) =
+        (process.namespace.clone(), values["image"].take());
+    let instances = copy.instances.iter();
+    let instances =
+        instances.map(|it| (hub_copy::name_of(name(&it.instance)), json!(it), Some(it)));
     // The index is last: it names only what is there.
-    let mut changed = Vec::from_iter(copy.instances.iter().map(|i| (of_instance(i), Some(i))));
-    changed.push((config_map(INDEX, &copy.index, epoch), None));
-    changed.retain(|(map, _)| lock(known).get(&key(map)).is_none_or(|(was, _)| was != map));
+    let mut changed = Vec::from_iter(instances.chain([(INDEX.into(), json!(index), None)]));
+    changed.retain(|(name, new, _)| {
+        lock(known)
+            .get(&key(name))
+            .is_none_or(|(was, _)| was != new)
+    });
     if changed.is_empty() {
         return Ok(());
     }
+    // If the site belongs to another hub, so do its copies in the bucket.
     let site = cx.cluster(cluster).await;
     let place = match repository {
         None => Place::of(&site),
         Some(repository) => {
             let repository = cx.hub::<StorageRepository>().require(repository).await?;
-            // The site may belong to a newer hub, whose copies are in the same bucket.
-            if !repository.is_available() || cx.newer_hub(&site).await?.is_some() {
-                return Ok(());
+            if !repository.is_available() {
+                return Err("it is not Available".into());
             }
-            Place::Bucket(cx.store(&repository).await?, hub_copy::prefix(cluster))
+            let place = Place::Bucket(cx.store(&repository).await?, hub_copy::prefix(cluster));
+            let refusal = match cx.copies.refusal(cx, &site).await? {
+                None => hub_access::check(cx, &place, cluster, 0).await?,
+                refusal => refusal,
+            };
+            if let Some(refusal) = refusal {
+                let prefix = hub_copy::prefix(cluster);
+                return Err(refusal.cause(cluster).during(format!("replacing {prefix}")));
+            }
+            place
         }
     };
-    for (map, instance) in changed {
-        let stored = place.get(name(&map)).await?;
-        let mut wanted = map.clone();
-        match instance {
+    for (name, content, instance) in changed {
+        let wanted = match instance {
             // The counts change only in a run, which also changes its sync. So they need no watch.
-            Some(instance) => wanted = of_instance(&with_replicas(cx, instance).await?),
-            None => place.prune(&stored, &copy.index.instances).await?,
+            Some(instance) => json!(with_replicas(cx, instance).await?),
+            None => content.clone(),
+        };
+        if !place
+            .copy(&name)
+            .await?
+            .is_some_and(|stored| stored.is(&wanted, hub))
+        {
+            if instance.is_none() {
+                place.prune(&copy.index.instances).await?;
+            }
+            let mut map = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": name, "labels": { LABEL: "true" } } });
+            SLOT.write(&mut map, &wanted, hub, cx.now());
+            place.put(&map).await?;
         }
-        if stored["data"] != wanted["data"] || hub_copy::epoch(&stored) != epoch {
-            wanted["metadata"]["annotations"][SAVED_AT] = cx.now().as_second().to_string().into();
-            place.put(&wanted).await?;
-        }
-        lock(known).insert(key(&map), (map, Instant::now()));
+        lock(known).insert(key(&name), (content, Instant::now()));
     }
     Ok(())
 }
@@ -164,59 +209,7 @@ async fn with_replicas(cx: &Context, copy: &InstanceCopy) -> Result<InstanceCopy
 /// Takes the copies and the claim from a cluster that leaves.
 pub(crate) async fn withdraw(site: &ClusterClient) -> Result<(), Cause> {
     let place = Place::of(site);
-    place.prune(&place.get(INDEX).await?, &[]).await?;
+    place.prune(&[]).await?;
     place.delete(INDEX).await?;
     place.delete(CLAIM).await
-}
-
-enum Place {
-    Site(Box<Objects<Value>>),
-    /// With the prefix of the keys.
-    Bucket(Arc<Store>, String),
-}
-
-impl Place {
-    fn of(site: &ClusterClient) -> Self {
-        Self::Site(Box::new(site.velero(kinds::CONFIG_MAP)))
-    }
-
-    /// Null if it is absent or damaged.
-    async fn get(&self, name: &str) -> Result<Value, Cause> {
-        let found = match self {
-            Self::Site(maps) => maps.get(name).await?,
-            Self::Bucket(store, prefix) => {
-                let stored = store.bucket.get(&format!("{prefix}{name}.json")).await?;
-                stored.and_then(|stored| serde_json::from_slice(&stored).ok())
-            }
-        };
-        Ok(found.unwrap_or_default())
-    }
-
-    async fn put(&self, map: &Value) -> Result<(), Cause> {
-        match self {
-            Self::Site(maps) => Ok(maps.apply(map).await.map(drop)?),
-            Self::Bucket(store, prefix) => {
-                let key = format!("{prefix}{}.json", name(map));
-                Ok(store.bucket.put(&key, map.to_string().into()).await?)
-            }
-        }
-    }
-
-    async fn delete(&self, name: &str) -> Result<(), Cause> {
-        match self {
-            Self::Site(maps) => Ok(maps.delete(name).await?),
-            Self::Bucket(store, prefix) => {
-                Ok(store.bucket.delete(&format!("{prefix}{name}.json")).await?)
-            }
-        }
-    }
-
-    /// Deletes the instances of a stored index that are not to be kept. The credential may not list ConfigMaps.
-    async fn prune(&self, index: &Value, keep: &[String]) -> Result<(), Cause> {
-        let before = hub_copy::read::<Index>(index).unwrap_or_default();
-        for gone in before.instances.iter().filter(|name| !keep.contains(name)) {
-            self.delete(&hub_copy::name_of(gone)).await?;
-        }
-        Ok(())
-    }
 }

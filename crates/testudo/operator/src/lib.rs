@@ -11,6 +11,7 @@ mod config;
 mod context;
 mod drill;
 mod group;
+mod hub_access;
 mod hub_copy;
 mod in_use;
 mod instance;

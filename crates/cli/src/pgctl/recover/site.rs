@@ -1,27 +1,14 @@
-//! Reads a site for `pgctl recover`.
+//! Connects to the sites of `pgctl recover`.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use farshore_api::meta::{WORKLOAD_NAMESPACE, annotations};
-use farshore_api::{DRBDResource, ProtectionGroup};
-use farshore_plan_api::{COPY, SITE_NAMESPACE};
-use farshore_plan_core::copies::PlanCopy;
-use farshore_site_recovery_core::group::mirror_selector;
-use farshore_site_recovery_core::recovery;
-use farshore_site_recovery_core::zone::hand_over::Record;
-use kube::Resource;
-use serde::de::DeserializeOwned;
+use futures::future::join_all;
 
-use super::ramen;
-use super::restore::warn_of_missing_copy;
-use super::testudo::{self, Found};
 use crate::cluster::{Access, Cluster};
 use crate::exit::Exit;
-use crate::pgctl::session::Hub;
+use crate::output;
 use crate::tsrctl::identity;
-use crate::{output, rest};
 
 /// A site that has not responded by then counts as lost.
 const FIRST_RESPONSE: Duration = Duration::from_secs(5);
@@ -32,12 +19,6 @@ pub struct Site {
     pub uid: String,
     /// The file that was named, if no context was.
     pub file: Option<PathBuf>,
-    /// Annotations of the product's namespace.
-    pub claim: BTreeMap<String, String>,
-    pub found: recovery::Site,
-    pub testudo: Option<Found>,
-    pub ramen: Option<ramen::Found>,
-    pub plans: Vec<PlanCopy>,
 }
 
 /// A file's name may have a colon, and so may a context's.
@@ -59,8 +40,8 @@ fn access(from: &str, hub: &Access) -> Access {
 }
 
 impl Site {
-    pub async fn read(from: &str, hub: &Hub) -> anyhow::Result<Self> {
-        let access = access(from, &hub.access());
+    async fn connect(from: &str, hub: &Access) -> anyhow::Result<Self> {
+        let access = access(from, hub);
         let cluster = access.connect(&format!("--from {from}")).await?;
         let Ok(uid) = tokio::time::timeout(FIRST_RESPONSE, identity(&cluster)).await else {
             return Err(Exit::Unreachable.because(format!(
@@ -70,77 +51,37 @@ impl Site {
                 FIRST_RESPONSE.as_secs()
             )));
         };
-        let uid = uid.map_err(|error| cluster.failed(error))?;
-        let read = async {
-            let namespace = format!("{}/{WORKLOAD_NAMESPACE}", rest::NAMESPACES);
-            let mirrors = format!("?labelSelector={}", mirror_selector().replace('=', "%3D"));
-            futures::try_join!(
-                rest::get_opt(&cluster.client, &namespace),
-                all::<DRBDResource>(&cluster, ""),
-                all::<ProtectionGroup>(&cluster, &mirrors),
-                testudo::read(&cluster),
-                ramen::read(&cluster),
-                plans_of(&cluster),
-            )
-        };
-        let (namespace, resources, mirrors, testudo, ramen, plans) =
-            read.await.map_err(|error| cluster.failed(error))?;
-        let claim = namespace.unwrap_or_default()["metadata"]["annotations"].take();
-        let claim: BTreeMap<String, String> = serde_json::from_value(claim).unwrap_or_default();
         Ok(Self {
-            found: recovery::Site {
-                zone: claim
-                    .get(annotations::OWNER_ZONE)
-                    .cloned()
-                    .unwrap_or_default(),
-                record: Record::of(&claim),
-                resources,
-                mirrors,
-            },
+            uid: uid.map_err(|error| cluster.failed(error))?,
             file: access.kubeconfig.filter(|_| access.context.is_none()),
             cluster,
-            uid,
-            claim,
-            testudo,
-            ramen,
-            plans,
         })
     }
-}
 
-/// A cluster that does not serve the kind has none.
-async fn all<K>(cluster: &Cluster, query: &str) -> kube::Result<Vec<K>>
-where
-    K: Resource<DynamicType = ()> + DeserializeOwned,
-{
-    match rest::list(&cluster.client, &(K::url_path(&(), None) + query)).await {
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(Vec::new()),
-        listed => rest::all_typed(listed?),
-    }
-}
-
-/// The copies on a site. A credential that is only enough for one engine sees none.
-async fn plans_of(site: &Cluster) -> kube::Result<Vec<PlanCopy>> {
-    let path = format!(
-        "{}/{SITE_NAMESPACE}/configmaps?labelSelector={COPY}",
-        rest::NAMESPACES
-    );
-    match rest::list(&site.client, &path).await {
-        Err(kube::Error::Api(status)) if status.code == 403 => {
-            output::note(&format!(
-                "note: {} may not list ConfigMaps in {SITE_NAMESPACE}, so plans are not looked for there.",
-                site.name
-            ));
-            Ok(Vec::new())
-        }
-        listed => {
-            let maps = listed?;
-            let copies = Vec::from_iter(maps.iter().filter_map(PlanCopy::of));
-            if copies.len() < maps.len() {
-                warn_of_missing_copy(site, "one of its plans", "losing-the-hub");
+    /// The sites that respond. They are asked side by side, so one that is lost costs one timeout.
+    pub async fn all(from: &[String], hub: &Access) -> anyhow::Result<Vec<Self>> {
+        let (mut sites, mut unreachable) = (Vec::<Self>::new(), Vec::new());
+        for site in join_all(from.iter().map(|from| Self::connect(from, hub))).await {
+            match site {
+                Ok(site) => match sites.iter().find(|other| other.uid == site.uid) {
+                    Some(other) => {
+                        let (one, other) = (&other.cluster.name, &site.cluster.name);
+                        return Err(Exit::Refused
+                            .because(format!("a cluster is named twice: {one} and {other}")));
+                    }
+                    None => sites.push(site),
+                },
+                Err(error) if Exit::of(&error) == Exit::Unreachable => unreachable.push(error),
+                Err(error) => return Err(error),
             }
-            Ok(copies)
         }
+        if sites.is_empty() && !unreachable.is_empty() {
+            return Err(unreachable.swap_remove(0));
+        }
+        for error in unreachable {
+            output::note(&format!("warning: {error:#}. Continuing without it."));
+        }
+        Ok(sites)
     }
 }
 

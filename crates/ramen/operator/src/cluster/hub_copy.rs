@@ -1,5 +1,7 @@
 //! Uploads the site's copy of the hub to the stores. The site does that, so that the hub never waits for a lost store.
 
+use farshore_common::Note;
+use farshore_common::hub::NOT_COPIED;
 use farshore_ramen_api::{DRClusterConfig, VolumeReplicationGroup};
 use farshore_ramen_core::hub_copy::Upload;
 use futures::future::join_all;
@@ -25,14 +27,25 @@ pub(super) async fn upload(cx: &Context, config: &DRClusterConfig) -> Result<boo
     let store = cx.store(&settings);
     let writes = upload.profiles.iter().map(async |profile| {
         let written = write(&store, profile, &upload).await;
-        written.inspect_err(|why| tracing::warn!(profile, why, "cannot upload the hub's copy"))
+        let why = written.err()?;
+        let message = format!("The hub's copy is not written to the S3 profile {profile}: {why}.");
+        Some(Note::warning(NOT_COPIED, message))
     });
-    Ok(join_all(writes).await.iter().all(Result::is_ok))
+    let failed = Vec::from_iter(join_all(writes).await.into_iter().flatten());
+    cx.frame.publish(config, &failed).await;
+    Ok(failed.is_empty())
 }
 
 async fn write(store: &Store<'_>, profile: &str, upload: &Upload) -> Result<(), String> {
     let bucket = store.bucket(profile).await?;
     let stored = bucket.get(&upload.key).await?;
+    if let Some(Err(refusal)) = stored.as_deref().map(|file| upload.check(file)) {
+        return Err(format!(
+            "{} is another hub's ({}); delete it if you no longer need it",
+            upload.key,
+            refusal.reason()
+        ));
+    }
     match upload.manifest.as_ref().map(String::as_bytes) {
         wanted if wanted == stored.as_deref() => Ok(()),
         Some(wanted) => bucket.put(&upload.key, wanted.into()).await,

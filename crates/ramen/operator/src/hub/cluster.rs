@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use farshore_common::conditions::get;
 use farshore_common::meta::{self, annotation, label};
-use farshore_common::{Cause, CauseKind, Seen};
+use farshore_common::{Cause, CauseKind};
 use farshore_ramen_api::cluster::{DRClusterConfigSpec, Fence, MaintenanceModeSpec, Mode};
 use farshore_ramen_api::conditions::CIDRS_VALIDATED;
 use farshore_ramen_api::hub_copy::{RECOVERING, SUPERSEDED_BY};
@@ -14,7 +14,8 @@ use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::cluster::{self, Observed, ObservedMode, decide};
 use farshore_ramen_core::cluster_config::{Config, detected, offered};
 use farshore_ramen_core::fence::State;
-use farshore_ramen_core::{cidrs, hub_copy, kinds};
+use farshore_ramen_core::hub_copy::{self, Carrier};
+use farshore_ramen_core::{cidrs, kinds};
 use farshore_runtime::frame::{Frame, Own};
 use farshore_runtime::metrics::{self, Figures};
 use farshore_runtime::reconcile::Requeue;
@@ -78,7 +79,7 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
         return Ok(Requeue::After(EVERY));
     }
     let sent = link.sent(&remote, &shown).await;
-    let config = decoded::<Config>(shown.seen);
+    let config = decoded::<Config>(shown.seen.clone());
     if let (Some(config), Ok(id)) = (config.present(), &identity)
         && config.status.is_some()
         && cluster::is_same(&object, id).is_ok()
@@ -103,6 +104,7 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
         cluster: object.clone(),
         identity,
         config,
+        copied: None,
         fence,
         policies,
         leaving,
@@ -110,8 +112,19 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
     };
     let spec = decide(&o, frame.now()).config;
     if let Some(spec) = &spec {
-        let marks = Box::pin(annotations(cx, &name, &o.policies, &sent)).await?;
-        failed = Box::pin(send(&link, &mut o, spec, marks)).await.or(failed);
+        let config = Carrier {
+            site: &name,
+            shown: &shown.seen,
+            sent: &sent,
+        };
+        // A failover does not wait for a new copy.
+        let read = Box::pin(copy::read(cx, &o.policies)).await;
+        let read = (read.as_ref().map(|(hub, objects)| (hub, objects))).map_err(|it| it.0.clone());
+        let kept = hub_copy::keep(read, config, frame.now());
+        o.copied = kept.condition;
+        failed = Box::pin(send(&link, &mut o, spec, kept.annotations))
+            .await
+            .or(failed);
     }
     frame
         .write_status(&mut object, &decide(&o, frame.now()).status)
@@ -154,34 +167,12 @@ async fn is_superseded(
     Ok(true)
 }
 
-/// The annotations of the DRClusterConfig, with the copy of the hub. A failover does not wait for a new one.
-async fn annotations(
-    cx: &Context,
-    cluster: &str,
-    policies: &[DRPolicy],
-    sent: &Seen<Value>,
-) -> Result<Value> {
-    let copy = copy::read(cx, cluster, policies).await;
-    let copy = copy.unwrap_or_else(|error| {
-        tracing::warn!(cluster, %error, "cannot update the hub's copy");
-        None
-    });
-    match sent {
-        // Sending none would remove the last one.
-        Seen::Unknown(why) if copy.is_none() => Err(why.clone().into()),
-        _ => {
-            let sent = sent.present().unwrap_or(&Value::Null);
-            Ok(hub_copy::annotations(copy, sent, cx.frame.now()))
-        }
-    }
-}
-
 /// Sends the DRClusterConfig and the MaintenanceModes, notes what is refused, and returns the last error.
 async fn send(
     link: &ClusterLink<'_>,
     o: &mut Observed,
     spec: &DRClusterConfigSpec,
-    annotations: Value,
+    annotations: Option<Value>,
 ) -> Option<Cause> {
     let config = RemoteObject::config(meta::name(&o.cluster.metadata));
     let modes = o.modes.iter_mut().map(|mode| {
@@ -196,15 +187,12 @@ async fn send(
             &mut mode.refusal,
         )
     });
-    let mut manifest = json!({"spec": spec});
-    if annotations != json!({}) {
-        manifest["metadata"]["annotations"] = annotations;
-    }
-    let all = Vec::from_iter(
-        [(config, manifest, &mut o.refusal)]
-            .into_iter()
-            .chain(modes),
-    );
+    let manifest = annotations.map(|annotations| match annotations == json!({}) {
+        true => json!({"spec": spec}),
+        false => json!({"metadata": {"annotations": annotations}, "spec": spec}),
+    });
+    let config = manifest.map(|manifest| (config, manifest, &mut o.refusal));
+    let all = Vec::from_iter(config.into_iter().chain(modes));
     let mut failed = None;
     for (object, manifest, refusal) in all {
         if let Err(error) = link.send(&object, manifest).await {
@@ -221,11 +209,12 @@ async fn send(
 async fn remove(cx: &Context, cluster: &DRCluster) -> Result<()> {
     let (name, none) = (meta::name(&cluster.metadata), BTreeSet::new());
     let (link, config) = (cx.to(name), RemoteObject::config(name));
-    if let Err(error) = link
-        .withdraw(&config)
-        .await
-        .and(link.retain(kinds::MAINTENANCE_MODE, &none).await)
-    {
+    let (uid, shown) = (cx.frame.hub_identity().await?, link.view(&config).await);
+    let withdrawn = match hub_copy::may_delete(cluster, uid.as_deref(), &shown.seen) {
+        true => link.withdraw(&config).await,
+        false => link.abandon(&config).await,
+    };
+    if let Err(error) = withdrawn.and(link.retain(kinds::MAINTENANCE_MODE, &none).await) {
         tracing::warn!(cluster = name, %error, "could not delete the DRClusterConfig");
     }
     for (kind, _) in offered(None) {

@@ -1,10 +1,11 @@
 //! Reads the hub's objects for the copy that a site keeps.
 
+use farshore_common::hub::Hub;
 use farshore_ramen_api::added::{DrpcAdded, With};
 use farshore_ramen_api::config::HUB;
-use farshore_ramen_api::hub_copy::HubCopy;
+use farshore_ramen_api::hub_copy::epoch;
 use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
-use farshore_ramen_core::hub_copy::{Hub, for_site};
+use farshore_ramen_core::hub_copy::Objects;
 use farshore_ramen_core::kinds::{self, Kind};
 use farshore_runtime::frame::Frame;
 use serde_json::{Value, json};
@@ -13,29 +14,24 @@ use super::Context;
 use super::transport::Transport;
 use crate::{Result, shared};
 
-/// The copy for a cluster with these policies. None while the hub is being rebuilt.
-pub(super) async fn read(
-    cx: &Context,
-    cluster: &str,
-    policies: &[DRPolicy],
-) -> Result<Option<HubCopy>> {
+/// The hub, and its objects for a cluster with these policies.
+pub(super) async fn read(cx: &Context, policies: &[DRPolicy]) -> Result<(Hub, Objects)> {
     let (frame, process) = (&cx.frame, cx.frame.process());
-    let image = [("registry", "IMAGE_REGISTRY"), ("tag", "IMAGE_TAG")].into_iter();
-    let image = image.filter_map(|(key, set)| Some((key, process.env.get(set)?.clone())));
-    let transport = match cx.transport {
+    let mut values = process.image_values();
+    values["transport"] = json!(match cx.transport {
         Transport::Ocm => "ocm",
         Transport::Direct => "direct",
-    };
+    });
     let clusters = frame.own::<DRCluster>("");
     let drpcs = frame.own::<With<DRPlacementControl, DrpcAdded>>("");
-    let mut hub = Hub {
+    let mut hub = Objects {
         namespace: process.namespace.clone(),
-        values: json!({"image": Value::from_iter(image), "transport": transport}),
+        values,
         config: shared::config(frame, HUB).await?,
         clusters: clusters.filter_map("", |it| Some(json!(it))).await?,
         policies: policies.iter().map(|policy| json!(policy)).collect(),
         drpcs: drpcs.filter_map("", |it| Some(json!(it))).await?,
-        ..Hub::default()
+        ..Objects::default()
     };
     if !hub.drpcs.is_empty() {
         hub.placements = list(frame, kinds::PLACEMENT).await?;
@@ -43,7 +39,8 @@ pub(super) async fn read(
             .extend(list(frame, kinds::PLACEMENT_RULE).await?);
         hub.decisions = list(frame, kinds::PLACEMENT_DECISION).await?;
     }
-    Ok(for_site(&hub, cluster))
+    let granted = hub.clusters.iter().map(epoch).max().unwrap_or(0);
+    Ok((frame.hub_at_least(granted).await?, hub))
 }
 
 async fn list(frame: &Frame, kind: Kind) -> Result<Vec<Value>> {

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use farshore_common::hub::Hub;
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use farshore_site_recovery_api::meta::annotations::ZONE_IDENTITY;
 use farshore_site_recovery_api::names;
@@ -20,7 +21,7 @@ use crate::hub_copy::ZoneCopy;
 /// Annotations of the product's namespace on a workload cluster, beside the two that name the holder.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record {
-    /// Rises with each new holder. It is 0 for a claim of release 0.1.0.
+    /// The epoch of the hub when it took the cluster. It rises with each new holder, and is 0 for a claim of release 0.1.0.
     pub epoch: u32,
     /// The zone's identity, unless that is the holder's namespace UID.
     pub identity: Option<String>,
@@ -242,16 +243,22 @@ pub fn record(observed: &Observed, cluster: &Cluster) -> Record {
         Some(Claim::Held) => old.epoch.max(1),
         Some(Claim::Foreign { .. }) => {
             let given = confirmed(observed).map_or(0, |given| given.epoch);
-            given.max(old.epoch).saturating_add(1)
+            let own = u32::try_from(observed.hub_epoch).unwrap_or(u32::MAX);
+            given.max(old.epoch).saturating_add(1).max(own)
         }
         _ => old.epoch.saturating_add(1),
     };
+    let epoch = epoch.max(held);
+    let writer = Hub {
+        uid: Some(observed.hub_uid.clone()),
+        epoch: epoch.into(),
+    };
     Record {
-        epoch: epoch.max(held),
+        epoch,
         identity: Some(identity(observed)).filter(|identity| *identity != observed.namespace_uid),
         inactive_network: inactive.map(str::to_owned),
         hosted_hub: old.hosted_hub || observed.hosts_hub(cluster),
-        hub_copy: zone_copy(observed, cluster).annotation(),
+        hub_copy: zone_copy(observed, cluster).annotation(&writer),
     }
 }
 

@@ -256,6 +256,8 @@ pub struct Observed {
     pub requested: Vec<VmRef>,
     /// UID of the hub's kube-system namespace.
     pub hub_uid: String,
+    /// The hub's epoch, which all engines share.
+    pub hub_epoch: i64,
     /// VMs of the namespace that are protected, as [`protected_vms`] counts them.
     pub protected_vms: usize,
     /// DRBD ports that they take.
@@ -278,6 +280,7 @@ impl Observed {
             noted_identity: None,
             requested: Vec::new(),
             hub_uid: String::new(),
+            hub_epoch: 0,
             protected_vms: 0,
             ports: 0,
             policies: BTreeMap::new(),

@@ -3,8 +3,10 @@
 mod admission;
 mod combined;
 mod monitoring;
+mod one_hub;
 mod probe;
 mod readiness;
+mod rebuild;
 mod runs;
 mod setbacks;
 mod upgrade {

@@ -4,11 +4,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-use farshore_lab::objects::items;
+use farshore_lab::objects::{condition, items};
 use farshore_lab::scenario::{options, pass};
 use farshore_plan_api::run::Phase;
 use farshore_plan_lab::pgctl::pgctl;
-use farshore_plan_lab::plans::Planner;
+use farshore_plan_lab::plans::{Planner, example};
 use farshore_plan_lab::workloads::{SHOP, protect_shop};
 use farshore_plan_lab::{CombinedLab, Engines, Options, demo};
 use farshore_ramen_lab::Transport;
@@ -35,13 +35,21 @@ async fn the_shop_is_recovered_from_west_alone_and_every_write_is_accounted_for(
     let plan = new.plans.get("shop").await?;
     assert_eq!(plan["status"]["lastVerified"]["targetCluster"], "west");
 
-    // The old hub has stale statuses, and would send the customers to the wrong site.
+    // GitOps creates the plan again on the old hub, which has stale statuses and would send the customers to the wrong site.
+    old.plans.delete("shop").await?;
+    pass(10).await;
+    old.plans.create(example()?).await?;
+    pass(40).await;
+    assert_eq!(
+        condition(&new.plans.get("shop").await?, "Copied")["status"],
+        "True"
+    );
     lab.lab.fault("west down").await?;
     pass(60).await;
     let run = old
         .ends(&old.start("Unplanned").await?, Phase::Aborted)
         .await?;
-    assert!(crate::message(&run).contains("A newer hub"));
+    assert!(crate::message(&run).contains("a newer hub"));
     assert!(run.tasks().iter().all(|task| !task.requested));
     Ok(())
 }

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use farshore_common::hub::Stored;
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_ramen_api::DRCluster;
-use farshore_ramen_api::hub_copy::epoch;
-use farshore_ramen_core::superseded::Superseded;
+use farshore_ramen_api::hub_copy::{SLOT, epoch};
+use farshore_ramen_core::superseded::{Shown, Superseded};
 use farshore_runtime::frame::{Frame, lock};
 use tokio::time::Instant;
 
@@ -17,9 +18,9 @@ use crate::Result;
 /// How long a cluster is used before its epoch is read again: so long a newer hub can go unnoticed.
 const TRUSTED_FOR: Duration = Duration::from_secs(5);
 
-/// The epoch that each cluster has last shown, and when.
+/// What each cluster has last shown, and when.
 #[derive(Default)]
-pub(in crate::hub) struct Claims(Mutex<BTreeMap<String, (i64, Instant)>>);
+pub(in crate::hub) struct Claims(Mutex<BTreeMap<String, (Shown, Instant)>>);
 
 impl Claims {
     /// Whether one of these clusters is known to have a newer hub. It asks none of them: one may be lost.
@@ -29,9 +30,15 @@ impl Claims {
             .wake_on(&["/metadata/annotations"])
             .list("")
             .await?;
-        let shown = lock(&self.0);
+        let has_claim = lock(&self.0).values().any(|(shown, _)| shown.claimed > 0);
+        let uid = match has_claim {
+            true => frame.hub_identity().await?,
+            false => None,
+        };
+        let (shown, nothing) = (lock(&self.0), Shown::default());
         Ok(sites.iter().find_map(|site| {
-            Superseded::of(site, shown.get(site).map_or(0, |(epoch, _)| *epoch), &all)
+            let shown = shown.get(site).map_or(&nothing, |(shown, _)| shown);
+            Superseded::of(site, shown, uid.as_deref(), &all)
         }))
     }
 }
@@ -60,7 +67,22 @@ impl ClusterLink<'_> {
                 }
             }
         };
-        lock(&self.claims.0).insert(self.cluster.into(), (epoch(&shown), Instant::now()));
+        let (claimed, mut claims) = (epoch(&shown), lock(&self.claims.0));
+        let known = claims
+            .remove(self.cluster)
+            .and_then(|(shown, _)| shown.copy);
+        // To unpack the copy for each write would cost too much, and only a writer that has caught up with the claim matters.
+        let copy = known.filter(|it| it.writer.epoch >= claimed).or_else(|| {
+            let Stored { writer, .. } = SLOT.read(Some(&shown).filter(|_| claimed > 0)?)?;
+            Some(Stored {
+                writer,
+                ..Stored::default()
+            })
+        });
+        claims.insert(
+            self.cluster.into(),
+            (Shown { claimed, copy }, Instant::now()),
+        );
         Ok(())
     }
 

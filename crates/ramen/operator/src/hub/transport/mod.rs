@@ -216,6 +216,14 @@ impl ClusterLink<'_> {
         }
     }
 
+    /// Stops sending it, and leaves it on the cluster.
+    pub async fn abandon(&self, object: &RemoteObject) -> Result<()> {
+        match self.transport {
+            Transport::Ocm => Box::pin(ocm::abandon(self, object)).await,
+            Transport::Direct => Ok(()),
+        }
+    }
+
     /// Removes what the hub keeps for an object that is gone, or is a namespace and stays.
     pub async fn forget(&self, object: &RemoteObject) -> Result<()> {
         match self.transport {

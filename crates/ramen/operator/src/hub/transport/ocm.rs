@@ -349,6 +349,13 @@ async fn orphan(link: &ClusterLink<'_>, work: &Value) -> Result<()> {
     works(link).delete(name(work)).await
 }
 
+pub(super) async fn abandon(link: &ClusterLink<'_>, object: &RemoteObject) -> Result<()> {
+    match works(link).get(&work_name(object)).await? {
+        Some(work) => orphan(link, &work).await,
+        None => Ok(()),
+    }
+}
+
 pub(super) async fn forget(link: &ClusterLink<'_>, object: &RemoteObject) -> Result<()> {
     if object.kind == kinds::NAMESPACE
         && let Some(work) = works(link).get(&work_name(object)).await?
