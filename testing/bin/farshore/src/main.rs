@@ -179,9 +179,10 @@ struct LabArgs {
     /// Number of worker nodes in east and in west.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=20))]
     nodes: u8,
-    /// How Ramen's hub reaches east and west.
-    #[arg(long, value_enum, default_value_t = ramen::Transport::Ocm)]
-    transport: ramen::Transport,
+    /// How Ramen's hub reaches east and west. The default is ocm; with all three engines it is direct, because the lab's
+    /// Open Cluster Management cannot move to a rebuilt hub.
+    #[arg(long, value_enum)]
+    transport: Option<ramen::Transport>,
     /// Refresh every ManagedClusterView of a Ramen lab at this interval, in place of the one that it asks for. The real
     /// agent's default is 30.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=3600))]
@@ -252,7 +253,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             };
             if all {
                 // The lab's Open Cluster Management cannot move to another hub.
-                args.transport = ramen::Transport::Direct;
+                args.transport = Some(ramen::Transport::Direct);
             }
             let begun = Instant::now();
             let lab = start(&args, engines, false, &mut interrupts).await?;
@@ -420,7 +421,10 @@ async fn start(
         ..LabOptions::virtual_time(u64::from_str_radix(&drawn[..16], 16)?)
     };
     let own = plan::Options {
-        transport: args.transport,
+        transport: args.transport.unwrap_or(match engines == Engines::ALL {
+            true => ramen::Transport::Direct,
+            false => ramen::Transport::Ocm,
+        }),
         bare,
         plans: engines == Engines::ALL && !bare,
     };
