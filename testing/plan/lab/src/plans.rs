@@ -1,6 +1,8 @@
 //! The plan operator in a lab, and a user of it.
 
 use anyhow::{Context, Result, ensure};
+use farshore_chart::record::Record;
+use farshore_chart::{Chart, Release};
 use farshore_lab::lab::{Lab, documents, namespace, secret};
 use farshore_lab::objects::{Objects, name_of};
 use farshore_lab::processes::{Program, account_token};
@@ -40,12 +42,27 @@ pub async fn install(lab: &Lab) -> Result<()> {
     }
     lab.install_chart("hub", OPERATOR, ("plans", NAMESPACE), &json!({}))
         .await?;
+    lab.apply("hub", &helm_record(lab)?).await?;
     lab.until_all("hub", "Deployment", "Available").await?;
     let (plans, probe) = (Planner::on(lab, "hub").plans, example()?);
     eventually("the plan operator's webhook", || async {
         Ok(Some(plans.create_dry_run(probe.clone()).await.map(drop)?))
     })
     .await
+}
+
+/// Without it, `kubectl dr install plans` would not know the release's values, and would refuse to change it.
+fn helm_record(lab: &Lab) -> Result<Value> {
+    let (chart, values) = (Chart::embedded(OPERATOR)?, json!({}));
+    let release = Release {
+        name: "plans".into(),
+        namespace: NAMESPACE.into(),
+    };
+    let (manifests, now) = (
+        chart.render(&release, &values)?,
+        lab.clock.now().to_string(),
+    );
+    Ok(Record::first(&chart, &release, &values, &manifests, &now).secret())
 }
 
 /// The plan `shop` of `examples/plans`, for the [workloads](crate::workloads).
