@@ -45,7 +45,7 @@ spec:
               value: /run/webhook
             # For the sites' copies, from which `pgctl recover` installs the same images.
             - name: CHART_VALUES
-              value: {{ printf "{\"image\":%s,\"imagePullSecrets\":%s,\"probe\":%s}" (toJson .Values.image) (toJson .Values.imagePullSecrets) (toJson .Values.probe) | quote }}
+              value: {{ printf "{\"image\":%s,\"imagePullSecrets\":%s,\"probe\":{\"image\":%s,\"runAsUser\":%s}}" (toJson .Values.image) (toJson .Values.imagePullSecrets) (toJson (.Values.probe).image) (toJson ((.Values.probe).runAsUser | default "")) | quote }}
             - name: PROBE_IMAGE
               value: {{ (.Values.probe).image | default "busybox:1.36" | quote }}
             {{- with (.Values.probe).runAsUser }}

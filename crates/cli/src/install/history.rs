@@ -89,15 +89,20 @@ impl History {
                 "release {home}/{name} is {}. Let Helm finish, or roll the release back. Run: helm -n {home} history {name}",
                 last.status()
             ))
-        } else if parse_version(installed) > parse_version(&chart.version) {
-            Some(format!(
-                "release {home}/{name} has version {installed}, and this program has {}. Use a newer release of this program",
-                chart.version
-            ))
         } else {
-            None
+            downgrade(installed, chart, release)
         }
     }
+}
+
+/// Why the chart must not replace this version.
+pub fn downgrade(installed: &str, chart: &Chart, release: &Release) -> Option<String> {
+    (parse_version(installed) > parse_version(&chart.version)).then(|| {
+        format!(
+            "release {}/{} has version {installed}, and this program has {}. Use a newer release of this program",
+            release.namespace, release.name, chart.version
+        )
+    })
 }
 
 #[cfg(test)]

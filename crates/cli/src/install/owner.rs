@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use farshore_chart::Release;
-use farshore_common::object::{annotation, namespace, path};
+use farshore_common::object::{annotation, label, namespace, path};
 use farshore_common::text::is_name;
 use kube::Client;
 use serde_json::Value;
@@ -71,6 +71,17 @@ impl Installed {
             )),
             _ => Err("it is installed more than once. Select one with --namespace".into()),
         }
+    }
+
+    /// Forgets the Deployments outside a namespace. Any namespace's user can create one, and must not block a rebuild with it.
+    pub fn ignore_deployments_outside(&mut self, home: &str) {
+        self.deployments.retain(|it| namespace(it) == home);
+    }
+
+    /// The versions that the chart's cluster roles are labelled with. They are there without a record too.
+    pub fn versions(&self) -> impl Iterator<Item = &str> {
+        let own = self.roles.iter().filter(|it| self.package.has(it));
+        own.map(|it| label(it, "app.kubernetes.io/version"))
     }
 
     /// Whether the objects of another chart belong to this release.
@@ -142,7 +153,10 @@ mod tests {
             installed(&[&real], &[&forged]).release("usual", false),
             Ok(of(&real))
         );
-        assert!(installed(&[], &[&forged]).release("usual", false).is_err());
+        let mut alone = installed(&[], &[&forged]);
+        assert!(alone.release("usual", false).is_err());
+        alone.ignore_deployments_outside("usual");
+        assert_eq!(alone.release("usual", false), Ok(None));
         assert_eq!(installed(&[], &[&real]).release("ops", true), Ok(of(&real)));
         let by_olm = object("ramen-hub", "ops", "");
         assert!(installed(&[], &[&by_olm]).release("ops", false).is_err());

@@ -10,7 +10,7 @@ use farshore_common::words;
 use serde_json::{Value, json};
 
 use super::component::{Component, Package};
-use super::history::History;
+use super::history::{History, downgrade};
 use super::objects::{self, Object, Objects};
 use super::owner::{self, Installed};
 use super::rollout::{Rollout, condition, obstacle};
@@ -134,7 +134,7 @@ impl Target {
             format!("Flux manages it: edit the HelmRelease {it}")
         });
         self.refused(format!(
-            "release {namespace}/{name} has objects, but no Helm record in its namespace, so its values are unknown and would be lost. {way}. To replace all of its values, give each again and add --reset-values"
+            "release {namespace}/{name} has objects, but no current Helm record in its namespace, so its values are unknown and would be lost. {way}. To replace all of its values, give each again and add --reset-values"
         ))
     }
 
@@ -170,22 +170,33 @@ impl Change {
         options: &Options,
         values: impl FnOnce(Value) -> Value,
     ) -> anyhow::Result<Self> {
-        let installed = Installed::read(&target.site.cluster.client, target.package).await?;
+        let mut installed = Installed::read(&target.site.cluster.client, target.package).await?;
+        if options.adopt {
+            installed.ignore_deployments_outside(&target.new.namespace);
+        }
         let Found {
             release,
             history,
             misnamed,
         } = target.find(&installed, options).await?;
         let chart = &target.chart;
-        if let Some(why) = history.refusal(chart, &release) {
+        let newer = installed
+            .versions()
+            .find_map(|it| downgrade(it, chart, &release));
+        if let Some(why) = history.refusal(chart, &release).or(newer) {
             return Err(target.refused(why));
         }
         let deployment = installed.deployment(&release);
         let flux = deployment.and_then(helm_release);
-        let lacks_record = history.current().is_none() && !options.reset_values;
+        // A record that Flux did not write is from before Flux took the release over.
+        let current = history.current().filter(|record| {
+            let is_of_flux = |all: Vec<Value>| all.iter().any(|it| helm_release(it) == flux);
+            flux.is_none() || record.manifests().is_ok_and(is_of_flux)
+        });
+        let lacks_record = current.is_none() && !options.reset_values;
         let are_values_unknown = lacks_record && deployment.is_some();
 
-        let earlier = history.current().filter(|_| !options.reset_values);
+        let earlier = current.filter(|_| !options.reset_values);
         let own = earlier.map(Record::values).filter(|it| it.is_object());
         let own = values(own.cloned().unwrap_or_else(|| json!({})));
         let all = merged(&chart.values, &own);
@@ -233,10 +244,20 @@ impl Change {
         let overwrites = !options.adopt
             && misnamed.is_none()
             && change.writes.iter().any(|it| it.live.is_some());
-        if (are_values_unknown && change.has_writes()) || (lacks_record && overwrites) {
-            return Err(change
-                .target
-                .without_record(&change.release, change.flux.as_deref()));
+        let Self {
+            target,
+            release,
+            flux,
+            ..
+        } = &change;
+        if are_values_unknown && change.has_writes() {
+            return Err(target.without_record(release, flux.as_deref()));
+        }
+        if lacks_record && overwrites {
+            return Err(target.refused(format!(
+                "release {}/{} has objects, but neither a Deployment nor a Helm record, as after an installation that did not finish. Repeat this command with all values and --reset-values",
+                release.namespace, release.name
+            )));
         }
         Ok(change)
     }
@@ -284,7 +305,14 @@ impl Change {
             );
             // A dry run does not show the fields that a new revision removes from such an object.
             let is_converted = self.record.is_some() && object.is_client_side();
-            if is_converted || object.differs(client).await? {
+            if object.live.is_none() {
+                match object.validate(client).await {
+                    // Its namespace does not exist yet.
+                    Err(kube::Error::Api(status)) if status.code == 404 => {}
+                    validated => validated?,
+                }
+            }
+            if object.differs(client).await? || is_converted {
                 self.writes.push(object);
             }
         }
@@ -378,12 +406,12 @@ impl Change {
         }
         let is_last = |it: &&Object| it.live.is_none() && it.manifest["kind"] == "Deployment";
         let (last, first): (Vec<_>, Vec<_>) = self.writes.iter().partition(is_last);
-        for object in first {
-            object.apply(client).await?;
-        }
-        // Else the record would keep the value that the server refuses.
+        // Else the record would keep a value that the server refuses, and a webhook might be left without its pod.
         for object in &last {
             object.validate(client).await?;
+        }
+        for object in first {
+            object.apply(client).await?;
         }
         for object in &self.deletions {
             object.delete(client).await?;

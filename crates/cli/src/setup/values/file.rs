@@ -111,6 +111,11 @@ impl Reader {
     fn take(&mut self, event: Event<'_>) -> Result<(), String> {
         let start = self.size;
         let (node, anchor, start) = match event {
+            Event::MappingStart(_, _, Some(tag)) | Event::SequenceStart(_, _, Some(tag))
+                if !matches!(tag.core_suffix(), Some("map" | "seq")) =>
+            {
+                return Err("the value has an unknown YAML tag".into());
+            }
             Event::MappingStart(_, anchor, _) => return self.begin(Map::new().into(), anchor),
             Event::SequenceStart(_, anchor, _) => {
                 return self.begin(Value::Array(Vec::new()), anchor);
@@ -428,6 +433,7 @@ mod tests {
             ),
             ("a:\n- on: 1\n", ["line 2, at a[0].on", "quotes"]),
             ("a: !vault x\n", ["at a", "tag"]),
+            ("a: !vault {path: x}\n", ["at a", "tag"]),
             ("a: .inf\n", ["at a", "quotes"]),
             ("a: *b\n", ["line 1", "anchor"]),
             ("a: &a [*a]\n", ["at a[0]", "itself"]),

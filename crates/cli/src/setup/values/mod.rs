@@ -4,7 +4,7 @@ mod assignment;
 mod file;
 
 use clap::ValueEnum;
-use farshore_chart::{Chart, overlay};
+use farshore_chart::{Chart, MANAGER_CONTROL_PLANE, WORKLOAD_CONTROL_PLANE, overlay};
 use farshore_common::object::items;
 use serde_json::{Value, json};
 
@@ -13,7 +13,10 @@ use crate::exit::Exit;
 use crate::install::component::Component;
 
 /// Values that the zone controller passes to its own charts, which have other defaults.
-const PASSED_ON: [&str; 2] = ["manager", "workload"];
+const PASSED_ON: [(&str, &str); 2] = [
+    ("manager", MANAGER_CONTROL_PLANE),
+    ("workload", WORKLOAD_CONTROL_PLANE),
+];
 
 /// One top-level key of a file, or one assignment of `--set`. It has no `Debug`: a value may be a secret.
 pub struct Setting {
@@ -141,6 +144,14 @@ fn misread(schema: &Value, value: &Value, as_typed: &Value, path: &str) -> Optio
                 .unwrap_or(&schema["additionalProperties"]);
             misread(own, field, &as_typed[key], &format!("{path}.{key}"))
         }),
+        Value::Array(all) => all.iter().enumerate().find_map(|(at, item)| {
+            misread(
+                &schema["items"],
+                item,
+                &as_typed[at],
+                &format!("{path}[{at}]"),
+            )
+        }),
         Value::Number(_) if as_typed.is_string() && allows("string") && allows("number") => {
             Some(path.into())
         }
@@ -159,9 +170,13 @@ pub fn of_release(
         let place = setting.path.iter().fold(&mut values, enter);
         overlay(place, &setting.value);
     }
-    let fields = values.as_object_mut().into_iter().flatten();
-    for (key, value) in fields.filter(|(key, _)| !PASSED_ON.contains(&key.as_str())) {
-        remove_nulls(value, &defaults[key]);
+    for (key, value) in values.as_object_mut().into_iter().flatten() {
+        let inner = PASSED_ON.iter().find(|(passed, _)| passed == key);
+        let inner = inner.and_then(|(_, chart)| Chart::embedded(chart).ok());
+        remove_nulls(
+            value,
+            inner.as_ref().map_or(&defaults[key], |it| &it.values),
+        );
     }
     values
 }
@@ -263,6 +278,26 @@ mod tests {
             let error = check(&set(&[unknown]).unwrap(), &charts()).unwrap_err();
             assert_eq!(Exit::of(&error), Exit::Usage, "{unknown}");
         }
+    }
+
+    #[test]
+    fn a_limit_that_is_removed_from_an_inner_chart_is_not_set_to_null() {
+        let chart = Chart::embedded(farshore_chart::PROTECTIONZONE_CONTROLLER).unwrap();
+        let earlier = json!({"workload": {"resources": {"limits": {"memory": "1Gi"}}}});
+        let settings = set(&["workload.resources.limits.memory=null"]).unwrap();
+        let values = of_release(earlier, &settings, Component::SiteRecovery, &chart.values);
+        assert_eq!(values["workload"]["resources"]["limits"], json!({}));
+    }
+
+    #[test]
+    fn text_in_a_list_that_yaml_would_change_is_refused_too() {
+        let charts = [(Component::Ramen, Chart::embedded("ramen-hub").unwrap())];
+        let settings = of_file("config: {s3StoreProfiles: [{s3Bucket: 2024.10}]}").unwrap();
+        let error = check(&settings, &charts).unwrap_err().to_string();
+        assert!(
+            error.contains("config.s3StoreProfiles[0].s3Bucket"),
+            "{error}"
+        );
     }
 
     #[test]
