@@ -183,7 +183,9 @@ pub(super) async fn apply(call: &mut Call, endpoint: Endpoint) -> ApiResult<Repl
             return Err(ApiError::conflict(&call.resource, &key.name, &why));
         }
         may_create(call)?;
-        let object = next(None, &versions, &mut needed)?;
+        let mut object = next(None, &versions, &mut needed)?;
+        // Nobody owns it and it is not stored, but mutating webhooks see it.
+        meta::carry(&applied, &mut object, "deletionTimestamp");
         let write = Write::Create {
             object,
             namespace: &key.namespace,
