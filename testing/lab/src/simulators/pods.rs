@@ -27,6 +27,9 @@ const MISSING_IMAGE: &str = "missing";
 /// How long an application goes on after it was told to stop, if its grace period allows. It still writes then.
 const SHUTDOWN_SECONDS: i64 = 2;
 
+/// How often the pod of a Job that runs looks whether it was deleted.
+const JOB_POLL: Duration = Duration::from_secs(2);
+
 /// How long pods tolerate a node that does not report, unless they say otherwise (DefaultTolerationSeconds).
 const DEFAULT_TOLERATION: Duration = Duration::from_secs(300);
 
@@ -292,7 +295,17 @@ async fn continue_running(sim: &Sim, pod: &Pod, node: &str) -> Requeue {
     let annotation = |key| pod.annotations().get(key).map_or("", String::as_str);
     let seconds: f64 = annotation(JOB_DURATION).parse().unwrap_or(0.2);
     let code: i32 = annotation(JOB_EXIT_CODE).parse().unwrap_or(0);
-    tokio::time::sleep(Duration::from_secs_f64(seconds.max(0.0))).await;
+    // A pod has one reconcile at a time, so this one must notice its deletion.
+    let mut left = Duration::from_secs_f64(seconds.max(0.0));
+    while left > JOB_POLL {
+        tokio::time::sleep(JOB_POLL).await;
+        left -= JOB_POLL;
+        let live = sim.beside(pod, "Pod").get(&pod.name_any()).await;
+        if live.is_ok_and(|live| live.is_null() || crate::objects::is_deleting(&live)) {
+            return Ok(None);
+        }
+    }
+    tokio::time::sleep(left).await;
     if let Some(apps) = &sim.apps {
         apps.stop(&uid);
     }

@@ -181,6 +181,8 @@ impl Workload {
             pod["metadata"]["name"] = json!(name(slot));
             pod["metadata"]["ownerReferences"] =
                 json!([self.object.controller_owner_ref(&resource(self.kind).0)]);
+            // Kubernetes' controllers set it, and a foreground deletion waits only for such pods.
+            pod["metadata"]["ownerReferences"][0]["blockOwnerDeletion"] = true.into();
             pod["metadata"]["labels"][TEMPLATE_HASH] = json!(hash);
             if self.kind == "DaemonSet" {
                 pod["spec"]["nodeName"] = json!(slot);

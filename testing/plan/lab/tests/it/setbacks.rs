@@ -144,6 +144,8 @@ async fn an_abort_deletes_its_job_when_the_site_responds_again() -> Result<()> {
     let run = planner.ends(&name, Phase::Aborted).await?;
     assert_eq!(states(&run), "job/dns=Skipped");
     assert!(jobs.list("").await?.is_empty());
+    let pods = lab.lab.objects("west", "Pod", "default");
+    assert!(pods.list("").await?.is_empty());
     Ok(())
 }
 
