@@ -278,6 +278,9 @@ spec:
                       - name
                       - namespace
                       type: object
+                    skipPodReadyCheck:
+                      description: "Completes a step of DRPCs once they are Available, without waiting for their pods: for an application that a later step deploys or makes ready."
+                      type: boolean
                     testWithoutIsolation:
                       description: >-
                         Tests the workload without network isolation. A Testudo workload is tested only
@@ -345,7 +348,7 @@ spec:
                   description: One check of one step.
                   properties:
                     message:
-                      description: The problem, its cause and its fix.
+                      description: "The problem, its cause and its fix. Of a check that passes: a note, such as what it could not verify."
                       type: string
                     name:
                       description: What is checked, often a condition of the engine.
@@ -359,7 +362,7 @@ spec:
                       - Passed
                       type: string
                     step:
-                      description: The step.
+                      description: The step. Empty for a check of the plan's sites.
                       type: string
                   required:
                   - name

@@ -163,7 +163,7 @@ spec:
                   description: One check of one step.
                   properties:
                     message:
-                      description: The problem, its cause and its fix.
+                      description: "The problem, its cause and its fix. Of a check that passes: a note, such as what it could not verify."
                       type: string
                     name:
                       description: What is checked, often a condition of the engine.
@@ -177,7 +177,7 @@ spec:
                       - Passed
                       type: string
                     step:
-                      description: The step.
+                      description: The step. Empty for a check of the plan's sites.
                       type: string
                   required:
                   - name
@@ -507,6 +507,9 @@ spec:
                           - name
                           - namespace
                           type: object
+                        skipPodReadyCheck:
+                          description: "Completes a step of DRPCs once they are Available, without waiting for their pods: for an application that a later step deploys or makes ready."
+                          type: boolean
                         testWithoutIsolation:
                           description: >-
                             Tests the workload without network isolation. A Testudo workload is tested only
@@ -604,6 +607,11 @@ spec:
                       - Rollback
                       - Cleanup
                       type: string
+                    cancelTime:
+                      description: "Of a Job or probe: when its deletion began, after an abort or its timeout."
+                      format: date-time
+                      nullable: true
+                      type: string
                     dataLoss:
                       description: The writes that the target lacks.
                       nullable: true
@@ -629,6 +637,14 @@ spec:
                       format: date-time
                       nullable: true
                       type: string
+                    keptOff:
+                      description: >-
+                        Whether a workload of it is on the target and does not run, because its owner
+                        keeps it off.
+                      type: boolean
+                    mayStillRun:
+                      description: Whether its request or Job was not seen to end. The message names it.
+                      type: boolean
                     message:
                       description: Progress, or the result.
                       nullable: true

@@ -117,6 +117,10 @@ pub struct Step {
     /// Tests the workload without network isolation. A Testudo workload is tested only with this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub test_without_isolation: bool,
+    /// Completes a step of DRPCs once they are Available, without waiting for their pods: for an application that a later step
+    /// deploys or makes ready.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_pod_ready_check: bool,
     /// Fails over a group of VMs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protection_group: Option<ObjectRef>,

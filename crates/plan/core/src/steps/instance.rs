@@ -113,6 +113,21 @@ fn running(scope: &Scope, at: &ObjectRef) -> Running {
     }
 }
 
+/// What to report of an instance on the target whose replicas Testudo has not seen, as while the other site is lost.
+fn unverified(scope: &Scope, at: &ObjectRef) -> Option<String> {
+    let found: DisasterInstance = scope.find(&Key::of(INSTANCE, at)).ok()?;
+    let drift = conditions::get(
+        &found.status.as_ref()?.conditions,
+        instance::condition::ROLE_DRIFT,
+    )?;
+    (drift.reason == instance::reason::CHECK_FAILED).then(|| {
+        format!(
+            "Already on {}. Not verified that it runs: {}",
+            scope.target.name, drift.message
+        )
+    })
+}
+
 pub(super) fn data_at_risk(scope: &Scope, at: &ObjectRef) -> Option<DataLoss> {
     let instance: DisasterInstance = scope.find(&Key::of(INSTANCE, at)).ok()?;
     Some(scope.loss_since(instance.status?.rpo.map(|rpo| rpo.recovery_point.0)))
@@ -132,7 +147,8 @@ pub(super) fn advance(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outc
                 if has_moved {
                     Ok(None)
                 } else {
-                    running(scope, at)
+                    running(scope, at)?;
+                    unverified(scope, at).map_or(Ok(None), |it| Err(Halt::Unchanged(it)))
                 }
             },
         ),
@@ -220,7 +236,17 @@ fn roll_back(cx: &mut Context, at: &ObjectRef) -> Outcome {
     let is_back = status.auto_cancel_status == Some(OperationState::Completed);
     match outcome(&key, &operation) {
         Err(Halt::Fail(_)) if is_back || status.steps.is_empty() => {
-            Ok(format!("The application is on {}.", cx.scope.source()))
+            let instance = cx.scope.find::<DisasterInstance>(&Key::of(INSTANCE, at));
+            let paused = match instance.is_ok_and(|it| it.state() == FsmState::Paused) {
+                true => {
+                    " Its syncs are paused: create a DisasterOperation with operationType: resume."
+                }
+                false => "",
+            };
+            Ok(format!(
+                "The application is on {}.{paused}",
+                cx.scope.source()
+            ))
         }
         Ok(message) => Err(Halt::Fail(message)),
         other => {

@@ -28,7 +28,7 @@ pub(crate) fn checks(scope: &Scope, step: &Step) -> Vec<Check> {
         };
         vec![("Members", result, message)]
     } else if !step.dr_placement_controls.is_empty() {
-        drpc::checks(scope, &step.dr_placement_controls)
+        drpc::checks(scope, step)
     } else if step.approval.is_some() {
         Vec::new()
     } else {

@@ -234,6 +234,15 @@ fn an_instance_on_the_target_must_run_and_is_reprotected_by_its_last_failover() 
             failed,
         ),
         (
+            "Testudo cannot check it",
+            plan(),
+            |w| {
+                on_west(w, drift("CheckFailed"));
+                w.start("Unplanned")
+            },
+            "Completed failover/it=Unchanged",
+        ),
+        (
             "only a sync has failed",
             plan(),
             |w| {
@@ -424,9 +433,73 @@ fn each_drpc_of_a_step_is_judged_by_itself_and_by_its_pods() {
             |w| {
                 w.put(
                     "west VirtualMachine one/vm",
+                    json!({ "spec": { "runStrategy": "Halted", "template": { "spec": mounting() } } }),
+                );
+                fail_over(w)
+            },
+            completed,
+        ),
+        (
+            "another VM is powered off",
+            first(),
+            |w| {
+                w.put(
+                    "west VirtualMachine one/vm",
                     json!({ "spec": { "runStrategy": "Halted" } }),
                 );
                 fail_over(w)
+            },
+            waits,
+        ),
+        (
+            "a later step deploys it",
+            vec![step(
+                "it",
+                &[],
+                with(apps(&["one"]), json!({ "skipPodReadyCheck": true })),
+            )],
+            fail_over,
+            completed,
+        ),
+        (
+            "an old pod is stuck in its deletion",
+            first(),
+            |w| {
+                w.start_pod("one", "True");
+                let old = json!({ "metadata": { "deletionTimestamp": "2026-01-01T00:00:00Z" }, "spec": mounting() });
+                w.put("west Pod one/old", old);
+                fail_over(w)
+            },
+            completed,
+        ),
+        (
+            "an abort ends the wait for its pods",
+            first(),
+            |w| {
+                fail_over(w);
+                w.abort();
+                w.pass(1)
+            },
+            "Aborted failover/it=Completed",
+        ),
+        (
+            "it is on the target already, and crashes",
+            first(),
+            |w| {
+                first_has_arrived(w);
+                w.start_pod("one", "False");
+                w.start("Planned");
+                w.pass(61)
+            },
+            "Failed check=Failed stop/it=Skipped start/it=Skipped",
+        ),
+        (
+            "the target stays unreachable",
+            first(),
+            |w| {
+                w.down.insert("west");
+                fail_over(w);
+                w.pass(61)
             },
             completed,
         ),

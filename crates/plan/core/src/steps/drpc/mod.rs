@@ -5,12 +5,13 @@ mod pods;
 use farshore_common::hold::{HELD, HOLD_UNTIL};
 use farshore_common::{CauseKind, Seen, conditions, meta, words};
 use farshore_plan_api::RUN;
-use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef};
+use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY, PROTECTED, ROLLED_BACK};
 use farshore_ramen_api::drpc::Stage;
 use farshore_ramen_api::meta::labels::GLOBAL_VGR;
 use farshore_ramen_api::{Action as DrAction, DRPlacementControl, DRPolicy};
+use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::{Value, json};
 
@@ -21,6 +22,8 @@ use super::request::{
 };
 use crate::facts::{Command, DR_POLICY, DRPC, Facts, Key};
 
+/// How long a step waits for a target whose pods cannot be read. Ramen may reach it although the plan does not.
+const UNREAD_FOR: SignedDuration = SignedDuration::from_secs(60);
 const NO_TEST: &str = "Not tested: Ramen has no test failover.";
 
 fn placed(drpc: &DRPlacementControl) -> Option<&str> {
@@ -58,7 +61,8 @@ pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
     placed(drpc.present()?).map(Into::into)
 }
 
-pub(super) fn checks(scope: &Scope, all: &[ObjectRef]) -> Vec<Finding> {
+pub(super) fn checks(scope: &Scope, step: &Step) -> Vec<Finding> {
+    let all = &step.dr_placement_controls;
     if scope.mode == Mode::Test {
         return vec![("Testable", CheckResult::Warning, NO_TEST.into())];
     }
@@ -70,7 +74,7 @@ pub(super) fn checks(scope: &Scope, all: &[ObjectRef]) -> Vec<Finding> {
             Err(finding) => vec![finding],
             Ok(drpc) => {
                 groups.push(meta::label(&drpc.metadata, GLOBAL_VGR).to_owned());
-                checks_of_one(scope, &key, &drpc)
+                checks_of_one(scope, step, &key, &drpc)
             }
         };
         // The members of a group mostly share a cause: each check keeps its worst result, and names all that do not pass.
@@ -102,11 +106,22 @@ pub(super) fn checks(scope: &Scope, all: &[ObjectRef]) -> Vec<Finding> {
     findings
 }
 
-fn checks_of_one(scope: &Scope, key: &Key, drpc: &DRPlacementControl) -> Vec<Finding> {
+fn checks_of_one(scope: &Scope, step: &Step, key: &Key, drpc: &DRPlacementControl) -> Vec<Finding> {
     let all = drpc.status.as_ref().map_or(&[][..], |s| &s.conditions);
     let own = |name| condition(key, all, name, CheckResult::Failed);
     if rests_on(drpc, &scope.target.name) {
-        return vec![passed("Sites"), own(AVAILABLE)];
+        let mut findings = vec![passed("Sites"), own(AVAILABLE)];
+        if !step.skip_pod_ready_check
+            && let Pods::NotReady(why) = pods::on_target(scope, drpc)
+        {
+            let message = format!(
+                "{} is placed on {}, and does not run: {why}.",
+                key.object(),
+                scope.target.name
+            );
+            findings.push(("Running", CheckResult::Failed, message));
+        }
+        return findings;
     }
     let mut findings = vec![sites(scope, key, drpc)];
     findings.extend([AVAILABLE, PEER_READY, PROTECTED].map(own));
@@ -278,6 +293,23 @@ pub(super) fn advance(cx: &mut Context, task: &mut Task, all: &[ObjectRef]) -> O
     conclude(cx, task, &members, tally)
 }
 
+/// The pods on the target, as far as the step still waits for them.
+fn awaited_pods(cx: &Context, task: &Task, drpc: &DRPlacementControl) -> Pods {
+    if cx.step.skip_pod_ready_check {
+        return Pods::Unverified("the step has skipPodReadyCheck".into());
+    }
+    let is_aborted = (cx.run.status.as_ref()).is_some_and(|it| it.abort_reason.is_some());
+    let placed = current(drpc, AVAILABLE).map(|it| it.last_transition_time.0);
+    let since = placed.max(task.start_time.as_ref().map(|it| it.0));
+    let is_late = since.is_some_and(|since| cx.scope.now.duration_since(since) >= UNREAD_FOR);
+    match pods::on_target(&cx.scope, drpc) {
+        Pods::NotReady(why) | Pods::Unread(why) if is_aborted => Pods::Unverified(why),
+        Pods::Unread(why) if is_late => Pods::Unverified(why),
+        Pods::Unread(why) => Pods::NotReady(format!("its pods cannot be read: {why}")),
+        pods => pods,
+    }
+}
+
 fn tally(cx: &mut Context, task: &mut Task, members: &[Member]) -> Tally {
     let (mut tally, mut all_asked, mut any_own) = (Tally::default(), true, false);
     for member in members {
@@ -300,14 +332,16 @@ fn tally(cx: &mut Context, task: &mut Task, members: &[Member]) -> Tally {
                 _ if !runs_on(drpc, &cx.scope.target.name) => return Err(progress(key, drpc)),
                 _ => {}
             }
-            Ok((task.action != Action::Stop).then(|| pods::on_target(&cx.scope, drpc)))
+            Ok((task.action != Action::Stop).then(|| awaited_pods(cx, task, drpc)))
         });
         match outcome {
             Err(Halt::Wait(why)) => tally.waiting.push((name, why)),
             Err(halt) => tally.failed.push((name, halt.into_message())),
             Ok(Some(Pods::NotReady(why))) => {
                 let (object, target) = (key.object(), &cx.scope.target.name);
-                let why = format!("{object} is placed on {target}, and does not run yet: {why}.");
+                let why = format!(
+                    "{object} is placed on {target}, and does not run yet: {why}. If a later step starts it, set skipPodReadyCheck."
+                );
                 tally.waiting.push((name, why));
             }
             Ok(pods) => {

@@ -1,11 +1,11 @@
 //! Whether an application runs where Ramen has placed it. Ramen only decides the placement; GitOps or a restore deploys it.
 
 use farshore_common::kind::{CRON_JOB, DEPLOYMENT, Kind, POD, STATEFUL_SET};
-use farshore_common::{CauseKind, ObjectRef, Seen, meta, pod, words};
+use farshore_common::{CauseKind, LocalRef, ObjectRef, Seen, meta, pod, words};
 use farshore_ramen_api::DRPlacementControl;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::batch::v1::CronJob;
-use k8s_openapi::api::core::v1::{Pod, PodSpec};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Pod, PodSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -21,20 +21,56 @@ pub(super) enum Pods {
     KeptOff,
     /// What is missing.
     NotReady(String),
+    /// Why they cannot be read for now.
+    Unread(String),
     /// Why they cannot be seen. A recovery does not wait for a credential.
     Unverified(String),
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
 struct Vm {
-    spec: RunState,
+    spec: VmSpec,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct RunState {
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct VmSpec {
     running: Option<bool>,
     run_strategy: Option<String>,
+    template: VmTemplate,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct VmTemplate {
+    spec: VmVolumes,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct VmVolumes {
+    volumes: Vec<VmVolume>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct VmVolume {
+    persistent_volume_claim: Option<PersistentVolumeClaimVolumeSource>,
+    data_volume: Option<LocalRef>,
+}
+
+impl Vm {
+    fn claims(&self) -> impl Iterator<Item = &String> {
+        self.spec.template.spec.volumes.iter().filter_map(|it| {
+            let claim = it.persistent_volume_claim.as_ref().map(|it| &it.claim_name);
+            claim.or(it.data_volume.as_ref().map(|it| &it.name))
+        })
+    }
+
+    fn is_halted(&self) -> bool {
+        self.spec.running == Some(false) || self.spec.run_strategy.as_deref() == Some("Halted")
+    }
 }
 
 /// One application on the run's target.
@@ -119,19 +155,30 @@ impl Application<'_> {
         Ok(all)
     }
 
-    /// Whether it is a CronJob between its runs, or a VM that is powered off.
-    fn is_idle(&self) -> Result<bool, Pods> {
+    /// Its state if neither a pod nor a controller uses the claims.
+    fn without_pods(&self) -> Result<Pods, Pods> {
         let (crons, vms) = (self.list::<CronJob>(CRON_JOB), self.list::<Vm>(VM));
-        let mut jobs = crons?
-            .into_iter()
-            .filter_map(|cron| cron.spec?.job_template.spec);
-        let is_off = |vm: &Vm| {
-            vm.spec.running == Some(false)
-                || matches!(vm.spec.run_strategy.as_deref(), Some("Halted" | "Manual"))
-        };
-        let vms = vms?;
-        Ok(jobs.any(|job| self.mounts(job.template.spec.as_ref()))
-            || (!vms.is_empty() && vms.iter().all(is_off)))
+        let (mut jobs, mut vms) = (
+            crons?
+                .into_iter()
+                .filter_map(|cron| cron.spec?.job_template.spec),
+            vms?,
+        );
+        vms.retain(|vm| vm.claims().any(|claim| self.claims.contains(claim)));
+        let is_manual = |vm: &Vm| vm.spec.run_strategy.as_deref() == Some("Manual");
+        Ok(if vms.iter().any(|vm| !vm.is_halted() && !is_manual(vm)) {
+            Pods::NotReady("its VM has no pod".into())
+        } else if vms.iter().any(is_manual) {
+            Pods::Unverified(
+                "its VM has the run strategy Manual, and is off until you start it".into(),
+            )
+        } else if !vms.is_empty() {
+            Pods::KeptOff
+        } else if jobs.any(|job| self.mounts(job.template.spec.as_ref())) {
+            Pods::Unverified("only a CronJob uses its PVCs so far".into())
+        } else {
+            Pods::NotReady("nothing that uses its PVCs is deployed".into())
+        })
     }
 
     fn state(&self) -> Result<Pods, Pods> {
@@ -139,7 +186,13 @@ impl Application<'_> {
         let (mut pods, controllers) = (pods?, controllers?);
         pods.retain(|it| {
             let phase = it.status.as_ref().and_then(|s| s.phase.as_deref());
-            self.mounts(it.spec.as_ref()) && !matches!(phase, Some("Succeeded" | "Failed"))
+            let mut owners = it.metadata.owner_references.iter().flatten();
+            // Such as a backup, beside the application itself.
+            let is_beside = !controllers.is_empty() && owners.any(|it| it.kind == "Job");
+            self.mounts(it.spec.as_ref())
+                && !matches!(phase, Some("Succeeded" | "Failed"))
+                && it.metadata.deletion_timestamp.is_none()
+                && !is_beside
         });
         let short = controllers
             .iter()
@@ -153,10 +206,10 @@ impl Application<'_> {
             Pods::Ready
         } else if controllers.iter().any(|(_, wanted, _)| *wanted > 0) {
             Pods::NotReady("no pod uses its PVCs".into())
-        } else if !controllers.is_empty() || self.is_idle()? {
+        } else if !controllers.is_empty() {
             Pods::KeptOff
         } else {
-            Pods::NotReady("nothing that uses its PVCs is deployed".into())
+            self.without_pods()?
         })
     }
 }
@@ -169,7 +222,7 @@ fn title(kind: Kind, metadata: &ObjectMeta) -> String {
 fn unread(cause: &farshore_common::Cause) -> Pods {
     match cause.kind {
         CauseKind::Unreachable | CauseKind::Conflict | CauseKind::Other => {
-            Pods::NotReady(format!("its pods cannot be read: {cause}"))
+            Pods::Unread(cause.to_string())
         }
         _ => Pods::Unverified(cause.to_string()),
     }

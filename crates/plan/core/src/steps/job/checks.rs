@@ -240,7 +240,7 @@ fn missing_keys(scope: &Scope, key: &Key, wanted: &[String]) -> Option<Vec<Strin
 fn references(scope: &Scope, place: &Key, job: &Value, earlier: Earlier) -> Verdict {
     let [mut missing, mut pull_secrets, mut denied, mut unread_keys] =
         [const { BTreeSet::new() }; 4];
-    let mut verdicts = Vec::new();
+    let (mut verdicts, mut refused_dry_runs) = (Vec::new(), Vec::new());
     for Dependency {
         reference,
         need,
@@ -257,12 +257,25 @@ fn references(scope: &Scope, place: &Key, job: &Value, earlier: Earlier) -> Verd
             Ok(false) if need == Need::Start => missing.extend([object]),
             Ok(false) => pull_secrets.extend([object]),
             Err(cause) if cause.kind == CauseKind::Forbidden || cause.is_invalid => {
-                denied.insert(object);
+                // The dry runs of pods and of Secrets are granted together, so this is a quota or a policy.
+                let is_dry_run = key.kind == SECRET && key.site.is_some();
+                if is_dry_run
+                    && sites::may_use_pods("create", place, scope.facts) == Seen::Present(true)
+                {
+                    refused_dry_runs.push(format!("Not verified: {object}: {cause}."));
+                } else {
+                    denied.insert(object);
+                }
             }
             Err(cause) => verdicts.push((CheckResult::Unknown, unreadable(&key, cause))),
         }
     }
     verdicts.truncate(1);
+    verdicts.extend(
+        refused_dry_runs
+            .into_iter()
+            .map(|note| (CheckResult::Passed, note)),
+    );
     let listed = |all: BTreeSet<String>| (!all.is_empty()).then(|| Vec::from_iter(all));
     verdicts.extend(listed(missing).map(|all| earlier.lacks(&all)));
     verdicts.extend(listed(pull_secrets).map(|all| {
