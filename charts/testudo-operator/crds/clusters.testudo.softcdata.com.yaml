@@ -141,7 +141,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "Ready, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded."
+                description: "Ready, Copied, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

@@ -3025,13 +3025,13 @@ export interface components {
         };
         /** @description One check of one step. */
         Check: {
-            /** @description The problem, its cause and its fix. */
+            /** @description The problem, its cause and its fix. Of a check that passes: a note, such as what it could not verify. */
             message?: string;
             /** @description What is checked, often a condition of the engine. */
             name: string;
             /** @description Failed and Unknown keep a planned run or a test from starting; Warning does not. */
             result: components["schemas"]["CheckResult"];
-            /** @description The step. */
+            /** @description The step. Empty for a check of the plan's sites. */
             step: string;
         };
         /**

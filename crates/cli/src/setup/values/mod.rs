@@ -57,8 +57,8 @@ pub fn read(
         value: registry.trim_end_matches('/').into(),
         as_typed: Value::Null,
     }));
-    let flags: [(_, _, fn(String) -> Value); 2] = [
-        ("--set", set, assignment::typed),
+    let flags = [
+        ("--set", set, assignment::typed as fn(String) -> Value),
         ("--set-string", set_string, Value::String),
     ];
     for (flag, texts, value_of) in flags {

@@ -1,5 +1,7 @@
 //! One identity and one epoch for all engines and plans, starting from the copies that a release has recorded.
 
+#![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
+
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};

@@ -1,5 +1,7 @@
 //! The plans of a rebuild, decided on what a release has recorded of both sites. No lab runs.
 
+#![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
+
 use std::collections::BTreeMap;
 
 use farshore_api::ramen::hub_copy::{COPY, HubCopy};
