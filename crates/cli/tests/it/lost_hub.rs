@@ -192,7 +192,7 @@ fn protected_ramen(transport: &str) -> Terminal {
     Reader::of(&terminal, &["docs/quickstart.md#Ramen"]).follow("1-policy.yaml", &[]);
     terminal.does(
         r#"for second in $(seq 60); do
-          copy=$(pgctl --context west recover --from west --dry-run -o json)
+          copy=$(pgctl --context west recover --from west --dry-run -o json || true)
           case $copy in *'"app-1-0"'*'"app-2-0"'*) exit 0;; esac
           sleep 1
         done
@@ -250,10 +250,15 @@ fn ramens_hub_and_east_are_lost_and_west_alone_starts_the_applications() {
 #[test]
 fn ramens_hub_is_not_rebuilt_without_its_open_cluster_management() {
     let terminal = protected_ramen("ocm");
-    says(
-        &terminal.exits(4, "pgctl --context west recover --from west --yes"),
-        &["Install Open Cluster Management first"],
-    );
+    for flag in ["--dry-run", "--yes"] {
+        says(
+            &terminal.exits(
+                4,
+                &format!("pgctl --context west recover --from west {flag}"),
+            ),
+            &["2 DRPCs", "Install Open Cluster Management first"],
+        );
+    }
     let claim = "kubectl --context west get drclusterconfig west -o yaml";
     assert!(!terminal.does(claim).contains("hub-epoch"));
 

@@ -473,13 +473,19 @@ fn each_workload_is_judged_by_itself() {
         (
             "the first DRPC is on the target",
             both(),
-            |w| w.place("one", "west"),
+            |w| {
+                w.place("one", "west");
+                w.start_pod("one", "True")
+            },
             "Location=Warning",
         ),
         (
             "the second DRPC is on the target",
             both(),
-            |w| w.place("two", "west"),
+            |w| {
+                w.place("two", "west");
+                w.start_pod("two", "True")
+            },
             "Location=Warning",
         ),
         (

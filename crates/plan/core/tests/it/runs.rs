@@ -480,7 +480,7 @@ fn each_drpc_of_a_step_is_judged_by_itself_and_by_its_pods() {
                 w.abort();
                 w.pass(1)
             },
-            "Aborted failover/it=Completed",
+            "Failed failover/it=Failed",
         ),
         (
             "it is on the target already, and crashes",
@@ -491,7 +491,7 @@ fn each_drpc_of_a_step_is_judged_by_itself_and_by_its_pods() {
                 w.start("Planned");
                 w.pass(61)
             },
-            "Failed check=Failed stop/it=Skipped start/it=Skipped",
+            "Failed stop/it=Skipped start/it=Skipped",
         ),
         (
             "the target stays unreachable",

@@ -298,12 +298,10 @@ fn awaited_pods(cx: &Context, task: &Task, drpc: &DRPlacementControl) -> Pods {
     if cx.step.skip_pod_ready_check {
         return Pods::Unverified("the step has skipPodReadyCheck".into());
     }
-    let is_aborted = (cx.run.status.as_ref()).is_some_and(|it| it.abort_reason.is_some());
     let placed = current(drpc, AVAILABLE).map(|it| it.last_transition_time.0);
     let since = placed.max(task.start_time.as_ref().map(|it| it.0));
     let is_late = since.is_some_and(|since| cx.scope.now.duration_since(since) >= UNREAD_FOR);
     match pods::on_target(&cx.scope, drpc) {
-        Pods::NotReady(why) | Pods::Unread(why) if is_aborted => Pods::Unverified(why),
         Pods::Unread(why) if is_late => Pods::Unverified(why),
         Pods::Unread(why) => Pods::NotReady(format!("its pods cannot be read: {why}")),
         pods => pods,
@@ -339,10 +337,14 @@ fn tally(cx: &mut Context, task: &mut Task, members: &[Member]) -> Tally {
             Err(halt) => tally.failed.push((name, halt.into_message())),
             Ok(Some(Pods::NotReady(why))) => {
                 let (object, target) = (key.object(), &cx.scope.target.name);
-                let why = format!(
-                    "{object} is placed on {target}, and does not run yet: {why}. If a later step starts it, set skipPodReadyCheck."
-                );
-                tally.waiting.push((name, why));
+                let why = format!("{object} is placed on {target}, and does not run yet: {why}.");
+                // Nothing is left to undo, so an abort need not wait.
+                if (cx.run.status.as_ref()).is_some_and(|it| it.abort_reason.is_some()) {
+                    tally.failed.push((name, why));
+                } else {
+                    let advice = "If a later step starts it, set skipPodReadyCheck.";
+                    tally.waiting.push((name, format!("{why} {advice}")));
+                }
             }
             Ok(pods) => {
                 match pods {
