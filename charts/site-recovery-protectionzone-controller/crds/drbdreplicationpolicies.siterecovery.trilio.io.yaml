@@ -185,7 +185,7 @@ spec:
                   type: object
                 type: array
               strict:
-                description: "Acknowledges no write on one site alone: without its peer, a VM's writes wait until the peer returns or you set the annotation `siterecovery.trilio.io/allow-single-site` on its ProtectionRequest. Needs DRBD 9."
+                description: "Acknowledges no write on one site alone: without its peer, a VM's writes wait until a cut link is back or you set the annotation `siterecovery.trilio.io/allow-single-site` on its ProtectionRequest. Needs DRBD 9."
                 type: boolean
             type: object
           status:

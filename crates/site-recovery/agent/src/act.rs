@@ -119,12 +119,6 @@ pub(crate) async fn act(
             }
             Step::SuspendIo(resource) => kernel.suspend_io(resource).await?,
             Step::ResumeIo(resource) => kernel.resume_io(resource).await?,
-            Step::ReleaseWrites(resource) => {
-                // A command that has timed out may take effect all the same.
-                let resumed = kernel.resume_io(resource).await;
-                kernel.suspend_io(resource).await?;
-                resumed?;
-            }
             Step::NewGeneration(resource) => kernel.new_generation(resource).await?,
             Step::Release(resource) => kernel.release(&whose(resource)).await?,
             Step::EnsureFrontend(index) => {

@@ -19,7 +19,7 @@ pub struct PolicySettings {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PolicySettingsSpec {
-    /// Acknowledges no write on one site alone: without its peer, a VM's writes wait until the peer returns or you set
+    /// Acknowledges no write on one site alone: without its peer, a VM's writes wait until a cut link is back or you set
     /// the annotation `siterecovery.trilio.io/allow-single-site` on its ProtectionRequest. Needs DRBD 9.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict: bool,

@@ -8,6 +8,8 @@ use farshore_site_recovery_api::meta::annotations::OPTIONS;
 use crate::pair::{acknowledged, count, is_alone, numbers, settled, stop_counting};
 use crate::site::Site;
 
+const NEEDS_RESYNC: &str = "a disk on west needs a resync";
+
 /// Begins and ends without strict mode.
 pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Result<()> {
     set_strict(east, west, true).await?;
@@ -16,7 +18,9 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Resul
     standby_disk_fails(east, west).await?;
     kept("strict: writes wait while the standby's disk fails, and it then gets all of them");
     standby_reboots(east, west).await?;
-    kept("strict: writes wait for a standby that has lost power, and resume by themselves");
+    kept(
+        "strict: no write is acknowledged after the standby has lost power, until one copy is allowed",
+    );
     primary_disk_fails(east, west).await?;
     kept("strict: writes wait after the primary's disk has failed, until one copy is allowed");
     Ok(())
@@ -70,27 +74,29 @@ async fn upgrade(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
 }
 
 async fn standby_disk_fails(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
-    // The agent attaches the disk again and again, and each resync fails.
-    let failed = async |times: i32| {
-        west.run(&format!("until [ $(dmesg | grep -c 'disk( Failed -> Diskless') -ge {times} ]; do sleep 0.5; done")).await
-    };
     count(east).await?;
     west.fail_disk(0, true).await?;
-    failed(2).await?;
-    reports(east, SUSPENDED, "a disk on west has failed").await?;
+    reports(east, SUSPENDED, "a disk on west").await?;
     let last = acknowledged(east, 0).await?;
-    failed(3).await?;
+    // The agent attaches the disk again.
+    reports(east, SUSPENDED, NEEDS_RESYNC).await?;
     let (now, found) = (acknowledged(east, 0).await?, numbers(west)?[0]);
-    // DRBD completes the write that meets the failure, and one may follow when a held write is released.
+    // DRBD completes the write that meets the failure.
     ensure!(
-        now == last && now <= found + 2,
+        now == last && now <= found + 1,
         "write {now} was acknowledged, after {last}, and west has {found}"
     );
     west.fail_disk(0, false).await?;
+    allow_resync(east, west).await
+}
+
+/// Lifts the mode until the disks are in sync, as `allow-single-site` does.
+async fn allow_resync(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    set_strict(east, west, false).await?;
     goes_on(east).await?;
-    reports(east, "Enforced", "").await?;
     stop_counting(east).await?;
-    settled(east, west).await
+    settled(east, west).await?;
+    set_strict(east, west, true).await
 }
 
 async fn standby_reboots(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
@@ -104,10 +110,10 @@ async fn standby_reboots(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
         "write {last} was acknowledged, and west has {found:?}"
     );
     west.restart().await?;
-    goes_on(east).await?;
-    reports(east, "Enforced", "").await?;
-    stop_counting(east).await?;
-    settled(east, west).await
+    reports(east, SUSPENDED, NEEDS_RESYNC).await?;
+    let now = acknowledged(east, 0).await?;
+    ensure!(now == last, "write {now} was acknowledged, after {last}");
+    allow_resync(east, west).await
 }
 
 async fn primary_disk_fails(east: &Site<'_>, west: &Site<'_>) -> Result<()> {

@@ -234,7 +234,7 @@ impl<'a> Workload<'a> {
             .partition(|vm| is_true(conditions(vm), of_request::STRICT) && !is_off);
         if !strict.is_empty() {
             out.effect(Frozen, format!(
-                "Strict mode freezes the disk I/O of VM {} until the peer is back, or until you allow writes on {primary} alone.",
+                "Strict mode freezes the disk I/O of VM {} until you allow writes on {primary} alone, or until a cut link is back.",
                 names(&strict)
             ));
         }

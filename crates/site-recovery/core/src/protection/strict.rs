@@ -74,12 +74,9 @@ fn one_copy(ctx: &RequestContext, health: &Health) -> Option<(String, &'static s
     let (name, (cluster, disk)) = below(DiskState::UpToDate)?;
     let source = ctx.s.resource.present().and_then(|r| r.status.as_ref());
     let mut volumes = source.iter().flat_map(|s| &s.volumes);
-    let is_blocked = volumes.any(|v| {
-        v.replication_state == ReplicationState::WFBitMapS
-            && v.size_bytes.is_some_and(|size| v.out_of_sync_bytes >= size)
-    });
+    let is_blocked = volumes.any(|v| v.replication_state == ReplicationState::WFBitMapS);
     let until = match is_blocked {
-        true => "you allow them, because DRBD begins no full resync while it holds writes",
+        true => "you allow them, because DRBD begins no resync while it holds writes",
         false => "its resync is complete",
     };
     Some((format!("volume {name} is {disk} on {cluster}"), until))

@@ -3,16 +3,18 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_lab::bench::Marks;
+use farshore_lab::objects::condition;
 use farshore_lab::topology::{CLUSTERS, peer_of};
 use farshore_simulation::invariant;
 use farshore_simulation::model::{key, text};
+use farshore_site_recovery_api::conditions::request::STRICT;
 use farshore_site_recovery_api::meta::annotations;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::actions::{KEY, KEYS};
 use super::{Broken, LISTEN, MAX_INTERVENTIONS, SETTLE, SiteRecoveryRun, broken};
-use crate::schedule::Group;
+use crate::schedule::{Group, Variant};
 
 impl SiteRecoveryRun<'_> {
     /// Nothing is broken any more: all requests end, and all groups are well, if need be with the
@@ -83,6 +85,7 @@ impl SiteRecoveryRun<'_> {
             let Err(why) = self
                 .until(&what, || async {
                     self.restart_crashed(group).await;
+                    self.allow_blocked_resyncs(group).await;
                     Ok(self.is_healthy(group, None))
                 })
                 .await
@@ -186,6 +189,25 @@ impl SiteRecoveryRun<'_> {
             ));
         }
         told.concat()
+    }
+
+    /// In strict mode, held writes keep a resync from beginning until a user allows writes on one site.
+    async fn allow_blocked_resyncs(&self, group: &Group) {
+        if !group.is(Variant::Strict) {
+            return;
+        }
+        for request in self.checker.objects("hub", "ProtectionRequest") {
+            let strict = condition(&request, STRICT);
+            let is_blocked = text(strict, "/message").contains("when you allow them");
+            if is_blocked && text(&request, "/spec/vmNamespace") == group.name {
+                let name = text(&request, "/metadata/name");
+                self.trace
+                    .event(&format!("the user allows {name} to write on one site"));
+                let _ = self
+                    .annotate(name, annotations::ALLOW_SINGLE_SITE, "true")
+                    .await;
+            }
+        }
     }
 
     /// Both sides of a VM have written: a user keeps the one that has it now. Tells whether there was one.

@@ -154,8 +154,6 @@ pub enum Step {
     SuspendIo(String),
     /// End that, and have DRBD judge its quorum again by the present configuration.
     ResumeIo(String),
-    /// `ResumeIo`, and `SuspendIo` at once: the writes that were held are acknowledged.
-    ReleaseWrites(String),
     /// Begin a new data generation, so that the next connection begins with a resync.
     NewGeneration(String),
     /// Create the PV and PVC that the VM uses.

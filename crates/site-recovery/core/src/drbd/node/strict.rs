@@ -7,7 +7,7 @@
 //! - It also refuses the report that the peer's disk has failed, and goes StandAlone. Reconnected like that, both sides
 //!   count as equal although the failed write is missing ([`adjust`], [`before_attach`]).
 //! - A resync does not begin before the writes in flight are acknowledged, and those wait for its end
-//!   ([`blocks_resync`]).
+//!   ([`blocks_resync`]). Only `allow-single-site` ends that: they would be acknowledged with one copy.
 
 use farshore_common::conditions::{self, Truth};
 use farshore_site_recovery_api::conditions::resource as condition;
@@ -73,12 +73,6 @@ fn blocks_resync(state: &ResourceState) -> bool {
     state.holds_writes && state.replication_state == ReplicationState::WFBitMapS
 }
 
-/// Whether they do although the peer lacks only the writes that were in flight. They are then acknowledged, and reach it
-/// a moment later. A full resync, which can take hours, waits for `allow-single-site`.
-pub(super) fn blocks_short_resync(state: &ResourceState) -> bool {
-    blocks_resync(state) && state.out_of_sync_bytes < state.size_bytes
-}
-
 /// Whether a resource in strict mode gets `quorum-minimum-redundancy`.
 pub(super) fn needs_two_copies(seen: &Observed, name: &str) -> bool {
     let Some(state) = seen.kernel.get(name) else {
@@ -86,7 +80,7 @@ pub(super) fn needs_two_copies(seen: &Observed, name: &str) -> bool {
     };
     let applied = seen.applied.get(name);
     let has_it = applied.is_some_and(|a| a.config.strict && a.config.two_copies);
-    !blocks_short_resync(state) && (has_it || !has_one_copy(state))
+    has_it || !has_one_copy(state)
 }
 
 /// Whether this is a connected Primary that has quorum although a disk is not UpToDate.
@@ -106,10 +100,7 @@ pub(super) fn adjust(state: &ResourceState, wanted: ResourceConfig) -> Vec<Step>
         && state.disk_state == DiskState::UpToDate
         && state.connection_state == ConnectionState::StandAlone;
     let before = has_left_peer.then(|| Step::NewGeneration(name()));
-    // Not by turning quorum off: if the connection ended meanwhile, DRBD would refuse to turn it on again.
-    let after = (wanted.strict && blocks_short_resync(state)).then(|| Step::ReleaseWrites(name()));
-    let steps = before.into_iter().chain([Step::Adjust(wanted)]);
-    steps.chain(after).collect()
+    before.into_iter().chain([Step::Adjust(wanted)]).collect()
 }
 
 /// A suspended Primary drops the write that failed on the standby only in a handshake that begins a resync. Otherwise
@@ -132,9 +123,9 @@ pub(super) fn cause(seen: &Observed, state: &ResourceState) -> String {
         format!("the peer on {peer} is not connected")
     } else if detached(state.peer_disk_state) {
         format!("a disk on {peer} has failed")
-    } else if blocks_resync(state) && !blocks_short_resync(state) {
+    } else if blocks_resync(state) {
         format!(
-            "a disk on {peer} needs a full resync, which DRBD does not begin until you allow writes on one site"
+            "a disk on {peer} needs a resync, which DRBD does not begin until you allow writes on one site"
         )
     } else {
         "a disk is resyncing".into()

@@ -126,10 +126,7 @@ pub(super) fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, p
             plan.steps.extend(own.steps);
             own.requeue.into_iter().for_each(|after| plan.again(after));
         }
-    } else if changed
-        || wanted.strict && strict::blocks_short_resync(state)
-        || given_up && seen.held.is_some()
-    {
+    } else if changed || given_up && seen.held.is_some() {
         // After a hold, the connection was not given up but taken back.
         plan.steps.extend(strict::adjust(state, wanted));
     } else if given_up || is_short {

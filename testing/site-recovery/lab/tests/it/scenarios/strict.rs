@@ -1,5 +1,6 @@
 //! Strict mode: no write is acknowledged on one site alone.
 
+use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::Vm;
@@ -23,6 +24,12 @@ async fn strict_lab() -> (SiteRecoveryLab, Vec<Vm>) {
     (lab, vms)
 }
 
+async fn allow_single_site(lab: &SiteRecoveryLab) {
+    let allow = json!({"metadata": {"annotations": {annotations::ALLOW_SINGLE_SITE: "true"}}});
+    let requests = user(lab).hub("ProtectionRequest");
+    requests.patch("db01", allow).await.unwrap();
+}
+
 #[tokio::test(start_paused = true)]
 async fn writes_wait_for_the_peer_until_one_site_is_allowed() {
     let (lab, vms) = strict_lab().await;
@@ -31,13 +38,7 @@ async fn writes_wait_for_the_peer_until_one_site_is_allowed() {
     pass(30).await;
     assert_no_data_loss(&lab, "west", &vms).await;
 
-    let allow =
-        json!({"metadata": {"annotations": {"siterecovery.trilio.io/allow-single-site": "true"}}});
-    user(&lab)
-        .hub("ProtectionRequest")
-        .patch("db01", allow)
-        .await
-        .unwrap();
+    allow_single_site(&lab).await;
     pass(30).await;
     let verdicts = user(&lab).verify("west", &vms[0]).await.unwrap();
     assert!(verdicts.values().any(|v| !v.is_complete()), "{verdicts:?}");
@@ -103,9 +104,10 @@ async fn writes_wait_while_the_standbys_disk_fails_and_it_then_gets_them_all() {
     pass(60).await;
     // DRBD completes the write that meets the failure.
     assert!(acknowledged(&lab, &vms[0]) <= before + 1);
-    request_says(&lab, "db01", STRICT, "on west has failed").await;
+    request_says(&lab, "db01", STRICT, "allow-single-site").await;
 
     fail_disk(&lab, "west", false).await;
+    allow_single_site(&lab).await;
     request_says(&lab, "db01", STRICT, "No write").await;
     pass(5).await;
     assert!(acknowledged(&lab, &vms[0]) > before + 1);
@@ -121,35 +123,28 @@ async fn writes_wait_after_the_primarys_disk_has_failed_until_one_site_is_allowe
     pass(30).await;
     assert!(acknowledged(&lab, &vms[0]) <= before + 1);
 
-    let allow =
-        json!({"metadata": {"annotations": {"siterecovery.trilio.io/allow-single-site": "true"}}});
-    let requests = user(&lab).hub("ProtectionRequest");
-    requests.patch("db01", allow).await.unwrap();
+    allow_single_site(&lab).await;
     pass(30).await;
     assert!(acknowledged(&lab, &vms[0]) > before + 1);
     assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn writes_resume_by_themselves_after_a_reboot_of_the_standby() {
-    for disk_fails in [false, true] {
-        let (lab, vms) = strict_lab().await;
-        lab.set_site("west", false).await.unwrap();
-        request_says(&lab, "db01", STRICT, "suspended").await;
-        pass(30).await;
-        let before = acknowledged(&lab, &vms[0]);
-        fail_disk(&lab, "west", disk_fails).await;
-        lab.set_site("west", true).await.unwrap();
-        if disk_fails {
-            // The resync for which a held write was released fails.
-            request_says(&lab, "db01", STRICT, "on west has failed").await;
-            pass(60).await;
-            assert!(acknowledged(&lab, &vms[0]) <= before + 1);
-            fail_disk(&lab, "west", false).await;
-        }
-        request_says(&lab, "db01", STRICT, "No write").await;
-        pass(10).await;
-        assert!(acknowledged(&lab, &vms[0]) > before + 1);
-        assert_no_data_loss(&lab, "west", &vms).await;
-    }
+async fn held_writes_are_not_acknowledged_to_begin_the_resync_of_a_rebooted_standby() {
+    let (lab, vms) = strict_lab().await;
+    lab.set_site("west", false).await.unwrap();
+    request_says(&lab, "db01", STRICT, "suspended").await;
+    pass(30).await;
+    let before = acknowledged(&lab, &vms[0]);
+    lab.set_site("west", true).await.unwrap();
+    request_says(&lab, "db01", STRICT, "when you allow them").await;
+    pass(60).await;
+    assert_eq!(acknowledged(&lab, &vms[0]), before);
+    assert_no_data_loss(&lab, "west", &vms).await;
+
+    allow_single_site(&lab).await;
+    request_says(&lab, "db01", STRICT, "No write").await;
+    pass(10).await;
+    assert!(acknowledged(&lab, &vms[0]) > before + 1);
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
