@@ -8,8 +8,6 @@ use farshore_site_recovery_api::meta::annotations::OPTIONS;
 use crate::pair::{acknowledged, count, is_alone, numbers, settled, stop_counting};
 use crate::site::Site;
 
-const NEEDS_RESYNC: &str = "a disk on west needs a resync";
-
 /// Begins and ends without strict mode.
 pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Result<()> {
     set_strict(east, west, true).await?;
@@ -74,12 +72,18 @@ async fn upgrade(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
 }
 
 async fn standby_disk_fails(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    const RESYNCS: &str = "dmesg | grep -c -e '-> WFBitMapS'";
+    let resyncs = east.run(&format!("{RESYNCS} || true")).await?;
     count(east).await?;
     west.fail_disk(0, true).await?;
     reports(east, SUSPENDED, "a disk on west").await?;
     let last = acknowledged(east, 0).await?;
-    // The agent attaches the disk again.
-    reports(east, SUSPENDED, NEEDS_RESYNC).await?;
+    // The agent attaches the disk again. The resync fails, or waits if a write is held.
+    east.run(&format!(
+        "until [ $({RESYNCS}) -gt {resyncs} ]; do sleep 0.5; done; sleep 3"
+    ))
+    .await?;
+    reports(east, SUSPENDED, "a disk on west").await?;
     let (now, found) = (acknowledged(east, 0).await?, numbers(west)?[0]);
     // DRBD completes the write that meets the failure.
     ensure!(
@@ -110,7 +114,7 @@ async fn standby_reboots(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
         "write {last} was acknowledged, and west has {found:?}"
     );
     west.restart().await?;
-    reports(east, SUSPENDED, NEEDS_RESYNC).await?;
+    reports(east, SUSPENDED, "a disk on west needs a resync").await?;
     let now = acknowledged(east, 0).await?;
     ensure!(now == last, "write {now} was acknowledged, after {last}");
     allow_resync(east, west).await
