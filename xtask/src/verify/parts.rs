@@ -263,7 +263,7 @@ fn demos(shell: &mut Shell) -> Result<()> {
     for engine in ["embedded", "kube"] {
         for story in ["site-recovery", "testudo", "ramen", "worst-night"] {
             // As the README has it: the lab must build with its own features alone.
-            let mut demo = shell.cargo("run --release --locked --");
+            let mut demo = shell.cargo("run --locked --");
             demo.args(["demo", "--story", story, "--engine", engine, "--dir"]);
             demo.arg(place.path().join(format!("{story}-{engine}")));
             demos.push(demo);

@@ -59,8 +59,8 @@ fn command(block: &str) -> Option<String> {
     match block.split_once('\n')? {
         ("sh", lines) => Some(
             lines
-                .replace("cargo run --release --", "farshore")
-                .replace("target/release/", "")
+                .replace("cargo run --", "farshore")
+                .replace("target/debug/", "")
                 .replace(" -w\n", "\n"),
         ),
         ("yaml", manifest) if manifest.starts_with("apiVersion") => {
