@@ -90,6 +90,10 @@ rules:
   - apiGroups: ["batch"]
     resources: ["jobs"]
     verbs: ["get", "list", "create"]
+  # The agents' signs of life, so that a failover need not wait for one.
+  - apiGroups: ["coordination.k8s.io"]
+    resources: ["leases"]
+    verbs: ["list", "watch"]
   # What VMs refer to beside their disks: looked for on the standby side, copied there and for test failovers.
   - apiGroups: [""]
     resources: ["configmaps"]

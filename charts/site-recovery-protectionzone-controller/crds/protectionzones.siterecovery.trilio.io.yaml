@@ -347,6 +347,16 @@ spec:
                   type: boolean
                 description: Features that are off by default, by name.
                 type: object
+              maxFailingOverVMs:
+                description: >-
+                  Most VMs that are down at a time for planned failovers; 50 by default. Further
+                  groups keep running and wait for their turn. A group with more VMs fails over
+                  alone. Unplanned failovers never wait.
+                format: int32
+                maximum: 2147483647.0
+                minimum: 1.0
+                nullable: true
+                type: integer
               minimumMetadataSize:
                 description: >-
                   Smallest claim to create for DRBD's metadata, such as 1Gi, for storage that has

@@ -60,6 +60,10 @@ webhooks:
       matchExpressions:
         - key: siterecovery.trilio.io/protection-request
           operator: Exists
+    # A failover's stops and starts do not wait for it.
+    matchConditions:
+      - name: is-not-the-workload-manager
+        expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:workload-control-plane'
     clientConfig:
       caBundle: {{ .Values.webhook.caBundle }}
       service:

@@ -27,7 +27,7 @@ pub use cause::{Cause, CauseKind, ObjectRef};
 pub use note::Note;
 pub use problem::Problem;
 pub use seen::Seen;
-pub use status::status_differs;
+pub use status::{same_but_for, status_change, status_differs};
 
 use serde::{Deserialize, Serialize};
 

@@ -150,8 +150,12 @@ impl Recorder {
     /// Forgets what is too old to be repeated; the event and its new count, if this is a repetition.
     fn again(&self, key: &Key, now: Timestamp) -> Option<(String, i32)> {
         let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
-        said.retain(|_, s| now.duration_since(s.last) < SERIES);
-        let entry = said.get_mut(key)?;
+        let is_recent = |said: &Said| now.duration_since(said.last) < SERIES;
+        // Not for each event: protecting a thousand VMs has thousands.
+        if said.len().is_multiple_of(100) {
+            said.retain(|_, said| is_recent(said));
+        }
+        let entry = said.get_mut(key).filter(|said| is_recent(said))?;
         entry.count = entry.count.saturating_add(1);
         entry.last = now;
         Some((entry.event.clone(), entry.count))

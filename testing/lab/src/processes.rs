@@ -2,6 +2,7 @@
 //! task with the pod's arguments, environment and ServiceAccount token.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use farshore_runtime::{Clock, Process, ProcessError};
 use futures::future::BoxFuture;
 use kube::api::DynamicObject;
 use kube::{Client, ResourceExt};
+use rustix::time::{ClockId, clock_gettime};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -44,6 +46,8 @@ pub struct Program {
     /// What an init container of its pod does to the node.
     pub init: Option<Arc<OnNode<()>>>,
     main: Arc<Main>,
+    /// Processor time of all its instances inside the lab, in nanoseconds.
+    spent: Arc<AtomicU64>,
 }
 
 impl Program {
@@ -61,7 +65,29 @@ impl Program {
             readiness: None,
             init: None,
             main: Arc::new(move |process, cluster| Box::pin(main(process, cluster))),
+            spent: Arc::default(),
         }
+    }
+
+    fn run(&self, process: Process, cluster: &str) -> BoxFuture<'static, Result<(), ProcessError>> {
+        let (is_virtual, spent) = (process.clock.is_virtual(), self.spent.clone());
+        let mut main = (self.main)(process, cluster);
+        if is_virtual {
+            return main;
+        }
+        let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+        Box::pin(std::future::poll_fn(move |cx| {
+            let (before, polled) = (now(), main.as_mut().poll(cx));
+            let took = now().saturating_sub(before).as_nanos();
+            spent.fetch_add(took as u64, Ordering::Relaxed);
+            polled
+        }))
+    }
+
+    /// The processor time of its instances inside the lab, in real time. It includes the simulators that they call, and lacks
+    /// the tasks of their connections.
+    pub(crate) fn processor_time(&self) -> Duration {
+        Duration::from_nanos(self.spent.load(Ordering::Relaxed))
     }
 }
 
@@ -151,6 +177,10 @@ impl Processes {
     /// Whether an image is one of Farshore's.
     pub(crate) fn has_program(&self, image: &str) -> bool {
         self.program(image).is_some()
+    }
+
+    pub(crate) fn programs(&self) -> Vec<Program> {
+        lock(&self.0.programs).values().cloned().collect()
     }
 
     /// Those that run as programs of their own.
@@ -363,7 +393,10 @@ async fn supervise(
         let span = start.log.begin();
         let mut task = match subprocess(&lab, &start, &stop) {
             Some(program) => tokio::spawn(program),
-            None => tokio::spawn((start.program.main)(process, &start.cluster).instrument(span)),
+            None => {
+                let main = start.program.run(process, &start.cluster);
+                tokio::spawn(main.instrument(span))
+            }
         };
         *lock(&life) = Some(Life {
             fence: fence.clone(),

@@ -78,7 +78,11 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         let led = Box::pin(leader::lead(&process, OPERATOR, async {
             let plans = Controller::new(&cx, |cx, plan| Box::pin(reconcile_plan(cx, plan)));
             let runs = Controller::new(&cx, |cx, run| Box::pin(reconcile_run(cx, run)));
-            frame::run(&cx.frame, vec![plans.paced(PLAN_PACE), runs]).await;
+            frame::run(
+                &cx.frame,
+                vec![plans.paced(frame::Pace::every(PLAN_PACE)), runs],
+            )
+            .await;
             Ok(())
         }));
         frame::with_watches(&cx.frame, beside(metrics, beside(admission, led))).await

@@ -1,7 +1,8 @@
 //! The members of each global group.
 //!
 //! Every member must know of all others. If each listed them and were woken by each, one move of 500 would take 125 million
-//! reads. So they share one live list, which is made again after a change, and are woken when it says something new.
+//! reads. So they share one list, which is made from the cache after a change, and are woken when the group's verdict may
+//! have changed. The cache has every status of a member, since only this process writes those.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -9,22 +10,70 @@ use std::time::Duration;
 
 use farshore_common::meta;
 use farshore_ramen_api::meta::labels::GLOBAL_VGR;
+use farshore_ramen_core::drpc::Peer;
+use farshore_ramen_core::vrg::Sibling;
 use farshore_runtime::frame::{Frame, Own, lock};
 use futures::StreamExt;
 use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use futures::future::BoxFuture;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::Result;
 
-/// Longest time between two lists: a watch may be silent.
-const LONGEST: Duration = Duration::from_secs(60);
 /// Pause after a list that failed.
 const RETRY: Duration = Duration::from_secs(2);
 
-/// Shortest time between two lists of so many members.
-fn pace(members: usize) -> Duration {
-    Duration::from_millis(2 * members as u64)
+/// Shortest time between two lists.
+const REST: Duration = Duration::from_millis(250);
+/// How long the members' messages may name others that they no longer wait for.
+const NAMES_AGE: Duration = Duration::from_secs(10);
+
+/// What a member knows of another.
+pub(crate) trait Member: PartialEq + Send + Sync {
+    /// Whether the two differ at most in their names.
+    fn is_like(&self, other: &Self) -> bool;
+}
+
+impl Member for Peer {
+    fn is_like(&self, other: &Self) -> bool {
+        let path = self.path.clone();
+        *self
+            == Self {
+                path,
+                ..other.clone()
+            }
+    }
+}
+
+impl Member for Sibling {
+    fn is_like(&self, other: &Self) -> bool {
+        let path = self.path.clone();
+        *self
+            == Self {
+                path,
+                ..other.clone()
+            }
+    }
+}
+
+/// Whether each member finds the same kinds of others in both lists. Its decisions ask only whether any or all of them are
+/// in some state.
+fn same_verdict<M: Member>(old: &[M], new: &[M]) -> bool {
+    let mut kinds: Vec<(&M, [usize; 2])> = Vec::new();
+    for (list, members) in [old, new].into_iter().enumerate() {
+        for member in members {
+            let known = kinds.iter().position(|(kind, _)| kind.is_like(member));
+            let at = known.unwrap_or_else(|| {
+                kinds.push((member, [0, 0]));
+                kinds.len() - 1
+            });
+            kinds[at].1[list] += 1;
+        }
+    }
+    // With two of a kind, each has another of it.
+    kinds
+        .iter()
+        .all(|(_, [old, new])| old.min(&2) == new.min(&2))
 }
 
 /// The groups of objects `K`, of which a member needs to know `M`.
@@ -35,18 +84,33 @@ pub(crate) struct GroupMembers<K, M> {
 }
 
 struct Group<M> {
-    listed: tokio::sync::Mutex<Option<(Instant, Arc<Vec<M>>)>>,
-    /// Who has been told the present list, by namespace and name.
-    readers: Mutex<BTreeSet<(String, String)>>,
+    listed: tokio::sync::Mutex<Option<Arc<Vec<M>>>>,
+    /// Who has been told a list, by namespace and name, and the oldest list that one of them has.
+    readers: Mutex<Told<M>>,
+}
+
+struct Told<M> {
+    readers: BTreeSet<(String, String)>,
+    oldest: Option<(Instant, Arc<Vec<M>>)>,
+}
+
+impl<M> Default for Told<M> {
+    fn default() -> Self {
+        Self {
+            readers: BTreeSet::new(),
+            oldest: None,
+        }
+    }
 }
 
 /// The groups that nobody follows yet.
 pub(crate) struct NewGroups(UnboundedReceiver<String>);
 
 /// What is done with each list that a change has brought about.
-pub(crate) type Listed<K> = for<'a> fn(&'a Frame, &'a str, &'a [K]) -> BoxFuture<'a, Result<()>>;
+pub(crate) type Listed<K> =
+    for<'a> fn(&'a Frame, &'a str, &'a [Arc<K>]) -> BoxFuture<'a, Result<()>>;
 
-impl<K: Own, M: PartialEq + Send + Sync> GroupMembers<K, M> {
+impl<K: Own, M: Member> GroupMembers<K, M> {
     pub fn new(project: fn(&K) -> M) -> (Self, NewGroups) {
         let (new_groups, names) = mpsc::unbounded();
         (
@@ -84,26 +148,24 @@ impl<K: Own, M: PartialEq + Send + Sync> GroupMembers<K, M> {
         let mut listed = group.listed.lock().await;
         let own = (meta::label(reader.meta(), GLOBAL_VGR) == name).then(|| (self.project)(reader));
         let members = match &*listed {
-            Some((_, members)) if own.is_none_or(|own| members.contains(&own)) => members.clone(),
+            Some(members) if own.is_none_or(|own| members.contains(&own)) => members.clone(),
             _ => {
-                self.list(&frame.unwatched(), name, &group, &mut listed)
-                    .await?
-                    .1
+                let frame = frame.cached().unwatched();
+                self.list(&frame, name, &group, &mut listed).await?.1
             }
         };
         let (namespace, name) = meta::namespace_and_name(reader.meta());
-        lock(&group.readers).insert((namespace.into(), name.into()));
+        let mut told = lock(&group.readers);
+        told.readers.insert((namespace.into(), name.into()));
+        told.oldest.get_or_insert((Instant::now(), members.clone()));
         Ok(members)
     }
 
     /// The members as they are now.
     pub async fn live(&self, frame: &Frame, name: &str) -> Result<Arc<Vec<M>>> {
-        let group = self.group(name);
+        let (group, frame) = (self.group(name), frame.live().unwatched());
         let mut listed = group.listed.lock().await;
-        Ok(self
-            .list(&frame.unwatched(), name, &group, &mut listed)
-            .await?
-            .1)
+        Ok(self.list(&frame, name, &group, &mut listed).await?.1)
     }
 
     async fn list(
@@ -111,24 +173,18 @@ impl<K: Own, M: PartialEq + Send + Sync> GroupMembers<K, M> {
         frame: &Frame,
         name: &str,
         group: &Group<M>,
-        listed: &mut Option<(Instant, Arc<Vec<M>>)>,
-    ) -> Result<(Vec<K>, Arc<Vec<M>>)> {
-        if let Some((at, members)) = listed {
-            sleep_until(*at + pace(members.len())).await;
-        }
-        // Others use this list as evidence.
-        let objects = frame
-            .live()
-            .own::<K>("")
-            .list(&format!("{GLOBAL_VGR}={name}"))
-            .await?;
-        let members = Arc::new(objects.iter().map(self.project).collect::<Vec<M>>());
-        if listed
-            .replace((Instant::now(), members.clone()))
-            .is_none_or(|(_, old)| old != members)
-        {
-            let readers = std::mem::take(&mut *lock(&group.readers));
-            for (namespace, name) in readers {
+        listed: &mut Option<Arc<Vec<M>>>,
+    ) -> Result<(Vec<Arc<K>>, Arc<Vec<M>>)> {
+        let all = frame.own::<K>("").shared();
+        let objects = all.list(&format!("{GLOBAL_VGR}={name}")).await?;
+        let members = Arc::new(Vec::from_iter(objects.iter().map(|it| (self.project)(it))));
+        *listed = Some(members.clone());
+        let mut told = lock(&group.readers);
+        let is_outdated = |(at, old): &(Instant, Arc<Vec<M>>)| {
+            *old != members && (at.elapsed() >= NAMES_AGE || !same_verdict(old, &members))
+        };
+        if told.oldest.as_ref().is_some_and(is_outdated) {
+            for (namespace, name) in std::mem::take(&mut *told).readers {
                 frame.wake(&K::kind(&()), &namespace, &name);
             }
         }
@@ -151,7 +207,12 @@ impl<K: Own, M: PartialEq + Send + Sync> GroupMembers<K, M> {
         loop {
             let (following, changed) = frame.following(&format!("group {name}"));
             let listed = self
-                .list(&following, name, &group, &mut *group.listed.lock().await)
+                .list(
+                    &following.cached(),
+                    name,
+                    &group,
+                    &mut *group.listed.lock().await,
+                )
                 .await;
             let result = match listed {
                 Ok((objects, _)) => then(frame, name, &objects).await.map(|()| objects.len()),
@@ -159,10 +220,9 @@ impl<K: Own, M: PartialEq + Send + Sync> GroupMembers<K, M> {
             };
             match result {
                 Ok(0) if self.end(name, &group) => return,
-                Ok(members) => {
-                    let _ = timeout(LONGEST, changed).await;
-                    // Not under the lock, where it would hold up the members.
-                    sleep(pace(members)).await;
+                Ok(_) => {
+                    sleep(REST).await;
+                    let _ = timeout(NAMES_AGE, changed).await;
                 }
                 Err(error) => {
                     tracing::warn!(group = name, %error, "cannot update the group; retrying in {} s", RETRY.as_secs());
@@ -176,7 +236,27 @@ impl<K: Own, M: PartialEq + Send + Sync> GroupMembers<K, M> {
     fn end(&self, name: &str, group: &Arc<Group<M>>) -> bool {
         let mut groups = lock(&self.groups);
         Arc::strong_count(group) == 2
-            && lock(&group.readers).is_empty()
+            && lock(&group.readers).readers.is_empty()
             && groups.remove(name).is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl Member for char {
+        fn is_like(&self, other: &Self) -> bool {
+            self == other
+        }
+    }
+
+    #[test]
+    fn the_verdict_changes_when_a_state_appears_or_has_one_member_left() {
+        let same = |old: &str, new: &str| {
+            same_verdict(&Vec::from_iter(old.chars()), &Vec::from_iter(new.chars()))
+        };
+        assert!(same("aaabb", "aabbb") && same("ab", "ba"));
+        assert!(!same("aaaa", "aaab") && !same("aabbb", "abbbb") && !same("abb", "bbb"));
     }
 }

@@ -7,7 +7,8 @@ use farshore_ramen_api::GROUP;
 use farshore_ramen_api::config;
 use farshore_ramen_core::{Write, kinds};
 use farshore_runtime::Process;
-use farshore_runtime::frame::{Collection, Engine, FindKubeconfig, Frame, Watch};
+use farshore_runtime::frame::{Collection, Engine, FindKubeconfig, Frame, Readable, Watch};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -31,28 +32,47 @@ pub(crate) fn frame(
     Frame::new(process, engine)
 }
 
-/// One watch for each kind, over all namespaces: applications are in hundreds. Secrets are read again when they are used.
+/// One watch for each kind, over all namespaces: applications are in hundreds. Secrets have none.
 fn watch(read: &Collection) -> Option<Watch> {
     match &*read.kind {
         "Secret" | "Namespace" | "ApplicationSet" => None,
         "ConfigMap" => Some(Watch::cache(read.clone())),
-        // Most of these belong to no protected application.
-        "Pod" | "PersistentVolume" | "VolumeAttachment" => Some(Watch::metadata(read.everywhere())),
+        // Only their volumes matter. The rest of a pod is large, and may hold secrets.
+        "Pod" => Some(Watch::cache(read.everywhere()).without(&[
+            "/metadata/annotations",
+            "/metadata/labels",
+            "/metadata/ownerReferences",
+            "/spec/affinity",
+            "/spec/containers",
+            "/spec/ephemeralContainers",
+            "/spec/initContainers",
+            "/spec/tolerations",
+            "/status",
+        ])),
         // Those of other products are many, and large.
         "CustomResourceDefinition" => Some(Watch::metadata(read.clone())),
         _ => Some(Watch::cache(read.everywhere())),
     }
 }
 
+/// A ConfigMap, read for the settings in it. A cache parses those once.
+#[derive(Clone, Deserialize)]
+#[serde(from = "Value", bound = "T: DeserializeOwned")]
+struct Settings<T>(std::result::Result<T, String>);
+
+impl<T: DeserializeOwned> From<Value> for Settings<T> {
+    fn from(map: Value) -> Self {
+        let parsed = serde_saphyr::from_str(text(&map["data"][config::KEY]));
+        Self(parsed.map_err(|why| why.to_string()))
+    }
+}
+
 /// The settings in this ConfigMap of the operator's namespace.
-pub(crate) async fn config<T: DeserializeOwned>(frame: &Frame, name: &str) -> Result<T> {
+pub(crate) async fn config<T: Readable>(frame: &Frame, name: &str) -> Result<T> {
     let namespace = &frame.process().namespace;
-    let map = frame
-        .cached()
-        .local::<Value>(kinds::CONFIG_MAP, namespace)
-        .require(name)
-        .await?;
-    serde_saphyr::from_str(text(&map["data"][config::KEY])).map_err(|why| {
+    let maps = frame.cached().local(kinds::CONFIG_MAP, namespace);
+    let Settings(settings) = maps.require(name).await?;
+    settings.map_err(|why| {
         ReconcileError::new(format!(
             "key {} of ConfigMap {namespace}/{name} is invalid: {why}",
             config::KEY

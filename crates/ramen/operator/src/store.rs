@@ -83,8 +83,8 @@ impl Store<'_> {
         if secret.is_empty() {
             return Err("s3SecretRef.name is not set".into());
         }
-        let keys = self
-            .frame
+        // With a key that was just replaced, a request fails and is repeated.
+        let keys = (self.frame.cached())
             .secret(secret, ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"])
             .await;
         let keys = keys.map_err(|why| {

@@ -1,104 +1,34 @@
 //! The objects of one watch, and whether they may be used.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use farshore_common::object::{name, namespace, text};
-use serde_json::Value;
 use tokio::time::Instant;
 
-use super::source::Watch;
-
-/// Namespace and name.
-pub(super) type Key = (String, String);
+use super::object::{Format, Key, Object};
+use super::selection::{Index, Selection, Terms};
+use super::source::{Kept, Watch};
 
 /// An object before and after a change. None: it is not in the cache.
-pub(super) type Change = [Option<Value>; 2];
+pub(super) type Change = [Option<Arc<Object>>; 2];
 
-pub(super) fn key(object: &Value) -> Key {
-    (namespace(object).into(), name(object).into())
-}
+/// The objects by each of their values.
+type Indexed = BTreeMap<String, Vec<Arc<Key>>>;
 
-/// The resourceVersion as a number, which orders the versions of one kind on one server. 0 if it is none.
-pub(super) fn version(object: &Value) -> u64 {
-    text(&object["metadata"]["resourceVersion"])
-        .parse()
-        .unwrap_or(0)
-}
-
-/// The terms of a label selector, as the JSON pointer of a label and the value that it must have. None if it has other
-/// terms than `key` and `key=value`.
-pub(super) fn terms(selector: &str) -> Option<Vec<(String, Option<&str>)>> {
-    let plain = !selector.contains(['!', ' ', '(']) && !selector.contains("==");
-    let terms = selector
-        .split(',')
-        .filter(|term| !term.is_empty())
-        .map(|term| {
-            let (key, value) = term
-                .split_once('=')
-                .map_or((term, None), |(key, value)| (key, Some(value)));
-            (
-                format!("/metadata/labels/{}", key.replace('/', "~1")),
-                value,
-            )
-        });
-    plain.then(|| terms.collect())
-}
-
-pub(super) fn selects(terms: &[(String, Option<&str>)], object: &Value) -> bool {
-    terms.iter().all(|(pointer, wanted)| {
-        object
-            .pointer(pointer)
-            .is_some_and(|value| wanted.is_none_or(|wanted| value == wanted))
-    })
-}
-
-pub(super) fn parse(json: &str) -> Value {
-    serde_json::from_str(json).unwrap_or_default()
-}
-
-struct Entry {
-    version: u64,
-    /// As text, an object takes a tenth of the memory that it takes parsed.
-    json: Arc<str>,
-    /// The parts that lists have asked for.
-    parts: RefCell<Vec<(Fields, Arc<str>)>>,
-}
-
-/// JSON pointers.
-type Fields = &'static [&'static str];
-
-impl Entry {
-    fn part(&self, fields: Fields) -> Arc<str> {
-        if fields.is_empty() {
-            return self.json.clone();
-        }
-        let mut parts = self.parts.borrow_mut();
-        if let Some((_, part)) = parts.iter().find(|(known, _)| *known == fields) {
-            return part.clone();
-        }
-        let (mut whole, mut part) = (parse(&self.json), Value::Null);
-        for pointer in ["/metadata/name", "/metadata/namespace"]
-            .iter()
-            .chain(fields)
-        {
-            if let Some(value) = whole.pointer_mut(pointer) {
-                let keys = pointer.split('/').skip(1);
-                *keys.fold(&mut part, |object, key| &mut object[key]) = value.take();
-            }
-        }
-        let part = Arc::<str>::from(part.to_string());
-        parts.push((fields, part.clone()));
-        part
-    }
+/// What a cache has of a selection.
+pub(super) struct Found {
+    /// In the order of their keys.
+    pub objects: Vec<Arc<Object>>,
+    /// The objects that may belong to it too, of which only the server can tell.
+    pub doubtful: Vec<Key>,
 }
 
 pub(super) struct Cache {
     watch: Watch,
-    objects: BTreeMap<Key, Entry>,
-    /// For each label that a list has selected by: the objects by its value.
-    indexes: BTreeMap<String, BTreeMap<String, BTreeSet<Key>>>,
+    labels: Terms,
+    objects: BTreeMap<Arc<Key>, Arc<Object>>,
+    /// Each is built when it is first read by.
+    indexes: BTreeMap<Index, Indexed>,
     /// Objects that this process has deleted, or has written with an unknown result.
     outdated: BTreeSet<Key>,
     /// The watch has delivered every change up to this version.
@@ -110,6 +40,7 @@ pub(super) struct Cache {
 impl Cache {
     pub fn new(watch: Watch) -> Self {
         Self {
+            labels: Terms::parse(&watch.labels).unwrap_or_default(),
             watch,
             objects: BTreeMap::new(),
             indexes: BTreeMap::new(),
@@ -120,14 +51,14 @@ impl Cache {
     }
 
     pub fn keys(&self) -> impl Iterator<Item = &Key> {
-        self.objects.keys()
+        self.objects.keys().map(|key| &**key)
     }
 
     /// Takes a complete list in place of what is there, but for what was written or read live while it was being made.
     pub fn replace(&mut self, mut listed: Self, position: u64) {
         let later = std::mem::take(&mut self.objects)
             .into_iter()
-            .filter(|(_, entry)| entry.version > position);
+            .filter(|(_, object)| object.version > position);
         listed.objects.extend(later);
         *self = Self { position, ..listed };
     }
@@ -138,84 +69,100 @@ impl Cache {
         std::mem::replace(&mut self.valid_until, until).is_some() && self.watch.serves_reads
     }
 
-    fn is_usable(&self) -> bool {
+    pub fn is_usable(&self) -> bool {
         self.watch.serves_reads && self.valid_until.is_some_and(|until| Instant::now() < until)
     }
 
+    /// Whether it has every object that these terms select.
+    fn covers(&self, wanted: &Terms) -> bool {
+        self.watch.fields.is_empty() && wanted.implies(&self.labels)
+    }
+
+    /// An object as the cache last had it, however old that is.
+    pub fn last_known(&self, key: &Key) -> Option<&Arc<Object>> {
+        self.objects.get(key)
+    }
+
+    /// Whether the object would be here if it matched the watch's selectors.
+    pub fn would_report(&self, key: &Key) -> bool {
+        self.is_usable() && !self.outdated.contains(key)
+    }
+
+    /// Whether it serves reads, and has the objects with this one's labels.
+    pub fn would_have(&self, object: &Object) -> bool {
+        self.is_usable() && self.labels.selects(object)
+    }
+
     /// The object, or that there is none. None if the cache cannot tell.
-    pub fn get(&self, key: &Key) -> Option<Option<Arc<str>>> {
+    pub fn get(&self, key: &Key) -> Option<Option<Arc<Object>>> {
         if !self.is_usable() || self.outdated.contains(key) {
             return None;
         }
-        let found = self.objects.get(key).map(|entry| entry.json.clone());
-        let complete = self.watch.labels.is_empty() && self.watch.fields.is_empty();
-        (found.is_some() || complete).then_some(found)
+        let found = self.objects.get(key).cloned();
+        (found.is_some() || self.covers(&Terms::default())).then_some(found)
     }
 
-    /// The version of an object, as far as the watch has reported it.
-    pub fn version_of(&self, key: &Key) -> Option<u64> {
-        Some(self.objects.get(key)?.version)
-    }
-
-    /// At least the objects of a namespace that the terms select. None if the cache cannot tell.
-    pub fn candidates(
-        &mut self,
-        namespace: &str,
-        wanted: &[(String, Option<&str>)],
-        fields: Fields,
-    ) -> Option<Vec<Arc<str>>> {
-        let implied = |(pointer, value): &(String, Option<&str>)| {
-            wanted
-                .iter()
-                .any(|(p, v)| p == pointer && (value.is_none() || v == value))
-        };
-        let watched = terms(&self.watch.labels)?;
-        let inside = |key: &&Key| namespace.is_empty() || key.0 == namespace;
-        let covered = self.watch.fields.is_empty() && watched.iter().all(implied);
-        if !self.is_usable() || !covered || self.outdated.iter().any(|key| inside(&key)) {
+    /// At least the objects of a selection that have these labels. None if the cache cannot tell.
+    pub fn select(&mut self, selection: &Selection, labels: &Terms) -> Option<Found> {
+        if !self.is_usable() {
             return None;
         }
-        let json = |key: &Key| Some(self.objects.get(key)?.part(fields));
-        let narrower = wanted.iter().rev().filter(|term| !watched.contains(term));
-        let Some((pointer, value)) = narrower
-            .filter_map(|(pointer, value)| Some((pointer, (*value)?)))
-            .next()
-        else {
-            let from = self.objects.range((namespace.to_owned(), String::new())..);
-            return Some(
-                from.take_while(|(key, _)| inside(key))
-                    .map(|(_, entry)| entry.part(fields))
-                    .collect(),
-            );
-        };
-        let index = self.indexes.entry(pointer.clone()).or_insert_with(|| {
-            let mut index = BTreeMap::<String, BTreeSet<Key>>::new();
-            for (key, entry) in &self.objects {
-                if let Some(value) = parse(&entry.json).pointer(pointer) {
-                    index
-                        .entry(text(value).into())
-                        .or_default()
-                        .insert(key.clone());
+        if selection.index == Index::NAME {
+            let (mut objects, mut doubtful) = (Vec::new(), Vec::new());
+            for key in &selection.places {
+                match self.get(key) {
+                    Some(found) => objects.extend(found),
+                    None => doubtful.push(key.clone()),
                 }
             }
-            index
-        });
-        Some(
-            index
-                .get(value)
-                .into_iter()
-                .flatten()
-                .filter(inside)
-                .filter_map(json)
-                .collect(),
-        )
+            return Some(Found { objects, doubtful });
+        }
+        if !self.covers(labels) {
+            return None;
+        }
+        let mut objects = Vec::new();
+        for place in &selection.places {
+            objects.extend(self.at(&selection.index, place));
+        }
+        objects.sort_by(|a, b| a.key.cmp(&b.key));
+        objects.dedup_by(|a, b| Arc::ptr_eq(a, b));
+        objects.retain(|object| !self.outdated.contains(&object.key));
+        let inside = |key: &&Key| {
+            let mut namespaces = selection.places.iter().map(|(namespace, _)| namespace);
+            namespaces.any(|namespace| namespace.is_empty() || *namespace == key.0)
+        };
+        let doubtful = self.outdated.iter().filter(inside).cloned().collect();
+        Some(Found { objects, doubtful })
+    }
+
+    /// The objects that had a value when the cache last had them.
+    pub fn at(&mut self, index: &Index, (namespace, value): &Key) -> Vec<Arc<Object>> {
+        let inside = |key: &Key| namespace.is_empty() || key.0 == *namespace;
+        if *index == Index::ALL {
+            let from = (self.objects).range::<Key, _>((namespace.clone(), String::new())..);
+            let all = from.take_while(|(key, _)| inside(key));
+            return all.map(|(_, object)| object.clone()).collect();
+        }
+        if !self.indexes.contains_key(index) {
+            let mut new = Indexed::new();
+            for (key, object) in &self.objects {
+                for value in index.values(key, &mut object.outline()) {
+                    new.entry(value.into()).or_default().push(key.clone());
+                }
+            }
+            self.indexes.insert(index.clone(), new);
+        }
+        let keys = self.indexes[index].get(value).into_iter().flatten();
+        let keys = keys.filter(|key| inside(key));
+        keys.filter_map(|key| self.objects.get(key).cloned())
+            .collect()
     }
 
     /// Takes an event of the watch.
-    pub fn event(&mut self, object: Value, deleted: bool) -> Option<Change> {
-        let (key, version) = (key(&object), version(&object));
+    pub fn event(&mut self, object: Arc<Object>, deleted: bool) -> Option<Change> {
+        let (key, version) = (object.key.clone(), object.version);
         self.position = self.position.max(version);
-        let known = self.objects.get(&key).map_or(0, |entry| entry.version);
+        let known = self.objects.get(&key).map_or(0, |known| known.version);
         if version != 0 && (version < known || (version == known && !deleted)) {
             return None;
         }
@@ -223,11 +170,11 @@ impl Cache {
     }
 
     /// Takes an object from a response of the server, if the watch has not come that far.
-    pub fn learn(&mut self, object: &Value) -> Option<Change> {
-        let (key, version) = (key(object), version(object));
-        let known = self.objects.get(&key).map(|entry| entry.version);
-        if known == Some(version) {
-            self.outdated.remove(&key);
+    pub fn learn(&mut self, object: &Arc<Object>, format: Format) -> Option<Change> {
+        let (key, version) = (&object.key, object.version);
+        let known = self.objects.get(key).map(|known| known.version);
+        if known.is_none_or(|known| known == version) {
+            self.outdated.remove(key);
         }
         let selected = (known.is_some() || self.watch.fields.is_empty())
             && ["", key.0.as_str()].contains(&self.watch.collection.namespace.as_str());
@@ -236,88 +183,58 @@ impl Cache {
         if !news {
             return None;
         }
-        if !selects(&terms(&self.watch.labels)?, object) {
-            self.outdate(&key, false);
+        if !self.labels.selects(object) {
+            self.outdate(key, false);
             return None;
         }
-        self.set(key, Some(object.clone()))
+        let kept = self.watch.kept;
+        let object = match kept == Kept::default() {
+            true => object.clone(),
+            false => Object::new(object.json(), Format { kept, ..format }).ok()?,
+        };
+        self.set(key.clone(), Some(object))
     }
 
     /// Has an object read live until the watch delivers it or is confirmed. `may_exist`: also if the cache lacks it.
     pub fn outdate(&mut self, key: &Key, may_exist: bool) {
         if may_exist || self.objects.contains_key(key) {
             self.outdated.insert(key.clone());
+        } else {
+            self.outdated.remove(key);
         }
     }
 
-    fn set(&mut self, key: Key, mut new: Option<Value>) -> Option<Change> {
+    fn set(&mut self, key: Key, new: Option<Arc<Object>>) -> Option<Change> {
         self.outdated.remove(&key);
-        let old = self.objects.remove(&key).map(|entry| parse(&entry.json));
-        if let Some(object) = &mut new {
-            for (parent, field) in self
-                .watch
-                .unused
-                .iter()
-                .filter_map(|pointer| pointer.rsplit_once('/'))
+        let (key, old) = match self.objects.remove_entry(&key) {
+            Some((key, old)) => (key, Some(old)),
+            None => (Arc::new(key), None),
+        };
+        self.objects
+            .extend(new.clone().map(|new| (key.clone(), new)));
+        let [mut before, mut after] = [&old, &new].map(|it| it.as_deref().map(Object::outline));
+        for (index, indexed) in &mut self.indexes {
+            if let (Some(before), Some(after)) = (&mut before, &mut after)
+                && index.is_same(before, after)
             {
-                if let Some(Value::Object(fields)) = object.pointer_mut(parent) {
-                    fields.remove(field);
+                continue;
+            }
+            for value in before.iter_mut().flat_map(|it| index.values(&key, it)) {
+                let keys = indexed.entry(value.to_string()).or_default();
+                keys.retain(|other| !Arc::ptr_eq(other, &key));
+                if keys.is_empty() {
+                    indexed.remove(&*value);
                 }
             }
-            let entry = Entry {
-                version: version(object),
-                json: object.to_string().into(),
-                parts: RefCell::default(),
-            };
-            self.objects.insert(key.clone(), entry);
-        }
-        for (pointer, index) in &mut self.indexes {
-            let value =
-                |object: &Option<Value>| Some(text(object.as_ref()?.pointer(pointer)?).to_owned());
-            if let Some(value) = value(&old)
-                && index
-                    .get_mut(&value)
-                    .is_some_and(|keys| keys.remove(&key) && keys.is_empty())
-            {
-                index.remove(&value);
-            }
-            if let Some(value) = value(&new) {
-                index.entry(value).or_default().insert(key.clone());
+            for value in after.iter_mut().flat_map(|it| index.values(&key, it)) {
+                indexed.entry(value.into()).or_default().push(key.clone());
             }
         }
-        let mut change = [old, new];
-        for object in change.iter_mut().flatten() {
-            object["metadata"]["resourceVersion"].take();
-        }
+        let is_same = match (&old, &new) {
+            (Some(old), Some(new)) => old.has_content_of(new),
+            (old, new) => old.is_none() && new.is_none(),
+        };
         // In a watch of metadata, the version is all that shows a change of the rest.
-        (change[0] != change[1] || !self.watch.serves_reads).then_some(change)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-    use crate::frame::Collection;
-
-    #[tokio::test(start_paused = true)]
-    async fn the_part_of_an_object_follows_its_changes() {
-        let mut cache = Cache::new(Watch::cache(Collection::default()));
-        cache.set_valid_until(Some(Instant::now() + std::time::Duration::from_secs(1)));
-        for port in [1, 2] {
-            let metadata = json!({"name": "a", "resourceVersion": port.to_string()});
-            cache.event(
-                json!({"metadata": metadata, "spec": {"port": port, "rest": 0}}),
-                false,
-            );
-            let parts = cache
-                .candidates("", &[], &["/spec/port", "/status/absent"])
-                .unwrap();
-            assert_eq!(
-                parse(&parts[0]),
-                json!({"metadata": {"name": "a"}, "spec": {"port": port}})
-            );
-        }
+        (!is_same || !self.watch.serves_reads).then_some([old, new])
     }
 }

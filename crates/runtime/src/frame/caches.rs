@@ -1,23 +1,24 @@
 //! All caches of a process, and the wake-ups that their changes cause.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
-use serde_json::Value;
 use tokio::time::Instant;
 
-use super::cache::{Cache, Change, Key, key};
-use super::readers::{Reader, Readers};
-use super::source::{ClusterRef, Collection, Source};
+use super::cache::{Cache, Change};
+use super::object::{Format, Key, Object};
+use super::readers::{Matters, Reader, Readers, matters};
+use super::selection::Selection;
+use super::source::{ClusterRef, Collection, Kept, Source};
 
 pub(super) struct Caches {
     /// Each with the time of its last use.
     all: BTreeMap<Arc<Source>, (Cache, Instant)>,
     pub readers: Readers,
-    /// The sources whose objects a controller reconciles.
-    reconciled: BTreeSet<Arc<Source>>,
+    /// The sources whose objects a controller reconciles, with the changes that it does so for.
+    reconciled: BTreeMap<Arc<Source>, Matters>,
     /// The work queue of each kind of reader.
     queues: BTreeMap<String, UnboundedSender<Reader>>,
     opened: UnboundedSender<Arc<Source>>,
@@ -31,7 +32,7 @@ impl Default for Caches {
         Self {
             all: BTreeMap::new(),
             readers: Readers::default(),
-            reconciled: BTreeSet::new(),
+            reconciled: BTreeMap::new(),
             queues: BTreeMap::new(),
             opened,
             to_watch: Some(to_watch),
@@ -60,12 +61,12 @@ impl Caches {
 
     /// Drops a cache if it has no readers and has not been used for `idle`. Returns whether it did.
     pub fn close_unused(&mut self, source: &Source, idle: Duration) -> bool {
-        !self.reconciled.contains(source)
-            && !self.readers.any_of(source)
+        !self.reconciled.contains_key(source)
             && self
                 .all
                 .get(source)
                 .is_some_and(|(_, used)| used.elapsed() >= idle)
+            && !self.readers.any_of(source)
             && self.all.remove(source).is_some()
     }
 
@@ -81,22 +82,21 @@ impl Caches {
     }
 
     /// A work queue that gets every object of a source, now and whenever it changes.
-    pub fn reconcile(&mut self, source: Source) -> UnboundedReceiver<Reader> {
+    pub fn reconcile(&mut self, source: Source, fields: Matters) -> UnboundedReceiver<Reader> {
         let source = self.open(source);
         let queue = self.queue(&source.watch.collection.kind);
-        self.reconciled.insert(source.clone());
+        self.reconciled.insert(source.clone(), fields);
         self.wake_all(&source);
         queue
     }
 
     pub fn enqueue(&mut self, reader: Reader) {
-        let kind = reader.kind.clone();
-        if self
-            .queues
-            .get(&kind)
-            .is_some_and(|queue| queue.unbounded_send(reader).is_err())
-        {
-            self.queues.remove(&kind);
+        let queue = self.queues.get(&reader.kind);
+        // A task that follows something closes its queue at the first change, and may never come back.
+        if let Some(Err(unsent)) = queue.map(|queue| queue.unbounded_send(reader)) {
+            let reader = unsent.into_inner();
+            self.queues.remove(&reader.kind);
+            self.readers.forget(&reader);
         }
     }
 
@@ -121,16 +121,17 @@ impl Caches {
 
     pub fn changed(&mut self, source: &Source, change: Option<Change>) {
         if let Some(change) = change {
-            self.wake(
-                source,
-                Some(&change),
-                change.iter().flatten().take(1).map(key).collect(),
-            );
+            let mut outlines = (change.each_ref()).map(|it| it.as_deref().map(Object::outline));
+            let fields = self.reconciled.get(source);
+            let is_due = fields.is_some_and(|fields| matters(fields, &mut outlines));
+            let object = change.iter().flatten().next().filter(|_| is_due);
+            let keys = Vec::from_iter(object.map(|object| object.key.clone()));
+            self.wake(source, Some(&change), keys);
         }
     }
 
     fn wake(&mut self, source: &Source, change: Option<&Change>, keys: Vec<Key>) {
-        if self.reconciled.contains(source) {
+        if self.reconciled.contains_key(source) {
             for (namespace, name) in keys {
                 let kind = source.watch.collection.kind.to_string();
                 self.enqueue(Reader {
@@ -140,7 +141,7 @@ impl Caches {
                 });
             }
         }
-        for reader in self.readers.take(source, change) {
+        for reader in self.readers.concerned(source, change) {
             self.enqueue(Arc::unwrap_or_clone(reader));
         }
     }
@@ -162,25 +163,54 @@ impl Caches {
         })
     }
 
-    /// See [`Cache::version_of`].
-    pub fn version_of(
+    /// See [`Cache::last_known`]; on the process's own cluster.
+    pub fn last_known(&mut self, of: &Collection, key: &Key) -> Option<Arc<Object>> {
+        self.of_kind(None, of)
+            .find_map(|(_, cache)| cache.last_known(key).cloned())
+    }
+
+    /// The objects that a cache last had at the places of a selection. None if it had none at one of them.
+    pub fn keys_of(
         &mut self,
         cluster: Option<&ClusterRef>,
         of: &Collection,
-        key: &Key,
-    ) -> Option<u64> {
-        self.of_kind(cluster, of)
-            .find_map(|(_, cache)| cache.version_of(key))
+        selection: &Selection,
+    ) -> Option<Vec<Key>> {
+        self.of_kind(cluster, of).find_map(|(_, cache)| {
+            let mut keys = Vec::new();
+            for place in &selection.places {
+                let found = cache.at(&selection.index, place);
+                found.first()?;
+                keys.extend(found.iter().map(|object| object.key.clone()));
+            }
+            keys.sort();
+            keys.dedup();
+            Some(keys)
+        })
     }
 
-    /// See [`Cache::learn`]. This is how a reconciler sees its own writes.
-    pub fn learn(&mut self, cluster: Option<&ClusterRef>, of: &Collection, object: &Value) {
-        let learned = self
-            .of_kind(cluster, of)
-            .filter_map(|(source, cache)| Some((source.clone(), cache.learn(object)?)));
-        for (source, change) in Vec::from_iter(learned) {
-            self.changed(&source, Some(change));
+    /// See [`Cache::learn`]. This is how a reconciler sees its own writes. Returns the object, as a cache's if one has the
+    /// same: that may be decoded already.
+    pub fn learn(
+        &mut self,
+        cluster: Option<&ClusterRef>,
+        mut object: Arc<Object>,
+        format: Format,
+    ) -> Arc<Object> {
+        let mut learned = Vec::new();
+        for (source, cache) in self.of_kind(cluster, format.collection) {
+            if let Some(known) = cache.last_known(&object.key)
+                && source.watch.kept == Kept::default()
+                && known.json() == object.json()
+            {
+                object = known.clone();
+            }
+            learned.push((source.clone(), cache.learn(&object, format)));
         }
+        for (source, change) in learned {
+            self.changed(&source, change);
+        }
+        object
     }
 
     /// See [`Cache::outdate`].

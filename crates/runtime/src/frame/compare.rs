@@ -125,18 +125,6 @@ fn is_applied_by(entry: &Value, manager: &str, subresource: &str) -> bool {
         && text(&entry["subresource"]) == subresource
 }
 
-/// Drops `managedFields`, which are half of an object, but for what `manager` has applied to the status.
-pub(super) fn drop_managed_fields(object: &mut Value, manager: &str) {
-    if let Some(Value::Object(metadata)) = object.get_mut("metadata")
-        && let Some(Value::Array(mut entries)) = metadata.remove("managedFields")
-    {
-        entries.retain(|entry| is_applied_by(entry, manager, "status"));
-        if !entries.is_empty() {
-            metadata.insert("managedFields".into(), entries.into());
-        }
-    }
-}
-
 /// Whether every field of a `fieldsV1` set is in `wanted`.
 fn covers(wanted: &Value, fields: &Value) -> bool {
     let Some(fields) = fields.as_object() else {
@@ -173,24 +161,19 @@ fn covers(wanted: &Value, fields: &Value) -> bool {
 }
 
 /// The merge patch that turns `old` into `new`.
-pub(super) fn difference(old: &Value, new: &Value) -> Value {
-    let (Value::Object(old), Value::Object(new)) = (old, new) else {
-        return new.clone();
+pub(super) fn difference(old: &Value, new: Value) -> Value {
+    let (old, new) = match (old, new) {
+        (Value::Object(old), Value::Object(new)) => (old, new),
+        (_, new) => return new,
     };
-    let mut patch = Map::new();
+    let gone = old.keys().filter(|name| !new.contains_key(*name));
+    let mut patch = Map::from_iter(gone.map(|name| (name.clone(), Value::Null)));
     for (name, value) in new {
-        match old.get(name) {
-            Some(before) if before == value => {}
-            Some(before) => {
-                patch.insert(name.clone(), difference(before, value));
-            }
-            None => {
-                patch.insert(name.clone(), value.clone());
-            }
+        match old.get(&name) {
+            Some(before) if *before == value => {}
+            Some(before) => drop(patch.insert(name, difference(before, value))),
+            None => drop(patch.insert(name, value)),
         }
-    }
-    for name in old.keys().filter(|n| !new.contains_key(*n)) {
-        patch.insert(name.clone(), Value::Null);
     }
     Value::Object(patch)
 }
@@ -248,7 +231,7 @@ mod tests {
         let old = json!({"phase": "A", "message": "m", "same": {"x": 1}, "list": [1]});
         let new = json!({"phase": "B", "same": {"x": 1}, "list": [1, 2]});
         assert_eq!(
-            difference(&old, &new),
+            difference(&old, new),
             json!({"phase": "B", "message": null, "list": [1, 2]})
         );
     }

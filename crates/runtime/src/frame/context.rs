@@ -13,14 +13,15 @@ use k8s_openapi::api::core::v1::ObjectReference;
 use kube::core::object::HasStatus;
 use kube::{Resource, ResourceExt};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::Result;
+use super::object::Readable;
 use super::objects::Objects;
 use super::readers::Reader;
-use super::scope::{self, ChooseWatch, Pass, PassState, Reads, Scope};
+use super::scope::{self, ChooseWatch, Evidence, Pass, PassState, Reads, Scope};
+use super::source::Collection;
 use super::statistics::Statistics;
 use crate::connection::{Connection, lock};
 use crate::events::Recorder;
@@ -33,20 +34,9 @@ mod hub;
 pub use clusters::{ClusterClient, kubeconfig};
 
 /// A kind that has a Rust type.
-pub trait Own:
-    Resource<DynamicType = (), Scope: 'static> + Serialize + DeserializeOwned + Send + Sync + 'static
-{
-}
+pub trait Own: Resource<DynamicType = (), Scope: 'static> + Serialize + Readable {}
 
-impl<K> Own for K where
-    K: Resource<DynamicType = (), Scope: 'static>
-        + Serialize
-        + DeserializeOwned
-        + Send
-        + Sync
-        + 'static
-{
-}
+impl<K: Resource<DynamicType = (), Scope: 'static> + Serialize + Readable> Own for K {}
 
 /// Finds the kubeconfig of another cluster, by its name.
 pub type FindKubeconfig = fn(Frame, String) -> BoxFuture<'static, Result<Vec<u8>, Cause>>;
@@ -128,6 +118,8 @@ impl Frame {
         };
         let requests = scope::Shared {
             caches: Mutex::default(),
+            remembered: Mutex::default(),
+            reported: Mutex::default(),
             watch,
             manager,
             remote_read_timeout,
@@ -136,7 +128,7 @@ impl Frame {
         let scope = Scope {
             shared: Arc::new(requests),
             pass: None,
-            reads: Reads::ByPass,
+            reads: Reads::ByPass(Evidence::UNNAMED),
             watched: true,
             manager,
             read_timeout: None,
@@ -155,8 +147,8 @@ impl Frame {
     }
 
     /// The frame for one run of a reconcile. What the reader has read before no longer wakes it.
-    pub(super) fn begin(&self, reader: &Arc<Reader>, live: bool) -> (Self, Arc<Pass>) {
-        lock(&self.scope.shared.caches).readers.forget(reader);
+    pub(super) fn begin(&self, reader: &Arc<Reader>, live: Evidence) -> (Self, Arc<Pass>) {
+        lock(&self.scope.shared.caches).readers.begin(reader);
         let state = Mutex::new(PassState {
             live,
             ..PassState::default()
@@ -168,7 +160,8 @@ impl Frame {
         });
         (
             self.with(|scope| {
-                (scope.pass, scope.reads, scope.watched) = (Some(pass.clone()), Reads::ByPass, true)
+                (scope.pass, scope.watched) = (Some(pass.clone()), true);
+                scope.reads = Reads::ByPass(Evidence::UNNAMED);
             }),
             pass,
         )
@@ -186,6 +179,7 @@ impl Frame {
         lock(&self.scope.shared.caches).readers.forget(reader);
         lock(&self.shared.failed_steps).remove(reader);
         lock(&self.shared.due).remove(reader);
+        lock(&self.scope.shared.reported).remove(reader);
     }
 
     /// The namespace whose objects are reconciled; empty for all.
@@ -228,23 +222,42 @@ impl Frame {
         self.with(|scope| scope.needed = Some(cluster.into()))
     }
 
-    /// Whether this run has read from a cache. It may then use what the process remembers too: before it writes, it is
-    /// repeated on live reads, unless it trusts the cache.
-    pub fn has_used_cache(&self) -> bool {
-        let pass = self.scope.pass.as_ref();
-        pass.is_some_and(|pass| lock(&pass.state).used_cache)
+    /// Names the reads through this frame for [`Self::rests_on`].
+    pub fn evidence(&self, evidence: Evidence) -> Self {
+        self.with(|scope| scope.name_reads(evidence))
     }
 
-    /// Returns if every read of this run was live, and makes the further ones live. Otherwise the reconcile is dropped
-    /// here, and run again on live reads. Writes and events call this by themselves; other effects must call it first.
+    /// Whether a read through this frame may come from a cache. It may then come from what the process remembers too.
+    pub fn may_remember(&self) -> bool {
+        let may = self.scope.may_use_cache();
+        if may {
+            self.scope.used_cache();
+        }
+        may
+    }
+
+    /// Whether this run reads this evidence live.
+    pub fn reads_live(&self, evidence: Evidence) -> bool {
+        !self.evidence(evidence).scope.may_use_cache()
+    }
+
+    /// Returns if every read of this run was live, or if it has called [`Self::rests_on`]. Otherwise the reconcile is
+    /// dropped here, and run again on live reads. Writes and events call this by themselves; other effects must call it first.
     pub async fn confirm(&self) {
         self.scope.confirm().await;
     }
 
-    /// Lets this run write although it has read from caches. Only for writes that carry the resourceVersion which was
-    /// read, and that a stale read can merely delay.
-    pub fn trust_cache(&self) {
-        self.scope.update(|state| state.trusts_cache = true);
+    /// Returns if this run has read this evidence live, and makes further reads of it live. Otherwise the reconcile is
+    /// dropped here, and run again with those reads live and the others from the caches.
+    pub async fn read_live(&self, evidence: Evidence) {
+        self.scope.read_live(evidence).await;
+    }
+
+    /// As [`Self::read_live`], and lets the run write. A stale read of anything else must at most delay the decision: the
+    /// writes carry a resourceVersion, or what was read carries the epoch or generation that it answers.
+    pub async fn rests_on(&self, evidence: Evidence) {
+        self.scope.read_live(evidence).await;
+        self.scope.update(|state| state.may_write = true);
     }
 
     /// Has an object reconciled again.
@@ -267,7 +280,10 @@ impl Frame {
             name: String::new(),
         };
         let changed = async move { drop(futures::StreamExt::next(&mut woken).await) };
-        (self.begin(&Arc::new(reader), true).0, Box::pin(changed))
+        (
+            self.begin(&Arc::new(reader), Evidence::ALL).0,
+            Box::pin(changed),
+        )
     }
 
     /// The process.
@@ -334,19 +350,33 @@ impl Frame {
         self.own(&object.namespace().unwrap_or_default())
     }
 
+    /// An object of the process's own cluster as a cache last had it, however old that is. For choosing a pace.
+    pub fn last_known<K: Own>(&self, namespace: &str, name: &str) -> Option<Arc<K>> {
+        let (of, key) = (
+            Collection::of::<K>(namespace),
+            (namespace.into(), name.into()),
+        );
+        let object = lock(&self.scope.shared.caches).last_known(&of, &key)?;
+        object.shared().ok()
+    }
+
     /// Objects of any kind on the process's own cluster, read as `T`.
-    pub fn local<T>(&self, kind: Kind, namespace: &str) -> Objects<T> {
+    pub fn local<T: Readable>(&self, kind: Kind, namespace: &str) -> Objects<T> {
         self.home().view(kind, namespace)
     }
 
-    /// Values of a Secret in the operator's namespace.
+    /// Values of a Secret in the operator's namespace. Where a cache would serve the read, they may be 10 s old.
     pub async fn secret<const N: usize>(
         &self,
         name: &str,
         keys: [&str; N],
     ) -> Result<[Vec<u8>; N], Cause> {
         let namespace = &self.process().namespace;
-        let secret = self.local::<Value>(SECRET, namespace).require(name).await?;
+        let secrets = self.local::<Value>(SECRET, namespace);
+        let secret = secrets
+            .max_age(Duration::from_secs(10))
+            .require(name)
+            .await?;
         let values = keys.map(|key| BASE64_STANDARD.decode(secret["data"][key].as_str()?).ok());
         match values.iter().position(Option::is_none) {
             Some(i) => Err(Cause::of(

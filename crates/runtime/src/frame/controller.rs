@@ -6,20 +6,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use farshore_common::Note;
-use farshore_common::object::text;
 use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use k8s_openapi::api::core::v1::ObjectReference;
-use serde_json::Value;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Result;
 use super::context::{Frame, Own};
-use super::objects::Objects;
-use super::queue::Queue;
-use super::readers::Reader;
-use super::requests::decode;
+use super::object::Object;
+use super::queue::{Pace, Queue};
+use super::readers::{Matters, Reader};
+use super::scope::Evidence;
 use super::source::{Collection, Source, Watch};
 use super::statistics::KindStatistics;
 use crate::connection::lock;
@@ -39,30 +37,9 @@ const RECONCILE_LIMIT: Duration = Duration::from_secs(300);
 const GRACE: Duration = Duration::from_secs(10);
 
 type Reconciling<'a> = BoxFuture<'a, Result<Requeue>>;
-type Prepare = dyn Fn(Frame, Value) -> Result<(Pace, Reconciling<'static>)> + Send + Sync;
+type Prepare = dyn Fn(Frame, &Object) -> Result<Reconciling<'static>> + Send + Sync;
 type Gone = dyn Fn(String, String) -> BoxFuture<'static, ()> + Send + Sync;
-
-/// How often an object may be reconciled. Changes in between are seen by the next reconcile.
-#[derive(Clone, Copy, Default)]
-pub struct Pace {
-    /// Shortest time from one reconcile to the next.
-    pub interval: Duration,
-    /// The size of a group. A reconcile reads all members and each of them wakes it, so without a pause that grows with
-    /// their number the work would grow with its square.
-    pub members: usize,
-}
-
-impl Pace {
-    fn per_members(self) -> Duration {
-        Duration::from_millis(self.members as u64 / 4)
-    }
-
-    /// Three times what the reconcile took, and at most 4 s for 1,000 members. Reconciles that take longer than their
-    /// interval would otherwise starve the work on the members that they wait for.
-    fn rest_after(self, took: Duration) -> Duration {
-        (took * 3).min(self.per_members() * 16)
-    }
-}
+type ChoosePace = dyn Fn(&Object) -> Pace + Send + Sync;
 
 /// A kind with its reconciler.
 pub struct Controller {
@@ -71,11 +48,10 @@ pub struct Controller {
     gone: Option<Box<Gone>>,
     manager: Option<&'static str>,
     concurrency: usize,
-    interval: Duration,
+    pace: Box<ChoosePace>,
+    wake_on: Matters,
     /// Errors in a row, by object.
     failures: Mutex<BTreeMap<Reader, u32>>,
-    /// Until when an object is not reconciled again.
-    rests: Mutex<BTreeMap<Arc<Reader>, Instant>>,
 }
 
 impl Controller {
@@ -86,43 +62,44 @@ impl Controller {
         C: AsMut<Frame> + Clone + Send + Sync + 'static,
         K: Own,
     {
-        Self::with_pace(context, |_| Pace::default(), reconcile)
-    }
-
-    /// As [`Self::new`], with a pace that depends on the object.
-    pub fn with_pace<C, K>(
-        context: &C,
-        pace: fn(&K) -> Pace,
-        reconcile: for<'a> fn(&'a C, K) -> Reconciling<'a>,
-    ) -> Self
-    where
-        C: AsMut<Frame> + Clone + Send + Sync + 'static,
-        K: Own,
-    {
         let context = context.clone();
         Self {
             collection: Collection::of::<K>,
             prepare: Box::new(move |frame, object| {
-                let (mut context, object) = (context.clone(), decode(object)?);
+                let (mut context, object) = (context.clone(), object.owned()?);
                 *context.as_mut() = frame;
-                Ok((
-                    pace(&object),
-                    Box::pin(async move { reconcile(&context, object).await }),
-                ))
+                Ok(Box::pin(async move { reconcile(&context, object).await }))
             }),
             gone: None,
             manager: None,
             concurrency: 16,
-            interval: Duration::ZERO,
+            pace: Box::new(|_| Pace::default()),
+            wake_on: &[],
             failures: Mutex::default(),
-            rests: Mutex::default(),
         }
     }
 
-    /// Leaves so long between two reconciles of an object: for one that reads many others.
+    /// Gives every object this pace.
     #[must_use]
-    pub fn paced(self, interval: Duration) -> Self {
-        Self { interval, ..self }
+    pub fn paced(self, pace: Pace) -> Self {
+        let pace = Box::new(move |_: &Object| pace);
+        Self { pace, ..self }
+    }
+
+    /// Gives each object a pace, by its last known state.
+    #[must_use]
+    pub fn paced_by<K: Own>(self, pace: impl Fn(&K) -> Pace + Send + Sync + 'static) -> Self {
+        let pace = Box::new(move |object: &Object| {
+            let decoded = object.shared::<K>();
+            decoded.map(|object| pace(&object)).unwrap_or_default()
+        });
+        Self { pace, ..self }
+    }
+
+    /// Of the changes of an object, only those at these JSON pointers have it reconciled.
+    #[must_use]
+    pub fn wake_on(self, wake_on: &'static [&'static str]) -> Self {
+        Self { wake_on, ..self }
     }
 
     /// Sets the field manager of its writes and the source of its events.
@@ -155,7 +132,7 @@ impl Controller {
         }
     }
 
-    /// Reconciles one object once: on cached reads, and again on live ones if it comes to a write.
+    /// Reconciles one object once: on cached reads, and again with those live that a write rests on.
     pub fn reconcile<'a>(
         &'a self,
         frame: &'a Frame,
@@ -170,46 +147,44 @@ impl Controller {
         });
         Box::pin(async move {
             let frame = frame.with_manager(self.manager.unwrap_or(frame.scope.manager));
-            let (cached, mut pass) = frame.begin(&reader, false);
-            let requeue = match pass
-                .repeat
-                .run_until_cancelled(self.run(cached, &reader, true))
-                .await
-            {
-                Some(result) => result?,
-                None => {
-                    frame.abandon(&pass);
-                    let live;
-                    (live, pass) = frame.begin(&reader, true);
-                    self.run(live, &reader, false).await?
+            // Each repetition has more of its reads live, and one that has all is not repeated.
+            let mut live = Evidence::NONE;
+            let (requeue, state) = loop {
+                let (run, pass) = frame.begin(&reader, live);
+                let result = pass.repeat.run_until_cancelled(self.run(run, &reader));
+                let (result, state) = (result.await, *lock(&pass.state));
+                match result {
+                    Some(result) => break (result?, state),
+                    None => frame.abandon(&pass),
                 }
+                live = state.live;
             };
-            let request_failed = lock(&pass.state).request_failed;
-            Ok(match requeue {
-                _ if !request_failed => requeue,
-                Requeue::After(pause) => Requeue::After(pause.min(RETRY_UNKNOWN)),
-                Requeue::Change => Requeue::After(RETRY_UNKNOWN),
-            })
+            let asked = match requeue {
+                Requeue::After(pause) => Some(pause),
+                Requeue::Change => None,
+            };
+            let retry = state.request_failed.then_some(RETRY_UNKNOWN);
+            let pauses = [asked, retry, state.progress_in];
+            Ok(pauses.into_iter().flatten().min().into())
         })
     }
 
-    async fn run(&self, frame: Frame, reader: &Arc<Reader>, may_rest: bool) -> Result<Requeue> {
-        let objects: Objects<Value> = frame
-            .home()
-            .requests((self.collection)(&reader.namespace))
-            .into();
-        let Some(object) = objects.get(&reader.name).await? else {
+    async fn run(&self, frame: Frame, reader: &Arc<Reader>) -> Result<Requeue> {
+        // The controller's own watch wakes it.
+        let home = frame.unwatched().evidence(Evidence::OWN).home();
+        let objects = home.requests((self.collection)(&reader.namespace));
+        let found = objects.read(&reader.name, &["NotFound"]).await;
+        let found = found.map_err(|cause| objects.failed("reading", &reader.name, cause))?;
+        let Some(object) = found else {
             if let Some(gone) = &self.gone {
                 frame.confirm().await;
                 gone(reader.namespace.clone(), reader.name.clone()).await;
             }
             frame.forget(reader);
-            lock(&self.rests).remove(reader);
             lock(&self.failures).remove(reader);
             return Ok(Requeue::Change);
         };
-        let uid = text(&object["metadata"]["uid"]).to_owned();
-        let (pace, reconcile) = match (self.prepare)(frame.clone(), object) {
+        let reconcile = match (self.prepare)(frame.clone(), &object) {
             Ok(prepared) => prepared,
             // Only a change of the object can help.
             Err(error) => {
@@ -220,32 +195,16 @@ impl Controller {
                     kind: Some(collection.kind.into()),
                     namespace: Some(reader.namespace.clone()).filter(|name| !name.is_empty()),
                     name: Some(reader.name.clone()),
-                    uid: Some(uid),
+                    uid: Some(object.outline().text("/metadata/uid").into()),
                     ..ObjectReference::default()
                 };
                 frame.publish_about(about, &note).await;
                 return Ok(Requeue::Change);
             }
         };
-        let (interval, began) = (
-            pace.interval.max(self.interval).max(pace.per_members()),
-            Instant::now(),
-        );
-        if let Some(until) = lock(&self.rests)
-            .get(reader)
-            .filter(|until| may_rest && !interval.is_zero() && **until > began)
-        {
-            return Ok(Requeue::After(*until - began));
-        }
-        lock(&self.rests).insert(reader.clone(), began + interval);
+        drop(object);
         let requeue = reconcile.await?;
         lock(&self.failures).remove(reader);
-        let until = match requeue {
-            // It has a next step of its own, and does not wait for its members.
-            Requeue::After(Duration::ZERO) if pace.interval.max(self.interval).is_zero() => began,
-            _ => (began + interval).max(Instant::now() + pace.rest_after(began.elapsed())),
-        };
-        lock(&self.rests).insert(reader.clone(), until);
         Ok(requeue)
     }
 
@@ -260,8 +219,6 @@ impl Controller {
         // Cached reads never wait. The Lease's renewal and the watches run in the same task.
         tokio::task::yield_now().await;
         let began = Instant::now();
-        let rest = || lock(&self.rests).get(&reader).copied();
-        let rest_before = rest().filter(|until| *until > began);
         let reconcile =
             AssertUnwindSafe(self.reconcile(frame, &reader.namespace, &reader.name)).catch_unwind();
         let result = match timeout(RECONCILE_LIMIT, reconcile).await {
@@ -272,10 +229,7 @@ impl Controller {
             }
             Err(_) => Err(crate::failure::timed_out(RECONCILE_LIMIT).into()),
         };
-        // An object that was woken during its rest has only been put off.
-        if result.is_err() || rest_before.is_none() || rest() != rest_before {
-            statistics.record(&result, began.elapsed());
-        }
+        statistics.record(&result, began.elapsed());
         (reader, result)
     }
 
@@ -284,11 +238,20 @@ impl Controller {
         let statistics = frame.statistics().of(&collection.kind);
         let watch =
             (frame.scope.shared.watch)(None, &collection).unwrap_or(Watch::metadata(collection));
-        let mut woken = lock(&frame.scope.shared.caches).reconcile(Source {
-            cluster: None,
-            watch,
-        });
-        let (mut queue, mut running) = (Queue::default(), FuturesUnordered::new());
+        let (source, caches) = (
+            Source {
+                cluster: None,
+                watch,
+            },
+            &frame.scope.shared.caches,
+        );
+        let mut woken = lock(caches).reconcile(source.clone(), self.wake_on);
+        let pace = |reader: &Reader| {
+            let key = (reader.namespace.clone(), reader.name.clone());
+            let object = lock(caches).cache(&source)?.last_known(&key)?.clone();
+            Some((self.pace)(&object))
+        };
+        let (mut queue, mut running) = (Queue::new(&pace), FuturesUnordered::new());
         loop {
             while running.len() < self.concurrency
                 && let Some(reader) = queue.take()

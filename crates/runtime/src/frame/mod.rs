@@ -1,29 +1,38 @@
 //! The controller API of all engines; see docs/development/controllers.md.
 //!
 //! A reconcile reads through a [`Frame`]. What it has read wakes it when it changes, so no reconciler lists its triggers.
-//! Reads come from watch caches, but no write rests on them: at its first write the reconcile is dropped and run again on
-//! live reads, unless it has called [`Frame::trust_cache`].
+//! Reads come from watch caches. At its first write a reconcile is dropped and run again on live reads, unless it has
+//! named the [`Evidence`] that the write rests on. Then only that is read live.
 //!
-//! Requests, watches and the work queue handle JSON and are compiled once; a kind adds only its own decoding.
+//! Requests, watches and the work queue handle JSON text and are compiled once; a kind adds only its own decoding.
 
 mod cache;
 mod caches;
 mod compare;
 mod context;
 mod controller;
+mod object;
 mod objects;
 mod queue;
+mod raw;
 mod readers;
+mod remembered;
 mod requests;
 mod scope;
+mod selection;
 mod source;
 mod statistics;
 mod watcher;
 
 pub use context::{ClusterClient, Engine, FindKubeconfig, Frame, Own, kubeconfig};
-pub use controller::{Controller, Pace, run};
+pub use controller::{Controller, run};
+pub use object::{Key, Readable};
 pub use objects::Objects;
+pub use queue::Pace;
+pub use remembered::LONGEST_MEMORY;
 pub use requests::Requests;
+pub use scope::Evidence;
+pub use selection::Index;
 pub use source::{ClusterRef, Collection, SecretKey, Watch};
 pub use watcher::with_watches;
 

@@ -1,22 +1,24 @@
 //! Reads of one kind, decoded.
 
-use std::marker::PhantomData;
 use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
 
 use farshore_common::{Cause, CauseKind, Seen};
 use kube::api::ObjectMeta;
-use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use super::Result;
-use super::requests::{Found, Requests, UNSERVED, decode};
+use super::object::{Key, Object, Readable};
+use super::requests::{Requests, UNSERVED};
+use super::scope::Evidence;
+use super::selection::{Index, Selection};
 
 /// The objects of one kind in one place, read as `T`. The writes are those of [`Requests`].
-pub struct Objects<T>(Requests, PhantomData<fn() -> T>);
+pub struct Objects<T>(Requests, fn(&Object) -> Result<T, Cause>);
 
-impl<T> From<Requests> for Objects<T> {
+impl<T: Readable> From<Requests> for Objects<T> {
     fn from(requests: Requests) -> Self {
-        Self(requests, PhantomData)
+        Self(requests, Object::owned)
     }
 }
 
@@ -28,6 +30,13 @@ impl<T> Deref for Objects<T> {
     }
 }
 
+impl<T: Readable> Objects<T> {
+    /// Reads the cache's own objects, without copying them.
+    pub fn shared(self) -> Objects<Arc<T>> {
+        Objects(self.0, Object::shared)
+    }
+}
+
 impl<T> Objects<T> {
     /// What is read wakes the reader only when it is created, deleted, or changes at one of these JSON pointers.
     #[must_use]
@@ -36,11 +45,42 @@ impl<T> Objects<T> {
         self
     }
 
-    /// For lists that need only names, namespaces and the fields at these JSON pointers, which must include the labels that
-    /// they select by. A cache keeps that part of each object, so a long list costs a fraction.
-    pub fn fields(mut self, fields: &'static [&'static str]) -> Objects<Value> {
-        self.0.fields = fields;
-        self.0.into()
+    /// Limits lists, and what wakes their reader, to the objects with one of these values in an index.
+    #[must_use]
+    pub fn by(self, index: Index, values: impl IntoIterator<Item = impl ToString>) -> Self {
+        let namespace = self.0.collection.namespace.clone();
+        let place = |value| (namespace.clone(), ToString::to_string(&value));
+        self.by_each(index, values.into_iter().map(place))
+    }
+
+    /// As [`Self::by`], with a namespace before each value.
+    #[must_use]
+    pub fn by_each(mut self, index: Index, places: impl IntoIterator<Item = Key>) -> Self {
+        let places = places.into_iter().collect();
+        self.0.selection = Some(Arc::new(Selection { index, places }));
+        self
+    }
+
+    /// For objects that no cache has: a response that is younger than this serves the reads that a cache would, unless the
+    /// process has written the object since. Absence is read live, unless a watch would report the object with its label.
+    #[must_use]
+    pub fn max_age(mut self, age: Duration) -> Self {
+        self.0.max_age = Some(age);
+        self
+    }
+
+    /// A status that differs only in fields of these names is progress, which [`Requests::patch_status`] writes at a pace.
+    #[must_use]
+    pub fn progress(mut self, fields: &'static [&'static str]) -> Self {
+        self.0.progress = fields;
+        self
+    }
+
+    /// Names these reads for [`super::Frame::rests_on`].
+    #[must_use]
+    pub fn evidence(mut self, evidence: Evidence) -> Self {
+        self.0.scope.name_reads(evidence);
+        self
     }
 
     /// What is read does not wake the reader.
@@ -63,21 +103,14 @@ impl<T> Objects<T> {
 
     /// The metadata of an object, live. A kind that is not served has no objects.
     pub async fn look_metadata(&self, name: &str) -> Seen<ObjectMeta> {
-        let found = self.0.read_metadata(name).await;
-        self.seen(
-            "reading",
-            name,
-            found.and_then(|found| found.map(decode).transpose()),
-        )
+        self.seen("reading", name, self.0.read_metadata(name).await)
     }
 }
 
-impl<T: DeserializeOwned + Send> Objects<T> {
+impl<T: Send> Objects<T> {
     async fn one(&self, name: &str, expected: &[&str]) -> Result<Option<T>, Cause> {
         let found = self.0.read(name, expected).await?;
-        found
-            .map(|found| found.decode_text().or_else(decode))
-            .transpose()
+        found.map(|found| self.1(&found)).transpose()
     }
 
     async fn some<U: Send>(
@@ -87,20 +120,12 @@ impl<T: DeserializeOwned + Send> Objects<T> {
         mut keep: impl FnMut(T) -> Option<U> + Send,
     ) -> Result<Option<Vec<U>>, Cause> {
         let mut all = Vec::new();
-        let mut visit = |found: Found| {
-            let object = match found.decode_text() {
-                Ok(object) => {
-                    all.extend(keep(object));
-                    return Ok(());
-                }
-                Err(object) => object,
-            };
-            // One without a spec asks for nothing, and its own reconcile reports it. Any other may matter to the reader.
-            let has_spec = object.get("spec").is_some();
-            match decode(object) {
-                Ok(object) => all.extend(keep(object)),
-                Err(cause) if has_spec => return Err(cause.into()),
-                Err(_) => {}
+        let mut visit = |object: Arc<Object>| {
+            match self.1(&object) {
+                Ok(decoded) => all.extend(keep(decoded)),
+                // One without a spec asks for nothing, and its own reconcile reports it. Any other may matter to the reader.
+                Err(_) if object.outline().at("/spec").is_none() => {}
+                Err(cause) => return Err(cause.into()),
             }
             Ok(())
         };

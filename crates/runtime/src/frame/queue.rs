@@ -1,50 +1,151 @@
-//! A work queue: first come, first served, and never two reconciles of one object at a time.
+//! A work queue: by priority, then first come, first served, and never two reconciles of one object at a time.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::readers::Reader;
 
-#[derive(Default)]
-pub(super) struct Queue {
-    waiting: VecDeque<Reader>,
-    /// Those that wait, and those that were added while they ran.
-    added: BTreeSet<Reader>,
-    running: BTreeSet<Reader>,
-    due: BTreeMap<Reader, Instant>,
-    timers: BTreeSet<(Instant, Reader)>,
+/// When an object is reconciled after a change. Changes in between are seen by that reconcile.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Pace {
+    /// Time from one reconcile to the next, once the burst is used up.
+    pub interval: Duration,
+    /// Reconciles that may come early. One is regained in each `interval`. So a few changes wait for nothing, and a flood of
+    /// them is taken in batches.
+    pub burst: u32,
+    /// Higher goes first. Finishing what was begun keeps each object's time short.
+    pub priority: u8,
 }
 
-impl Queue {
+impl Pace {
+    /// At least so long between two reconciles.
+    pub const fn every(interval: Duration) -> Self {
+        Self::bursts(0, interval)
+    }
+
+    /// The same, after so many reconciles in a row.
+    pub const fn bursts(burst: u32, interval: Duration) -> Self {
+        Self {
+            interval,
+            burst,
+            priority: 0,
+        }
+    }
+
+    /// The same pace with this priority.
+    #[must_use]
+    pub const fn first(self, priority: u8) -> Self {
+        Self { priority, ..self }
+    }
+}
+
+type Position = (Reverse<u8>, u64);
+
+#[derive(Clone, Copy)]
+enum State {
+    Due(Instant),
+    Waiting(Position),
+    Running { woken: bool },
+}
+
+pub(super) struct Queue<'a> {
+    /// None for an object that is gone.
+    pace: &'a (dyn Fn(&Reader) -> Option<Pace> + Sync),
+    states: BTreeMap<Reader, State>,
+    /// Each with the interval that its run uses up.
+    waiting: BTreeMap<Position, (Reader, Duration)>,
+    timers: BTreeSet<(Instant, Reader)>,
+    /// When an object's last reconcile began, and when it has its whole burst again.
+    rested: BTreeMap<Reader, (Instant, Instant)>,
+    arrivals: u64,
+}
+
+impl<'a> Queue<'a> {
+    pub fn new(pace: &'a (dyn Fn(&Reader) -> Option<Pace> + Sync)) -> Self {
+        Self {
+            pace,
+            states: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            timers: BTreeSet::new(),
+            rested: BTreeMap::new(),
+            arrivals: 0,
+        }
+    }
+
     pub fn add(&mut self, reader: Reader) {
-        if let Some(at) = self.due.remove(&reader) {
-            self.timers.remove(&(at, reader.clone()));
+        if let Some(State::Running { woken }) = self.states.get_mut(&reader) {
+            *woken = true;
+            return;
         }
-        if self.added.insert(reader.clone()) && !self.running.contains(&reader) {
-            self.waiting.push_back(reader);
+        let pace = (self.pace)(&reader).unwrap_or_else(|| {
+            self.rested.remove(&reader);
+            Pace::default()
+        });
+        self.schedule(reader, pace);
+    }
+
+    fn schedule(&mut self, reader: Reader, pace: Pace) {
+        let rested = (self.rested.get(&reader)).filter(|_| !pace.interval.is_zero());
+        // Its pace may have been slower until now.
+        let allowed = rested.and_then(|(began, rested)| {
+            let by_burst = rested.checked_sub(pace.interval * pace.burst)?;
+            Some(by_burst.min(*began + pace.interval))
+        });
+        let mut later = allowed.filter(|at| *at > Instant::now());
+        match self.states.get(&reader) {
+            Some(State::Waiting((Reverse(priority), _))) if *priority >= pace.priority => return,
+            Some(State::Waiting(position)) => {
+                self.waiting.remove(position);
+                later = None;
+            }
+            Some(State::Due(at)) => {
+                self.timers.remove(&(*at, reader.clone()));
+            }
+            Some(State::Running { .. }) | None => {}
         }
+        if let Some(at) = later {
+            return self.set_timer(reader, at);
+        }
+        self.arrivals += 1;
+        let position = (Reverse(pace.priority), self.arrivals);
+        self.states.insert(reader.clone(), State::Waiting(position));
+        self.waiting.insert(position, (reader, pace.interval));
+    }
+
+    fn set_timer(&mut self, reader: Reader, at: Instant) {
+        self.states.insert(reader.clone(), State::Due(at));
+        self.timers.insert((at, reader));
     }
 
     /// The next object to reconcile. It counts as running until [`Self::done`].
     pub fn take(&mut self) -> Option<Reader> {
-        while let Some((_, reader)) = self.timers.first().filter(|(at, _)| *at <= Instant::now()) {
+        let now = Instant::now();
+        while let Some((_, reader)) = self.timers.first().filter(|(at, _)| *at <= now) {
             self.add(reader.clone());
         }
-        let reader = self.waiting.pop_front()?;
-        self.added.remove(&reader);
-        self.running.insert(reader.clone());
+        let (_, (reader, interval)) = self.waiting.pop_first()?;
+        if !interval.is_zero() {
+            let (began, rested) = self.rested.entry(reader.clone()).or_insert((now, now));
+            (*began, *rested) = (now, now.max(*rested) + interval);
+        }
+        self.states
+            .insert(reader.clone(), State::Running { woken: false });
         Some(reader)
     }
 
+    /// An object that asks to run again at once has a next step of its own, which its pace does not delay.
     pub fn done(&mut self, reader: Reader, again: Option<Duration>) {
-        self.running.remove(&reader);
-        if self.added.contains(&reader) {
-            self.waiting.push_back(reader);
+        let state = self.states.remove(&reader);
+        if again == Some(Duration::ZERO) {
+            let priority = (self.pace)(&reader).unwrap_or_default().priority;
+            self.schedule(reader, Pace::default().first(priority));
+        } else if matches!(state, Some(State::Running { woken: true })) {
+            self.add(reader);
         } else if let Some(at) = again.and_then(|pause| Instant::now().checked_add(pause)) {
-            self.due.insert(reader.clone(), at);
-            self.timers.insert((at, reader));
+            self.set_timer(reader, at);
         }
     }
 

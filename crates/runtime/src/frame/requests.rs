@@ -6,11 +6,12 @@ use std::time::Duration;
 use farshore_common::{Cause, ObjectRef};
 use futures::future::BoxFuture;
 use kube::core::{Request, request};
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Result;
+use super::remembered::Place;
 use super::scope::Scope;
+use super::selection::Selection;
 use super::source::{ClusterRef, Collection};
 use crate::connection::{Connection, lock};
 use crate::failure;
@@ -18,8 +19,6 @@ use crate::reconcile::ReconcileError;
 
 mod reads;
 mod writes;
-
-pub(super) use reads::Found;
 
 /// Timeout of a write, which may pass a webhook, and of a read on the process's own cluster.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,20 +36,21 @@ pub struct Requests {
     pub(super) collection: Collection,
     /// The fields whose changes wake the reader. If there are none, all do.
     pub(super) wake_on: &'static [&'static str],
-    /// The fields that the reader of a list needs. If there are none, all.
-    pub(super) fields: &'static [&'static str],
-}
-
-pub(super) fn decode<T: DeserializeOwned>(object: Value) -> Result<T, Cause> {
-    let name = farshore_common::object::name(&object).to_owned();
-    serde_json::from_value(object).map_err(|why| {
-        format!("object {name} cannot be decoded ({why}); correct or delete it").into()
-    })
+    /// The objects that lists are limited to.
+    pub(super) selection: Option<Arc<Selection>>,
+    /// For how long a response stands in for a cache.
+    pub(super) max_age: Option<Duration>,
+    /// The fields of a status that only report progress.
+    pub(super) progress: &'static [&'static str],
 }
 
 impl Requests {
     fn request(&self) -> Request {
         Request::new(self.collection.path())
+    }
+
+    fn place(&self) -> Place {
+        (self.cluster.clone(), self.collection.clone())
     }
 
     pub(super) fn reference(&self, name: &str) -> ObjectRef {
@@ -69,12 +69,21 @@ impl Requests {
             .into()
     }
 
+    async fn send_for_value(
+        &self,
+        request: Built,
+        expected: &[&str],
+    ) -> Result<Option<Value>, Cause> {
+        let parse = |json: String| serde_json::from_str(&json).map_err(|why| why.to_string());
+        Ok(self.send(request, expected).await?.map(parse).transpose()?)
+    }
+
     /// The response; None if the API server refuses for one of the `expected` reasons. A proxy's 404 has no such reason.
     fn send<'a>(
         &'a self,
         request: Built,
         expected: &'a [&str],
-    ) -> BoxFuture<'a, Result<Option<Value>, Cause>> {
+    ) -> BoxFuture<'a, Result<Option<String>, Cause>> {
         Box::pin(async move {
             let sent = async {
                 let connection = self.connection.as_ref()?;
@@ -88,7 +97,7 @@ impl Requests {
                     .read_timeout
                     .or(remote)
                     .filter(|_| request.method() == http::Method::GET);
-                let response = Box::pin(connection.client.request::<Value>(request));
+                let response = Box::pin(connection.client.request_text(request));
                 let limit = timeout.unwrap_or(TIMEOUT);
                 let fails_fast = (self.cluster.as_ref().zip(self.scope.needed.as_deref()))
                     .is_some_and(|(cluster, needed)| cluster.name != needed);

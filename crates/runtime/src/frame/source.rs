@@ -95,7 +95,14 @@ pub struct Watch {
     pub(super) labels: String,
     pub(super) fields: String,
     pub(super) serves_reads: bool,
-    pub(super) unused: &'static [&'static str],
+    pub(super) kept: Kept,
+}
+
+/// What a cache keeps of each object.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Kept {
+    pub unused: &'static [&'static str],
+    pub text_only: bool,
 }
 
 impl Watch {
@@ -106,7 +113,7 @@ impl Watch {
             labels: String::new(),
             fields: String::new(),
             serves_reads: true,
-            unused: &[],
+            kept: Kept::default(),
         }
     }
 
@@ -138,8 +145,16 @@ impl Watch {
 
     /// Drops the fields at these JSON pointers. No reader may use them, and their changes wake none.
     #[must_use]
-    pub fn without(self, unused: &'static [&'static str]) -> Self {
-        Self { unused, ..self }
+    pub fn without(mut self, unused: &'static [&'static str]) -> Self {
+        self.kept.unused = unused;
+        self
+    }
+
+    /// Keeps no decoded objects: for a kind whose objects are many, and seldom read.
+    #[must_use]
+    pub fn text_only(mut self) -> Self {
+        self.kept.text_only = true;
+        self
     }
 }
 

@@ -4,18 +4,18 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::object::text;
 use farshore_common::{Cause, CauseKind};
 use futures::future::BoxFuture;
 use futures::{AsyncBufReadExt, StreamExt};
 use kube::api::{ListParams, WatchParams};
 use kube::core::Request;
-use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::cache::Cache;
 use super::caches::Caches;
 use super::context::Frame;
+use super::object::Object;
+use super::raw::{self, Outline};
 use super::requests::Requests;
 use super::source::Source;
 use crate::connection::lock;
@@ -177,8 +177,8 @@ impl<'a> Watcher<'a> {
             } else {
                 &["BadRequest"]
             };
-            let mut keep = |object| {
-                listed.event(requests.normalized(object), false);
+            let mut keep = |json: &str| {
+                listed.event(Object::new(json, requests.format(watch.kept))?, false);
                 Ok(())
             };
             match requests
@@ -217,16 +217,17 @@ impl<'a> Watcher<'a> {
             .await;
         let mut lines = Box::pin(stream.map_err(|error| failure::cause_of(&error))?).lines();
         while let Some(line) = lines.next().await {
-            let mut event: Value = serde_json::from_str(&line.map_err(|why| why.to_string())?)
-                .map_err(|why| why.to_string())?;
-            let object = event.get_mut("object").map(Value::take).unwrap_or_default();
-            let kind = text(&event["type"]);
+            let line = line.map_err(|why| why.to_string())?;
+            let event = raw::fields(&line)?;
+            let [kind, json] =
+                ["type", "object"].map(|key| raw::field(&event, key).unwrap_or_default());
+            let kind = raw::text(kind);
             if kind == "ERROR" {
-                return Err(text(&object["message"]).into());
+                return Err(Outline::new(json).text("/message").into_owned().into());
             }
-            *version = text(&object["metadata"]["resourceVersion"]).into();
+            let object = Object::new(json, requests.format(watch.kept))?;
+            *version = object.resource_version().into();
             if kind != "BOOKMARK" {
-                let object = requests.normalized(object);
                 self.caches(|caches, source| {
                     let change = caches
                         .cache(source)

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use farshore_apiserver::ApiServer;
-use farshore_common::kind::CONFIG_MAP;
+use farshore_common::kind::{CONFIG_MAP, SECRET};
 use farshore_runtime::Process;
-use farshore_runtime::frame::{Controller, Frame, Objects};
+use farshore_runtime::frame::{Controller, Evidence, Frame, Index, Objects};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use futures::StreamExt;
 use http_body_util::{BodyExt, BodyStream, StreamBody};
@@ -131,6 +131,71 @@ async fn no_write_rests_on_a_stale_cache() {
     }
 }
 
+/// As [`promote`], by two other objects, of which only `source` is evidence.
+async fn promote_by_evidence(frame: &Frame, own: ConfigMap) -> Result<Requeue, ReconcileError> {
+    const SOURCE: Evidence = Evidence::numbered(0);
+    frame.beside(&own).get("settings").await?;
+    let source = frame.beside(&own).evidence(SOURCE);
+    if source.require("source").await?.data.unwrap()["state"] == "stopped" {
+        frame.rests_on(SOURCE).await;
+        let promoted = map("promoted", json!({}));
+        frame.beside(&own).create(&promoted).await?;
+    }
+    Ok(Requeue::Change)
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_evidence_of_a_write_is_read_live() {
+    for (stale, expected) in [(false, &["get", "create"][..]), (true, &["get"])] {
+        let setting = Setting::new().await;
+        let own = map("own", json!({}));
+        setting.cached().create(&own).await.unwrap();
+        if stale {
+            setting.start_unseen().await;
+        }
+        let mark = setting.server.request_log().mark();
+        Controller::new(&setting.frame, |frame, own| {
+            Box::pin(promote_by_evidence(frame, own))
+        })
+        .reconcile(&setting.frame, "default", "own")
+        .await
+        .unwrap();
+        assert_eq!(verbs(&setting.server, mark), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_by_an_index_finds_the_same_in_the_cache_and_live_and_lists_only_for_what_is_missing()
+ {
+    const STATE: Index = Index::unique(&["/data/state"]);
+    const FINALIZER: Index = Index::of(&["/metadata/finalizers/*"]);
+    let setting = Setting::new().await;
+    let mut other = map("other", json!({"state": "a \"b\""}));
+    other["metadata"]["finalizers"] = json!(["example.com/a", "example.com/b"]);
+    support::maps(&setting.server).create(&other).await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+    type Names = &'static [&'static str];
+    let cases: [(Index, Names, Names, Names); 5] = [
+        (Index::NAME, &["source", "none"], &["source"], &["get"; 2]),
+        (STATE, &["a \"b\""], &["other"], &["get"]),
+        (STATE, &["stopped", "none"], &["source"], &["list"]),
+        (FINALIZER, &["example.com/b"], &["other"], &["list"]),
+        (FINALIZER, &[], &[], &[]),
+    ];
+    for (index, values, names, when_live) in cases {
+        for (frame, requests) in [
+            (setting.frame.cached(), &[][..]),
+            (setting.frame.live(), when_live),
+        ] {
+            let mark = setting.server.request_log().mark();
+            let maps = frame.own::<ConfigMap>("default").by(index.clone(), values);
+            let found = maps.filter_map("", |map| map.metadata.name).await.unwrap();
+            assert_eq!(found, names, "{values:?}");
+            assert_eq!(verbs(&setting.server, mark), requests, "{values:?}");
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_cache_whose_watch_hangs_is_not_used_until_a_watch_works_again() {
     let setting = Setting::new().await;
@@ -173,6 +238,7 @@ async fn a_process_sees_its_own_writes_before_the_watch_delivers_them() {
     maps.delete("new").await.unwrap();
     assert_eq!(maps.get("new").await.unwrap(), None);
     assert_eq!(maps.list("").await.unwrap().len(), 1);
+    assert!(!verbs(&setting.server, mark).contains(&"list".into()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -201,6 +267,27 @@ async fn selectors_are_served_from_an_index_that_follows_changes_and_an_idle_cac
         assert_eq!(maps.get("absent").await.unwrap(), None);
         assert!(verbs(&setting.server, mark).is_empty());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kind_without_a_watch_is_remembered_until_it_is_old_or_written_and_its_absence_never() {
+    let setting = Setting::new().await;
+    let secrets = setting.frame.cached().local::<Value>(SECRET, "default");
+    let secrets = secrets.max_age(Duration::from_secs(30));
+    let requests = async || {
+        let mark = setting.server.request_log().mark();
+        let found = secrets.get("s").await.unwrap();
+        assert_eq!(secrets.list("").await.unwrap(), Vec::from_iter(found));
+        verbs(&setting.server, mark).len()
+    };
+    assert_eq!([requests().await, requests().await], [2, 2]);
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}});
+    secrets.create(&secret).await.unwrap();
+    assert_eq!([requests().await, requests().await], [2, 0]);
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!([requests().await, requests().await], [2, 0]);
+    secrets.delete("s").await.unwrap();
+    assert_eq!(secrets.get("s").await.unwrap(), None);
 }
 
 #[tokio::test(start_paused = true)]

@@ -41,16 +41,14 @@ impl Probe {
             began: Instant::now(),
             calls: Arc::default(),
         };
-        let pace = |map: &ConfigMap| Pace {
-            interval: Duration::from_secs(if map.name_any().starts_with("paced") {
-                2
-            } else {
-                0
-            }),
-            members: map.name_any().parse().unwrap_or(0),
+        let pace = |map: &ConfigMap| match &*map.name_any() {
+            "paced" | "paced-bad" => Pace::every(Duration::from_secs(2)),
+            "bursts" => Pace::bursts(2, Duration::from_secs(2)),
+            "busy-first" => Pace::default().first(1),
+            _ => Pace::default(),
         };
-        let controller =
-            Controller::with_pace(&probe, pace, |probe, map| Box::pin(probe.reconcile(map)));
+        let controller = Controller::new(&probe, |probe, map| Box::pin(probe.reconcile(map)));
+        let controller = controller.paced_by(pace);
         let run = support::start(&probe.frame, vec![controller.concurrency(2)]);
         (probe, run)
     }
@@ -70,14 +68,6 @@ impl Probe {
                 .get("s")
                 .await
                 .map(|_| Requeue::Change),
-            "2000" | "1000" | "3" => {
-                sleep(Duration::from_secs(2)).await;
-                Ok(Requeue::After(Duration::from_millis(1)))
-            }
-            "4000" => {
-                sleep(Duration::from_secs(2)).await;
-                Ok(Requeue::After(Duration::ZERO))
-            }
             busy if busy.starts_with("busy") => {
                 sleep(Duration::from_secs(1)).await;
                 Ok(Requeue::After(Duration::from_secs(5)))
@@ -153,17 +143,32 @@ async fn an_object_that_changes_all_the_time_is_reconciled_at_its_pace_and_once_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_reconcile_of_a_large_group_leaves_time_for_other_work() {
-    // The one with 4,000 has a next step of its own.
-    for (members, second) in [("2000", 8), ("1000", 6), ("3", 2), ("4000", 2)] {
-        let (probe, _) = Probe::start(&support::server(), &[members]).await;
-        sleep(Duration::from_secs(9)).await;
-        assert_eq!(
-            probe.seconds(members)[..2],
-            [0, second],
-            "{members} members"
-        );
+async fn a_few_changes_wait_for_nothing_and_a_flood_is_taken_in_batches() {
+    let server = support::server();
+    let (probe, _) = Probe::start(&server, &["bursts"]).await;
+    sleep(Duration::from_secs(10)).await;
+    for n in 0..50 {
+        let change = json!({"data": {"n": n.to_string()}});
+        support::maps(&server)
+            .merge("bursts", &change)
+            .await
+            .unwrap();
+        sleep(Duration::from_millis(100)).await;
     }
+    sleep(Duration::from_secs(10)).await;
+    assert!(
+        probe
+            .seconds("bursts")
+            .ends_with(&[0, 10, 10, 10, 12, 14, 16])
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_object_with_the_higher_priority_goes_first() {
+    let names = ["busy-a", "busy-b", "busy-c", "busy-d", "busy-first"];
+    let (probe, _) = Probe::start(&support::server(), &names).await;
+    sleep(Duration::from_secs(3)).await;
+    assert_eq!(names.map(|name| probe.seconds(name)[0]), [0, 1, 1, 2, 0]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -63,7 +63,7 @@ pub(crate) async fn anchor(
     name: &str,
 ) -> Result<Option<Pod>, ReconcileError> {
     let pods = agent.local::<Value>(POD, namespace);
-    let pod = agent.recent.get(&pods, name).await?;
+    let pod = agent.recent.of(pods).get(name).await?;
     Ok(pod.map(|pod| {
         // A pod keeps the phase Running when its node restarts, while its volumes are not attached again yet.
         let is_started = items(&pod["status"]["containerStatuses"])
@@ -165,7 +165,7 @@ impl Search<'_> {
     ) -> Result<Option<(String, Disk)>, ReconcileError> {
         let (agent, (namespace, name)) = (self.agent, key(self.resource));
         let claims = agent.own::<PersistentVolumeClaim>(&namespace);
-        let found = agent.recent.get(&claims, claim).await?;
+        let found = agent.recent.of(claims).get(claim).await?;
         let ours = found.filter(|c| uid.is_none() || c.metadata.uid.as_ref() == uid);
         let Some(mut attachment) = ours.and_then(|c| attachment(c, &self.anchor.uid)) else {
             return Ok(None);

@@ -50,7 +50,7 @@ pub(crate) async fn look(
 ) -> Result<Frontend, ReconcileError> {
     let names = names_of(resource, &volume.pvc_name, volume.index);
     let claims = agent.own::<PersistentVolumeClaim>(&names.namespace);
-    let Some(claim) = agent.recent.get(&claims, &names.claim).await? else {
+    let Some(claim) = agent.recent.of(claims).get(&names.claim).await? else {
         return Ok(Frontend::Incomplete);
     };
     let bound = claim.spec.as_ref().and_then(|s| s.volume_name.as_ref());
@@ -58,7 +58,7 @@ pub(crate) async fn look(
         return Ok(Frontend::Replaced);
     }
     let volumes = agent.own::<PersistentVolume>("");
-    let Some(pv) = agent.recent.get(&volumes, &names.volume).await? else {
+    let Some(pv) = agent.recent.of(volumes).get(&names.volume).await? else {
         return Ok(Frontend::Incomplete);
     };
     let local = pv.spec.as_ref().and_then(|s| s.local.as_ref());

@@ -137,19 +137,20 @@ async fn body(process: Process, kernel: SharedKernel) -> Result<(), ProcessError
     Ok(())
 }
 
+const UNUSED_OF_POD: &[&str] = &["/spec/containers", "/spec/tolerations", "/spec/volumes"];
+const UNUSED_OF_CLAIM: &[&str] = &["/metadata/annotations", "/spec/resources"];
+
 /// Only what is on this node is watched. Kubernetes 1.30 cannot select custom resources by a field, and sends all.
 fn watch(node: &str, read: &Collection) -> Option<Watch> {
     let watch = match &*read.kind {
         "DRBDResource" => Watch::cache(read.everywhere()),
-        "Pod" => Watch::metadata(read.everywhere()).labels(format!(
-            "{}={}",
-            labels::COMPONENT,
-            components::DRBD_ANCHOR
-        )),
-        // Frontends. A claim has no field for its node, and a credential of release 0.1.0 cannot grant a watch of PVs.
+        "Pod" => Watch::cache(read.everywhere())
+            .without(UNUSED_OF_POD)
+            .labels(format!("{}={}", labels::COMPONENT, components::DRBD_ANCHOR)),
+        // Frontends, and the claims that we create. A claim has no field for its node, and a credential of release 0.1.0 cannot grant a watch of PVs.
         "PersistentVolumeClaim" => {
-            let claims = Watch::metadata(read.everywhere()).labels(labels::ZONE);
-            return Some(claims.without(&["/metadata/annotations"]));
+            let claims = Watch::cache(read.everywhere()).labels(labels::ZONE);
+            return Some(claims.without(UNUSED_OF_CLAIM).text_only());
         }
         _ => return None,
     };

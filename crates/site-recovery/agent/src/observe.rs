@@ -78,7 +78,6 @@ pub(crate) async fn observe(
     let states = seen.kernel.values().cloned().collect();
     agent.recent.begin(&seen.resource, states);
     if seen.resource.metadata.deletion_timestamp.is_some() {
-        agent.recent.forget();
         return Ok(seen);
     }
     let anchor = disks::anchor(agent, &namespace, &names::anchor_pod(&name)).await?;
@@ -89,7 +88,7 @@ pub(crate) async fn observe(
         Some(named) => named.name.clone(),
         None => names::shared_secret(&name),
     };
-    let secret = agent.recent.get(&secrets, &secret_name).await?;
+    let secret = agent.recent.of(secrets).get(&secret_name).await?;
     seen.secret = secret.and_then(|s| {
         let bytes = s.data?.remove(SECRET_KEY)?.0;
         Some(String::from_utf8(bytes).ok()?.into())

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_runtime::frame::Controller;
+use farshore_runtime::frame::{Controller, Evidence};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_core::drbd::node::{self, Decision, Observed, Step};
@@ -36,14 +36,17 @@ async fn reconcile(agent: &Agent, resource: DRBDResource) -> Result<Requeue, Rec
         return Ok(Requeue::Change);
     }
     // A status reports the kernel, with the epoch that it answers, so a stale spec only delays it.
-    agent.trust_cache();
+    agent.rests_on(Evidence::NONE).await;
     let (key, cached) = (key(&resource), agent.beside(&resource));
     let agent = &Agent {
-        frame: agent.live(),
         recent: agent.memory.recent(&key),
         ..agent.clone()
     };
-    let (live, mut next) = (agent.beside(&resource), Some(resource));
+    let acting = &Agent {
+        frame: agent.live(),
+        ..agent.clone()
+    };
+    let (live, mut next) = (acting.beside(&resource), Some(resource));
     for _ in 0..ROUNDS {
         let resource = match next.take() {
             None => cached.get(&key.1).await?,
@@ -70,12 +73,8 @@ async fn reconcile(agent: &Agent, resource: DRBDResource) -> Result<Requeue, Rec
             .iter()
             .all(|volume| volume.frontend && volume.error.is_none())
             && seen.anchor.as_ref().is_some_and(|anchor| anchor.running);
-        if !(is_ready && decision.steps.iter().all(changes_role)) {
-            let reused = agent.recent.reused().is_some();
-            agent.recent.forget();
-            if reused {
-                continue;
-            }
+        if agent.recent.is_role_change() && !(is_ready && decision.steps.iter().all(changes_role)) {
+            continue;
         }
         if decision.steps.is_empty() {
             return report(agent, &seen, &decision).await;
@@ -90,7 +89,7 @@ async fn reconcile(agent: &Agent, resource: DRBDResource) -> Result<Requeue, Rec
         agent
             .publish(&seen.resource, decision.warning.as_slice())
             .await;
-        match act::act(agent, &seen.resource, &decision.steps, now).await {
+        match act::act(acting, &seen.resource, &decision.steps, now).await {
             Ok(()) if decision.steps.contains(&Step::RemoveFinalizer) => {
                 agent.memory.forgets(&key);
                 return Ok(Requeue::Change);
@@ -135,6 +134,5 @@ async fn report(
         agent.memory.wrote(&key(&seen.resource), agent.now());
         agent.publish(&seen.resource, &decision.notes).await;
     }
-    let again = decision.requeue.into_iter().chain(agent.recent.reused());
-    Ok(again.min().into())
+    Ok(decision.requeue.into())
 }

@@ -9,12 +9,14 @@ use kube::CustomResourceExt;
 use schemars::{Schema, SchemaGenerator, json_schema};
 
 use crate::policy_settings::PolicySettingsSpec;
-use crate::zone_settings::ZoneSettingsSpec;
+use crate::zone_settings::{ZoneLimitsSpec, ZoneSettingsSpec};
 
 /// Every CRD of Site Recovery. All of them are installed on the hub and on both workload clusters.
 pub fn all() -> Vec<CustomResourceDefinition> {
     finished(vec![
-        with_fields::<ZoneSettingsSpec>(crate::ProtectionZone::crd()),
+        with_fields::<ZoneLimitsSpec>(
+            with_fields::<ZoneSettingsSpec>(crate::ProtectionZone::crd()),
+        ),
         with_fields::<PolicySettingsSpec>(crate::DRBDReplicationPolicy::crd()),
         crate::ProtectionRequest::crd(),
         crate::ProtectionGroup::crd(),

@@ -33,6 +33,38 @@ pub struct ZoneSettingsSpec {
     pub minimum_metadata_size: Option<String>,
 }
 
+/// A ProtectionZone, read for its limits alone.
+#[derive(Resource, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[resource(inherit = ProtectionZone)]
+pub struct ZoneLimits {
+    pub metadata: ObjectMeta,
+    #[serde(default)]
+    pub spec: ZoneLimitsSpec,
+}
+
+/// The limits of a zone.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ZoneLimitsSpec {
+    /// Most VMs that are down at a time for planned failovers; 50 by default. Further groups keep running and wait for
+    /// their turn. A group with more VMs fails over alone. Unplanned failovers never wait.
+    #[serde(
+        default,
+        rename = "maxFailingOverVMs",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schemars(range(min = 1))]
+    pub max_failing_over_vms: Option<i32>,
+}
+
+impl ZoneLimitsSpec {
+    /// `maxFailingOverVMs`, or its default.
+    pub fn failing_over_vms(&self) -> usize {
+        let limit = self.max_failing_over_vms;
+        limit.and_then(|vms| vms.try_into().ok()).unwrap_or(50)
+    }
+}
+
 const BYTES: &str = r"^[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)$";
 
 /// An init container of the node agents that loads DRBD 9. It does nothing on a node that has a DRBD module.

@@ -1,4 +1,4 @@
-//! KubeVirt's kinds, which are handled as JSON.
+//! The kinds that are read as JSON or as projections.
 
 use farshore_common::kind::Kind;
 
@@ -6,4 +6,6 @@ farshore_common::kinds! {
     VM = "kubevirt.io/v1" "VirtualMachine" "virtualmachines";
     INSTANCE = "kubevirt.io/v1" "VirtualMachineInstance" "virtualmachineinstances";
     MIGRATION = "kubevirt.io/v1" "VirtualMachineInstanceMigration" "virtualmachineinstancemigrations";
+    DRBD_RESOURCE = "siterecovery.trilio.io/v1alpha1" "DRBDResource" "drbdresources";
+    POLICY = "siterecovery.trilio.io/v1alpha1" "DRBDReplicationPolicy" "drbdreplicationpolicies";
 }

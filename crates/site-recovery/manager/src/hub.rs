@@ -5,37 +5,39 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_common::kind::{NAMESPACE, NODE};
-use farshore_common::object::{annotation, items, text};
+use farshore_common::kind::NAMESPACE;
+use farshore_common::object::{annotation, text};
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::frame::{
     ClusterClient, ClusterRef, Collection, Engine, Frame, Objects, Own, Watch, lock,
 };
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_runtime::{Process, ProcessError};
-use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, labels, managers};
+use farshore_site_recovery_api::meta::{
+    WORKLOAD_NAMESPACE, annotations, components, labels, managers,
+};
 use farshore_site_recovery_api::zone::ZoneCluster;
 use farshore_site_recovery_api::{GROUP, ProtectionGroup, ProtectionZone};
+use farshore_site_recovery_core::placement;
 use farshore_site_recovery_core::zone::hand_over::{Record, Successor};
 use farshore_site_recovery_core::zone::{self, Claim, READ_TIMEOUT};
 use futures::future::join_all;
-use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::core::v1::{Namespace, Node};
 use kube::ResourceExt;
 use serde_json::Value;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
+use crate::heartbeats::Heartbeats;
+
 /// Pause between reads of the zone at start.
 const ZONE_PAUSE: Duration = Duration::from_secs(5);
 
-/// How long the state of a node serves the reconciles that run on cached reads. All VMs of a node ask for it.
+/// How long the state of a node serves its VMs, with a credential that may not watch nodes.
 const NODE_VALID: Duration = Duration::from_secs(2);
 
-/// How long a request counts as failing over after a round of its failover. The next round comes sooner.
+/// How long the zone counts as failing over after a round of a failover. The next round comes sooner.
 const ROUND_VALID: Duration = Duration::from_secs(15);
-
-/// By cluster and node: when it was read, and whether it was Ready.
-type Nodes = BTreeMap<(String, String), (Instant, bool)>;
 
 /// The workload clusters, by name.
 pub type Clusters = BTreeMap<String, ClusterClient>;
@@ -54,9 +56,9 @@ pub struct Hub {
     identity: Arc<OnceCell<String>>,
     /// By cluster: the claim as it was last read. It still counts while that cluster is unreachable.
     claims: Arc<Mutex<BTreeMap<String, (Claim, Record)>>>,
-    nodes: Arc<Mutex<Nodes>>,
-    /// By ProtectionRequest: the last round of a failover that stops or starts its VM.
-    rounds: Arc<Mutex<BTreeMap<String, Instant>>>,
+    /// The last round of a failover that stops or starts VMs.
+    last_round: Arc<Mutex<Option<Instant>>>,
+    pub(crate) heartbeats: Arc<Heartbeats>,
 }
 
 impl Deref for Hub {
@@ -73,23 +75,31 @@ impl AsMut<Frame> for Hub {
     }
 }
 
-/// Claims and nodes are read live: the clusters may have many that do not concern the zone.
-fn watch(zone: &str, cluster: Option<&str>, read: &Collection) -> Option<Watch> {
-    match (cluster, &*read.kind) {
-        (None, "Secret" | "Namespace" | "CustomResourceDefinition") => None,
-        (None, _) => Some(Watch::cache(read.clone())),
-        (Some(_), "DRBDResource" | "ProtectionGroup" | "Service" | "Namespace") => {
-            Some(Watch::cache(read.everywhere()))
-        }
-        (Some(_), "VirtualMachine") => {
-            Some(Watch::cache(read.everywhere()).labels(format!("{}={zone}", labels::ZONE)))
-        }
-        // An instance has no label of ours.
-        (Some(_), "VirtualMachineInstance") => {
-            Some(Watch::cache(read.everywhere()).without(&["/status/guestOSInfo"]))
-        }
-        (Some(_), _) => None,
-    }
+/// The label selector of node agents.
+pub(crate) fn agent_selector() -> String {
+    format!("{}={}", labels::COMPONENT, components::DRBD_NODE_AGENT)
+}
+
+fn watch(cluster: Option<&str>, read: &Collection) -> Option<Watch> {
+    let (here, all) = (
+        || Watch::cache(read.clone()),
+        || Watch::cache(read.everywhere()),
+    );
+    Some(match (cluster, &*read.kind) {
+        (None, "Secret" | "Namespace" | "CustomResourceDefinition") => return None,
+        (None, "DRBDVolume") => here().text_only(),
+        (None, _) | (Some(_), "Lease") => here(),
+        // A VM has no label of ours before it is protected, and neither its instance nor its own claims ever have.
+        (
+            Some(_),
+            "DRBDResource" | "ProtectionGroup" | "Service" | "Namespace" | "VirtualMachine",
+        ) => all(),
+        (Some(_), "VirtualMachineInstance") => all().without(&["/status/guestOSInfo"]),
+        (Some(_), "PersistentVolumeClaim") => all().text_only(),
+        (Some(_), "Node") => all().without(&["/status/images"]),
+        (Some(_), "Pod") => all().labels(agent_selector()),
+        (Some(_), _) => return None,
+    })
 }
 
 impl Hub {
@@ -104,12 +114,11 @@ impl Hub {
             );
             return Err(ProcessError::new(text));
         }
-        let watched = zone.clone();
         let engine = Engine {
             manager: managers::PROTECTION,
             group: GROUP,
             all_namespaces: false,
-            watch: Box::new(move |cluster, read| watch(&watched, cluster, read)),
+            watch: Box::new(watch),
             kubeconfig: None,
             remote_read_timeout: READ_TIMEOUT,
             // The two clusters may run different versions of KubeVirt.
@@ -122,8 +131,8 @@ impl Hub {
             own_uid: Arc::default(),
             identity: Arc::default(),
             claims: Arc::default(),
-            nodes: Arc::default(),
-            rounds: Arc::default(),
+            last_round: Arc::default(),
+            heartbeats: Arc::default(),
         })
     }
 
@@ -174,7 +183,7 @@ impl Hub {
     /// backup that it came from, or as the outage that this hub returns from.
     async fn check_claim(&self, client: &ClusterClient) -> Result<(), Cause> {
         let namespaces = client.cached().objects::<Namespace>("");
-        let namespaces = namespaces.wake_on(&["/metadata/annotations"]);
+        let namespaces = namespaces.wake_on(&["/metadata/annotations"]).shared();
         let found = match namespaces.look(WORKLOAD_NAMESPACE).await {
             Seen::Present(found) => found,
             Seen::Absent => return Ok(()),
@@ -289,36 +298,22 @@ impl Hub {
 
     /// Whether a node exists and is Ready. None if that cannot be read.
     pub async fn is_node_ready(&self, cluster: &ClusterClient, name: &str) -> Option<bool> {
-        let key = (cluster.name.clone(), name.to_owned());
-        let known = lock(&self.nodes).get(&key).copied();
-        if let Some((at, ready)) = known.filter(|_| self.has_used_cache())
-            && at.elapsed() < NODE_VALID
-        {
-            return Some(ready);
+        let nodes = cluster.unwatched().objects::<Node>("").max_age(NODE_VALID);
+        match nodes.shared().look(name).await {
+            Seen::Unknown(_) => None,
+            Seen::Absent => Some(false),
+            Seen::Present(node) => Some(placement::Node::of(&node).ready),
         }
-        let ready = match cluster.json(NODE, "").look(name).await {
-            Seen::Unknown(_) => return None,
-            Seen::Absent => false,
-            Seen::Present(node) => items(&node["status"]["conditions"])
-                .any(|c| c["type"] == "Ready" && c["status"] == "True"),
-        };
-        let mut nodes = lock(&self.nodes);
-        nodes.retain(|_, (at, _)| at.elapsed() < NODE_VALID);
-        nodes.insert(key, (Instant::now(), ready));
-        Some(ready)
     }
 
-    /// Notes that a failover is stopping or starting the VMs of these requests.
-    pub fn note_failover(&self, requests: impl Iterator<Item = String>) {
-        let (mut rounds, now) = (lock(&self.rounds), Instant::now());
-        rounds.retain(|_, at| now - *at < ROUND_VALID);
-        rounds.extend(requests.map(|name| (name, now)));
+    /// Notes that a failover is stopping or starting VMs.
+    pub fn note_failover(&self) {
+        *lock(&self.last_round) = Some(Instant::now());
     }
 
-    /// Whether that was just noted for a request. Its periodic checks then wait, to leave the servers to the failover.
-    pub fn is_failing_over(&self, request: &str) -> bool {
-        let last = lock(&self.rounds).get(request).copied();
-        last.is_some_and(|at| at.elapsed() < ROUND_VALID)
+    /// Whether that was just noted. Periodic checks then wait, to leave the servers to the failover.
+    pub fn is_failing_over(&self) -> bool {
+        lock(&self.last_round).is_some_and(|at| at.elapsed() < ROUND_VALID)
     }
 
     /// Both workload clusters; none without a zone.

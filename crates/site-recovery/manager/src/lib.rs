@@ -7,7 +7,10 @@
 pub mod admission;
 pub mod failover;
 mod group;
+mod heartbeats;
 pub mod hub;
+mod indexes;
+mod liveness;
 mod metrics;
 pub mod monitor;
 mod needs;
@@ -44,7 +47,11 @@ async fn body(process: Process) -> Result<(), ProcessError> {
             monitor::controller,
             site_groups::controller,
         ];
-        frame::run(&hub, all.map(|controller| controller(&hub)).into()).await;
+        tokio::select! {
+            biased;
+            () = frame::run(&hub, all.map(|controller| controller(&hub)).into()) => {}
+            () = liveness::follow(&hub) => {}
+        }
         Ok(())
     }));
     let webhooks = admission::webhooks(&hub);

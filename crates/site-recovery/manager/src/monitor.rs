@@ -6,30 +6,24 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use farshore_common::{Cause, Seen};
-use farshore_runtime::frame::{ClusterClient, Controller, Frame, Pace, lock};
+use farshore_runtime::frame::{Controller, Evidence, Frame, Pace, lock};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::meta::{labels, managers};
-use farshore_site_recovery_api::{
-    DRBDResource, ProtectionGroup, ProtectionRequest, RPOEvent, ReplicationGroupStatus, VmRef,
-};
+use farshore_site_recovery_api::{ProtectionGroup, RPOEvent, ReplicationGroupStatus};
 use farshore_site_recovery_core::failover::resolve_members;
-use farshore_site_recovery_core::replication::{
-    Observed, brief_request, brief_resource, decide, is_event_of, is_news, surplus,
-};
+use farshore_site_recovery_core::replication::{Observed, decide, is_event_of, is_news, surplus};
 use futures::future::join_all;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use tokio::time::Instant;
 
 use crate::hub::{Clusters, Hub};
-use crate::reads::{self, vm_of};
+use crate::reads::{self, Resources};
 
 /// How long one probe of the clusters serves the polls of all groups.
 const FRESH: Duration = Duration::from_secs(2);
-/// Shortest time between two updates of a group.
-const PACE: Duration = Duration::from_secs(1);
-
-type Resources = Seen<BTreeMap<VmRef, DRBDResource>>;
+/// A single change shows at once. The many of a failover must not hold it up.
+const PACE: Pace = Pace::bursts(3, Duration::from_secs(5));
 
 #[derive(Clone)]
 struct Monitor {
@@ -70,27 +64,23 @@ pub fn controller(hub: &Hub) -> Controller {
         probed: Arc::default(),
     };
     let polls = monitor.polls.clone();
-    let pace = |monitor: &ReplicationGroupStatus| {
-        let members = monitor.status.as_ref().map_or(0, |s| s.vms.len());
-        let interval = PACE.max(reads::report_interval(members));
-        Pace { interval, members }
-    };
-    Controller::with_pace(&monitor, pace, |monitor, status| {
-        Box::pin(monitor.update(status))
-    })
-    .named(managers::REPLICATION_MONITOR)
-    .concurrency(4)
-    .on_gone(move |_, name| {
-        lock(&polls).remove(&name);
-        Box::pin(async {})
-    })
+    Controller::new(&monitor, |monitor, status| Box::pin(monitor.update(status)))
+        .paced(PACE)
+        // Its own status would use up the burst.
+        .wake_on(&["/metadata", "/spec"])
+        .named(managers::REPLICATION_MONITOR)
+        .concurrency(4)
+        .on_gone(move |_, name| {
+            lock(&polls).remove(&name);
+            Box::pin(async {})
+        })
 }
 
 impl Monitor {
     async fn update(&self, monitor: ReplicationGroupStatus) -> Result<Requeue, ReconcileError> {
         let (hub, name, generation) = (&self.hub, monitor.name_any(), monitor.metadata.generation);
         // The status only informs, and an RPOEvent is named after the status that it follows.
-        hub.trust_cache();
+        hub.rests_on(Evidence::NONE).await;
         let interval = u64::try_from(monitor.spec.polling_interval_seconds).unwrap_or(15);
         let interval = Duration::from_secs(interval);
         let last = lock(&self.polls).get(&name).copied();
@@ -141,8 +131,7 @@ impl Monitor {
     ) -> Result<Observed, ReconcileError> {
         let hub = &self.hub;
         let fields = &["/spec/sourceCluster", "/status"];
-        let requests = reads::requests_waking_on(hub, group, fields).await?;
-        let requests = Vec::from_iter(requests.into_iter().map(brief_request));
+        let requests = reads::requests(hub, group, fields).await?;
         let (members, unresolved) = resolve_members(group, &requests);
         let zone = hub.with(Frame::unwatched).read_zone().await?;
         let clusters = hub.clusters(zone.as_ref()).await;
@@ -150,7 +139,7 @@ impl Monitor {
         let reads = clusters.iter().map(|(name, cluster)| async {
             match unreachable.get(name) {
                 Some(cause) => Seen::Unknown(cause.clone()),
-                None => self.resources(cluster, &members).await,
+                None => reads::resources(hub, cluster, &members).await,
             }
         });
         let resources = join_all(Vec::from_iter(reads)).await;
@@ -185,36 +174,6 @@ impl Monitor {
             unreachable: unreachable.clone(),
         });
         unreachable
-    }
-
-    /// The members' resources, whose changes wake the monitor.
-    async fn resources(&self, cluster: &ClusterClient, members: &[ProtectionRequest]) -> Resources {
-        let mut found = BTreeMap::new();
-        let names = members
-            .iter()
-            .map(|m| m.status.as_ref()?.drbd_resource_name.as_ref());
-        let names: Option<Vec<&String>> = names.collect();
-        if let Some(names) = names.filter(|all| all.len() <= reads::FEW) {
-            for (member, name) in members.iter().zip(names) {
-                match cluster.objects(&member.spec.vm_namespace).look(name).await {
-                    Seen::Present(resource) => {
-                        drop(found.insert(member.vm(), brief_resource(resource)))
-                    }
-                    Seen::Absent => {}
-                    Seen::Unknown(cause) => return Seen::Unknown(cause),
-                }
-            }
-            return Seen::Present(found);
-        }
-        let all = cluster.objects::<DRBDResource>("");
-        let vms: BTreeSet<VmRef> = members.iter().map(ProtectionRequest::vm).collect();
-        vms.iter()
-            .for_each(|vm| all.subscribe("/spec/vmRef/name", &vm.name));
-        let of_member = |r| Some((vm_of(&r), brief_resource(r))).filter(|(vm, _)| vms.contains(vm));
-        all.unwatched()
-            .look_some(&self.hub.selector(), of_member)
-            .await
-            .map_into(BTreeMap::from_iter)
     }
 
     /// Creates the record, unless a process that then died did; then deletes what is too old.

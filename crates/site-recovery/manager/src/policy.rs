@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_runtime::frame::Controller;
+use farshore_runtime::frame::{Controller, Evidence, Pace};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest};
@@ -17,25 +17,17 @@ const PACE: Duration = Duration::from_secs(2);
 pub fn controller(hub: &Hub) -> Controller {
     Controller::new(hub, |hub, policy| Box::pin(reconcile(hub, policy)))
         .named(managers::POLICY)
-        .paced(PACE)
+        .paced(Pace::every(PACE))
         .concurrency(1)
 }
 
 async fn reconcile(hub: &Hub, mut own: DRBDReplicationPolicy) -> Result<Requeue, ReconcileError> {
     // The status only informs.
-    hub.trust_cache();
+    hub.rests_on(Evidence::NONE).await;
     let policies = hub.objects().wake_on(&["/spec/isDefault"]);
     let all = policies.list("").await?;
-    let mut requests = 0;
-    let mut count = |_| {
-        requests += 1;
-        Ok(())
-    };
-    hub.objects::<ProtectionRequest>()
-        .wake_on(&["/metadata/uid"])
-        .fields(&["/metadata/uid"])
-        .each("", &mut count)
-        .await?;
+    let requests = hub.objects::<ProtectionRequest>().shared();
+    let requests = requests.wake_on(&["/metadata/uid"]).list("").await?.len();
     if let Some(status) =
         policy::statuses(&all, requests, &hub.zone, hub.now()).get(&own.name_any())
     {

@@ -1,90 +1,126 @@
-//! Reads that several reconcilers make.
+//! Reads that several reconcilers make. Each takes as long as its group is large, whatever the size of the zone.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use farshore_common::Seen;
-use farshore_runtime::frame::ClusterClient;
+use farshore_common::{Seen, meta};
+use farshore_runtime::frame::{ClusterClient, Frame, Index, Objects};
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::meta::{components, labels};
+use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, VmRef,
 };
 use farshore_site_recovery_core::failover::accepted;
+use farshore_site_recovery_core::group::hub::contains;
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
 use crate::hub::Hub;
+use crate::indexes::{FAILOVER_BY_GROUP, GROUP_BY_MEMBER, REQUEST_BY_VM, RESOURCE_BY_VM};
 
-/// Most members whose requests are read one by one; for more, one list costs less.
-pub const FEW: usize = 20;
+/// What a group's reader needs to hear of a member's request.
+pub const OF_REQUEST: &[&str] = &[
+    "/status/phase",
+    "/status/conditions",
+    "/spec/sourceCluster",
+    "/metadata/deletionTimestamp",
+];
 
-/// Shortest time between two reports that each read all members of a group. They must not hold up its failover.
-pub fn report_interval(members: usize) -> Duration {
-    Duration::from_millis(5 * members as u64)
+/// The DRBDResources of a cluster, by VM.
+pub type Resources = Seen<BTreeMap<VmRef, Arc<DRBDResource>>>;
+
+/// The FailoverRequests of a group, to be read after its lock. They come from the cache: only this process writes their
+/// states. If the lock's holder is not there, they are read live, and it is looked for among all.
+pub async fn failovers(
+    hub: &Hub,
+    group: &str,
+    lock: Option<&Lease>,
+) -> Result<Vec<FailoverRequest>, ReconcileError> {
+    let holder = lock.and_then(|lease| lease.spec.as_ref()?.holder_identity.as_ref());
+    let holder = holder.filter(|uid| !uid.is_empty());
+    let holds = |f: &FailoverRequest| holder.is_some() && f.metadata.uid.as_ref() == holder;
+    let matters = |f| {
+        Some(accepted::hold(f).0).filter(|f| f.spec.protection_group_ref.name == group || holds(f))
+    };
+    let all = |frame: Frame| frame.own(&hub.namespace).wake_on(&["/status/state"]);
+    let cached = all(hub.cached()).by(FAILOVER_BY_GROUP, [group]);
+    let cached = cached.filter_map("", matters).await?;
+    match holder.is_none() || cached.iter().any(holds) {
+        true => Ok(cached),
+        false => all(hub.live().unwatched()).filter_map("", matters).await,
+    }
 }
 
-/// The FailoverRequests of a group.
-pub async fn failovers(hub: &Hub, group: &str) -> Result<Vec<FailoverRequest>, ReconcileError> {
-    let all = hub.objects().wake_on(&["/status/state"]);
-    all.subscribe("/spec/protectionGroupRef/name", group);
-    let of_group =
-        |f| Some(accepted::hold(f).0).filter(|f| f.spec.protection_group_ref.name == group);
-    all.unwatched().filter_map("", of_group).await
-}
-
-/// The requests that a group's members name.
+/// The requests that a group's members name, for a reader that these fields wake.
 pub async fn requests(
     hub: &Hub,
     group: &ProtectionGroup,
-) -> Result<Vec<ProtectionRequest>, ReconcileError> {
-    let fields = &[
-        "/status/phase",
-        "/status/conditions",
-        "/spec/sourceCluster",
-        "/metadata/deletionTimestamp",
-    ];
-    requests_waking_on(hub, group, fields).await
-}
-
-/// The same, for a reader that these fields wake.
-pub async fn requests_waking_on(
-    hub: &Hub,
-    group: &ProtectionGroup,
-    fields: &'static [&'static str],
-) -> Result<Vec<ProtectionRequest>, ReconcileError> {
-    let all = hub.objects().wake_on(fields);
+    wake_on: &'static [&'static str],
+) -> Result<Vec<Arc<ProtectionRequest>>, ReconcileError> {
     let members = &group.spec.members;
     let names = members.iter().flat_map(|m| &m.protection_request_ref);
+    let named = hub.objects::<ProtectionRequest>().wake_on(wake_on).shared();
+    let mut found = named.by(Index::NAME, names).list("").await?;
     let vms: BTreeSet<&VmRef> = members.iter().flat_map(|m| &m.vm_ref).collect();
-    if members.len() <= FEW && vms.is_empty() {
-        let mut found = Vec::new();
-        for name in names {
-            found.extend(all.get(name).await?);
-        }
-        return Ok(found);
+    if !vms.is_empty() {
+        found.extend(requests_for(hub, &vms, wake_on).await?);
+        found.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
+        found.dedup_by(|a, b| a.metadata.name == b.metadata.name);
     }
-    let names: BTreeSet<&String> = names.collect();
-    names
-        .iter()
-        .for_each(|name| all.subscribe("/metadata/name", name));
-    vms.iter()
-        .for_each(|vm| all.subscribe("/spec/vmName", &vm.name));
-    let named = |r: ProtectionRequest| {
-        (names.contains(&r.name_any()) || vms.contains(&r.vm())).then_some(r)
+    Ok(found)
+}
+
+/// The requests for these VMs.
+pub async fn requests_for(
+    hub: &Hub,
+    vms: &BTreeSet<&VmRef>,
+    wake_on: &'static [&'static str],
+) -> Result<Vec<Arc<ProtectionRequest>>, ReconcileError> {
+    let all = hub.objects::<ProtectionRequest>().wake_on(wake_on).shared();
+    let all = all.by(REQUEST_BY_VM, vms.iter().map(|vm| &vm.name));
+    all.filter_map("", |r| vms.contains(&r.vm()).then_some(r))
+        .await
+}
+
+/// The groups that may have one of these requests as a member.
+pub fn groups_near<'a>(
+    hub: &Hub,
+    requests: impl IntoIterator<Item = &'a ProtectionRequest>,
+) -> Objects<Arc<ProtectionGroup>> {
+    let names = |r: &'a ProtectionRequest| [meta::name(&r.metadata), &r.spec.vm_name];
+    let all = hub.objects::<ProtectionGroup>().unwatched().shared();
+    all.by(GROUP_BY_MEMBER, requests.into_iter().flat_map(names))
+}
+
+/// The groups that have this request as a member.
+pub async fn groups_of(
+    hub: &Hub,
+    request: &ProtectionRequest,
+) -> Result<Vec<Arc<ProtectionGroup>>, ReconcileError> {
+    let has_it = |group: Arc<ProtectionGroup>| contains(&group, request).then_some(group);
+    groups_near(hub, [request]).filter_map("", has_it).await
+}
+
+/// The zone's DRBDResources of these VMs.
+pub async fn resources<'a>(
+    hub: &Hub,
+    cluster: &ClusterClient,
+    of: impl IntoIterator<Item = &'a Arc<ProtectionRequest>>,
+) -> Resources {
+    let place = |r: &Arc<ProtectionRequest>| (r.spec.vm_namespace.clone(), r.spec.vm_name.clone());
+    let all = cluster.objects::<DRBDResource>("").shared();
+    let all = all.by_each(RESOURCE_BY_VM, of.into_iter().map(place));
+    let ours = |r: Arc<DRBDResource>| {
+        (meta::label(&r.metadata, labels::ZONE) == hub.zone).then(|| (vm_of(&r), r))
     };
-    all.unwatched().filter_map("", named).await
+    all.look_some("", ours).await.map_into(BTreeMap::from_iter)
 }
 
 /// The pods of the zone's node agents.
-pub async fn agents(hub: &Hub, cluster: &ClusterClient) -> Seen<Vec<Pod>> {
-    let selector = format!(
-        "{}={},{}",
-        labels::COMPONENT,
-        components::DRBD_NODE_AGENT,
-        hub.selector()
-    );
-    cluster.objects("").look_all(&selector).await
+pub async fn agents(hub: &Hub, cluster: &ClusterClient) -> Seen<Vec<Arc<Pod>>> {
+    let selector = format!("{},{}", crate::hub::agent_selector(), hub.selector());
+    cluster.objects("").shared().look_all(&selector).await
 }
 
 /// The VM of a resource.

@@ -1,9 +1,10 @@
 //! Adopts the ProtectionGroups that users create on a site, if the zone allows it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::{CauseKind, Seen};
-use farshore_runtime::frame::{ClusterClient, Controller};
+use farshore_runtime::frame::{ClusterClient, Controller, Pace};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::zone_settings::annotations::ADOPTION;
@@ -24,7 +25,7 @@ const AFTER_REFUSAL: Duration = Duration::from_secs(30);
 pub fn controller(hub: &Hub) -> Controller {
     Controller::new(hub, |hub, zone| Box::pin(reconcile(hub, zone)))
         .named(managers::PG_SYNC)
-        .paced(PACE)
+        .paced(Pace::every(PACE))
         .concurrency(1)
 }
 
@@ -74,7 +75,8 @@ async fn adopt(
         .objects::<ProtectionGroup>()
         .wake_on(&["/metadata/annotations"]);
     let on_hub = groups.get(&group.name_any()).await?;
-    let requests = reads::requests_waking_on(hub, group, &["/spec/sourceCluster"]).await?;
+    let requests = reads::requests(hub, group, &["/spec/sourceCluster"]).await?;
+    let requests = Vec::from_iter(requests.into_iter().map(Arc::unwrap_or_clone));
     match on_site::adopt(
         group,
         &cluster.name,

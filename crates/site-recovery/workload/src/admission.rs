@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use farshore_common::{Seen, object};
-use farshore_runtime::frame::{Frame, Own};
+use farshore_common::Seen;
+use farshore_runtime::frame::{Frame, Index, Own};
 use farshore_runtime::webhook::{CERT_DIR, FACT_LIMIT, Webhooks};
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
@@ -15,8 +15,10 @@ use farshore_site_recovery_core::admission::{
 use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::vm;
-use kube::CustomResourceExt;
+use kube::{CustomResourceExt, ResourceExt};
 use serde_json::Value;
+
+use crate::indexes::{BY_CLAIM, BY_PORT, BY_VM};
 
 /// Users and groups, separated by commas, that the zone's kubeconfig authenticates as here.
 const MANAGER_USERS: &str = "MANAGER_USERS";
@@ -110,39 +112,28 @@ impl Look {
             .cloned()
     }
 
-    /// The DRBDResources that have such a volume. Each pod that starts asks this, so a list of all would make a failover's
-    /// work grow with the square of its VMs.
+    /// The DRBDResources that have one of these values. Each pod that starts asks this, so they are searched in the cache.
     async fn with_volume(
         &self,
         namespace: &str,
-        is_it: impl Fn(&Value) -> bool + Sync,
+        index: Index,
+        values: Vec<String>,
     ) -> Seen<Vec<DRBDResource>> {
-        let has = |resource: Value| {
-            let spec = &resource["spec"];
-            let mut volumes = object::items(&spec["volumes"]).chain([&spec["joining"]]);
-            let place = [object::namespace(&resource), object::name(&resource)];
-            volumes.any(&is_it).then(|| place.map(str::to_owned))
-        };
-        let all = self.frame.cached().own::<DRBDResource>(namespace);
-        let places = all
-            .fields(&["/spec/volumes", "/spec/joining"])
-            .look_some("", has)
-            .await;
-        let mut found = Vec::new();
-        for [namespace, name] in places.present().into_iter().flatten() {
-            match self.frame.own(namespace).look(name).await {
-                Seen::Present(resource) => found.push(resource),
-                Seen::Absent => {}
-                Seen::Unknown(why) => return Seen::Unknown(why),
+        let cached = self.frame.cached().own::<DRBDResource>(namespace).shared();
+        let place = |found: Arc<DRBDResource>| Some((found.namespace()?, found.name_any()));
+        match cached.by(index, values).look_some("", place).await {
+            Seen::Present(places) => {
+                let live = self.frame.own(namespace).by_each(Index::NAME, places);
+                live.look_all("").await
             }
+            other => other.map_into(|_| Vec::new()),
         }
-        places.map_into(|_| found)
     }
 
     /// The DRBDResource of a VM; one that stays before one that is leaving.
     async fn resource_of(&self, namespace: &str, vm: &str) -> Seen<DRBDResource> {
-        let of_vm = |r: DRBDResource| (r.spec.vm_ref.name == vm).then_some(r);
-        match self.frame.own(namespace).look_some("", of_vm).await {
+        let of_vm = self.frame.own::<DRBDResource>(namespace).by(BY_VM, [vm]);
+        match of_vm.look_all("").await {
             Seen::Present(mut all) => {
                 all.sort_by_key(|r| r.metadata.deletion_timestamp.is_some());
                 all.into_iter().next().map_or(Seen::Absent, Seen::Present)
@@ -162,9 +153,8 @@ async fn resource(look: &Look, asked: Asked<DRBDResource>) -> Verdict {
         Change::Delete { .. } => None,
     };
     let others = if let Some(new) = takes_ports {
-        let ports: Vec<i32> = new.spec.all_volumes().map(|v| v.port).collect();
-        let shares = |volume: &Value| ports.iter().any(|port| volume["port"] == *port);
-        look.with_volume("", shares).await
+        let ports = new.spec.all_volumes().map(|v| v.port.to_string());
+        look.with_volume("", BY_PORT, ports.collect()).await
     } else {
         unasked()
     };
@@ -222,8 +212,8 @@ async fn use_claim(look: &Look, asked: Asked<Value>) -> Verdict {
         return Verdict::default();
     };
     let namespace = metadata(user, "namespace");
-    let backs = |volume: &Value| claims.contains(&object::text(&volume["pvcName"]));
-    let resources = look.with_volume(namespace, backs).await;
+    let names = Vec::from_iter(claims.iter().map(ToString::to_string));
+    let resources = look.with_volume(namespace, BY_CLAIM, names).await;
     let Some((backing, resource)) = resources
         .present()
         .and_then(|all| claim::backed(&claims, all))

@@ -5,6 +5,7 @@ pub mod admission;
 mod context;
 mod findings;
 pub mod group;
+mod indexes;
 mod metrics;
 pub mod placement;
 

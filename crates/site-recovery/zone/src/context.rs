@@ -20,6 +20,7 @@ use serde_json::Value;
 
 use crate::agents::Renewals;
 use crate::certificate::Trusted;
+use crate::cycles::Cycles;
 use crate::values::StackValues;
 use crate::wanted::{Wanted, Webhooks};
 use crate::{Result, crds};
@@ -39,6 +40,7 @@ pub struct Zones {
 pub struct State {
     pub definitions: crds::Definitions,
     pub renewals: Renewals,
+    pub cycles: Cycles,
     /// What the credential of a workload cluster should be allowed to do, with the optional permissions.
     pub needed: BTreeSet<Permission>,
     pub values: StackValues,
@@ -97,6 +99,7 @@ impl Zones {
         let state = State {
             definitions: crds::Definitions::default(),
             renewals: Renewals::default(),
+            cycles: Cycles::default(),
             needed: permissions::of_roles(&access),
             values: StackValues::read(process)?,
             stacks: Mutex::default(),

@@ -6,8 +6,10 @@ mod agents;
 mod certificate;
 mod claim;
 mod context;
+mod counts;
 mod crds;
 mod credential;
+mod cycles;
 mod hand_over;
 mod manifests;
 mod metrics;
@@ -50,10 +52,15 @@ async fn body(process: Process) -> Result<(), ProcessError> {
             .shutdown
             .run_until_cancelled(zones.state.definitions.bootstrap(&zones.home()))
             .await;
-        let controller = Controller::with_pace(&zones, reconcile::pace, |zones, zone| {
+        let controller = Controller::new(&zones, |zones, zone| {
             Box::pin(reconcile::reconcile(zones, zone))
         });
-        frame::run(&zones, vec![controller.concurrency(CONCURRENCY)]).await;
+        let controller = (controller.paced_by(reconcile::pace)).wake_on(reconcile::WAKE_ON);
+        tokio::select! {
+            biased;
+            () = frame::run(&zones, vec![controller.concurrency(CONCURRENCY)]) => {}
+            () = counts::follow(&zones) => {}
+        }
         Ok(())
     }));
     frame::with_watches(&zones, beside(metrics, led)).await

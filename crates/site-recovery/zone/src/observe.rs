@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use farshore_common::object;
 use farshore_runtime::frame::ClusterClient;
+use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::meta::annotations;
-use farshore_site_recovery_api::zone_settings::ZoneSettings;
-use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone};
-use farshore_site_recovery_core::zone::{Claim, Observed, protected_vms};
+use farshore_site_recovery_api::zone_settings::{ZoneLimits, ZoneSettings};
+use farshore_site_recovery_core::kinds::POLICY;
+use farshore_site_recovery_core::zone::{Claim, Observed};
 use futures::future::try_join_all;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
@@ -15,6 +16,7 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use crate::context::Zones;
+use crate::counts::Requests;
 use crate::{Result, probe};
 
 /// A zone as it was seen. The maps are by name of the cluster.
@@ -37,29 +39,17 @@ impl Zones {
         observed.hub_uid = self.namespace_uid("kube-system").await?;
         let settings = self.own::<ZoneSettings>(&namespace).unwatched();
         observed.settings = settings.require(&name).await?.spec;
+        let limits = self.own::<ZoneLimits>(&namespace).unwatched();
+        observed.limits = limits.require(&name).await?.spec;
         observed.controller = self.state.values.of_controller.clone();
         let spec =
             |mut policy: Value| Some((object::name(&policy).to_owned(), policy["spec"].take()));
-        let policies = self.cached().own::<DRBDReplicationPolicy>(&namespace);
-        let policies = policies.wake_on(&["/spec"]).fields(&["/spec"]);
+        let policies = self.cached().local(POLICY, &namespace);
+        let policies = policies.wake_on(&["/spec"]);
         observed.policies = BTreeMap::from_iter(policies.filter_map_if_served("", spec).await?);
-        let count = |request: ProtectionRequest| {
-            let volumes = request.status.iter().flat_map(|s| &s.volumes);
-            let ports = Vec::from_iter(volumes.map(|volume| volume.port));
-            Some((request.vm(), protected_vms(&[request]), ports))
-        };
-        let requests = self
-            .cached()
-            .own(&namespace)
-            .wake_on(&["/status/phase", "/status/volumes"]);
-        let mut in_use = std::collections::BTreeSet::new();
-        // Their CRD may have been deleted; this cycle puts it back.
-        for (vm, protected, ports) in requests.filter_map_if_served("", count).await? {
-            observed.requested.push(vm);
-            observed.protected_vms += protected;
-            in_use.extend(ports);
-        }
-        observed.ports = in_use.len();
+        let requests = Requests::read(&self.unwatched(), &namespace).await?;
+        observed.requested = requests.0.iter().map(|request| request.vm()).collect();
+        (observed.protected_vms, observed.ports) = (requests.protected(), requests.ports());
         let (zone, uid) = (&observed.zone, &observed.namespace_uid);
         let probes = zone
             .spec
@@ -80,7 +70,8 @@ impl Zones {
                                 .renewals
                                 .read(&client, uid, &mut details.nodes, self.now());
                         leases.insert(cluster.name.clone(), alive.await?);
-                        details.replicas = probe::replicas(&client.cached(), &name).await?;
+                        details.replicas =
+                            probe::replicas(&client.cached().unwatched(), &name).await?;
                         Result::<()>::Ok(())
                     };
                     if let Err(error) = read.await {

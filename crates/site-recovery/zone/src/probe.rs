@@ -11,6 +11,7 @@ use farshore_runtime::frame::{ClusterClient, ClusterRef};
 use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, labels};
 use farshore_site_recovery_api::zone::ZoneCluster;
+use farshore_site_recovery_core::kinds::DRBD_RESOURCE;
 use farshore_site_recovery_core::zone::hand_over::Record;
 use farshore_site_recovery_core::zone::nodes::Node;
 use farshore_site_recovery_core::zone::permissions::Permission;
@@ -36,11 +37,6 @@ const RULES_REVIEW: Kind = kind(
     "authorization.k8s.io/v1",
     "SelfSubjectRulesReview",
     "selfsubjectrulesreviews",
-);
-const DRBD_RESOURCE: Kind = kind(
-    "siterecovery.trilio.io/v1alpha1",
-    "DRBDResource",
-    "drbdresources",
 );
 const SCC: Kind = kind(
     "security.openshift.io/v1",
@@ -245,7 +241,7 @@ async fn claim(client: &ClusterClient, namespace_uid: &str) -> Answer<(Claim, Re
 
 /// Namespace and name of a zone's DRBDResources.
 pub async fn replicas(client: &ClusterClient, zone: &str) -> Result<Vec<(String, String)>> {
-    let resources = client.json(DRBD_RESOURCE, "").wake_on(&["/metadata/uid"]);
+    let resources = client.json(DRBD_RESOURCE, "");
     let of = |r: Value| Some((object::namespace(&r).into(), object::name(&r).into()));
     let selector = format!("{}={zone}", labels::ZONE);
     let mut all: Vec<(String, String)> = resources.filter_map_if_served(&selector, of).await?;

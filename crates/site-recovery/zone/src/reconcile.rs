@@ -32,30 +32,37 @@ const SITE_LIMIT: Duration = Duration::from_secs(180);
 /// Shortest time between two looks at a zone that is ready.
 const PACE: Duration = Duration::from_secs(2);
 
-/// Nothing waits for a zone that is ready, and its VMs may come by the hundred.
+/// Nothing waits for a zone that is ready.
 pub fn pace(zone: &ProtectionZone) -> Pace {
     let ready = zone
         .status
         .as_ref()
         .is_some_and(|s| conditions::is_true(&s.conditions, types::READY));
-    Pace {
-        interval: if ready { PACE } else { Duration::ZERO },
-        // Each cycle counts all requests.
-        members: (zone.status.as_ref())
-            .and_then(|s| usize::try_from(s.protected_vms?).ok())
-            .unwrap_or(0),
-    }
+    Pace::every(if ready { PACE } else { Duration::ZERO })
 }
+
+/// All of a zone but its counts.
+pub const WAKE_ON: &[&str] = &[
+    "/metadata/annotations",
+    "/metadata/deletionTimestamp",
+    "/metadata/finalizers",
+    "/metadata/labels",
+    "/spec",
+    "/status/clusters",
+    "/status/conditions",
+    "/status/phase",
+];
 
 pub async fn reconcile(zones: &Zones, mut zone: ProtectionZone) -> Result<Requeue> {
     // Every cycle posts reviews and applies what differs, on live reads.
     zones.confirm().await;
     let namespace = zone.namespace().unwrap_or_default();
+    let _cycle = zones.state.cycles.begin(&namespace);
     // Another zone in the namespace may be in the way.
     zones
         .beside(&zone)
         .wake_on(&["/metadata/generation", "/metadata/deletionTimestamp"])
-        .subscribe("", "");
+        .subscribe();
     let own: Namespace = zones.own("").require(&namespace).await?;
     // A webhook may refuse to delete the zone, and the namespace would then wait for it forever.
     let deleted =

@@ -243,7 +243,7 @@ pub(crate) async fn contents(cx: &Context, cluster: &str, namespaces: &[String])
 
 /// All namespaces of a cluster.
 pub(crate) async fn namespaces(cx: &Context, cluster: &str) -> Seen<Vec<ObjectMeta>> {
-    #[derive(Deserialize)]
+    #[derive(Clone, Deserialize)]
     struct Namespace {
         metadata: ObjectMeta,
     }

@@ -10,7 +10,7 @@ use farshore_common::kind::Kind;
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::Process;
 use farshore_runtime::frame::{
-    ClusterClient, Engine, Frame, Objects, Own, Watch, kubeconfig, lock,
+    ClusterClient, Engine, Frame, Objects, Own, Readable, Watch, kubeconfig, lock,
 };
 use farshore_testudo_api::cluster_settings::ClusterSettings;
 use farshore_testudo_api::meta::MANAGER;
@@ -183,11 +183,11 @@ pub(crate) async fn kubeconfig_of(frame: &Frame, cluster: &Cluster) -> Result<Ve
 /// A workload cluster's Velero.
 pub(crate) trait Velero {
     /// Objects in its namespace.
-    fn velero<T>(&self, kind: Kind) -> Objects<T>;
+    fn velero<T: Readable>(&self, kind: Kind) -> Objects<T>;
 }
 
 impl Velero for ClusterClient {
-    fn velero<T>(&self, kind: Kind) -> Objects<T> {
+    fn velero<T: Readable>(&self, kind: Kind) -> Objects<T> {
         self.view(kind, &self.namespace)
     }
 }

@@ -101,6 +101,12 @@ enum Command {
         /// Number of VMs.
         #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u16).range(1..=9999))]
         vms: u16,
+        /// Number of groups that the VMs are in. All are asked to fail over at once.
+        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9999))]
+        groups: u16,
+        /// Milliseconds that the sites' responses take to the hub, for site-recovery. A metro link has about 20.
+        #[arg(long, default_value_t = 0, value_name = "MS")]
+        latency: u16,
         /// The kind of API server, for site-recovery.
         #[arg(long, value_enum, default_value_t = ServerKind::Embedded)]
         engine: ServerKind,
@@ -138,7 +144,7 @@ enum Wire {
 enum Bench {
     /// The embedded API server beside the real one. Needs KUBEBUILDER_ASSETS.
     Apiserver,
-    /// Many VMs in one group: protection, and a planned and an unplanned failover beside the floor.
+    /// Many VMs: protection, and a planned and an unplanned failover beside the floor.
     SiteRecovery,
     /// The same as site-recovery, which has the peak memory of each process.
     Memory,
@@ -280,6 +286,8 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Bench {
             what,
             vms,
+            groups,
+            latency,
             engine,
             output,
             instances,
@@ -290,7 +298,12 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 None => site_recovery::bench::overview().await?,
                 Some(Bench::Apiserver) => bench::apiserver::run().await?,
                 Some(Bench::SiteRecovery | Bench::Memory) => {
-                    let report = site_recovery::bench::scale::run(vms.into(), engine).await?;
+                    let scale = site_recovery::bench::scale::Scale {
+                        vms: vms.into(),
+                        groups: groups.into(),
+                    };
+                    let latency = std::time::Duration::from_millis(latency.into());
+                    let report = site_recovery::bench::scale::run(scale, engine, latency).await?;
                     match output {
                         Output::Text => print!("{report}"),
                         Output::Json => println!("{:#}", serde_json::json!(report)),

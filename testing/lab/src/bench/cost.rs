@@ -12,7 +12,7 @@ use crate::faults::short;
 use crate::lab::Lab;
 use crate::topology::CLUSTERS;
 
-/// The process that holds the embedded API servers, the simulators, and the programs that need one of those.
+/// The process that holds the embedded API servers and the simulators. The programs inside it are reported apart.
 const LAB: &str = "lab";
 /// An embedded server keeps only its newest requests, so they are counted this often.
 const COUNT_EVERY: Duration = Duration::from_millis(500);
@@ -54,6 +54,14 @@ impl Cost {
             *cost.cpu_seconds.entry(process).or_default() += seconds - earlier;
         }
         Ok((cost, result))
+    }
+
+    /// The reads of the accounts whose names begin so.
+    pub fn reads_of(&self, account: &str) -> usize {
+        let is_read = |kind: &str| kind.contains(": get ") || kind.contains(": list ");
+        let all = self.by_kind.iter();
+        let own = all.filter(|(kind, _)| kind.starts_with(account) && is_read(kind));
+        own.map(|(_, count)| count).sum()
     }
 
     fn count(&mut self, lab: &Lab, marks: &mut [u64; 3]) {
@@ -104,7 +112,15 @@ fn cpu_seconds(lab: &Lab) -> BTreeMap<(String, u32), f64> {
             .sum::<Option<f64>>()
     };
     let each = processes(lab).filter_map(|(name, id)| Some(((name, id), of(id)? / 100.0)));
-    each.collect()
+    let (mut all, own) = (BTreeMap::from_iter(each), std::process::id());
+    for program in lab.processes.programs() {
+        let seconds = program.processor_time().as_secs_f64();
+        if let Some(of_lab) = all.get_mut(&(LAB.into(), own)).filter(|_| seconds > 0.0) {
+            *of_lab -= seconds;
+            all.insert((short(program.image).into(), own), seconds);
+        }
+    }
+    all
 }
 
 /// Raises each entry of `peaks` to the peak memory, in MiB, of the largest running process of that name.

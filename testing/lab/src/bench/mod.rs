@@ -5,11 +5,15 @@ pub mod cost;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use farshore_runtime::Clock;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
 
 use crate::lab::{Lab, LabOptions};
+use crate::servers::relay::Relay;
 use crate::servers::temporary;
 use crate::subprocesses::TempDir;
 use crate::topology::CLUSTERS;
@@ -74,6 +78,16 @@ pub fn real_time() -> Result<(LabOptions, TempDir)> {
         ..LabOptions::virtual_time(1)
     };
     Ok((options, dir))
+}
+
+/// Another URL for a server on this machine, at which everything that it says arrives so much later.
+pub async fn delayed(url: &str, latency: Duration, end: CancellationToken) -> Result<String> {
+    let (host, port) = url.rsplit_once(':').context("the URL has no port")?;
+    let (listener, relay) = (TcpListener::bind("127.0.0.1:0").await?, Relay::default());
+    let delayed = format!("{host}:{}", listener.local_addr()?.port());
+    relay.set_latency(latency);
+    tokio::spawn(relay.relay(listener, port.parse()?, end));
+    Ok(delayed)
 }
 
 /// The path of `farshore-operator`, which a benchmark runs to measure each process alone.

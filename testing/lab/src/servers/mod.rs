@@ -5,7 +5,7 @@ mod audit;
 mod control_plane;
 mod pool;
 mod real;
-mod relay;
+pub(crate) mod relay;
 mod snapshot;
 mod spawner;
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use farshore_lab::bench::cost::Cost;
 use farshore_lab::bench::{Marks, operator_program, print_memory, print_writes, real_time};
 use farshore_lab::objects::name_of;
 use farshore_lab::topology::CLUSTERS;
@@ -42,15 +43,20 @@ async fn measure(vrgs: usize, transport: Transport) -> Result<()> {
     );
 
     let (marks, begun) = (Marks::now(lab), Instant::now());
-    let (spread, ()) = tokio::try_join!(biased; Box::pin(promotion(user, &apps)), Box::pin(user.fail_over(&apps, "west")))?;
-    println!("  all run on west after {} s", begun.elapsed().as_secs());
-    user.settled(&apps, "FailedOver").await?;
+    let failover = async {
+        let (spread, ()) = tokio::try_join!(biased; Box::pin(promotion(user, &apps)), Box::pin(user.fail_over(&apps, "west")))?;
+        println!("  all run on west after {} s", begun.elapsed().as_secs());
+        user.settled(&apps, "FailedOver").await.map(|_| spread)
+    };
+    let (cost, spread) = Cost::of(lab, failover).await?;
     println!("  east is cleaned up after {} s", begun.elapsed().as_secs());
     println!(
         "  from the vendor's status to the last VRG that reports Primary: {:.2} s",
         spread.as_secs_f64()
     );
-    // The writes of Open Cluster Management's agents do not count.
+    // The requests of Open Cluster Management's agents do not count.
+    let reads = cost.reads_of("ramen") as f64 / vrgs as f64;
+    println!("  API reads per application: {reads:.1}");
     print_writes(
         &marks.writes_from(lab, &format!("{NAMESPACE}:")),
         vrgs,

@@ -67,10 +67,11 @@ async fn obstacle(west: &Site<'_>, force: bool) -> Result<Option<String>> {
         zone: from_value(object(json!({"clusters": []})))?,
         source: Side::unknown("east", "timed out"),
         target: Side {
-            resources: Seen::Present([(member.vm(), west.resource().await?)].into()),
+            resources: Seen::Present([(member.vm(), west.resource().await?.into())].into()),
             ..Side::unknown("west", "not read")
         },
-        members: vec![member],
+        members: vec![member.into()],
+        full_at: None,
         agents: Seen::Absent,
         neighbours: Seen::Absent,
         standby: Seen::Absent,

@@ -28,7 +28,16 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
             o.invalid("The DRPC is invalid and has no effect", why),
         );
     }
-    pass.steps.push(Step::AddFinalizer);
+    if !o
+        .drpc
+        .metadata
+        .finalizers
+        .iter()
+        .flatten()
+        .any(|it| it == finalizers::DRPC)
+    {
+        pass.steps.push(Step::AddFinalizer);
+    }
     mark(pass);
     if o.sites.is_empty() {
         let wait = Problem::new("Initialization", "the clusters have not been read yet");

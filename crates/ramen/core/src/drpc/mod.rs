@@ -268,6 +268,17 @@ fn is_recent(status: &DRPlacementControlStatus, now: Timestamp) -> bool {
     (status.action_start_time.as_ref()).is_some_and(|start| now < start.0 + SLOW)
 }
 
+/// Whether a DRPC has carried out its spec and is protected, so that nobody waits for news of its VRGs.
+pub fn is_at_rest(drpc: &DRPlacementControl) -> bool {
+    let is_done = |status: &DRPlacementControlStatus| {
+        let holds =
+            |type_| crate::report::holds(&status.conditions, type_, drpc.metadata.generation);
+        status.progression == Some(Progression::Completed)
+            && [AVAILABLE, PEER_READY, PROTECTED].into_iter().all(holds)
+    };
+    drpc.metadata.deletion_timestamp.is_none() && drpc.status.as_ref().is_some_and(is_done)
+}
+
 /// Whether a namespace can have this name.
 pub fn is_namespace(name: &str) -> bool {
     is_name(name) && name.len() <= 63 && !name.contains('.')

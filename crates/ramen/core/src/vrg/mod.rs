@@ -448,7 +448,16 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         pass.report.set(DATA_READY, false, "Error", why);
         kube_objects::interrupt(&mut pass, "the spec of the VRG is invalid");
     } else {
-        pass.steps.push(Step::AddFinalizer);
+        if !o
+            .vrg
+            .metadata
+            .finalizers
+            .iter()
+            .flatten()
+            .any(|it| it == finalizers::VRG)
+        {
+            pass.steps.push(Step::AddFinalizer);
+        }
         pass.status.observed_epoch = Some(epoch(&o.vrg.metadata))
             .filter(|epoch| *epoch > 0)
             .or(old.observed_epoch);
@@ -503,11 +512,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
 /// Sets Reconciled. Not every step has a condition that waits for it.
 fn report_failure(pass: &mut Pass) {
     let o = pass.o;
-    let mut present = o.vrg.metadata.finalizers.iter().flatten();
-    let finalized = present.any(|finalizer| finalizer == finalizers::VRG);
-    let mut steps = pass.steps.iter();
-    let pending = steps.any(|step| !finalized || *step != Step::AddFinalizer);
-    match o.last_error.as_ref().filter(|_| pending) {
+    match o.last_error.as_ref().filter(|_| !pass.steps.is_empty()) {
         Some(error) => pass.report.set(RECONCILED, false, "Error", failure(error)),
         None => pass.report.remove(RECONCILED),
     }

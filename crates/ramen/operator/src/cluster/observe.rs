@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_common::meta::path;
-use farshore_common::object::{self, items, name, namespace, text};
+use farshore_common::object::{self, items, namespace};
 use farshore_ramen_api::added::VrgAdded;
 use farshore_ramen_api::meta::labels::{CONSISTENCY_GROUP, VGR_OWNER};
 use farshore_ramen_api::{DRClusterConfig, VolumeReplicationGroup};
 use farshore_ramen_core::kinds::{self, Kind};
 use farshore_ramen_core::vrg::{self, Observed, Reading};
-use farshore_runtime::frame::Frame;
+use farshore_runtime::frame::{Frame, Index};
 use serde_json::{Value, json};
 
 use super::{Context, config};
@@ -18,6 +18,8 @@ use crate::Result;
 
 /// Time between two comparisons of all that is stored of a VRG. Just under that between two looks at one.
 const VERIFY_EVERY: Duration = Duration::from_mins(9);
+
+const ATTACHMENT_BY_VOLUME: Index = Index::of(&["/spec/source/persistentVolumeName"]);
 
 pub(super) async fn vrg(
     cx: &Context,
@@ -167,29 +169,14 @@ async fn users(frame: &Frame, o: &mut Observed) -> Result<()> {
     for namespace in &namespaces {
         o.pods.extend(mounting_pods(frame, namespace).await?);
     }
-    // While each PVC has a pod their attachments add nothing, and they can only be listed for the whole cluster.
+    // While each PVC has a pod their attachments add nothing, and live they can only be listed for the whole cluster.
     let members = Vec::from_iter(o.members().cloned());
     if vrg::users(&members, &o.pods, &[]).len() == members.len() {
         return Ok(());
     }
-    let volumes = o.volume_names();
-    let mut all = frame
-        .unwatched()
-        .local::<Value>(kinds::VOLUME_ATTACHMENT, "")
-        .list("")
-        .await?;
-    all.retain(|attachment| {
-        volumes.contains(text(&attachment["spec"]["source"]["persistentVolumeName"]))
-    });
-    for attachment in all {
-        // By name, to be woken by these alone.
-        o.attachments.extend(
-            frame
-                .local::<Value>(kinds::VOLUME_ATTACHMENT, "")
-                .get(name(&attachment))
-                .await?,
-        );
-    }
+    let attachments = frame.local::<Value>(kinds::VOLUME_ATTACHMENT, "");
+    let attachments = attachments.by(ATTACHMENT_BY_VOLUME, o.volume_names());
+    o.attachments = attachments.list("").await?;
     Ok(())
 }
 
@@ -206,7 +193,7 @@ pub(super) async fn group_users(frame: &Frame, group: &str) -> Result<Vec<String
     Ok(vrg::users(&claims, &pods, &attachments))
 }
 
-/// Names and PVCs of the pods that have one. The rest of a pod is large, and may hold secrets.
+/// Names and PVCs of the pods that have one.
 async fn mounting_pods(frame: &Frame, namespace: &str) -> Result<Vec<Value>> {
     let mut pods = Vec::new();
     let mut keep = |pod: Value| {

@@ -10,7 +10,9 @@ use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_core::stored::Stored;
 use farshore_ramen_core::vrg::{Decision, Observed, Step, decide, unobserved};
 use farshore_ramen_core::{Write, kinds};
+use farshore_runtime::frame::Evidence;
 use farshore_runtime::reconcile::Requeue;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::json;
 
 use super::{Context, observe};
@@ -56,6 +58,9 @@ pub(super) async fn reconcile(
             decision = decide(&o, frame.now());
         }
     }
+    if decision.steps.is_empty() && !claims_more(&o, &decision) {
+        frame.rests_on(Evidence::NONE).await;
+    }
     crate::crds::write_status(frame, &mut o.vrg, &decision.status, &added, &decision.added).await?;
     frame.publish(&o.vrg, &decision.notes).await;
     let done = Box::pin(act(cx, &mut o, &decision.steps)).await;
@@ -71,6 +76,34 @@ pub(super) async fn reconcile(
             HELD_BACK
         })
     })
+}
+
+/// Whether the status has something new that the hub or a sibling may act on: a state, or a condition that has become true
+/// for this spec. Anything else can only make them wait.
+fn claims_more(o: &Observed, decision: &Decision) -> bool {
+    let (Some(old), new) = (&o.vrg.status, &decision.status) else {
+        return true;
+    };
+    let is_known = |new: &Condition| {
+        let same = |old: &Condition| {
+            (
+                &old.type_,
+                &old.status,
+                &old.reason,
+                old.observed_generation,
+            ) == (
+                &new.type_,
+                &new.status,
+                &new.reason,
+                new.observed_generation,
+            )
+        };
+        new.status != "True" || old.conditions.iter().any(same)
+    };
+    old.state != new.state
+        || o.added != decision.added
+        || old.protected_pvcs.len() != new.protected_pvcs.len()
+        || !new.conditions.iter().all(is_known)
 }
 
 fn writes_shared(decision: &Decision) -> bool {

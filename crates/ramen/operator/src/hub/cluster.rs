@@ -57,7 +57,12 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
             .map(|()| Requeue::Change);
     }
     keep_in_backup(frame, &mut object).await?;
-    let drpcs = frame.own::<DRPlacementControl>("").list("").await?;
+    // Their states are this process's own writes.
+    let drpcs = frame
+        .cached()
+        .own::<DRPlacementControl>("")
+        .list("")
+        .await?;
     let (leaving, required) = cluster::asked(&name, &policies, &drpcs);
     let keeps_modes = cluster::awaits_takeover(&name, &drpcs);
     drop(drpcs);

@@ -11,6 +11,7 @@ use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_core::drpc::{
     Observed, Step, decide, is_namespace, lacks_permission_to_label, unobserved,
 };
+use farshore_runtime::frame::Evidence;
 use farshore_runtime::reconcile::Requeue;
 use serde_json::json;
 
@@ -63,7 +64,14 @@ async fn once(cx: &Context, mut drpc: DRPlacementControl, added: DrpcAdded) -> R
         crds::write_status(frame, &mut o.drpc, &status, &added, &added).await?;
         return Ok(SUPERSEDED);
     }
+    if let Some(pause) = cx.state.polling.adjust(cx.transport, &o).await {
+        return Ok(pause);
+    }
     let decision = decide(&o, frame.now());
+    // All that a status is made from is this process's own write, a user's edit, or a view, which may be of any age.
+    if decision.steps.is_empty() {
+        frame.rests_on(Evidence::NONE).await;
+    }
     let written = crds::write_status(
         frame,
         &mut o.drpc,

@@ -1,5 +1,7 @@
 //! Keeps a DRGlobalGroup for each global group.
 
+use std::sync::Arc;
+
 use farshore_common::meta;
 use farshore_ramen_api::global_group::DRGlobalGroupSpec;
 use farshore_ramen_api::{DRGlobalGroup, DRPlacementControl};
@@ -16,8 +18,12 @@ pub(super) async fn reconcile(cx: &Context, group: DRGlobalGroup) -> Result<Requ
     Ok(Requeue::Change)
 }
 
-pub(super) async fn show(frame: &Frame, name: &str, drpcs: &[DRPlacementControl]) -> Result<()> {
-    let groups = frame.own::<DRGlobalGroup>("");
+pub(super) async fn show(
+    frame: &Frame,
+    name: &str,
+    drpcs: &[Arc<DRPlacementControl>],
+) -> Result<()> {
+    let groups = frame.cached().own::<DRGlobalGroup>("");
     let mut shown = match (groups.get(name).await?, drpcs.is_empty()) {
         (None, true) => return Ok(()),
         (Some(_), true) => return groups.delete(name).await,
@@ -29,5 +35,6 @@ pub(super) async fn show(frame: &Frame, name: &str, drpcs: &[DRPlacementControl]
             groups.require(name).await?
         }
     };
-    frame.write_status(&mut shown, &group::view(drpcs)).await
+    let drpcs = Vec::from_iter(drpcs.iter().map(|drpc| (**drpc).clone()));
+    frame.write_status(&mut shown, &group::view(&drpcs)).await
 }

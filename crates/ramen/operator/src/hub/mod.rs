@@ -17,12 +17,12 @@ use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::added::With;
 use farshore_ramen_api::config::{HUB, RamenConfig};
 use farshore_ramen_core::drpc::Peer;
-use farshore_runtime::frame::{self, Controller, Frame, Own};
+use farshore_runtime::frame::{self, Controller, Frame, Own, Pace};
 use farshore_runtime::metrics::Metrics;
 use farshore_runtime::reconcile::Requeue;
 use farshore_runtime::{Process, ProcessError, beside, leader};
 use futures::future::BoxFuture;
-use transport::{Claims, Transport};
+use transport::{Claims, Polling, Transport};
 
 use crate::Result;
 use crate::crds::{self, Crds};
@@ -33,7 +33,7 @@ use crate::store::{Buckets, Store};
 /// Field manager of the process, and its Lease.
 const NAME: &str = farshore_ramen_api::meta::HUB_LEASE;
 /// Shortest time between two looks at a DRCluster, each of which reads all DRPCs.
-const CLUSTER_PACE: Duration = Duration::from_secs(2);
+const CLUSTER_PACE: Pace = Pace::every(Duration::from_secs(2));
 
 /// The context of one reconcile.
 #[derive(Clone)]
@@ -46,6 +46,7 @@ struct Context {
 /// What outlasts a reconcile. Nothing in it is lost with the process.
 struct SharedState {
     claims: Claims,
+    polling: Polling,
     peers: GroupMembers<DRPlacementControl, Peer>,
     buckets: Buckets,
     crds: Crds,
@@ -95,11 +96,13 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             Some(|frame, name| Box::pin(async move { transport::kubeconfig(&frame, &name).await })),
         );
         let (peers, new_groups) = GroupMembers::new(|drpc: &DRPlacementControl| Peer::from(drpc));
+        let polling = Polling::new(&frame);
         let cx = Context {
             frame,
             transport,
             state: Arc::new(SharedState {
                 peers,
+                polling,
                 claims: Claims::default(),
                 buckets: Buckets::default(),
                 crds: Crds::default(),

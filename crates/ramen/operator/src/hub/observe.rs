@@ -20,7 +20,7 @@ use super::transport::{RemoteObject, Transport, decoded};
 use crate::{Result, shared};
 
 /// What the DRPC needs of the hub's settings, beside `RamenConfig`.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 struct Settings {
     #[serde(rename = "retainNamespaceSCCAcrossPeers", default)]
     retains_scc: bool,

@@ -14,9 +14,10 @@ use tokio::time::Instant;
 use super::{Frame, Own};
 use crate::connection::{Connection, lock};
 use crate::frame::Result;
+use crate::frame::object::Readable;
 use crate::frame::objects::Objects;
 use crate::frame::requests::Requests;
-use crate::frame::scope::{Reads, Scope};
+use crate::frame::scope::{Evidence, Reads, Scope};
 use crate::frame::source::{ClusterRef, Collection};
 
 /// How long a client is used before its kubeconfig is read again.
@@ -257,7 +258,9 @@ impl ClusterClient {
             cluster: self.cluster.clone(),
             collection,
             wake_on: &[],
-            fields: &[],
+            selection: None,
+            max_age: None,
+            progress: &[],
         }
     }
 
@@ -291,13 +294,20 @@ impl ClusterClient {
         client
     }
 
+    /// See [`Frame::evidence`].
+    pub fn evidence(&self, evidence: Evidence) -> Self {
+        let mut client = self.clone();
+        client.scope.name_reads(evidence);
+        client
+    }
+
     /// Objects of a kind that has a type. The namespace "" stands for all.
     pub fn objects<K: Own>(&self, namespace: &str) -> Objects<K> {
         self.requests(Collection::of::<K>(namespace)).into()
     }
 
     /// Objects of a kind, read as `T`. The namespace of a cluster-scoped kind is "".
-    pub fn view<T>(&self, kind: Kind, namespace: &str) -> Objects<T> {
+    pub fn view<T: Readable>(&self, kind: Kind, namespace: &str) -> Objects<T> {
         self.requests(Collection::new(kind, namespace)).into()
     }
 

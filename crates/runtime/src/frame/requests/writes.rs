@@ -1,7 +1,9 @@
 //! Writes. Each first confirms that the reconcile has not decided on cached reads.
 
+use std::sync::Arc;
+
 use farshore_common::object::name as name_of;
-use farshore_common::{Cause, status_differs};
+use farshore_common::{Cause, same_but_for, status_change};
 use futures::future::BoxFuture;
 use kube::api::{
     DeleteParams, GetParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions,
@@ -10,10 +12,16 @@ use kube::core::request;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{Built, Requests, decode};
+use super::{Built, Requests};
+use crate::connection::lock;
+use crate::frame::object::Object;
 use crate::frame::{Result, compare};
 
 const STRICT: &str = "&fieldValidation=Strict";
+
+fn value(written: Option<Arc<Object>>) -> Value {
+    written.map(|object| object.value()).unwrap_or_default()
+}
 
 impl Requests {
     /// The object as written; None if the API server refuses for one of the `expected` reasons.
@@ -23,18 +31,23 @@ impl Requests {
         name: &'a str,
         request: Built,
         expected: &'a [&str],
-    ) -> BoxFuture<'a, Result<Option<Value>>> {
+    ) -> BoxFuture<'a, Result<Option<Arc<Object>>>> {
         Box::pin(async move {
             self.scope.confirm().await;
-            let deletes = request
-                .as_ref()
-                .is_ok_and(|request| request.method() == http::Method::DELETE);
-            let result = self.send(request, expected).await;
-            match result {
-                Ok(Some(object)) if !deletes => return Ok(Some(self.learn(object))),
+            let built = request.as_ref().ok();
+            let deletes = built.is_some_and(|request| request.method() == http::Method::DELETE);
+            let of_status = built.is_some_and(|request| request.uri().path().ends_with("/status"));
+            let written = match self.send(request, expected).await {
+                Ok(Some(json)) if !deletes => self.learn(&json).map(Some),
+                result => result.map(|_| None),
+            };
+            lock(&self.scope.shared.remembered).forget(&self.place(), name);
+            match &written {
+                Ok(Some(_)) if of_status => self.scope.wrote_status(),
+                Ok(Some(_)) => {}
                 _ => self.outdate(name, !deletes),
             }
-            result.map_err(|cause| self.failed(doing, name, cause))
+            written.map_err(|cause| self.failed(doing, name, cause))
         })
     }
 
@@ -53,7 +66,7 @@ impl Requests {
         &'a self,
         object: Value,
         expected: &'a [&str],
-    ) -> BoxFuture<'a, Result<Option<Value>>> {
+    ) -> BoxFuture<'a, Result<Option<Arc<Object>>>> {
         self.post_validated(object, expected, self.scope.shared.strict)
     }
 
@@ -62,7 +75,7 @@ impl Requests {
         object: Value,
         expected: &'a [&str],
         strict: bool,
-    ) -> BoxFuture<'a, Result<Option<Value>>> {
+    ) -> BoxFuture<'a, Result<Option<Arc<Object>>>> {
         Box::pin(async move {
             let request = self.posting(&object, if strict { STRICT } else { "" });
             self.write("creating", name_of(&object), request, expected)
@@ -81,8 +94,8 @@ impl Requests {
 
     /// Creates an object, of which the API server drops the fields that it does not know. None if one of its name exists.
     pub async fn create_pruned(&self, object: &Value) -> Result<Option<Value>> {
-        self.post_validated(object.clone(), &["AlreadyExists"], false)
-            .await
+        let created = self.post_validated(object.clone(), &["AlreadyExists"], false);
+        Ok(created.await?.map(|created| created.value()))
     }
 
     /// Creates an object. False if one of its name exists.
@@ -95,7 +108,7 @@ impl Requests {
 
     /// Creates an object and returns it. A conflict if one of its name exists.
     pub async fn create_new(&self, object: &(impl Serialize + Sync)) -> Result<Value> {
-        Ok(self.post(json!(object), &[]).await?.unwrap_or_default())
+        Ok(value(self.post(json!(object), &[]).await?))
     }
 
     /// Whether the API server, with its admission and quotas, would create this object. Stores nothing.
@@ -112,13 +125,13 @@ impl Requests {
         let request = self
             .request()
             .create(&params, object.to_string().into_bytes());
-        self.send(request, &["AlreadyExists"]).await
+        self.send_for_value(request, &["AlreadyExists"]).await
     }
 
     /// As [`Self::dry_run_admitted`], and an unknown field is refused.
     pub async fn dry_run_strict(&self, object: &Value) -> Result<Option<Value>, Cause> {
         let request = self.posting(object, &format!("&dryRun=All{STRICT}"));
-        self.send(request, &["AlreadyExists"]).await
+        self.send_for_value(request, &["AlreadyExists"]).await
     }
 
     /// Whether the API server would accept this JSON merge patch. Stores nothing.
@@ -144,7 +157,7 @@ impl Requests {
             None => ("writing", self.request().replace(name, &params, body)),
         };
         let written = self.write(doing, name, request, &[]).await?;
-        Ok(decode(written.unwrap_or_default()["metadata"].take())?)
+        Ok(written.map_or_else(|| Ok(ObjectMeta::default()), |it| it.metadata())?)
     }
 
     /// Sends a JSON merge patch. With `metadata.resourceVersion` in it, a conflict if the object has changed since.
@@ -175,8 +188,8 @@ impl Requests {
             }
             let name = of.name.clone().unwrap_or_default();
             let request = self.patching(&name, subresource, &Patch::Merge(&patch));
-            if let Some(mut written) = self.write(doing, &name, request, expected).await? {
-                *of = decode(written["metadata"].take())?;
+            if let Some(written) = self.write(doing, &name, request, expected).await? {
+                *of = written.metadata()?;
             }
             Ok(())
         })
@@ -194,13 +207,19 @@ impl Requests {
         old: &(impl Serialize + Sync),
         new: &(impl Serialize + Sync),
     ) -> Result<()> {
-        let (old, new) = (json!(old), json!(new));
-        if !status_differs(&old, &new) {
-            return Ok(());
+        match status_change(old, new).and_then(|change| self.status_patch(change)) {
+            Some(patch) => {
+                self.guarded("writing the status of", of, "status", patch, &[])
+                    .await
+            }
+            None => Ok(()),
         }
-        let patch = json!({"status": compare::difference(&old, &new)});
-        self.guarded("writing the status of", of, "status", patch, &[])
-            .await
+    }
+
+    fn status_patch(&self, [old, new]: [Value; 2]) -> Option<Value> {
+        let is_progress = !self.progress.is_empty() && same_but_for(self.progress, &old, &new);
+        let is_due = !(is_progress && self.scope.defers_progress());
+        is_due.then(|| Value::from_iter([("status", compare::difference(&old, new))]))
     }
 
     /// Adds or removes a finalizer, as [`Self::patch`] does. None is added to what is being deleted.
@@ -232,10 +251,8 @@ impl Requests {
     /// Applies a manifest with force, and returns the object.
     pub async fn apply(&self, manifest: &Value) -> Result<Value> {
         let request = self.patching(name_of(manifest), "", &Patch::Apply(manifest));
-        Ok(self
-            .write("applying", name_of(manifest), request, &[])
-            .await?
-            .unwrap_or_default())
+        let applied = self.write("applying", name_of(manifest), request, &[]);
+        Ok(value(applied.await?))
     }
 
     /// Applies a manifest, unless the live object already is so. Fields that were applied before and that it no longer
@@ -244,7 +261,7 @@ impl Requests {
         Box::pin(async move {
             let (name, wanted) = (name_of(manifest), compare::wanted(manifest));
             let live = self
-                .send(
+                .send_for_value(
                     self.request().get(name, &GetParams::default()),
                     &["NotFound"],
                 )

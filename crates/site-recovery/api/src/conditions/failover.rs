@@ -72,3 +72,8 @@ pub const MAY_TIME_OUT: &str = "MayTimeOut";
 pub const MAY_POWER_OFF: &str = "MayPowerOff";
 /// Prefix of the type `Hook.pre-0`: the last known state of that hook's Job, which outlives the Job.
 pub const HOOK: &str = "Hook";
+/// True while a planned failover has passed its checks and waits until other failovers of the zone leave room for its VMs.
+/// It is also the reason of `Complete` meanwhile.
+pub const WAITING_FOR_TURN: &str = "WaitingForTurn";
+/// Reason of `WaitingForTurn`.
+pub const ZONE_BUSY: &str = "ZoneBusy";

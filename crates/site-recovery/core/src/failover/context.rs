@@ -39,7 +39,7 @@ impl<'a> FailoverContext<'a> {
                 FailoverState::Pending | FailoverState::Validating | FailoverState::Blocked
             )
         );
-        let of_group = seen.members.iter().map(|m| (m.vm(), m));
+        let of_group = seen.members.iter().map(|m| (m.vm(), &**m));
         let vms = match stored.filter(|_| !open) {
             None => of_group
                 .map(|(vm, request)| Member {
@@ -50,8 +50,8 @@ impl<'a> FailoverContext<'a> {
                 .collect(),
             Some(stored) => {
                 type Found<'a> = BTreeMap<(&'a str, &'a str), (&'a ProtectionRequest, bool)>;
-                let former = seen.former.iter().map(|m| (m, false));
-                let all = former.chain(seen.members.iter().map(|m| (m, true)));
+                let former = seen.former.iter().map(|m| (&**m, false));
+                let all = former.chain(seen.members.iter().map(|m| (&**m, true)));
                 let requests: Found = all
                     .map(|(m, in_group)| {
                         let key = (m.spec.vm_namespace.as_str(), m.spec.vm_name.as_str());

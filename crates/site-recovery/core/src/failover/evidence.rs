@@ -252,7 +252,7 @@ pub fn skewed(seen: &Observed) -> Vec<(VmRef, Skew)> {
             && seen.source.node(&vm).is_none_or(|(_, reports)| reports);
         (!catches_up).then_some((vm, skew))
     };
-    seen.members.iter().filter_map(of).collect()
+    seen.members.iter().filter_map(|m| of(m)).collect()
 }
 
 /// The VMs that write to disks of which the target has no copy at all, with what was seen of that.
@@ -263,7 +263,7 @@ pub fn unreplicated(seen: &Observed) -> Vec<(VmRef, String)> {
         Some((member.vm(), told.message.trim_end_matches('.').to_owned()))
     };
     let stays = seen.members.iter().filter(|m| !seen.flipped(m));
-    stays.filter_map(told).collect()
+    stays.filter_map(|m| told(m)).collect()
 }
 
 /// What the target lacks of each member. The source knows what it could not send, but for its last seconds as Primary:
@@ -356,13 +356,11 @@ pub fn group_reports(
         return Err(unconfirmed("has not reported on its new desiredState"));
     };
     // The first wave that lags holds up the others.
+    let members = mirror.spec.members.iter();
+    let members = members.filter_map(|m| Some((m.vm_ref.as_ref()?, m)));
+    let members = BTreeMap::from_iter(members.map(|(vm, m)| ((&vm.namespace, &vm.name), m)));
     let wave = |status: &&GroupVmStatus| {
-        let is_it = |vm: &VmRef| vm.namespace == status.namespace && vm.name == status.name;
-        let member = mirror
-            .spec
-            .members
-            .iter()
-            .find(|m| m.vm_ref.as_ref().is_some_and(is_it));
+        let member = members.get(&(&status.namespace, &status.name));
         let order = member.map_or(0, |m| i64::from(m.start_order));
         if desired == DesiredState::Running {
             order

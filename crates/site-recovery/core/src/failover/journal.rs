@@ -293,6 +293,7 @@ impl Journal {
             StepState::Failed
         };
         self.finish_step(how, &cause.message);
+        conditions::remove(&mut self.status.conditions, reason::WAITING_FOR_TURN);
         self.notes
             .push(Note::warning(state.as_str(), cause.message.clone()));
         self.begin(state);

@@ -7,7 +7,7 @@
 //! | state | what it does | it is left when |
 //! | --- | --- | --- |
 //! | `Pending` | takes the Lease `failover-lock-<group>` ([`lock`]) | the Lease names this request |
-//! | `Validating` | nothing: it only looks ([`preflight`], [`safety`]) | both clusters answer, their agents are alive, the disks are in sync, the VMs can start on the target, nobody is in the way |
+//! | `Validating` | nothing: it only looks ([`preflight`], [`safety`]) | both clusters answer, their agents are alive, the disks are in sync, the VMs can start on the target, nobody is in the way, the zone has room ([`turn`]) |
 //! | `RunningPreHooks` | creates Jobs on the target ([`hooks`]); skipped without hooks | every Job has ended |
 //! | `StoppingOnSource` | mirror on the source: `desiredState: stopped` | that mirror reports `stopped` |
 //! | `RemovingTaints` | takes the quorum taints off the target's nodes | none is left, and the disks are still equal |
@@ -66,6 +66,7 @@ pub mod safety;
 pub mod scheduling;
 pub mod stages;
 pub mod step;
+pub mod turn;
 pub mod unplanned;
 pub mod vm_status;
 

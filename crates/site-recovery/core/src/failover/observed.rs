@@ -1,6 +1,8 @@
 //! Everything that the decision about a FailoverRequest reads.
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::{Cause, ObjectRef, Seen, meta};
@@ -17,6 +19,7 @@ use k8s_openapi::api::core::v1::Node;
 
 use super::guest::Guest;
 use super::restored;
+use crate::by_member::ByMember;
 use crate::placement::{self, Constraints, Placed};
 
 /// The world as one fresh look showed it. What stands on the hub was read or the look failed as a
@@ -32,20 +35,22 @@ pub struct Observed {
     /// Its group on the hub.
     pub group: Option<ProtectionGroup>,
     /// The group's members, in the group's order.
-    pub members: Vec<ProtectionRequest>,
+    pub members: Vec<Arc<ProtectionRequest>>,
     /// ProtectionRequests of VMs that this failover began with and the group no longer names.
-    pub former: Vec<ProtectionRequest>,
+    pub former: Vec<Arc<ProtectionRequest>>,
     /// Members of the group without a ProtectionRequest, as they are written in the group.
     pub unresolved: Vec<String>,
     /// The Lease that locks the group.
     pub lease: Option<Lease>,
-    /// Names of the other FailoverRequests of the namespace by UID.
+    /// Names of FailoverRequests of the group by UID. The holder of the lock is among them, if it exists.
     pub others: BTreeMap<String, String>,
     /// The request for the same group whose turn is before this one, while this one is pending: by
     /// creationTimestamp, then by name.
     pub ahead: Option<String>,
     /// The request of another group that queues for the same cluster and came earlier; looked for by one that queues.
     pub queued_ahead: Option<String>,
+    /// The zone's limit of VMs in flight, if it leaves no room for this request ([`turn`](super::turn)).
+    pub full_at: Option<usize>,
     /// The last move of the group that completed, and for how long its VMs were down.
     pub last_move: Option<(String, SignedDuration)>,
     /// The cluster that the group leaves. Its mirror is read before its resources: resources seen
@@ -69,7 +74,7 @@ pub struct Observed {
     /// Jobs of the hooks on the target by name, while hooks run.
     pub jobs: BTreeMap<String, Seen<Job>>,
     /// The members' instances on the source, as they were before the stop. Empty if they could not be read.
-    pub guests: BTreeMap<VmRef, Guest>,
+    pub guests: Arc<BTreeMap<VmRef, Guest>>,
     /// The VMs whose pods the target refused in a dry run. Only a planned failover tries that.
     pub refusals: Vec<(Vec<VmRef>, Cause)>,
     /// The processes that were not seen to renew their Lease lately. Only a planned failover reads those.
@@ -115,8 +120,8 @@ pub struct Side {
     pub cluster: String,
     /// The mirror of the group there.
     pub mirror: Seen<ProtectionGroup>,
-    /// The zone's DRBDResources there by VM.
-    pub resources: Seen<BTreeMap<VmRef, DRBDResource>>,
+    /// The members' DRBDResources there, by VM.
+    pub resources: Seen<BTreeMap<VmRef, Arc<DRBDResource>>>,
     /// Whether the nodes there that hold members report: what a DRBDResource says of one that does not is old. One that
     /// could not be asked about is left out. Looked for by unplanned failovers alone.
     pub nodes: BTreeMap<String, bool>,
@@ -137,7 +142,7 @@ impl Side {
     /// The resource of a VM.
     pub fn resource(&self, vm: &VmRef) -> Seen<&DRBDResource> {
         match &self.resources {
-            Seen::Present(all) => all.get(vm).map_or(Seen::Absent, Seen::Present),
+            Seen::Present(all) => all.get(vm).map_or(Seen::Absent, |it| Seen::Present(&**it)),
             Seen::Absent => Seen::Absent,
             Seen::Unknown(why) => Seen::Unknown(why.clone()),
         }
@@ -299,7 +304,7 @@ pub fn arriving<'a>(
 }
 
 /// Requests take their turns by creationTimestamp, then by name.
-fn turn(request: &FailoverRequest) -> (Option<Timestamp>, &str) {
+pub(super) fn turn(request: &FailoverRequest) -> (Option<Timestamp>, &str) {
     let meta = &request.metadata;
     let created = meta.creation_timestamp.as_ref().map(|t| t.0);
     (created, meta.name.as_deref().unwrap_or_default())
@@ -326,24 +331,16 @@ fn first<'a>(
 
 /// Finds the ProtectionRequest of each member of a group, in the group's order; a member is named
 /// by its request or by its VM. The second value tells the members that have none.
-pub fn resolve_members(
+pub fn resolve_members<R: Borrow<ProtectionRequest> + Clone>(
     group: &ProtectionGroup,
-    requests: &[ProtectionRequest],
-) -> (Vec<ProtectionRequest>, Vec<String>) {
-    let by_name: BTreeMap<&str, &ProtectionRequest> = requests
-        .iter()
-        .filter_map(|r| Some((r.metadata.name.as_deref()?, r)))
-        .collect();
-    let by_vm: BTreeMap<VmRef, &ProtectionRequest> = requests.iter().map(|r| (r.vm(), r)).collect();
+    requests: &[R],
+) -> (Vec<R>, Vec<String>) {
+    let known = ByMember::new(requests);
     let (mut found, mut unresolved) = (Vec::new(), Vec::new());
     for member in &group.spec.members {
-        let hit = match (&member.protection_request_ref, &member.vm_ref) {
-            (Some(name), _) => by_name.get(name.as_str()),
-            (None, Some(vm)) => by_vm.get(vm),
-            (None, None) => None,
-        };
+        let hit = known.get(member);
         match (hit, &member.protection_request_ref, &member.vm_ref) {
-            (Some(request), ..) => found.push((*request).clone()),
+            (Some(request), ..) => found.push(request.clone()),
             (None, Some(name), _) => unresolved.push(format!("ProtectionRequest {name}")),
             (None, None, Some(vm)) => unresolved.push(format!("VM {vm}")),
             (None, None, None) => unresolved.push("a member without a name".into()),

@@ -180,7 +180,12 @@ fn behind(seen: &FailoverContext) -> Option<Obstacle> {
         };
         told.is_some_and(|c| c.reason == condition::HUB_BEHIND) && !there
     };
-    let elsewhere: Vec<&ProtectionRequest> = seen.members.iter().filter(is_elsewhere).collect();
+    let elsewhere: Vec<&ProtectionRequest> = seen
+        .members
+        .iter()
+        .map(|m| &**m)
+        .filter(is_elsewhere)
+        .collect();
     let cause = format!(
         "VM {} runs on the other cluster",
         words::list_by(&elsewhere, |m| m.vm().to_string())

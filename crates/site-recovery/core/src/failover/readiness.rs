@@ -144,7 +144,7 @@ fn unrecoverable(seen: &Observed) -> impl Iterator<Item = (&ProtectionRequest, &
     stay.filter_map(|member| {
         let found = conditions::get(&member.status.as_ref()?.conditions, request::RECOVERABLE)?;
         (found.status == "False" && found.reason != request::NOT_PROTECTED)
-            .then_some((member, found))
+            .then_some((&**member, found))
     })
 }
 

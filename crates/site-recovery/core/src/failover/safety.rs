@@ -200,7 +200,7 @@ fn tainted_nodes<'a>(seen: &'a FailoverContext) -> Result<BTreeMap<&'a str, &'a 
             ));
         };
         match seen.nodes.get(name) {
-            Some(Seen::Present(node)) if !quorum_keys(node).is_empty() => {
+            Some(Seen::Present(node)) if is_tainted(node) => {
                 tainted.insert(name, node);
             }
             Some(Seen::Present(_) | Seen::Absent) => {}
@@ -213,6 +213,11 @@ fn tainted_nodes<'a>(seen: &'a FailoverContext) -> Result<BTreeMap<&'a str, &'a 
         }
     }
     Ok(tainted)
+}
+
+/// Whether [`check`] needs the other groups, if a member is on this node.
+pub fn is_tainted(node: &Node) -> bool {
+    taints_of(node).any(is_quorum)
 }
 
 fn is_quorum(taint: &Taint) -> bool {

@@ -4,34 +4,31 @@ use std::collections::BTreeMap;
 
 use farshore_common::{Seen, words};
 use farshore_site_recovery_api::VmRef;
-use farshore_site_recovery_api::drbd::Role;
 
 use super::context::{FailoverContext, Member};
 use super::evidence::kept_off;
-use super::observed::{Observed, Side};
-use crate::placement::{self, Constraints, Node, Placed};
+use crate::placement::{self, Binding, Constraints, Node, Placed};
 
-/// The protected VMs outside the group that are Primary on the target and must be kept apart from a member.
-pub fn related_vms(
-    seen: &Observed,
-    target: &Side,
+/// The protected VMs outside the group that are Primary on the target and must be kept apart from a member. `standby` has the
+/// members' VMs there.
+pub fn related_vms<'a>(
     standby: &BTreeMap<VmRef, Constraints>,
+    on_target: impl IntoIterator<Item = &'a Binding>,
 ) -> Vec<Placed> {
-    let members: BTreeMap<VmRef, &Constraints> = seen
-        .members
-        .iter()
-        .filter_map(|m| Some((m.vm(), standby.get(&m.vm())?)))
-        .collect();
-    let resources = target.resources.present().into_iter().flatten();
-    resources
-        .filter(|(vm, r)| r.spec.role == Role::Primary && !members.contains_key(vm))
-        .filter_map(|(_, resource)| Placed::of(resource))
-        .filter(|other| {
-            members
-                .iter()
-                .any(|(vm, needs)| other.may_conflict(&vm.namespace, needs))
-        })
-        .collect()
+    let repels = |needs: &Constraints| !needs.anti_affinity.is_empty();
+    let any_repels = standby.values().any(repels);
+    let is_related = |other: &&Placed| {
+        let is_member = || {
+            let (namespace, name) = (other.namespace.clone(), other.name.clone());
+            standby.contains_key(&VmRef { namespace, name })
+        };
+        (any_repels || repels(&other.constraints))
+            && !is_member()
+            && (standby.iter()).any(|(vm, needs)| other.may_conflict(&vm.namespace, needs))
+    };
+    let primaries = on_target.into_iter().filter(|binding| binding.is_primary);
+    let primaries = primaries.filter_map(|binding| binding.placed.as_ref());
+    primaries.filter(is_related).cloned().collect()
 }
 
 /// A member and the node of its disks on the target.

@@ -53,9 +53,9 @@ pub fn unreachable(seen: &Observed) -> Option<Cause> {
         cause.object.clone_from(&why.object);
         return Some(cause);
     }
-    let mut lost = BTreeSet::new();
+    let (told, mut lost) = (Told::by(source), BTreeSet::new());
     for vm in seen.members.iter().map(|m| m.vm()) {
-        if !stopped(source, &vm) {
+        if !told.stopped(&vm) {
             let (node, _) = source.node(&vm).filter(|(_, reports)| !reports)?;
             lost.insert(node);
         }
@@ -73,21 +73,30 @@ pub fn lost_since(seen: &Observed) -> Option<Timestamp> {
     Some(source.unreachable_since.as_ref()?.0)
 }
 
-/// What the mirror on the source says of this VM, since it was told to stop.
-fn told(source: &Side, vm: &VmRef) -> Option<CurrentState> {
-    let mirror = source.mirror.present()?;
-    let status = mirror.status.as_ref()?;
-    let fresh = status.observed_generation >= mirror.metadata.generation;
-    if mirror.spec.desired_state != DesiredState::Stopped || !fresh {
-        return None;
-    }
-    let mut all = status.vms.iter();
-    let of = all.find(|v| v.namespace == vm.namespace && v.name == vm.name);
-    of.map(|v| v.state)
-}
+/// What the mirror on the source says of each VM, since it was told to stop.
+struct Told<'a>(BTreeMap<(&'a str, &'a str), CurrentState>);
 
-fn stopped(source: &Side, vm: &VmRef) -> bool {
-    told(source, vm) == Some(CurrentState::Stopped)
+impl<'a> Told<'a> {
+    fn by(source: &'a Side) -> Self {
+        let fresh = source.mirror.present().and_then(|mirror| {
+            let status = mirror.status.as_ref()?;
+            let is_fresh = status.observed_generation >= mirror.metadata.generation;
+            (is_fresh && mirror.spec.desired_state == DesiredState::Stopped).then_some(status)
+        });
+        let vms = fresh.into_iter().flat_map(|status| &status.vms);
+        Self(BTreeMap::from_iter(
+            vms.map(|vm| ((&*vm.namespace, &*vm.name), vm.state)),
+        ))
+    }
+
+    fn is(&self, vm: &VmRef, state: CurrentState) -> bool {
+        let all: &BTreeMap<(&str, &str), CurrentState> = &self.0;
+        all.get(&(&*vm.namespace, &*vm.name)) == Some(&state)
+    }
+
+    fn stopped(&self, vm: &VmRef) -> bool {
+        self.is(vm, CurrentState::Stopped)
+    }
 }
 
 /// Whether the source is out of the way: it was seen stopped, or it is silent and this failover is not to
@@ -96,31 +105,32 @@ pub fn source_released(seen: &FailoverContext) -> Result<(), Problem> {
     if is_over(seen) {
         return Ok(());
     }
-    source_stopped(seen).or_else(|fact| match (unreachable(seen), alive(seen)) {
-        (Some(_), None) => Ok(()),
-        (Some(_), Some(alive)) => Err(fact.advise(alive)),
-        (None, _) => Err(fact),
+    source_stopped(seen).or_else(|fact| match unreachable(seen).map(|_| alive(seen)) {
+        Some(None) => Ok(()),
+        Some(Some(alive)) => Err(fact.advise(alive)),
+        None => Err(fact),
     })
 }
 
 /// Whether none of the VMs can run on the source any more: each was seen stopped there, or is gone with its disks.
 pub fn is_over(seen: &Observed) -> bool {
-    let source = &seen.source;
+    if !is(seen) || seen.members.is_empty() {
+        return false;
+    }
+    let (source, told) = (&seen.source, Told::by(&seen.source));
     // A mirror says Unknown of a VM that has neither a VirtualMachine nor an instance.
-    let gone = |vm: &VmRef| {
-        told(source, vm) == Some(CurrentState::Unknown) && source.resource(vm).is_absent()
-    };
-    let over = |vm: VmRef| stopped(source, &vm) || gone(&vm);
-    is(seen) && !seen.members.is_empty() && seen.members.iter().all(|m| over(m.vm()))
+    let gone = |vm: &VmRef| told.is(vm, CurrentState::Unknown) && source.resource(vm).is_absent();
+    let over = |vm: VmRef| told.stopped(&vm) || gone(&vm);
+    seen.members.iter().all(|m| over(m.vm()))
 }
 
 /// What tells that the nodes of a silent source are alive, if anything does: DRBD there is connected to the target, so
 /// its VMs run as far as anybody knows, and DRBD lets nobody become Primary beside them.
 pub fn alive(seen: &Observed) -> Option<String> {
     let (source, target) = (&seen.source, &seen.target);
-    let vms = seen.members.iter().map(|m| m.vm());
+    let (told, vms) = (Told::by(source), seen.members.iter().map(|m| m.vm()));
     let linked: Vec<VmRef> = vms
-        .filter(|vm| !stopped(source, vm) && hears_peer_on_any_disk(target, vm))
+        .filter(|vm| !told.stopped(vm) && hears_peer_on_any_disk(target, vm))
         .collect();
     (!linked.is_empty()).then(|| {
         format!(

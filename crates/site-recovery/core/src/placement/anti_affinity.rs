@@ -1,11 +1,9 @@
 //! Required pod anti-affinity between protected VMs. A standby has no pod, so the scheduler cannot keep standbys apart.
 
-use farshore_common::object;
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::drbd::Role;
 use k8s_openapi::api::core::v1::PodAffinityTerm;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::constraints::Constraints;
 use super::fit::Node;
@@ -28,29 +26,26 @@ pub struct Placed {
     pub ports: Vec<i32>,
 }
 
-impl Placed {
-    /// The fields of a DRBDResource that [`Self::of_fields`] reads, as JSON pointers.
-    pub const FIELDS: &[&str] = &[
-        "/metadata/annotations",
-        "/spec/vmRef",
-        "/spec/nodeName",
-        "/spec/volumes",
-        "/spec/joining",
-    ];
+/// A DRBDResource, read for its VM alone: None while it is not bound. A cache decodes that once for all who compare VMs.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(from = "DRBDResource")]
+pub struct Binding {
+    /// The VM.
+    pub placed: Option<Placed>,
+    /// Whether the resource shall be Primary.
+    pub is_primary: bool,
+}
 
-    /// As [`Self::of`], for long lists.
-    pub fn of_fields(resource: &Value) -> Option<Self> {
-        let (spec, constraints) = (&resource["spec"], annotations::NODE_CONSTRAINTS);
-        Some(Self {
-            namespace: object::namespace(resource).into(),
-            name: spec["vmRef"]["name"].as_str()?.into(),
-            node: spec["nodeName"].as_str()?.into(),
-            constraints: serde_json::from_str(object::annotation(resource, constraints))
-                .unwrap_or_default(),
-            ports: crate::drbd::ports_of(spec).collect(),
-        })
+impl From<DRBDResource> for Binding {
+    fn from(resource: DRBDResource) -> Self {
+        Self {
+            placed: Placed::of(&resource),
+            is_primary: resource.spec.role == Role::Primary,
+        }
     }
+}
 
+impl Placed {
     /// The VM of a resource, if that is bound.
     pub fn of(resource: &DRBDResource) -> Option<Self> {
         Some(Self {

@@ -16,6 +16,7 @@ mod event;
 mod vm;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 pub use event::{KEPT, is_event_of, surplus};
@@ -35,7 +36,6 @@ pub use vm::is_stale;
 
 use crate::message;
 pub(crate) use vm::loss;
-pub use vm::{brief_request, brief_resource};
 
 /// Polls without any answer after which nothing is known any more.
 pub const MISSED_LIMIT: i32 = 3;
@@ -46,11 +46,11 @@ pub struct Observed {
     /// The object whose status is written.
     pub monitor: ReplicationGroupStatus,
     /// The group's members.
-    pub members: Vec<ProtectionRequest>,
+    pub members: Vec<Arc<ProtectionRequest>>,
     /// Members of the group without a ProtectionRequest.
     pub unresolved: Vec<String>,
-    /// The zone's DRBDResources by VM, on each cluster.
-    pub clusters: BTreeMap<String, Seen<BTreeMap<VmRef, DRBDResource>>>,
+    /// Their DRBDResources by VM, on each cluster.
+    pub clusters: BTreeMap<String, Seen<BTreeMap<VmRef, Arc<DRBDResource>>>>,
     /// Nodes that are not Ready, as cluster and name. They are read only while the other cluster is unreachable: then no
     /// peer would report their loss.
     pub lost_nodes: BTreeSet<(String, String)>,
@@ -85,7 +85,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     if unread.len() < seen.clusters.len() {
         status.missed_polls = None;
         look_at_vms(seen, &mut status, now);
-        status.rpo_status = Some(if seen.members.iter().any(crate::is_replicated) {
+        status.rpo_status = Some(if seen.members.iter().any(|m| crate::is_replicated(m)) {
             judge(seen, &status.vms)
         } else {
             RpoStatus::Unknown

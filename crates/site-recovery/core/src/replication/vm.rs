@@ -8,46 +8,13 @@ use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
 use farshore_site_recovery_api::replication_group_status::VmReplication;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::Observed;
 
 /// What protocol A may keep back while all is well: a write is acknowledged when it is in the buffer of the connection.
 /// Nobody can tell how much that is; no smaller number than this can be said.
 const KEPT_BACK_SECONDS: i64 = 1;
-
-/// A request without the bulk that a poll does not read: a group may have a thousand.
-pub fn brief_request(mut request: ProtectionRequest) -> ProtectionRequest {
-    request.metadata = ObjectMeta {
-        name: request.metadata.name,
-        ..ObjectMeta::default()
-    };
-    if let Some(status) = &mut request.status {
-        let read = [
-            request_condition::SYNCED,
-            request_condition::UNREPLICATED_VOLUME,
-        ];
-        status
-            .conditions
-            .retain(|c| read.contains(&c.type_.as_str()));
-        status.conditions.shrink_to_fit();
-        status.volumes.shrink_to_fit();
-        status.nodes.clear();
-    }
-    request
-}
-
-/// The same for a DRBDResource.
-pub fn brief_resource(mut resource: DRBDResource) -> DRBDResource {
-    resource.metadata = ObjectMeta::default();
-    resource.spec.volumes.shrink_to_fit();
-    if let Some(status) = &mut resource.status {
-        status.conditions.retain(|c| c.status != "True");
-        status.conditions.shrink_to_fit();
-        status.volumes.shrink_to_fit();
-    }
-    resource
-}
 
 /// What one cluster reports of a VM.
 #[derive(Clone, Copy)]
@@ -73,7 +40,7 @@ impl<'a> Report<'a> {
         };
         match resources.get(&member.vm()) {
             Some(resource) if is_stale(resource) || is_lost(resource) => Self::Stale(resource),
-            resource => Self::Current(resource),
+            resource => Self::Current(resource.map(|it| &**it)),
         }
     }
 

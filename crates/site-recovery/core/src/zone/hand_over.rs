@@ -273,8 +273,10 @@ pub fn yielded(observed: &Observed, cluster: &Cluster, to: &Successor) -> Record
 
 fn zone_copy(observed: &Observed, cluster: &Cluster) -> ZoneCopy {
     let mut spec = json!(observed.zone.spec);
-    if let (Value::Object(spec), Value::Object(added)) = (&mut spec, json!(observed.settings)) {
-        spec.extend(added);
+    for added in [json!(observed.settings), json!(observed.limits)] {
+        if let (Value::Object(spec), Value::Object(added)) = (&mut spec, added) {
+            spec.extend(added);
+        }
     }
     ZoneCopy {
         name: observed.name().into(),

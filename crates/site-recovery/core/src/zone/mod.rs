@@ -28,7 +28,7 @@ use farshore_common::{Cause, CauseKind, Problem, meta};
 use farshore_site_recovery_api::conditions::zone as conditions;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_site_recovery_api::zone::{ZoneCluster, ZonePhase};
-use farshore_site_recovery_api::zone_settings::{ZoneSettingsSpec, gates};
+use farshore_site_recovery_api::zone_settings::{ZoneLimitsSpec, ZoneSettingsSpec, gates};
 use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone, VmRef, names};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub use plan::plan;
@@ -54,8 +54,11 @@ pub fn backoff(failing_for: Duration) -> Duration {
 
 /// How many VMs these requests protect, or have protected until a trouble that is told: one that failed or
 /// is still being copied for the first time protects nothing.
-pub fn protected_vms(requests: &[ProtectionRequest]) -> usize {
-    requests.iter().filter(|r| crate::is_replicated(r)).count()
+pub fn protected_vms<'a>(requests: impl IntoIterator<Item = &'a ProtectionRequest>) -> usize {
+    requests
+        .into_iter()
+        .filter(|r| crate::is_replicated(r))
+        .count()
 }
 
 /// Where something of the zone runs.
@@ -250,6 +253,8 @@ pub struct Observed {
     pub namespace_uid: String,
     /// Its added fields.
     pub settings: ZoneSettingsSpec,
+    /// Its limits.
+    pub limits: ZoneLimitsSpec,
     /// The annotation `zone-identity` of its namespace.
     pub noted_identity: Option<String>,
     /// The VMs of all ProtectionRequests.
@@ -277,6 +282,7 @@ impl Observed {
             zone,
             namespace_uid: String::new(),
             settings: ZoneSettingsSpec::default(),
+            limits: ZoneLimitsSpec::default(),
             noted_identity: None,
             requested: Vec::new(),
             hub_uid: String::new(),

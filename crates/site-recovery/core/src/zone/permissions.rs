@@ -42,6 +42,9 @@ impl Permission {
         Some(match (&*self.resource, &*self.subresource, &*self.verb) {
             ("virtualmachines", "status", _) => "cancelling a standby VM's pending start",
             ("nodes", _, "watch") => "watching nodes in place of listing them",
+            ("leases", _, "list" | "watch") => {
+                "starting a planned failover without a wait of up to 10 s for signs of life"
+            }
             ("services", _, "list" | "watch") => "checking and copying a VM's Services",
             (PRIORITY_CLASSES, _, "get") => "checking a VM's PriorityClass",
             (PRIORITY_CLASSES, ..) => "the PriorityClass that protects anchor pods from preemption",

@@ -1,6 +1,7 @@
 //! Replication health.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use farshore_common::{Seen, conditions, status_differs};
 use farshore_site_recovery_api::drbd::{ConnectionState, Protocol, ReplicationState, Role};
@@ -33,13 +34,13 @@ impl Monitor {
             Seen::Present(
                 vms()
                     .into_iter()
-                    .map(|vm| (vm.clone(), resource(&vm, cluster, role)))
+                    .map(|vm| (vm.clone(), Arc::new(resource(&vm, cluster, role))))
                     .collect::<BTreeMap<_, _>>(),
             )
         };
         let seen = Observed {
             monitor,
-            members: vms().iter().map(|vm| request(vm, "east")).collect(),
+            members: vms().iter().map(|vm| request(vm, "east").into()).collect(),
             unresolved: vec![],
             clusters: BTreeMap::from([
                 ("east".into(), resources("east", Role::Primary)),
@@ -74,7 +75,7 @@ impl Monitor {
         for side in self.seen.clusters.values_mut() {
             let Seen::Present(all) = side else { continue };
             for resource in all.values_mut() {
-                let status = resource.status.as_mut().unwrap();
+                let status = Arc::make_mut(resource).status.as_mut().unwrap();
                 for volume in &mut status.volumes {
                     volume.connection_state = if up {
                         ConnectionState::Connected
@@ -122,7 +123,7 @@ fn protocol_a_promises_no_rpo_of_zero() {
     for (objective, status) in [(0, RpoStatus::Violated), (5, RpoStatus::Compliant)] {
         let mut monitor = Monitor::new(objective);
         for member in &mut monitor.seen.members {
-            member.spec.replication_protocol = Protocol::A;
+            Arc::make_mut(member).spec.replication_protocol = Protocol::A;
         }
         let told = monitor.poll().status;
         assert_eq!(
@@ -175,7 +176,7 @@ fn after_a_restart_the_agents_tell_since_when() {
     for side in monitor.seen.clusters.values_mut() {
         let Seen::Present(all) = side else { continue };
         for resource in all.values_mut() {
-            let conditions = &mut resource.status.as_mut().unwrap().conditions;
+            let conditions = &mut Arc::make_mut(resource).status.as_mut().unwrap().conditions;
             conditions::set(
                 conditions,
                 "Connected",
@@ -276,7 +277,8 @@ fn a_group_without_protected_members_is_neither_good_nor_bad() {
     let mut monitor = Monitor::new(60);
     let phase = |monitor: &mut Monitor, phase: Option<&str>| {
         for member in &mut monitor.seen.members {
-            member.status = phase.map(|p| serde_json::from_value(json!({"phase": p})).unwrap());
+            Arc::make_mut(member).status =
+                phase.map(|p| serde_json::from_value(json!({"phase": p})).unwrap());
         }
     };
     let present = monitor.seen.clusters.clone();
@@ -386,7 +388,10 @@ fn an_alarm_names_the_member_that_nothing_protects() {
 fn a_vm_that_left_its_replicated_disks_is_not_compliant_however_equal_they_are() {
     let mut monitor = Monitor::new(0);
     assert_eq!(monitor.poll().status.rpo_status, Some(RpoStatus::Compliant));
-    let status = monitor.seen.members[0].status.as_mut().unwrap();
+    let status = Arc::make_mut(&mut monitor.seen.members[0])
+        .status
+        .as_mut()
+        .unwrap();
     conditions::set(
         &mut status.conditions,
         "Synced",
@@ -404,7 +409,7 @@ fn resources<'a>(
     cluster: &str,
 ) -> impl Iterator<Item = &'a mut farshore_site_recovery_api::DRBDResource> {
     match monitor.seen.clusters.get_mut(cluster) {
-        Some(Seen::Present(all)) => all.values_mut(),
+        Some(Seen::Present(all)) => all.values_mut().map(Arc::make_mut),
         other => panic!("{other:?}"),
     }
 }

@@ -42,7 +42,10 @@ impl World {
             .unwrap()
             .extend(spec.as_object().unwrap().clone());
         let mut around = group::World::new().seen;
-        let mut resources = group::World::resources(&mut around.target).clone();
+        let resources = group::World::resources(&mut around.target).clone();
+        let mut resources = std::collections::BTreeMap::from_iter(
+            resources.into_iter().map(|(vm, it)| (vm, (*it).clone())),
+        );
         for (vm, resource) in &mut resources {
             let volume = |index: i32| {
                 json!({ "index": index, "name": format!("disk{index}"), "pvcName": format!("{}-{index}", vm.name),
@@ -62,7 +65,7 @@ impl World {
             })),
             zone: Some(around.zone),
             group: around.group,
-            requests: around.members,
+            requests: around.members.iter().map(|m| (**m).clone()).collect(),
             failovers: vec![],
             target: Target {
                 made: Seen::Present(TestObjects::default()),

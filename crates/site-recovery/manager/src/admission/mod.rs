@@ -14,7 +14,7 @@ mod zone;
 use std::sync::Arc;
 
 use farshore_common::Seen;
-use farshore_runtime::frame::{Frame, Own};
+use farshore_runtime::frame::{Frame, Index, Own};
 use farshore_runtime::webhook::{FACT_LIMIT, Webhooks};
 use farshore_site_recovery_api::{
     ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names,
@@ -27,7 +27,7 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use crate::hub::Hub;
-use crate::reads::failovers;
+use crate::reads;
 
 /// Namespace of the zone controller, whose default policy is not refused.
 const CONTROLLER_NAMESPACE: &str = "CONTROLLER_NAMESPACE";
@@ -45,7 +45,6 @@ pub fn webhooks(hub: &Hub) -> Webhooks {
     let look = Arc::new(Look {
         hub: hub.with(|frame: &Frame| frame.with_read_timeout(FACT_LIMIT)),
         ours: OwnIdentities::on_hub(&hub.namespace, controller),
-        moving: moving::Moving::default(),
     });
     macro_rules! with {
         ($answer:path) => {{
@@ -83,7 +82,6 @@ fn unasked<T>() -> Seen<T> {
 struct Look {
     hub: Hub,
     ours: OwnIdentities,
-    moving: moving::Moving,
 }
 
 impl Look {
@@ -105,25 +103,13 @@ impl Look {
     /// The requests for a VM. They are searched in the cache, or creating requests would take the square of their number;
     /// the reconciler refuses one that this misses.
     async fn requests_for(&self, vm: &VmRef) -> Seen<Vec<ProtectionRequest>> {
-        let name = |request: Value| {
-            let spec = &request["spec"];
-            (spec["vmNamespace"] == *vm.namespace && spec["vmName"] == *vm.name)
-                .then(|| farshore_common::object::name(&request).to_owned())
+        let cached = self.hub.with(Frame::cached);
+        let found = match reads::requests_for(&cached, &[vm].into(), &[]).await {
+            Ok(found) => found,
+            Err(error) => return Seen::Unknown(error.0),
         };
-        let all = self
-            .hub
-            .cached()
-            .own::<ProtectionRequest>(&self.hub.namespace);
-        let all = all.fields(&["/spec/vmNamespace", "/spec/vmName"]);
-        let (names, mut found) = (all.look_some("", name).await, Vec::new());
-        for name in names.present().into_iter().flatten() {
-            match self.one(name).await {
-                Seen::Present(request) => found.push(request),
-                Seen::Absent => {}
-                Seen::Unknown(why) => return Seen::Unknown(why),
-            }
-        }
-        names.map_into(|_| found)
+        let names = found.iter().map(|request| request.name_any());
+        self.hub.objects().by(Index::NAME, names).look_all("").await
     }
 
     async fn zone(&self) -> Seen<ProtectionZone> {
@@ -138,7 +124,7 @@ impl Look {
             Seen::Absent => None,
             Seen::Unknown(why) => return Seen::Unknown(why),
         };
-        let failovers = match failovers(&self.hub, group).await {
+        let failovers = match reads::failovers(&self.hub, group, lease.as_ref()).await {
             Ok(failovers) => failovers,
             Err(error) => return Seen::Unknown(error.0),
         };

@@ -75,7 +75,7 @@ async fn facts(look: &Look, asked: &Asked<ProtectionRequest>) -> Facts {
         Change::Update { old, new } if old.spec.source_cluster != new.spec.source_cluster => {
             if look.ours.manager.has(&asked.by) {
                 // A failover's own write stands or falls with its lock alone.
-                facts.failover = look.moving.failover_of(look, old).await;
+                facts.failover = super::moving::failover_of(look, old).await;
             } else {
                 facts.groups = look.all().await;
                 (facts.failover, facts.zone, facts.requests) = futures::future::join3(

@@ -1,11 +1,11 @@
 //! The failover-controller: carries out FailoverRequests as `farshore_site_recovery_core::failover` decides.
 //!
 //! Every round decides, stores the status, publishes the transitions, and then runs the steps. What a round may do
-//! is stored before it begins, so a process that dies anywhere is continued by the next. A round that only reports
-//! progress, or starts the VMs on the target, may rest on the caches. Every other round that writes has read live, in the
-//! order that `observe` gives.
+//! is stored before it begins, so a process that dies anywhere is continued by the next. A round reads its own group from
+//! the caches. Before it writes, it reads live what [`evidence`] names, in the order that `observe` gives.
 
 mod act;
+mod evidence;
 mod observe;
 mod survey;
 
@@ -13,26 +13,28 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_common::{conditions, status_differs};
-use farshore_runtime::frame::{Controller, Frame, Pace, lock};
+use farshore_common::meta;
+use farshore_runtime::frame::{Controller, Evidence, Frame, Pace, lock};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
-use farshore_site_recovery_api::FailoverRequest;
-use farshore_site_recovery_api::conditions::failover::ROLES_FLIPPED;
 use farshore_site_recovery_api::failover_request::FailoverState::{
-    PromotingTarget, StartingOnTarget, StoppingOnSource,
+    PromotingTarget, RemovingTaints, RollingBack, RunningPreHooks, StartingOnTarget,
+    StoppingOnSource, Validating,
 };
-use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverType};
+use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::meta::managers;
-use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::{DRBDResource, FailoverRequest};
+use farshore_site_recovery_core::failover::evidence::is_primary;
 use farshore_site_recovery_core::failover::plan::plan;
-use farshore_site_recovery_core::failover::{Decision, LOOK_AGAIN, Step, decide, needs};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use farshore_site_recovery_core::failover::{LOOK_AGAIN, Observed, decide, needs, turn};
 use kube::ResourceExt;
+use observe::ZoneFailovers;
 use survey::Survey;
 use tokio::time::{Instant, timeout};
 
 use crate::hub::Hub;
 
+/// A small group waits for nothing. The changes of a large one are taken in batches.
+const PACE: Pace = Pace::bursts(20, Duration::from_millis(500));
 /// Pause after another writer was first.
 const AFTER_CONFLICT: Duration = Duration::from_millis(200);
 /// How long the plan of an unplanned failover waits for a cluster: a site is probably lost, and a user is waiting.
@@ -45,6 +47,8 @@ struct Failovers {
     hub: Hub,
     /// By name, with the request's UID.
     surveys: Arc<Mutex<BTreeMap<String, (String, Survey)>>>,
+    /// Held from the count of the VMs in flight until one's own are written as such.
+    room: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl AsMut<Frame> for Failovers {
@@ -58,11 +62,13 @@ pub fn controller(hub: &Hub) -> Controller {
     let context = Failovers {
         hub: hub.clone(),
         surveys: Arc::default(),
+        room: Arc::default(),
     };
     let surveys = context.surveys.clone();
-    Controller::with_pace(&context, pace, |context, request| {
+    Controller::new(&context, |context, request| {
         Box::pin(reconcile(context, request))
     })
+    .paced_by(pace)
     .named(managers::FAILOVER)
     .concurrency(8)
     .on_gone(move |_, name| {
@@ -71,15 +77,15 @@ pub fn controller(hub: &Hub) -> Controller {
     })
 }
 
-/// A request that has ended releases its lock at once: others wait for that.
+/// VMs that are down come first, and of those the ones that are closest to running again.
 fn pace(request: &FailoverRequest) -> Pace {
-    let running = request
-        .status
-        .as_ref()
-        .filter(|s| s.completion_time.is_none());
-    Pace {
-        members: running.map_or(0, |s| s.vm_statuses.len()),
-        ..Pace::default()
+    match request.status.as_ref().and_then(|s| s.state) {
+        Some(state) if state.is_terminal(request.spec.queue) => Pace::default().first(1),
+        Some(PromotingTarget | StartingOnTarget | RollingBack) => PACE.first(3),
+        Some(StoppingOnSource | RemovingTaints) => PACE.first(2),
+        _ if request.spec.failover_type == FailoverType::Unplanned => PACE.first(2),
+        Some(_) => PACE.first(1),
+        None => PACE,
     }
 }
 
@@ -113,17 +119,9 @@ async fn reconcile(
     context: &Failovers,
     request: FailoverRequest,
 ) -> Result<Requeue, ReconcileError> {
-    let hub = &context.hub;
     let status = request.status.as_ref();
     let running = status.is_some_and(|s| s.start_time.is_some() && s.completion_time.is_none());
     let name = request.name_any();
-    // VMs may be down, and must not wait until a watch that hangs is noticed.
-    let informed = lock(&context.surveys)
-        .get(&name)
-        .and_then(|(_, s)| s.informed);
-    if running && informed.is_none_or(|at| at.elapsed() >= LOOK_AGAIN) {
-        hub.confirm().await;
-    }
     match round(context, request).await {
         Err(error) if error.is_conflict() => Ok(Requeue::After(AFTER_CONFLICT)),
         // A failover has a timeout, so its pauses must not grow.
@@ -149,39 +147,60 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
     let needs = needs(before.state, request.spec.queue);
     let mut seen = observe::observe(hub, request, Duration::MAX).await?;
     let (name, uid) = (seen.name().to_owned(), seen.uid().to_owned());
-    let kept = lock(&context.surveys)
-        .remove(&name)
-        .filter(|(of, _)| *of == uid);
+    let kept = lock(&context.surveys).get(&name).cloned();
+    let kept = kept.filter(|(of, _)| *of == uid);
+    let mut survey = kept.map(|(_, survey)| survey).unwrap_or_default();
+    let keep = |survey: &Survey| {
+        let mut all = lock(&context.surveys);
+        match needs.clusters {
+            true => all.insert(name.clone(), (uid.clone(), survey.clone())),
+            false => all.remove(&name),
+        }
+    };
     if needs.clusters {
-        let mut survey = kept.map(|(_, survey)| survey).unwrap_or_default();
         observe::add_guests(hub, &mut seen, &mut survey).await;
-        observe::add_liveness(hub, &mut seen, &mut survey).await;
-        lock(&context.surveys).insert(name.clone(), (uid, survey));
+        observe::add_liveness(hub, &mut seen).await;
     }
-    let decision = decide(&seen, hub.now());
-    if let Some(StoppingOnSource | PromotingTarget | StartingOnTarget) = decision.status.state {
-        hub.note_failover(seen.members.iter().map(ResourceExt::name_any));
+    keep(&survey);
+    let mut decision = decide(&seen, hub.now());
+    let is_stalled = survey.informed.is_none_or(|at| at.elapsed() >= LOOK_AGAIN);
+    let is_news = decision.status != before;
+    if needs.clusters && is_stalled && !is_news && !turn::waits(&seen.request) {
+        look_past_the_caches(hub, &seen).await;
     }
-    if is_routine(&before, &decision) && seen.origin().mark().is_none() {
-        hub.trust_cache();
+    hub.rests_on(evidence::of(&seen, &before, &decision)).await;
+    if is_stalled || is_news {
+        survey.informed = Some(Instant::now());
+        keep(&survey);
     }
-    let is_informed = !hub.has_used_cache() || status_differs(&before, &decision.status);
-    if let Some((_, survey)) = lock(&context.surveys)
-        .get_mut(&name)
-        .filter(|_| is_informed)
+    let mut room = None;
+    if needs.begins
+        && matches!(
+            decision.status.state,
+            Some(RunningPreHooks | StoppingOnSource)
+        )
     {
-        // A round that is sure to write would only be repeated on live reads.
-        let stops_or_flips = before.state != decision.status.state
-            && matches!(
-                decision.status.state,
-                Some(StoppingOnSource | PromotingTarget)
-            );
-        survey.informed = (!stops_or_flips).then(Instant::now);
+        room = Some(context.room.lock().await);
+        seen.full_at = ZoneFailovers::read(hub).await?.full_for(&seen);
+        if seen.full_at.is_some() {
+            decision = decide(&seen, hub.now());
+        }
+    }
+    if let Some(StoppingOnSource | PromotingTarget | StartingOnTarget) = decision.status.state {
+        hub.note_failover();
     }
     let requests = hub.objects::<FailoverRequest>();
+    let requests = match decision.notes.is_empty() && before.state != Some(Validating) {
+        true => requests.progress(&["message", "vmStatuses"]),
+        false => requests,
+    };
     requests
         .patch_status(&mut metadata, &before, &decision.status)
         .await?;
+    drop(room);
+    if metadata.resource_version != seen.request.metadata.resource_version {
+        ZoneFailovers::read(hub).await?.wake_admitted(hub);
+    }
     hub.publish(&seen.request, &decision.notes).await;
     // After the status, which records that a request was restored: these writes remove the evidence.
     // The mirrors come first: a refusal asks the user to delete the request, and then the patch fails.
@@ -203,53 +222,37 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
     }
 }
 
-/// Whether stale reads can only have delayed this decision: it reports progress, or goes on after the role change. There
-/// its evidence carries the epoch or generation that it answers, and the site checks the disks before it starts a VM.
-fn is_routine(before: &FailoverRequestStatus, decision: &Decision) -> bool {
-    let same_facts = || {
-        let fact = |c: &Condition| (c.type_.clone(), c.status.clone(), c.reason.clone());
-        let after = decision.status.conditions.iter().map(fact);
-        before.conditions.iter().map(fact).eq(after)
+/// Reads live what a failover without news waits for. VMs may be down, and must not wait until a watch that hangs is noticed.
+async fn look_past_the_caches(hub: &Hub, seen: &Observed) {
+    let awaited = match seen.request.status.as_ref().and_then(|s| s.state) {
+        Some(StoppingOnSource) => evidence::SOURCE_MIRROR,
+        Some(StartingOnTarget) => evidence::TARGET_MIRROR,
+        Some(PromotingTarget) if hub.reads_live(evidence::RESOURCES) => Evidence::NONE,
+        Some(PromotingTarget) if is_cache_behind(hub, seen).await => evidence::RESOURCES,
+        Some(PromotingTarget) => Evidence::NONE,
+        _ => evidence::named(),
     };
-    let starts = |step: &Step| {
-        matches!(
-            step,
-            Step::SetDesiredState {
-                desired: DesiredState::Running,
-                ..
-            }
-        )
-    };
-    match (before.state, decision.status.state) {
-        (Some(StoppingOnSource), Some(StoppingOnSource)) => {
-            decision.steps.is_empty() && same_facts()
-        }
-        (Some(PromotingTarget), Some(PromotingTarget | StartingOnTarget))
-        | (Some(StartingOnTarget), Some(StartingOnTarget)) => {
-            // Until then it decides whether the source is out of the way, and what data is at risk.
-            conditions::is_true(&decision.status.conditions, ROLES_FLIPPED)
-                && decision.steps.iter().all(starts)
-        }
-        _ => false,
-    }
+    hub.read_live(awaited).await;
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_large_failover_that_has_ended_is_reconciled_without_a_pause() {
-        let vm = serde_json::json!({"vmName": "db01", "vmNamespace": "shop", "phase": "Pending"});
-        let mut request: FailoverRequest = serde_json::from_value(serde_json::json!({
-            "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "FailoverRequest", "metadata": {"name": "move"},
-            "spec": {"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "planned"},
-            "status": {"vmStatuses": vec![vm; 1000]},
-        }))
-        .unwrap();
-        assert_eq!(pace(&request).members, 1000);
-        let ended = serde_json::from_value(serde_json::json!("2026-01-01T00:00:00Z")).unwrap();
-        request.status.as_mut().unwrap().completion_time = Some(ended);
-        assert_eq!(pace(&request).members, 0);
+/// Whether the first member that is not promoted has changed on either site since it was seen.
+async fn is_cache_behind(hub: &Hub, seen: &Observed) -> bool {
+    let mut vms = seen.members.iter().map(|member| member.vm());
+    let Some(vm) = vms.find(|vm| is_primary(&seen.target, vm).is_err()) else {
+        return false;
+    };
+    for side in [&seen.source, &seen.target] {
+        let (resource, cluster) = (side.resource(&vm), observe::reachable(hub, seen, side));
+        if let Some((known, cluster)) = resource.present().zip(cluster.await) {
+            let all = cluster
+                .live()
+                .objects::<DRBDResource>(&vm.namespace)
+                .shared();
+            let live = all.look(meta::name(&known.metadata)).await;
+            if live.present().and_then(|live| live.resource_version()) != known.resource_version() {
+                return true;
+            }
+        }
     }
+    false
 }

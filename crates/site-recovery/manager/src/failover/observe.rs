@@ -2,40 +2,44 @@
 //! seen later still hold for what was seen before.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::pod::is_ready;
-use farshore_common::{Seen, object};
+use farshore_common::{Seen, meta, object};
 use farshore_runtime::failure::timed_out;
-use farshore_runtime::frame::ClusterClient;
+use farshore_runtime::frame::{ClusterClient, Evidence, Frame, Index};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::zone::{SafetyCheckScope, ZoneCluster};
+use farshore_site_recovery_api::zone_settings::ZoneLimits;
 use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ReplicationGroupStatus,
     VmRef, names,
 };
 use farshore_site_recovery_core::failover::{
-    Needs, Neighbour, Observed, Side, accepted, first_ahead, first_queued, hooks, last_move, lock,
-    needs, resolve_members, scheduling, unplanned,
+    Needs, Neighbour, Observed, Side, accepted, arriving, first_ahead, first_queued, hooks,
+    last_move, lock, needs, resolve_members, safety, scheduling, turn, unplanned,
 };
-use farshore_site_recovery_core::kinds::{INSTANCE, VM};
-use farshore_site_recovery_core::placement::{self, Constraints, Placed};
+use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, VM};
+use farshore_site_recovery_core::placement::{self, Binding, Constraints, Placed};
 use farshore_site_recovery_core::replication::known_loss;
 use futures::StreamExt;
 use futures::future::join_all;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Node;
-use kube::{Resource, ResourceExt};
+use kube::ResourceExt;
+use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::timeout;
 
+use super::evidence::{GROUP, LOCK, NODES, RESOURCES, SOURCE_MIRROR, TARGET_MIRROR};
 use super::survey::Survey;
 use crate::hub::Hub;
 use crate::reads::{self, vm_of};
 
-/// Requests to one cluster at a time: a group may have a namespace for each VM.
+/// Requests to one cluster at a time.
 const AT_ONCE: usize = 16;
 
 /// Everything that the decision needs. An error is about the hub; a workload cluster that is
@@ -56,6 +60,7 @@ pub(super) async fn observe(
     let lease = hub
         .objects()
         .wake_on(&["/spec/holderIdentity"])
+        .evidence(LOCK)
         .get(&names::failover_lock(&group_name))
         .await?;
 
@@ -68,6 +73,7 @@ pub(super) async fn observe(
         others: BTreeMap::new(),
         ahead: None,
         queued_ahead: None,
+        full_at: None,
         last_move: None,
         source: Side::unknown("", "it was not read"),
         target: Side::unknown(&target_name, "it was not read"),
@@ -77,7 +83,7 @@ pub(super) async fn observe(
         standby: Seen::Unknown("it was not read".into()),
         running: Seen::Absent,
         jobs: BTreeMap::new(),
-        guests: BTreeMap::new(),
+        guests: Arc::default(),
         refusals: vec![],
         unrenewed: vec![],
         known_loss: BTreeMap::new(),
@@ -90,44 +96,36 @@ pub(super) async fn observe(
     if !needs.clusters {
         return Ok(seen);
     }
-    seen.group = hub.objects().get(&group_name).await?;
-    // The end of one request is the beginning of the next on the same group.
-    let requests = hub.objects::<FailoverRequest>();
-    requests.subscribe("/spec/protectionGroupRef/name", &group_name);
-    let holder = lock::lock_state(seen.lease.as_ref(), seen.uid(), hub.now());
-    let stored = seen.request.status.as_ref().and_then(|s| s.state);
-    let of_another = matches!(
-        holder,
-        lock::LockState::Held { .. } | lock::LockState::Expired { .. }
-    );
-    let queues = stored == Some(FailoverState::Blocked);
-    let mut arriving = BTreeSet::new();
-    if needs.begins || of_another {
-        let all = requests
-            .unwatched()
-            .filter_map("", |r| Some(accepted::hold(r).0))
-            .await?;
-        arriving = farshore_site_recovery_core::failover::arriving(&seen.request, &all);
-        seen.queued_ahead = first_queued(&seen.request, &all).filter(|_| queues);
-        seen.ahead = first_ahead(&seen.request, &all);
-        seen.last_move = last_move(&seen.request, &all);
-        seen.others = all
-            .into_iter()
-            .filter_map(|r| Some((r.uid()?, r.name_any())))
-            .collect();
-    }
+    let groups = hub.objects().evidence(GROUP);
+    let groups = groups.wake_on(&[
+        "/metadata/generation",
+        "/status/conditions",
+        "/status/clusters",
+    ]);
+    seen.group = groups.get(&group_name).await?;
     if let Some(group) = &seen.group {
-        let all = hub
-            .objects()
-            .unwatched()
-            .filter_map("", |r| Some(slim(r)))
-            .await?;
+        let all = reads::requests(hub, group, &[]).await?;
         (seen.members, seen.unresolved) = resolve_members(group, &all);
-        seen.former = former_members(&seen, all);
-        let requests = hub.objects::<ProtectionRequest>();
-        seen.members
-            .iter()
-            .for_each(|member| requests.subscribe("/metadata/name", &member.name_any()));
+        seen.former = former_members(hub, &seen).await?;
+    }
+    let is_ours = matches!(
+        lock::lock_state(seen.lease.as_ref(), seen.uid(), hub.now()),
+        lock::LockState::Ours { .. }
+    );
+    if needs.begins || !is_ours {
+        // The end of one request is the beginning of the next on the same group.
+        let of_group = reads::failovers(hub, &group_name, seen.lease.as_ref()).await?;
+        seen.ahead = first_ahead(&seen.request, &of_group);
+        seen.last_move = last_move(&seen.request, &of_group);
+        let named = |r: &FailoverRequest| Some((r.uid()?, r.name_any()));
+        seen.others = of_group.iter().filter_map(named).collect();
+    }
+    if needs.begins {
+        let zone = ZoneFailovers::read(hub).await?;
+        let queues =
+            (seen.request.status.as_ref()).and_then(|s| s.state) == Some(FailoverState::Blocked);
+        seen.queued_ahead = first_queued(&seen.request, zone.all()).filter(|_| queues);
+        seen.full_at = zone.full_for(&seen);
     }
     if unplanned::is(&seen) {
         let monitors = hub.objects::<ReplicationGroupStatus>().unwatched();
@@ -146,9 +144,11 @@ pub(super) async fn observe(
             lock::observed_state(&seen, hub.now()),
             lock::LockState::Held { .. }
         ) {
-            let of_source =
-                async { side(hub, &seen, &hub.cluster(&seen.zone, source).await).await };
-            let of_target = look_at_target(hub, &seen, needs, target, &arriving);
+            let of_source = async {
+                let source = hub.cluster(&seen.zone, source).await;
+                side(hub, &seen, &source, SOURCE_MIRROR).await
+            };
+            let of_target = look_at_target(hub, &seen, needs, target);
             let (of_source, of_target) =
                 futures::join!(timeout(limit, of_source), timeout(limit, of_target));
             let late = |cluster: &ZoneCluster| Side::unknown(&cluster.name, timed_out(limit));
@@ -165,15 +165,55 @@ pub(super) async fn observe(
     Ok(seen)
 }
 
+/// The FailoverRequests of all groups, from the cache: only this process writes their states.
+pub(super) struct ZoneFailovers {
+    requests: Vec<Arc<FailoverRequest>>,
+    limit: usize,
+}
+
+impl ZoneFailovers {
+    pub async fn read(hub: &Hub) -> Result<Self, ReconcileError> {
+        let hub = hub.with(|frame: &Frame| frame.cached().unwatched());
+        let limits = hub.objects::<ZoneLimits>().get(&hub.zone).await?;
+        Ok(Self {
+            requests: hub.objects().shared().list("").await?,
+            limit: limits.unwrap_or_default().spec.failing_over_vms(),
+        })
+    }
+
+    fn all(&self) -> impl Iterator<Item = &FailoverRequest> + Clone {
+        self.requests.iter().map(|request| &**request)
+    }
+
+    /// See [`Observed::full_at`].
+    pub fn full_for(&self, seen: &Observed) -> Option<usize> {
+        let has_room = turn::has_room(&seen.request, seen.members.len(), self.all(), self.limit);
+        (!has_room).then_some(self.limit)
+    }
+
+    /// Wakes the waiting requests that have room now. If every change woke all that wait, the work would grow with the
+    /// square of their number.
+    pub fn wake_admitted(&self, hub: &Hub) {
+        for request in turn::admitted(self.all(), self.limit) {
+            hub.wake(
+                "FailoverRequest",
+                &hub.namespace,
+                meta::name(&request.metadata),
+            );
+        }
+    }
+}
+
 /// Adds the source's instances, and for a planned failover what the target says to their pods.
 pub(super) async fn add_guests(hub: &Hub, seen: &mut Observed, survey: &mut Survey) {
     let state = seen.request.status.as_ref().and_then(|s| s.state);
     let begins = needs(state, seen.request.spec.queue).begins;
+    // They are checked once more when its turn has come.
+    let waits = seen.full_at.is_some() && turn::waits(&seen.request);
     if (begins || state == Some(FailoverState::StoppingOnSource))
         && let Some(source) = reachable(hub, seen, &seen.source).await
     {
-        let vms = seen.members.iter().map(|m| m.vm()).collect();
-        survey.read_guests(&source, vms, begins).await;
+        (survey.read_guests(&source, &seen.members, begins && !waits)).await;
     }
     seen.guests.clone_from(&survey.guests);
     if begins
@@ -186,7 +226,7 @@ pub(super) async fn add_guests(hub: &Hub, seen: &mut Observed, survey: &mut Surv
 }
 
 /// Adds the processes that have shown no sign of life, while a planned failover has stopped nothing.
-pub(super) async fn add_liveness(hub: &Hub, seen: &mut Observed, survey: &mut Survey) {
+pub(super) async fn add_liveness(hub: &Hub, seen: &mut Observed) {
     let state = seen.request.status.as_ref().and_then(|s| s.state);
     if !needs(state, seen.request.spec.queue).liveness || unplanned::is(seen) {
         return;
@@ -194,14 +234,14 @@ pub(super) async fn add_liveness(hub: &Hub, seen: &mut Observed, survey: &mut Su
     let mut all = Vec::new();
     for side in [&seen.source, &seen.target] {
         if let Some(cluster) = reachable(hub, seen, side).await {
-            all.extend(survey.unrenewed(&cluster, pinned(seen, side)).await);
+            all.extend(hub.heartbeats.unrenewed(&cluster, pinned(seen, side)).await);
         }
     }
     seen.unrenewed = all;
 }
 
 /// The cluster of a side that has just answered.
-async fn reachable(hub: &Hub, seen: &Observed, side: &Side) -> Option<ClusterClient> {
+pub(super) async fn reachable(hub: &Hub, seen: &Observed, side: &Side) -> Option<ClusterClient> {
     side.resources.present()?;
     let cluster = seen
         .zone
@@ -243,51 +283,36 @@ async fn nodes_of(
 }
 
 /// Requests of VMs that the failover began with and the group no longer names.
-fn former_members(seen: &Observed, all: Vec<ProtectionRequest>) -> Vec<ProtectionRequest> {
-    let stored = seen.request.status.as_ref();
-    let began_with: BTreeSet<VmRef> = stored
-        .into_iter()
-        .flat_map(|s| &s.vm_statuses)
-        .map(|vm| VmRef {
-            namespace: vm.vm_namespace.clone(),
-            name: vm.vm_name.clone(),
-        })
-        .collect();
-    let named: BTreeSet<VmRef> = seen.members.iter().map(|m| m.vm()).collect();
-    all.into_iter()
-        .filter(|r| began_with.contains(&r.vm()) && !named.contains(&r.vm()))
-        .collect()
+async fn former_members(
+    hub: &Hub,
+    seen: &Observed,
+) -> Result<Vec<Arc<ProtectionRequest>>, ReconcileError> {
+    let named = seen.members.iter().map(|m| &m.spec);
+    let named = BTreeSet::from_iter(named.map(|spec| (&spec.vm_namespace, &spec.vm_name)));
+    let began_with = seen.request.status.iter().flat_map(|s| &s.vm_statuses);
+    let former = began_with.filter(|vm| !named.contains(&(&vm.vm_namespace, &vm.vm_name)));
+    let former = Vec::from_iter(former.map(|vm| VmRef {
+        namespace: vm.vm_namespace.clone(),
+        name: vm.vm_name.clone(),
+    }));
+    reads::requests_for(hub, &former.iter().collect(), &[]).await
 }
 
 /// The mirror, then the resources: resources that are seen equal after a mirror was seen stopped
 /// hold every write.
-async fn side(hub: &Hub, seen: &Observed, cluster: &ClusterClient) -> Side {
-    let mirror = hub.mirrors(cluster).look(seen.group_name()).await;
+async fn side(hub: &Hub, seen: &Observed, cluster: &ClusterClient, mirror: Evidence) -> Side {
+    let mirrors = hub.mirrors(cluster).evidence(mirror);
+    let mirror = mirrors.look(seen.group_name()).await;
     if let Some(cause) = mirror.unknown() {
         return Side::unknown(&cluster.name, cause);
     }
-    let resources = cluster.objects::<DRBDResource>("");
-    seen.members
-        .iter()
-        .for_each(|member| resources.subscribe("/spec/vmRef/name", &member.spec.vm_name));
-    let all = resources
-        .unwatched()
-        .look_some(&hub.selector(), |r| Some((vm_of(&r), slim(r))))
-        .await;
+    let vms = seen.members.iter().chain(&seen.former);
     Side {
         cluster: cluster.name.clone(),
         mirror,
-        resources: all.map_into(BTreeMap::from_iter),
+        resources: reads::resources(hub, &cluster.evidence(RESOURCES), vms).await,
         nodes: BTreeMap::new(),
     }
-}
-
-/// A round holds three objects for each VM of the zone. No decision of a failover reads these fields of theirs.
-fn slim<K: Resource + Clone>(mut object: K) -> K {
-    let meta = object.meta_mut();
-    (meta.labels, meta.owner_references) = (None, None);
-    // A parsed list has room for at least four items, and its clone has none to spare.
-    object.clone()
 }
 
 /// What is read on the target beside the group itself.
@@ -331,37 +356,41 @@ impl Target {
     }
 }
 
-async fn look_at_target(
-    hub: &Hub,
-    seen: &Observed,
-    needs: Needs,
-    cluster: &ZoneCluster,
-    arriving: &BTreeSet<String>,
-) -> Target {
+async fn look_at_target(hub: &Hub, seen: &Observed, needs: Needs, cluster: &ZoneCluster) -> Target {
     let cluster = hub.cluster(&seen.zone, cluster).await;
-    let mut target = Target::of(side(hub, seen, &cluster).await);
+    let mut target = Target::of(side(hub, seen, &cluster, TARGET_MIRROR).await);
     if target.side.mirror.unknown().is_some() {
         return target;
     }
     let cluster = cluster.unwatched();
     if needs.way_clear {
-        let (pinned, nodes) = (pinned(seen, &target.side), cluster.objects(""));
+        let (pinned, nodes) = (
+            pinned(seen, &target.side),
+            cluster.objects("").evidence(NODES),
+        );
         let found = join_all(pinned.iter().map(|name| nodes.look(name))).await;
+        if found
+            .iter()
+            .filter_map(Seen::present)
+            .any(safety::is_tainted)
+        {
+            // Removing a taint concerns every group there, and is not repaired by a later look.
+            hub.read_live(Evidence::ALL).await;
+            target.neighbours = Some(neighbours(hub, seen, needs, &cluster).await);
+        }
         target.nodes = pinned.into_iter().zip(found).collect();
-        target.neighbours = Some(neighbours(hub, seen, &cluster, arriving).await);
     }
     if needs.begins {
         let standby = standby(seen, &cluster).await;
         if let Some(standby) = standby.present().filter(|_| !unplanned::is(seen)) {
-            let related = scheduling::related_vms(seen, &target.side, standby);
-            target.running = running(related, &cluster).await;
+            target.running = running(hub, standby, &cluster).await;
         }
         target.standby = Some(standby);
         let agents = reads::agents(hub, &cluster).await;
         target.agents = Some(agents.map_into(|all| {
             all.into_iter()
-                .filter(is_ready)
-                .filter_map(|pod| pod.spec?.node_name)
+                .filter(|pod| is_ready(pod))
+                .filter_map(|pod| pod.spec.as_ref()?.node_name.clone())
                 .collect()
         }));
     }
@@ -379,9 +408,14 @@ async fn look_at_target(
 async fn neighbours(
     hub: &Hub,
     seen: &Observed,
+    needs: Needs,
     cluster: &ClusterClient,
-    arriving: &BTreeSet<String>,
 ) -> Seen<Vec<Neighbour>> {
+    let arriving = match ZoneFailovers::read(hub).await {
+        Ok(zone) if needs.begins => arriving(&seen.request, zone.all()),
+        Ok(_) => BTreeSet::new(),
+        Err(error) => return Seen::Unknown(error.0),
+    };
     let scope = seen.zone.spec.failover.safety_check_scope;
     let own = hub.mirror_namespace(&cluster.name);
     let namespace = if scope == SafetyCheckScope::Namespace {
@@ -429,40 +463,42 @@ async fn neighbours(
     Seen::Present(others.map(neighbour).collect())
 }
 
-/// Which of the members' VirtualMachines exist on the target, and what they require of a node.
-async fn standby(seen: &Observed, cluster: &ClusterClient) -> Seen<BTreeMap<VmRef, Constraints>> {
-    let wanted: BTreeSet<VmRef> = seen.members.iter().map(|m| m.vm()).collect();
-    let namespaces: BTreeSet<&str> = wanted.iter().map(|vm| vm.namespace.as_str()).collect();
-    let mut there = BTreeMap::new();
-    let mut looks = Vec::new();
-    for namespace in namespaces {
-        let named = move |vm: Value| {
-            Some((
-                VmRef {
-                    namespace: namespace.into(),
-                    name: object::name(&vm).into(),
-                },
-                Constraints::of_vm(&vm),
-            ))
+/// A VirtualMachine, read for what it requires of a node.
+#[derive(Clone, Deserialize)]
+#[serde(from = "Value")]
+struct Standby(VmRef, Constraints);
+
+impl From<Value> for Standby {
+    fn from(machine: Value) -> Self {
+        let vm = VmRef {
+            namespace: object::namespace(&machine).into(),
+            name: object::name(&machine).into(),
         };
-        looks.push(async move { cluster.json(VM, namespace).look_some("", named).await });
+        Self(vm, Constraints::of_vm(&machine))
     }
-    let mut looks = futures::stream::iter(looks).buffered(AT_ONCE);
-    while let Some(look) = looks.next().await {
-        match look {
-            Seen::Present(all) => there.extend(all),
-            Seen::Absent => {}
-            Seen::Unknown(why) => return Seen::Unknown(why),
-        }
-    }
-    Seen::Present(there)
 }
 
-/// Those of these VMs that have an instance, with their nodes.
+/// Which of the members' VirtualMachines exist on the target, and what they require of a node.
+async fn standby(seen: &Observed, cluster: &ClusterClient) -> Seen<BTreeMap<VmRef, Constraints>> {
+    let places = seen.members.iter().map(|member| member.vm());
+    let places = places.map(|vm| (vm.namespace, vm.name));
+    let all = cluster.view(VM, "").by_each(Index::NAME, places);
+    let found = all.look_some("", |Standby(vm, needs)| Some((vm, needs)));
+    found.await.map_into(BTreeMap::from_iter)
+}
+
+/// The VMs outside the group that run there and must be kept apart from one of these, with their nodes.
 async fn running(
-    vms: Vec<Placed>,
+    hub: &Hub,
+    standby: &BTreeMap<VmRef, Constraints>,
     cluster: &ClusterClient,
 ) -> Seen<Vec<(Placed, placement::Node)>> {
+    // Only this process changes their roles.
+    let bindings = cluster.cached().view::<Binding>(DRBD_RESOURCE, "").shared();
+    let vms = match bindings.look_all(&hub.selector()).await {
+        Seen::Present(all) => scheduling::related_vms(standby, all.iter().map(|it| &**it)),
+        other => return other.map_into(|_| Vec::new()),
+    };
     let read = |vm: Placed| async move {
         let (instances, nodes) = (
             cluster.json(INSTANCE, &vm.namespace),

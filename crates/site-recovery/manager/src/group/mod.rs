@@ -3,33 +3,42 @@
 mod act;
 mod observe;
 
+use std::ops::BitOr;
 use std::time::Duration;
 
 use farshore_common::conditions::is_true;
-use farshore_runtime::frame::{Controller, Pace};
+use farshore_runtime::frame::{Controller, Evidence, Pace};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
-use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::conditions::group::FAILOVER_IN_PROGRESS;
 use farshore_site_recovery_api::meta::managers;
-use farshore_site_recovery_core::group::hub::decide;
+use farshore_site_recovery_api::{ProtectionGroup, names};
+use farshore_site_recovery_core::failover::lock::is_held;
+use farshore_site_recovery_core::group::hub::{Step, decide};
 use farshore_site_recovery_core::group::is_mirror;
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::ResourceExt;
 
 use crate::hub::Hub;
-use crate::reads;
 
-/// A failover stops and starts groups by itself, and does not wait for this.
-const PACE: Duration = Duration::from_millis(200);
+/// A failover stops and starts groups by itself, and does not wait for these.
+const PACE: Pace = Pace::bursts(5, Duration::from_millis(500));
+const DURING_FAILOVER: Pace = Pace::every(Duration::from_secs(5));
 
 pub fn controller(hub: &Hub) -> Controller {
-    let pace = |group: &ProtectionGroup| {
-        let (members, status) = (group.spec.members.len(), group.status.as_ref());
-        let interval = match status.is_some_and(|s| is_true(&s.conditions, FAILOVER_IN_PROGRESS)) {
-            true => PACE.max(reads::report_interval(members)),
+    let own = hub.clone();
+    let pace = move |group: &ProtectionGroup| {
+        let status = group.status.as_ref();
+        let moves = status.is_some_and(|s| is_true(&s.conditions, FAILOVER_IN_PROGRESS));
+        let lock = names::failover_lock(&group.name_any());
+        let lock = own.last_known::<Lease>(&own.namespace, &lock);
+        // The end of a failover shows at once.
+        match moves && is_held(lock.as_deref(), own.now()) {
+            true => DURING_FAILOVER,
             false => PACE,
-        };
-        Pace { interval, members }
+        }
     };
-    Controller::with_pace(hub, pace, |hub, group| Box::pin(reconcile(hub, group)))
+    Controller::new(hub, |hub, group| Box::pin(reconcile(hub, group)))
+        .paced_by(pace)
         .named(managers::PG_SYNC)
         .concurrency(4)
 }
@@ -41,10 +50,13 @@ async fn reconcile(hub: &Hub, group: ProtectionGroup) -> Result<Requeue, Reconci
     }
     let (seen, clusters) = observe::observe(hub, group).await?;
     let decision = decide(&seen, hub.now());
-    // During a failover the status follows every VM, and only informs.
-    if decision.steps.is_empty() && is_true(&decision.status.conditions, FAILOVER_IN_PROGRESS) {
-        hub.trust_cache();
-    }
+    // The status only informs. A mirror's patch carries its resourceVersion, and must not undo what a failover has told it.
+    let of_step = |step: &Step| match step {
+        Step::PatchMirror { .. } => Evidence::OWN | observe::MIRRORS_AND_LOCK,
+        _ => Evidence::ALL,
+    };
+    let steps = decision.steps.iter().map(of_step);
+    hub.rests_on(steps.fold(Evidence::NONE, BitOr::bitor)).await;
     let mut metadata = seen.group.metadata.clone();
     hub.beside(&seen.group)
         .patch_status(&mut metadata, &seen.group.status, &decision.status)

@@ -2,6 +2,7 @@
 //! then the lock, then the requests.
 
 use farshore_common::Seen;
+use farshore_runtime::frame::{Evidence, Frame};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::{ProtectionGroup, names};
 use farshore_site_recovery_core::group::hub::Observed;
@@ -9,7 +10,9 @@ use futures::future::join_all;
 use kube::ResourceExt;
 
 use crate::hub::{Clusters, Hub};
-use crate::reads::{failovers, requests};
+use crate::reads::{OF_REQUEST, failovers, groups_near, requests};
+
+pub const MIRRORS_AND_LOCK: Evidence = Evidence::numbered(0);
 
 pub async fn observe(
     hub: &Hub,
@@ -18,7 +21,11 @@ pub async fn observe(
     let name = group.name_any();
     let zone = hub.read_zone().await?;
     let clusters = hub.clusters(zone.as_ref()).await;
-    let mirrors = Vec::from_iter(clusters.values().map(|cluster| hub.mirrors(cluster)));
+    let mirrors = Vec::from_iter(
+        clusters
+            .values()
+            .map(|cluster| hub.mirrors(cluster).evidence(MIRRORS_AND_LOCK)),
+    );
     let mirrors = join_all(mirrors.iter().map(|mirrors| mirrors.look(&name))).await;
     // If the hub's own site has lost its claim, nothing records where its mirrors are.
     let mirrors = mirrors
@@ -30,17 +37,20 @@ pub async fn observe(
             _ => mirror,
         });
     let mirrors = Vec::from_iter(mirrors);
-    let other = |other: ProtectionGroup| (other.name_any() != name).then_some(other);
+    let leases = hub.objects().wake_on(&["/spec/holderIdentity"]);
+    let leases = leases.evidence(MIRRORS_AND_LOCK);
+    let lease = leases.get(&names::failover_lock(&name)).await?;
+    let failovers = failovers(hub, &name, lease.as_ref()).await?;
+    let requests = requests(hub, &group, OF_REQUEST).await?;
+    // Only an older group can take a member, and the cache has every group that is older than this one.
+    let near = groups_near(&hub.with(Frame::cached), requests.iter().map(|r| &**r));
+    let others = near.filter_map("", |other| (other.name_any() != name).then_some(other));
     let seen = Observed {
         mirrors: clusters.keys().cloned().zip(mirrors).collect(),
-        lease: hub
-            .objects()
-            .wake_on(&["/spec/holderIdentity"])
-            .get(&names::failover_lock(&name))
-            .await?,
-        failovers: failovers(hub, &name).await?,
-        requests: requests(hub, &group).await?,
-        others: hub.objects().unwatched().filter_map("", other).await?,
+        others: others.await?,
+        lease,
+        failovers,
+        requests,
         replication: hub
             .objects()
             .wake_on(&["/spec", "/status/rpoStatus"])

@@ -2,17 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::{Seen, conditions};
+use farshore_common::{Seen, conditions, object};
+use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::conditions::request::RECOVERABLE;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::names;
-use farshore_site_recovery_core::protection::volumes::{self, Fate};
-use farshore_site_recovery_core::protection::{Observed, STATE_LABEL, Side};
+use farshore_site_recovery_core::kinds::VM;
+use farshore_site_recovery_core::protection::volumes::{self, Fate, Planned};
+use farshore_site_recovery_core::protection::{ClaimUser, Observed, STATE_LABEL, Side};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
+use serde_json::Value;
 
 use crate::hub::Clusters;
+use crate::indexes::VM_BY_CLAIM;
 
 /// Reads on both sides every claim that a VM, the request or a DRBDResource names, or would name.
 pub async fn all(seen: &mut Observed, clusters: &Clusters, validating: bool) {
@@ -89,6 +93,33 @@ pub async fn made(seen: &mut Observed, clusters: &Clusters) {
         claim.metadata.owner_references.is_none()
     })
     .await;
+}
+
+/// Adds to the source's side the other VMs that name a claim of the request's. One that the cache lacks is noticed on its
+/// site, when it opens the claim.
+pub async fn users(source: &ClusterClient, seen: &mut Observed) {
+    let vm = seen.request.vm();
+    let Some(side) = seen.sides.get_mut(&source.name) else {
+        return;
+    };
+    let of_vm = |other: Value| {
+        let user = |planned: Planned| {
+            Some(ClaimUser {
+                claim: planned.claim.filter(|name| side.pvcs.contains_key(name))?,
+                vm: object::name(&other).into(),
+                writes: planned.fate != Fate::Copied,
+            })
+        };
+        let users = volumes::plan(&other).into_iter().filter_map(user);
+        (object::name(&other) != vm.name).then(|| Vec::from_iter(users))
+    };
+    let all = source.cached().unwatched().json(VM, &vm.namespace);
+    let all = all.by(VM_BY_CLAIM, side.pvcs.keys());
+    match all.look_some("", of_vm).await {
+        Seen::Present(users) => side.claim_users = users.concat(),
+        Seen::Absent => {}
+        Seen::Unknown(cause) => *side = Side::unreachable(cause),
+    }
 }
 
 /// The two claims between which the label of the persistent state moves.

@@ -2,39 +2,53 @@
 //! cannot be the moment before an instance appears then.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::kind::{Kind, NAMESPACE, SECRET, STORAGE_CLASS, kind};
-use farshore_common::object::{self, text};
+use farshore_common::object;
 use farshore_common::{CauseKind, Seen, conditions, meta};
-use farshore_runtime::frame::ClusterClient;
+use farshore_runtime::frame::{ClusterClient, Index, LONGEST_MEMORY};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::policy_settings::PolicySettings;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{
     DRBDResource, DRBDVolume, GROUP, ProtectionGroup, ProtectionRequest, VmRef, names,
 };
-use farshore_site_recovery_core::drbd::ports_of;
 use farshore_site_recovery_core::group;
 use farshore_site_recovery_core::kinds::{INSTANCE, MIGRATION, VM};
-use farshore_site_recovery_core::placement::Placed;
 use farshore_site_recovery_core::protection::ports::Held;
 use farshore_site_recovery_core::protection::{
     self, Namespace, Observed, Side, policy, roles, volumes,
 };
 use futures::future::join_all;
+use k8s_openapi::api::core::v1 as core;
 use kube::ResourceExt;
 use serde_json::Value;
 
-use super::claim_index::ClaimIndex;
+use super::evidence::{RESOURCES, SOURCE_VM};
+use super::site::CLASSES_VALID;
 use super::{claims, dry_runs, references};
 use crate::hub::{Clusters, Hub};
+use crate::indexes::GROUP_BY_MEMBER;
 use crate::reads;
 
-/// Shortest time between two reads of what no watch reports, for an established pair.
-const UNWATCHED: Duration = Duration::from_secs(30);
+/// How long it is believed that a Secret exists. No watch reports those.
+const SECRET_VALID: Duration = Duration::from_secs(30);
+/// What matters of the VM of an established pair. Its conditions change many times with each stop and start.
+const OF_ESTABLISHED_VM: &[&str] = &[
+    "/metadata/annotations",
+    "/metadata/deletionTimestamp",
+    "/metadata/labels",
+    "/spec",
+    "/status/instancetypeRef",
+    "/status/preferenceRef",
+    "/status/runStrategy",
+    "/status/stateChangeRequests",
+];
 
 /// What has to be looked at in the request's phase.
 struct Needs {
@@ -50,8 +64,7 @@ struct Needs {
     added: bool,
     /// Whether the nodes report: an unplanned failover answers for the roles, or a side does not replicate.
     nodes: bool,
-    /// Whether what no watch reports is read: the Secrets and the sizes of the disks.
-    unwatched: bool,
+    secret_age: Duration,
 }
 
 impl Needs {
@@ -69,12 +82,12 @@ impl Needs {
         let rolled_back = protection::is_rolled_back(request);
         let epoch = roles::epoch_with(request, &request.spec.source_cluster);
         let nodes = phase == Some(Degraded) || roles::declared(request, epoch);
-        let resizes = told.is_some_and(|all| conditions::is_true(all, condition::RESIZE_PENDING));
-        let is_routine = matches!(phase, Some(Protected | Degraded | FailingOver))
-            && !(deleting || resizes || hub.failed_steps().is_some());
-        let is_busy = protection::is_moving(request) || hub.is_failing_over(&request.name_any());
         Self {
-            unwatched: !is_routine || (!is_busy && hub.is_due(UNWATCHED)),
+            secret_age: match hub.is_failing_over() || protection::is_moving(request) {
+                _ if deleting || hub.failed_steps().is_some() => Duration::ZERO,
+                true => LONGEST_MEMORY,
+                false => SECRET_VALID,
+            },
             added: settled && (added || joins) && !deleting,
             validating: !deleting && !rolled_back && matches!(phase, Some(Validating | Failed)),
             building: deleting || rolled_back || matches!(phase, Some(CreatingDRBD | Syncing)),
@@ -91,59 +104,41 @@ pub async fn others(
     hub: &Hub,
     own: &ProtectionRequest,
 ) -> Result<(Vec<ProtectionRequest>, Vec<(String, i32)>, Vec<VmRef>), ReconcileError> {
-    const FIELDS: &[&str] = &[
-        "/metadata/deletionTimestamp",
-        "/spec/vmNamespace",
-        "/spec/vmName",
-        "/status/phase",
-        "/status/volumes",
-        "/status/joining",
-        "/status/drbdResourceName",
-    ];
     let (vm, mut ports, mut starting) = (own.vm(), Vec::new(), Vec::new());
-    let rival = |other: Value| {
-        let name = object::name(&other);
-        if name == meta::name(&own.metadata) {
+    let rival = |other: Arc<ProtectionRequest>| {
+        if other.metadata.name == own.metadata.name {
             return None;
         }
-        let protects = VmRef {
-            namespace: text(&other["spec"]["vmNamespace"]).into(),
-            name: text(&other["spec"]["vmName"]).into(),
-        };
-        let rival = (protects == vm).then(|| name.to_owned());
-        let resource = format!(
-            "{}/{}",
-            protects.namespace,
-            text(&other["status"]["drbdResourceName"])
-        );
-        ports.extend(ports_of(&other["status"]).map(|port| (resource.clone(), port)));
-        if object::phase(&other) == ProtectionPhase::CreatingDRBD.as_str()
-            && !object::is_deleted(&other)
+        let status = other.status.as_ref();
+        let resource = status.and_then(|s| s.drbd_resource_name.as_deref());
+        let resource = [&other.spec.vm_namespace, resource.unwrap_or_default()].join("/");
+        ports.extend(other.all_volumes().map(|v| (resource.clone(), v.port)));
+        if status.and_then(|s| s.phase) == Some(ProtectionPhase::CreatingDRBD)
+            && other.metadata.deletion_timestamp.is_none()
         {
-            starting.push(protects);
+            starting.push(other.vm());
         }
-        rival
+        let spec = &other.spec;
+        ((&spec.vm_namespace, &spec.vm_name) == (&vm.namespace, &vm.name)).then(|| other.name_any())
     };
     // Only this process assigns ports, and its cache has its own writes. It also has every request that is older than `own`.
-    let all = hub
-        .cached()
-        .unwatched()
-        .own::<ProtectionRequest>(&hub.namespace);
-    let mut rivals = Vec::new();
-    for name in all.fields(FIELDS).filter_map("", rival).await? {
-        rivals.extend(hub.objects().unwatched().get(&name).await?);
-    }
-    Ok((rivals, ports, starting))
+    let all = hub.cached().unwatched().own(&hub.namespace).shared();
+    let names = all.filter_map("", rival).await?;
+    let rivals = hub.objects().unwatched().by(Index::NAME, names);
+    Ok((rivals.list("").await?, ports, starting))
 }
 
 /// Reads everything about a request.
 pub async fn observe(
     hub: &Hub,
-    index: &ClaimIndex,
     request: ProtectionRequest,
 ) -> Result<(Observed, Clusters), ReconcileError> {
-    let zone = hub.read_zone().await?;
     let needs = Needs::of(hub, &request);
+    if request.status.as_ref().and_then(|s| s.phase) == Some(ProtectionPhase::Validating) {
+        // The decision will rest on them, and its dry runs need not be made twice.
+        hub.read_live(RESOURCES).await;
+    }
+    let zone = hub.read_zone().await?;
     let policies = hub.objects().wake_on(&["/spec"]).list("").await?;
     let drbd_volumes = drbd_volumes(hub, &request).await?;
     let (others, taken_ports, starting) = if needs.validating || needs.added {
@@ -210,7 +205,7 @@ pub async fn observe(
     } else if needs.added {
         claims::all(&mut seen, &reachable, false).await;
     } else if needs.settled || needs.changing_roles {
-        claims::in_use(&mut seen, &reachable, needs.settled && needs.unwatched).await;
+        claims::in_use(&mut seen, &reachable, needs.settled).await;
     }
     if needs.deleting {
         claims::made(&mut seen, &reachable).await;
@@ -234,7 +229,7 @@ pub async fn observe(
         .get(&source)
         .filter(|_| needs.validating || needs.added)
     {
-        index.add_users(hub, cluster, &mut seen).await;
+        claims::users(cluster, &mut seen).await;
     }
     Ok((seen, clusters))
 }
@@ -289,15 +284,14 @@ async fn locked_by(
     hub: &Hub,
     request: &ProtectionRequest,
 ) -> Result<Option<String>, ReconcileError> {
-    let groups: Vec<ProtectionGroup> = hub.objects().unwatched().list("").await?;
-    for found in groups.iter().filter(|g| group::hub::contains(g, request)) {
+    for found in reads::groups_of(hub, request).await? {
         let name = found.name_any();
         let lease = hub
             .objects()
             .unwatched()
             .get(&names::failover_lock(&name))
             .await?;
-        let failovers = reads::failovers(hub, &name).await?;
+        let failovers = reads::failovers(hub, &name, lease.as_ref()).await?;
         let held = group::hub::locked_by(lease.as_ref(), &failovers, hub.now());
         if held.is_some() {
             return Ok(held);
@@ -309,11 +303,22 @@ async fn locked_by(
 /// Reads one cluster. If the first read fails, no further one is made.
 async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient) -> Side {
     let vm = seen.request.vm();
-    let machine = cluster.json(VM, &vm.namespace).look(&vm.name).await;
+    let of_vm = match cluster.name == seen.request.spec.source_cluster {
+        true => &cluster.evidence(SOURCE_VM),
+        false => cluster,
+    };
+    let is_established = needs.settled || needs.changing_roles;
+    let machines = of_vm.json(VM, &vm.namespace);
+    let machines = machines.wake_on(if is_established {
+        OF_ESTABLISHED_VM
+    } else {
+        &[]
+    });
+    let machine = machines.look(&vm.name).await;
     if let Some(cause) = machine.unknown() {
         return Side::unreachable(cause);
     }
-    let instances = cluster
+    let instances = of_vm
         .json(INSTANCE, &vm.namespace)
         .wake_on(&["/status/phase", "/metadata/deletionTimestamp"]);
     let vmi = instances.look(&vm.name).await;
@@ -325,7 +330,9 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
         return Side::unreachable(cause);
     }
     let name = names::drbd_resource(&seen.zone_namespace_uid, &vm);
-    let resource: Seen<DRBDResource> = cluster.objects(&vm.namespace).look(&name).await;
+    let resource: Seen<DRBDResource> = (cluster.objects(&vm.namespace).evidence(RESOURCES))
+        .look(&name)
+        .await;
     // What is not looked at counts as there and in order: nothing is done about it.
     let mut side = Side {
         namespace: Seen::Present(Namespace::default()),
@@ -341,7 +348,7 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
     let creates_state =
         side.resource.is_absent() && seen.request.all_volumes().any(volumes::is_state);
     if needs.validating || needs.added || creates_state {
-        let classes = cluster.json(STORAGE_CLASS, "");
+        let classes = cluster.json(STORAGE_CLASS, "").max_age(CLASSES_VALID);
         side.storage_classes = classes
             .look_some("", |class| Some(object::name(&class).into()))
             .await;
@@ -359,19 +366,17 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
     if needs.deleting || strays {
         side.mirrored = mirrored(hub, cluster, &vm).await;
     }
-    let namespaces = cluster
-        .json(NAMESPACE, "")
-        .wake_on(&["/metadata/labels", "/metadata/deletionTimestamp"]);
+    let namespaces = cluster.objects::<core::Namespace>("").shared();
+    let namespaces = namespaces.wake_on(&["/metadata/labels", "/metadata/deletionTimestamp"]);
     side.namespace = namespaces
         .look(&vm.namespace)
         .await
         .map(|namespace| Namespace {
-            labels: serde_json::from_value(namespace["metadata"]["labels"].clone())
-                .unwrap_or_default(),
-            terminating: object::is_deleted(namespace),
+            labels: namespace.labels().clone(),
+            terminating: namespace.metadata.deletion_timestamp.is_some(),
         });
-    if !needs.validating && needs.unwatched {
-        let secrets = cluster.json(SECRET, &vm.namespace);
+    if !needs.validating {
+        let secrets = (cluster.json(SECRET, &vm.namespace)).max_age(needs.secret_age);
         side.secret = secrets
             .look_metadata(&names::shared_secret(&name))
             .await
@@ -407,29 +412,30 @@ async fn migrations(cluster: &ClusterClient, vm: &VmRef) -> Seen<Vec<String>> {
 
 /// Ports of a cluster's DRBDResources, with the holder of each. One that the cache lacks is refused by its webhook and its agent.
 async fn ports(cluster: &ClusterClient) -> Seen<Vec<Held>> {
-    let held = |resource: Value| {
-        let held = |port| Held {
-            by: object::path(&resource),
-            node: resource["spec"]["nodeName"].as_str().map(Into::into),
-            port,
+    let held = |resource: Arc<DRBDResource>| {
+        let held = |volume: &DRBDVolumeSpec| Held {
+            by: meta::path(&resource.metadata),
+            node: resource.spec.node_name.clone(),
+            port: volume.port,
         };
-        Some(Vec::from_iter(ports_of(&resource["spec"]).map(held)))
+        Some(Vec::from_iter(resource.spec.all_volumes().map(held)))
     };
-    let all = cluster.cached().objects::<DRBDResource>("").unwatched();
-    let all = all.fields(Placed::FIELDS);
-    all.look_some("", held).await.map(|all| all.concat())
+    let all = cluster.cached().objects("").unwatched().shared();
+    let all = all.look_some("", held).await;
+    all.map_into(|all| all.into_iter().flatten().collect())
 }
 
 /// Whether a mirror on this cluster lists the VM.
 async fn mirrored(hub: &Hub, cluster: &ClusterClient, vm: &VmRef) -> Seen<bool> {
-    let lists = |g: ProtectionGroup| {
+    let lists = |g: Arc<ProtectionGroup>| {
         g.spec
             .members
             .iter()
             .any(|m| m.vm_ref.as_ref() == Some(vm))
             .then_some(())
     };
-    let mirrors = hub.mirrors(cluster).unwatched();
+    let mirrors = hub.mirrors(cluster).unwatched().shared();
+    let mirrors = mirrors.by(GROUP_BY_MEMBER, [&vm.name]);
     mirrors
         .look_some(&format!("{}=true", labels::MIRROR), lists)
         .await

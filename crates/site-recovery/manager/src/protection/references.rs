@@ -31,8 +31,8 @@ pub async fn observe(seen: &mut Observed, clusters: &Clusters) {
     let status = seen.zone.as_ref().and_then(|zone| zone.status.as_ref());
     let limited =
         status.is_some_and(|s| conditions::get(&s.conditions, PERMISSIONS_COMPLETE).is_some());
-    let services = match limited {
-        // The watch would be refused again and again.
+    let services = match limited && !client.json(SERVICE, namespace).unwatched().is_cached() {
+        // The list would be refused again and again.
         true => Seen::Unknown(Cause::new(
             CauseKind::Forbidden,
             "the credential may not list Services",

@@ -1,22 +1,27 @@
 //! Reads what decides whether a cluster has a node for a VM.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
 
 use farshore_common::{Cause, Seen};
 use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
-use farshore_site_recovery_api::{DRBDResource, VmRef, names};
+use farshore_site_recovery_api::{VmRef, names};
 use farshore_site_recovery_core::drbd::node_report::NodeReport;
-use farshore_site_recovery_core::placement::{Node, Placed, Topology};
+use farshore_site_recovery_core::kinds::DRBD_RESOURCE;
+use farshore_site_recovery_core::placement::{Binding, Node, Topology};
 use farshore_site_recovery_core::protection::{Side, Site};
 use futures::future::join_all;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::ResourceExt;
-use serde_json::Value;
 
 use crate::hub::Hub;
 use crate::reads;
+
+/// How long a list of the storage classes serves. All VMs of a batch ask for it.
+pub(super) const CLASSES_VALID: Duration = Duration::from_secs(10);
 
 /// The nodes of a cluster, the VMs other than `vm` that are bound to them, and
 /// the topologies of its classes and of the claims that `side` shows.
@@ -26,18 +31,14 @@ pub async fn observe(
     vm: &VmRef,
     side: &Side,
 ) -> Result<Site, Cause> {
-    let other = |resource: Value| {
-        Placed::of_fields(&resource).filter(|p| p.namespace != vm.namespace || p.name != vm.name)
+    let other = |binding: Binding| {
+        (binding.placed).filter(|p| p.namespace != vm.namespace || p.name != vm.name)
     };
     let limited = |class: StorageClass| Some((class.name_any(), Topology::of_class(&class)?));
     let (resources, nodes, classes) = (
-        cluster
-            .cached()
-            .objects::<DRBDResource>("")
-            .unwatched()
-            .fields(Placed::FIELDS),
+        cluster.cached().view(DRBD_RESOURCE, "").unwatched(),
         cluster.objects(""),
-        cluster.objects(""),
+        cluster.objects("").max_age(CLASSES_VALID),
     );
     let (placed, nodes, agents, classes) = futures::join!(
         resources.look_some("", other),
@@ -45,11 +46,10 @@ pub async fn observe(
         reads::agents(hub, cluster),
         classes.look_some("", limited)
     );
-    let mut nodes = Node::all(
-        &known(nodes)?.unwrap_or_default(),
-        &known(agents)?.unwrap_or_default(),
-    );
-    let leases = cluster.live().objects::<Lease>(WORKLOAD_NAMESPACE);
+    let agents = known(agents)?.into_iter().flatten();
+    let agents = Vec::from_iter(agents.map(Arc::unwrap_or_clone));
+    let mut nodes = Node::all(&known(nodes)?.unwrap_or_default(), &agents);
+    let leases = cluster.unwatched().objects::<Lease>(WORKLOAD_NAMESPACE);
     let reports = nodes
         .iter()
         .map(|node| async { leases.look(&names::agent_lease(&node.name)).await });

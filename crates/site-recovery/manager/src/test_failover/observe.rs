@@ -1,6 +1,7 @@
 //! Reads what a test needs. What it has created is read before the DRBDResources: see `core::test_failover::Target`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use farshore_common::Seen;
 use farshore_common::kind::{Kind, kind};
@@ -19,7 +20,7 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use crate::hub::Hub;
-use crate::reads::{failovers, requests, vm_of};
+use crate::reads::{OF_REQUEST, failovers, requests, vm_of};
 
 const SNAPSHOT_CLASS: Kind = kind(
     SNAPSHOT.api_version,
@@ -37,10 +38,13 @@ pub(super) async fn observe(
     let group = hub.objects().get(named).await?;
     let mut seen = Observed {
         requests: match &group {
-            Some(group) => requests(hub, group).await?,
+            Some(group) => {
+                let all = requests(hub, group, OF_REQUEST).await?;
+                all.into_iter().map(Arc::unwrap_or_clone).collect()
+            }
             None => vec![],
         },
-        failovers: failovers(hub, named).await?,
+        failovers: failovers(hub, named, None).await?,
         target: Target::unknown("it was not read"),
         trouble: hub.failed_steps().map(Into::into),
         test,

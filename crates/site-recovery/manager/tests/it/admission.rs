@@ -8,6 +8,7 @@ use farshore_apiserver::Tls;
 use farshore_chart::{Chart, MANAGER_CONTROL_PLANE, Release};
 use farshore_manager::admission;
 use farshore_manager::hub::Hub;
+use farshore_runtime::frame::with_watches;
 use farshore_runtime::webhook::Webhooks;
 use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_api::{
@@ -32,7 +33,9 @@ const MANAGER: &str = "system:serviceaccount:dr-metro1:manager-control-plane";
 
 fn webhooks(world: &World) -> Webhooks {
     let hub = Hub::new(&world.process(&Fate::default())).unwrap();
-    admission::webhooks(&hub)
+    let webhooks = admission::webhooks(&hub);
+    tokio::spawn(async move { with_watches(&hub, std::future::pending::<()>()).await });
+    webhooks
 }
 
 /// A world whose hub asks the manager.
@@ -431,7 +434,7 @@ async fn a_failover_is_accepted_when_the_facts_cannot_be_read_and_a_request_is_n
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_flips_of_a_failover_read_its_group_once_and_its_lock_each_time() {
+async fn the_flips_of_a_failover_read_its_group_from_the_cache_and_its_lock_each_time() {
     let world = asking().await;
     moving(&world).await;
     state(&world, "Completed").await;
@@ -446,15 +449,18 @@ async fn the_flips_of_a_failover_read_its_group_once_and_its_lock_each_time() {
         let patch = Patch::Merge(json!({"spec": {"sourceCluster": to}}));
         requests.patch("db", &PatchParams::default(), &patch).await
     };
+    // The first read starts the watch.
+    flip("west").await.unwrap();
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
     let log = world.hub.request_log();
     let mark = log.mark();
-    for to in ["west", "east", "west"] {
+    for to in ["east", "west"] {
         flip(to).await.unwrap();
     }
     let reads = |of: &str| log.since(mark).iter().filter(|e| e.resource == of).count();
     assert_eq!(
         ["protectiongroups", "failoverrequests", "leases"].map(reads),
-        [1, 0, 3]
+        [0, 0, 2]
     );
     tokio::time::sleep(std::time::Duration::from_secs(400)).await;
     assert_eq!(refused(flip("east").await).0, 403, "the lock has expired");

@@ -1,22 +1,25 @@
-//! Reads what the local group decision needs.
+//! Reads what the local group decision needs: the mirror's members, and nothing else of the cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use farshore_common::kind::Kind;
-use farshore_common::object::name;
+use farshore_common::meta;
+use farshore_common::object::{name, namespace};
+use farshore_runtime::frame::{Evidence, Index};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::labels;
-use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef};
 use farshore_site_recovery_core::group::local::{self, Instance, Observed};
 use farshore_site_recovery_core::kinds::{INSTANCE, VM};
-use futures::{StreamExt, TryStreamExt};
 use kube::ResourceExt;
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::context::Context;
+use crate::indexes::BY_VM;
 
-/// Namespaces that are read at a time: a group may have one for each VM.
-const AT_ONCE: usize = 16;
+pub const VMS: Evidence = Evidence::numbered(0);
+pub const INSTANCES: Evidence = Evidence::numbered(1);
 
 const OF_VM: &[&str] = &[
     "/spec/running",
@@ -46,68 +49,81 @@ const OF_RESOURCE: &[&str] = &[
     "/metadata/deletionTimestamp",
 ];
 
-/// Reads the VMs of a mirror. Three lists for each namespace, however many members it has.
+/// A VirtualMachine, with only what its run state is read from and written to.
+#[derive(Clone, Deserialize)]
+#[serde(from = "Value")]
+struct Machine(VmRef, Arc<Value>);
+
+impl From<Value> for Machine {
+    fn from(mut object: Value) -> Self {
+        let vm = vm_of(&object);
+        let metadata: &[&str] = &["annotations", "deletionTimestamp", "resourceVersion"];
+        for (part, kept) in [
+            ("metadata", metadata),
+            ("spec", &["running", "runStrategy"]),
+        ] {
+            if let Some(Value::Object(fields)) = object.get_mut(part) {
+                fields.retain(|field, _| kept.contains(&field.as_str()));
+            }
+        }
+        Self(vm, Arc::new(object))
+    }
+}
+
+#[derive(Clone, Deserialize)]
+#[serde(from = "Value")]
+struct NamedInstance(VmRef, Instance);
+
+impl From<Value> for NamedInstance {
+    fn from(object: Value) -> Self {
+        Self(vm_of(&object), Instance::of(&object))
+    }
+}
+
+fn vm_of(object: &Value) -> VmRef {
+    VmRef {
+        namespace: namespace(object).into(),
+        name: name(object).into(),
+    }
+}
+
+/// Reads the VMs of a mirror. A cluster that does not serve KubeVirt's kinds has none.
 pub async fn observe(cx: &Context, group: ProtectionGroup) -> Result<Observed, ReconcileError> {
     let mut members = local::members(&group);
+    let place = |member: &local::Member| (member.vm.namespace.clone(), member.vm.name.clone());
+    let places = Vec::from_iter(members.iter().map(place));
+
+    // VMs before instances: see Member::object.
+    let vms = cx.local(VM, "").wake_on(OF_VM).evidence(VMS);
+    let vms = vms.by_each(Index::NAME, places.clone());
+    let vms = vms.filter_map_if_served("", |Machine(vm, object)| Some((vm, object)));
+    let vms = BTreeMap::from_iter(vms.await?);
+
+    let instances = cx.local(INSTANCE, "").wake_on(OF_INSTANCE);
+    let instances = (instances.evidence(INSTANCES)).by_each(Index::NAME, places.clone());
+    let instances = instances.filter_map_if_served("", |NamedInstance(vm, it)| Some((vm, it)));
+    let mut instances = BTreeMap::from_iter(instances.await?);
+
     let zone = group.labels().get(labels::ZONE);
-    let mut namespaces = BTreeMap::<String, BTreeSet<String>>::new();
-    for member in &members {
-        namespaces
-            .entry(member.vm.namespace.clone())
-            .or_default()
-            .insert(member.vm.name.clone());
-    }
-    let reads = Vec::from_iter(namespaces.iter().map(|(namespace, names)| async move {
-        // VMs before instances: see Member::object.
-        let vms = named(cx, VM, OF_VM, namespace, names).await?;
-        let instances = named(cx, INSTANCE, OF_INSTANCE, namespace, names).await?;
-        let resources = cx.own::<DRBDResource>(namespace).wake_on(OF_RESOURCE);
-        names
-            .iter()
-            .for_each(|name| resources.subscribe("/spec/vmRef/name", name));
-        let ours = |r: DRBDResource| {
-            let vm = r.spec.vm_ref.name.clone();
-            (names.contains(&vm) && zone.is_none_or(|z| r.spec.zone == *z)).then_some((vm, r))
+    let ours = |resource: Arc<DRBDResource>| {
+        let vm = VmRef {
+            namespace: meta::namespace(&resource.metadata).into(),
+            name: resource.spec.vm_ref.name.clone(),
         };
-        let resources = BTreeMap::from_iter(resources.unwatched().filter_map("", ours).await?);
-        Ok::<_, ReconcileError>((namespace, vms, instances, resources))
-    }));
-    let mut reads = futures::stream::iter(reads).buffered(AT_ONCE);
-    while let Some((namespace, mut vms, instances, mut resources)) = reads.try_next().await? {
-        for member in members.iter_mut().filter(|m| m.vm.namespace == *namespace) {
-            member.object = vms.remove(&member.vm.name);
-            member.instance = instances.get(&member.vm.name).map(Instance::of);
-            member.resource = resources.remove(&member.vm.name);
-        }
+        (zone.is_none_or(|zone| resource.spec.zone == *zone)).then_some((vm, resource))
+    };
+    let resources = cx.own::<DRBDResource>("").wake_on(OF_RESOURCE).shared();
+    let resources = resources.by_each(BY_VM, places);
+    let resources = BTreeMap::from_iter(resources.filter_map("", ours).await?);
+
+    for member in &mut members {
+        member.object = vms.get(&member.vm).cloned();
+        member.instance = instances.remove(&member.vm);
+        member.resource = resources.get(&member.vm).cloned();
     }
-    drop(reads);
     Ok(Observed {
         group,
         cluster: cx.config.cluster.clone(),
         members,
     })
-}
-
-/// The objects with one of these names; none while the cluster does not serve the kind.
-async fn named(
-    cx: &Context,
-    kind: Kind,
-    wake_on: &'static [&'static str],
-    namespace: &str,
-    names: &BTreeSet<String>,
-) -> Result<BTreeMap<String, Value>, ReconcileError> {
-    let objects = cx.local::<Value>(kind, namespace).wake_on(wake_on);
-    names
-        .iter()
-        .for_each(|name| objects.subscribe("/metadata/name", name));
-    let keep = |mut object: Value| {
-        // The largest part of a VM; see the cache's fields in `context`.
-        object["spec"]
-            .as_object_mut()
-            .and_then(|spec| spec.remove("template"));
-        Some((names.get(name(&object))?.clone(), object))
-    };
-    Ok(BTreeMap::from_iter(
-        objects.unwatched().filter_map_if_served("", keep).await?,
-    ))
 }

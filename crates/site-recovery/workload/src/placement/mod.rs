@@ -10,10 +10,11 @@ mod users;
 
 pub(crate) use eviction::evict;
 use farshore_common::{CauseKind, Note};
-use farshore_runtime::frame::Controller;
+use farshore_runtime::frame::{Controller, Evidence};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_core::placement::decide;
+use farshore_site_recovery_core::drbd::options::Options;
+use farshore_site_recovery_core::placement::{Step, decide};
 use serde_json::json;
 
 use crate::context::Context;
@@ -31,12 +32,15 @@ pub fn controller(cx: &Context) -> Controller {
 async fn reconcile(cx: &Context, resource: DRBDResource) -> Result<Requeue, ReconcileError> {
     let mut _turn = None;
     if resource.spec.node_name.is_none() {
-        // Most of what decides the node has no cache, and would be read twice.
-        cx.confirm().await;
+        // The nodes have no cache, and would be read twice.
+        cx.read_live(observe::VM_NODE).await;
         _turn = Some(cx.choosing.lock().await);
     }
     let seen = observe::observe(cx, resource).await?;
     let mut decision = decide(&seen, cx.now());
+    if is_staging(&seen.resource, &decision.steps) {
+        cx.rests_on(Evidence::NONE).await;
+    }
     let steps = std::mem::take(&mut decision.steps);
     let mut acted = Ok(());
     if let Err((step, error)) = act::act(cx, &seen.resource, &steps).await {
@@ -59,4 +63,17 @@ async fn reconcile(cx: &Context, resource: DRBDResource) -> Result<Requeue, Reco
             .await?;
     }
     acted.map(|()| decision.requeue.into())
+}
+
+/// Whether the steps only add to a resource that has no data yet. The server refuses to create what exists.
+fn is_staging(resource: &DRBDResource, steps: &[Step]) -> bool {
+    let adds = |step: &Step| {
+        matches!(
+            step,
+            Step::AddFinalizer | Step::Bind { .. } | Step::CreateClaim(_) | Step::CreateAnchor(_)
+        )
+    };
+    Options::of(resource).staged
+        && resource.metadata.deletion_timestamp.is_none()
+        && steps.iter().all(adds)
 }

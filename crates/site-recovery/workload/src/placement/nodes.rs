@@ -2,6 +2,7 @@
 //! no watch of nodes or Leases: two reads for each node, whatever the number of its resources.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::Seen;
@@ -40,16 +41,17 @@ pub async fn follow(cx: &Context) {
     let mut nodes: BTreeMap<String, Followed> = BTreeMap::new();
     loop {
         let (frame, mut changed) = cx.following("bound nodes");
-        let bound = |r: DRBDResource| {
+        let bound = |r: Arc<DRBDResource>| {
             let key = (r.namespace()?, r.name_any());
             Some((
                 r.spec
                     .node_name
+                    .clone()
                     .filter(|_| r.spec.cluster == cx.config.cluster)?,
                 key,
             ))
         };
-        let resources = frame.cached().own("").wake_on(&["/spec/nodeName"]);
+        let resources = frame.cached().own("").wake_on(&["/spec/nodeName"]).shared();
         let listed = resources.filter_map("", bound).await;
         if let Ok(all) = &listed {
             nodes.values_mut().for_each(|node| node.resources.clear());

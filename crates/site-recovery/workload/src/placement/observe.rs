@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use farshore_common::Seen;
-use farshore_runtime::frame::{Objects, lock};
+use farshore_runtime::frame::{Evidence, Objects, lock};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{components, labels};
 use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::drbd::options::{Options, Origin};
-use farshore_site_recovery_core::kinds::INSTANCE;
+use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE};
 use farshore_site_recovery_core::placement::{
-    Anchor, Claim, Node, Observed, Placed, Topology, VolumeClaims, Warning, is_outgrown, is_stuck,
-    origin_claim,
+    Anchor, Binding, Claim, Node, Observed, Placed, Topology, VolumeClaims, Warning, is_outgrown,
+    is_stuck, origin_claim,
 };
 use k8s_openapi::api::core::v1::{Event, PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
@@ -22,6 +22,12 @@ use serde_json::Value;
 use super::{nodes, objects, users};
 use crate::context::Context;
 
+/// Where the VM runs, which decides its node for good.
+pub const VM_NODE: Evidence = Evidence::numbered(0);
+/// How long the storage classes serve the resources of a batch.
+const CLASSES_VALID: Duration = Duration::from_secs(10);
+/// The same for a node, while they are staged.
+const NODE_VALID: Duration = Duration::from_secs(2);
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reads the world around a DRBDResource.
@@ -56,7 +62,7 @@ pub async fn observe(cx: &Context, resource: DRBDResource) -> Result<Observed, R
     // No pod uses claims that are still to be made, as those of a standby are.
     if seen.vm_node.is_none() && !existing.is_empty() {
         let anchor = names::anchor_pod(&seen.resource.name_any());
-        let pods = cx.own::<Pod>(&namespace).unwatched();
+        let pods = cx.own::<Pod>(&namespace).unwatched().evidence(VM_NODE);
         seen.consumer_node = consumer_node(&pods, &seen.resource, &anchor).await?;
     }
     seen.placed = placed(cx).await?;
@@ -218,9 +224,16 @@ async fn bound_node(cx: &Context, seen: &mut Observed) -> Result<(), ReconcileEr
         .as_ref()
         .is_some_and(|a| a.runs() && !a.deleting);
     let polled = lock(&cx.findings).nodes.get(name).cloned();
-    let node = match polled.filter(|_| is_quiet && cx.has_used_cache()) {
+    let node = match polled.filter(|_| is_quiet && cx.may_remember()) {
         Some(polled) => polled,
-        None => cx.own("").get(name).await?.as_ref().map(Node::of),
+        None => {
+            let is_new = Options::of(&seen.resource).staged
+                && !seen.anchor.as_ref().is_some_and(|anchor| anchor.deleting);
+            let nodes = cx
+                .own("")
+                .max_age(if is_new { NODE_VALID } else { Duration::ZERO });
+            nodes.get(name).await?.as_ref().map(Node::of)
+        }
     };
     let Some(mut node) = node else {
         return Ok(());
@@ -258,7 +271,11 @@ async fn classes(cx: &Context, seen: &mut Observed) -> Result<Vec<StorageClass>,
         return Ok(Vec::new());
     }
     let used = |class: StorageClass| wanted.contains(&&class.name_any()).then_some(class);
-    let classes = cx.own("").filter_map("", used).await?;
+    let classes = cx
+        .own("")
+        .max_age(CLASSES_VALID)
+        .filter_map("", used)
+        .await?;
     for class in &classes {
         if class.volume_binding_mode.as_deref() != Some("WaitForFirstConsumer") {
             seen.immediate_classes.insert(class.name_any());
@@ -303,7 +320,8 @@ async fn vm_node(
 ) -> Result<Option<String>, ReconcileError> {
     let instances = cx
         .local::<Value>(INSTANCE, namespace)
-        .wake_on(&["/status/nodeName"]);
+        .wake_on(&["/status/nodeName"])
+        .evidence(VM_NODE);
     let instance = instances.get_if_served(vm).await?.unwrap_or_default();
     Ok(instance["status"]["nodeName"]
         .as_str()
@@ -359,8 +377,6 @@ async fn all_nodes(cx: &Context, zone: &str) -> Result<Vec<Node>, ReconcileError
 
 /// The VMs of all DRBDResources that are bound. Only this process binds them, and its cache has its own writes.
 async fn placed(cx: &Context) -> Result<Vec<Placed>, ReconcileError> {
-    let all = cx.cached().own::<DRBDResource>("").unwatched();
-    let all = all.fields(Placed::FIELDS);
-    all.filter_map("", |fields| Placed::of_fields(&fields))
-        .await
+    let all = cx.cached().local(DRBD_RESOURCE, "").unwatched();
+    all.filter_map("", |binding: Binding| binding.placed).await
 }

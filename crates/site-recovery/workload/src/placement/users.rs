@@ -2,6 +2,7 @@
 //! listed its namespace at each change of a pod, the work would grow with the square of their number.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::kind::POD;
@@ -12,14 +13,15 @@ use farshore_site_recovery_core::drbd::options::Options;
 use farshore_site_recovery_core::kinds::INSTANCE;
 use farshore_site_recovery_core::placement::{Observed, User, UserKind, origin_claim};
 use kube::ResourceExt;
+use serde::Deserialize;
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::context::Context;
 use crate::findings::Key;
 
-/// Shortest time between two surveys. With many pods it is longer, so that they take at most a tenth of the time.
-const REST: Duration = Duration::from_secs(1);
+/// Shortest time between two surveys.
+const REST: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_secs(10);
 
 type Candidates = BTreeSet<(UserKind, String)>;
@@ -28,10 +30,8 @@ type Candidates = BTreeSet<(UserKind, String)>;
 pub async fn follow(cx: &Context) {
     loop {
         let (frame, changed) = cx.following("users of claims");
-        let began = Instant::now();
         match survey(&frame.cached()).await {
             Ok(found) => {
-                let rest = (began.elapsed() * 9).clamp(REST, RETRY);
                 let before = std::mem::replace(&mut lock(&cx.findings).users, found.clone());
                 for ((namespace, name), _) in found
                     .iter()
@@ -40,7 +40,7 @@ pub async fn follow(cx: &Context) {
                     cx.wake("DRBDResource", namespace, name);
                 }
                 changed.await;
-                sleep(rest).await;
+                sleep(REST).await;
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot check what uses the backing PVCs");
@@ -51,8 +51,11 @@ pub async fn follow(cx: &Context) {
 }
 
 async fn survey(frame: &Frame) -> Result<BTreeMap<Key, Candidates>, ReconcileError> {
-    let resources = frame.own("").wake_on(&["/spec/volumes", "/spec/joining"]);
-    let of = |r: DRBDResource| Some(((r.namespace()?, r.name_any()), claims(&r)));
+    let resources = frame
+        .own("")
+        .wake_on(&["/spec/volumes", "/spec/joining"])
+        .shared();
+    let of = |r: Arc<DRBDResource>| Some(((r.namespace()?, r.name_any()), claims(&r)));
     let resources: BTreeMap<Key, Vec<String>> =
         resources.filter_map("", of).await?.into_iter().collect();
     let mut found = BTreeMap::new();
@@ -80,13 +83,35 @@ fn claims(resource: &DRBDResource) -> Vec<String> {
     all.flatten().map(Into::into).collect()
 }
 
-fn pods(frame: &Frame, namespace: &str) -> Objects<Value> {
+/// A pod, read for the PVCs that it uses.
+#[derive(Clone, Deserialize)]
+#[serde(from = "Value")]
+struct PodUses(Vec<User>);
+
+impl From<Value> for PodUses {
+    fn from(pod: Value) -> Self {
+        Self(User::of_pod(&pod))
+    }
+}
+
+/// The same for an instance.
+#[derive(Clone, Deserialize)]
+#[serde(from = "Value")]
+struct InstanceUses(Vec<User>);
+
+impl From<Value> for InstanceUses {
+    fn from(instance: Value) -> Self {
+        Self(User::of_instance(&instance))
+    }
+}
+
+fn pods(frame: &Frame, namespace: &str) -> Objects<PodUses> {
     frame
         .local(POD, namespace)
         .wake_on(&["/status/phase", "/spec/nodeName"])
 }
 
-fn instances(frame: &Frame, namespace: &str) -> Objects<Value> {
+fn instances(frame: &Frame, namespace: &str) -> Objects<InstanceUses> {
     let fields = &["/status/phase", "/status/nodeName", "/spec/volumes"];
     frame.local(INSTANCE, namespace).wake_on(fields)
 }
@@ -97,10 +122,10 @@ async fn uses_in(
     namespace: &str,
 ) -> Result<BTreeMap<String, Candidates>, ReconcileError> {
     let of_pods = pods(frame, namespace)
-        .filter_map("", |pod| Some(User::of_pod(&pod)))
+        .filter_map("", |pod| Some(pod.0))
         .await?;
     let of_instances = instances(frame, namespace)
-        .filter_map_if_served("", |vmi| Some(User::of_instance(&vmi)))
+        .filter_map_if_served("", |vmi| Some(vmi.0))
         .await?;
     let mut all: BTreeMap<String, Candidates> = BTreeMap::new();
     for user in of_pods.into_iter().chain(of_instances).flatten() {
@@ -164,11 +189,8 @@ pub async fn observe(cx: &Context, seen: &Observed) -> Result<Option<Vec<User>>,
             UserKind::Instance => instances(cx, namespace)
                 .get_if_served(&name)
                 .await?
-                .map(|i| User::of_instance(&i)),
-            _ => pods(cx, namespace)
-                .get(&name)
-                .await?
-                .map(|pod| User::of_pod(&pod)),
+                .map(|it| it.0),
+            _ => pods(cx, namespace).get(&name).await?.map(|it| it.0),
         };
         users.extend(
             uses.into_iter()

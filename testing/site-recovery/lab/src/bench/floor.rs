@@ -18,7 +18,7 @@ use crate::user::User;
 const AT_ONCE: usize = 32;
 
 /// Waits until all pairs are in sync. Then removes the zone controller, the manager, the workload managers and their webhooks.
-pub(super) async fn prepare(user: &User<'_>, count: usize) -> Result<()> {
+pub(super) async fn prepare(user: &User<'_>, count: usize, groups: &[String]) -> Result<()> {
     let lab = user.lab;
     let requests = user.hub("ProtectionRequest").changes();
     let protected = requests.map(|(request, _)| {
@@ -30,7 +30,9 @@ pub(super) async fn prepare(user: &User<'_>, count: usize) -> Result<()> {
     all(protected, count, |_| {})
         .await
         .context("waiting for the lost site's resync")?;
-    user.group_ready("shop").await?;
+    for group in groups {
+        user.group_ready(group).await?;
+    }
     for cluster in CLUSTERS {
         for (kind, has_pods) in [
             ("Deployment", true),

@@ -12,6 +12,8 @@ use serde::Serialize;
 pub struct Report {
     /// Number of VMs.
     pub vms: usize,
+    /// Number of groups that they are in.
+    pub groups: usize,
     /// Protecting VMs that run.
     pub protect: Phase,
     /// A minute without a change.

@@ -1,15 +1,18 @@
-//! Protects many VMs as one group, idles, fails over planned and unplanned, and measures the floor.
+//! Protects many VMs in groups, idles, fails all groups over at once, planned and unplanned, and measures the floor.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use farshore_lab::bench::cost::{Cost, note_peaks};
-use farshore_lab::bench::{operator_program, real_time};
+use farshore_lab::bench::{delayed, operator_program, real_time};
 use farshore_lab::lab::LabOptions;
+use farshore_lab::objects::{items, text};
 use farshore_lab::servers::ServerKind;
 use farshore_lab::topology::node_names;
 use futures::future::{LocalBoxFuture, try_join_all};
+use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::json;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -20,6 +23,9 @@ use super::report::{Phase, Report};
 use crate::lab::SiteRecoveryLab;
 use crate::user::{User, Vm};
 
+const ZONE: &str = "metro";
+/// FailoverRequests that are created at a time.
+const AT_ONCE: usize = 16;
 /// Most nodes of each site, and the VMs of each.
 const NODES: usize = 20;
 const VMS_PER_NODE: usize = 50;
@@ -28,17 +34,38 @@ const IDLE: Duration = Duration::from_secs(60);
 /// What follows a step by itself has ended after this time.
 const SETTLE: Duration = Duration::from_secs(10);
 
-/// Runs in real time, with each control plane as a program of its own.
-pub fn run(count: usize, engine: ServerKind) -> LocalBoxFuture<'static, Result<Report>> {
+/// What is measured.
+#[derive(Clone, Copy)]
+pub struct Scale {
+    /// Number of VMs.
+    pub vms: usize,
+    /// Number of groups that they are divided into.
+    pub groups: usize,
+}
+
+/// Runs in real time, with each control plane as a program of its own. The hub hears the sites `latency` late.
+pub fn run(
+    scale: Scale,
+    engine: ServerKind,
+    latency: Duration,
+) -> LocalBoxFuture<'static, Result<Report>> {
     Box::pin(async move {
+        ensure!(
+            scale.groups <= scale.vms,
+            "--groups must not be larger than --vms"
+        );
         let (program, (options, _dir)) = (operator_program("site-recovery")?, real_time()?);
-        let options = sized(LabOptions { engine, ..options }, count);
+        let options = sized(LabOptions { engine, ..options }, scale.vms);
         let shutdown = CancellationToken::new();
         let _end = shutdown.clone().drop_guard();
-        let lab = SiteRecoveryLab::bare(options, shutdown).await?;
+        let lab = SiteRecoveryLab::bare(options, shutdown.clone()).await?;
         lab.processes.subprocesses().with(program);
         lab.install_zone_controller(true).await?;
-        let report = all_steps(&lab, count).await;
+        let report = async {
+            create_zone(&User::new(&lab, ZONE), latency, shutdown).await?;
+            all_steps(&lab, scale).await
+        };
+        let report = report.await;
         lab.clusters
             .values()
             .for_each(|cluster| cluster.server.stop());
@@ -47,25 +74,73 @@ pub fn run(count: usize, engine: ServerKind) -> LocalBoxFuture<'static, Result<R
 }
 
 /// The same under tokio's paused clock, where only the counts mean something.
-pub fn in_virtual_time(count: usize) -> LocalBoxFuture<'static, Result<Report>> {
+pub fn in_virtual_time(scale: Scale) -> LocalBoxFuture<'static, Result<Report>> {
     Box::pin(async move {
-        let options = sized(LabOptions::virtual_time(1), count);
-        all_steps(
-            &SiteRecoveryLab::start(options, CancellationToken::new()).await?,
-            count,
-        )
-        .await
+        let options = sized(LabOptions::virtual_time(1), scale.vms);
+        let lab = SiteRecoveryLab::start(options, CancellationToken::new()).await?;
+        User::new(&lab, ZONE).create_zone().await?;
+        all_steps(&lab, scale).await
     })
 }
 
-async fn all_steps(lab: &SiteRecoveryLab, count: usize) -> Result<Report> {
-    let (user, vms) = (&User::new(lab, "metro"), &many_vms(count));
+async fn create_zone(user: &User<'_>, latency: Duration, end: CancellationToken) -> Result<()> {
+    user.create_credentials().await?;
+    let zone = user.zone_manifest();
+    for cluster in items(&zone["spec"]["clusters"]).filter(|_| !latency.is_zero()) {
+        let (secrets, name) = (
+            user.hub("Secret"),
+            text(&cluster["kubeconfigSecretRef"]["name"]),
+        );
+        let endpoint = user.lab.wire.endpoint(text(&cluster["name"]));
+        let url = endpoint.context("the zone names an unknown cluster")?.url;
+        let stored =
+            BASE64_STANDARD.decode(text(&secrets.get(name).await?["data"]["kubeconfig"]))?;
+        let far =
+            String::from_utf8(stored)?.replace(&url, &delayed(&url, latency, end.clone()).await?);
+        let patch = json!({"data": {"kubeconfig": BASE64_STANDARD.encode(far)}});
+        secrets.patch(name, patch).await?;
+    }
+    user.apply("hub", &zone).await?;
+    user.zone_condition("Ready", "True").await
+}
+
+/// Asks all groups at once, and waits until each has completed.
+async fn fail_over(user: &User<'_>, groups: &[String], target: &str, type_: &str) -> Result<()> {
+    let name = |group: &String| format!("{group}-to-{target}");
+    let create = async |group: &String| {
+        let mut manifest = user.failover_manifest(&name(group), group, target);
+        manifest["spec"]["failoverType"] = json!(type_);
+        user.apply("hub", &manifest).await.map(drop)
+    };
+    let all = stream::iter(groups).map(Ok);
+    all.try_for_each_concurrent(AT_ONCE, create).await?;
+    for group in groups {
+        user.failover_completed(&name(group)).await?;
+    }
+    Ok(())
+}
+
+async fn all_ready(user: &User<'_>, groups: &[String]) -> Result<()> {
+    for group in groups {
+        user.group_ready(group).await?;
+    }
+    sleep(SETTLE).await;
+    Ok(())
+}
+
+async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
+    let count = scale.vms;
+    let (user, vms) = (&User::new(lab, ZONE), &many_vms(count));
+    let groups = &Vec::from_iter((0..scale.groups).map(|n| format!("shop-{n:04}")));
     let mut peak_mib = BTreeMap::new();
-    user.create_zone().await?;
     create_all(user, vms).await?;
     let (protect, ()) = Cost::of(lab, protect_all(user, vms)).await?;
-    user.create_group("shop", vms).await?;
-    sleep(SETTLE).await;
+    for (n, group) in groups.iter().enumerate() {
+        let members = &vms[n * count / scale.groups..(n + 1) * count / scale.groups];
+        user.apply("hub", &user.group_manifest(group, members))
+            .await?;
+    }
+    all_ready(user, groups).await?;
     let (idle, ()) = Cost::of(lab, async {
         sleep(IDLE).await;
         Ok(())
@@ -73,11 +148,10 @@ async fn all_steps(lab: &SiteRecoveryLab, count: usize) -> Result<Report> {
     .await?;
 
     let instances = Instances::watch(lab, Some("east"), "west", count);
-    let failover = user.fail_over("to-west", "shop", "west");
+    let failover = fail_over(user, groups, "west", "planned");
     let planned = Cost::of(lab, instances.during(failover)).await?;
     has_every_write(user, "west", vms).await?;
-    user.group_ready("shop").await?;
-    sleep(SETTLE).await;
+    all_ready(user, groups).await?;
     note_peaks(lab, &mut peak_mib)?;
 
     lab.set_site("west", false).await?;
@@ -86,7 +160,7 @@ async fn all_steps(lab: &SiteRecoveryLab, count: usize) -> Result<Report> {
     lost.set_latency(Duration::from_secs(3600));
     lost.set_down(false);
     let instances = Instances::watch(lab, None, "east", count);
-    let failover = user.fail_over_unplanned("west-is-lost", "shop", "east");
+    let failover = fail_over(user, groups, "east", "unplanned");
     let unplanned = Cost::of(lab, instances.during(failover)).await?;
     has_every_write(user, "east", vms).await?;
     note_peaks(lab, &mut peak_mib)?;
@@ -95,12 +169,13 @@ async fn all_steps(lab: &SiteRecoveryLab, count: usize) -> Result<Report> {
     lost.set_down(true);
     lost.set_latency(Duration::ZERO);
     lab.set_site("west", true).await?;
-    floor::prepare(user, count).await?;
+    floor::prepare(user, count, groups).await?;
     sleep(SETTLE).await;
     let floor = floor::run(user, "east", "west").await?.as_secs_f64();
     has_every_write(user, "west", vms).await?;
     Ok(Report {
         vms: count,
+        groups: scale.groups,
         protect: Phase::new(protect, count),
         idle: Phase::new(idle, count),
         planned: Phase::of_failover(planned, count, floor),

@@ -199,7 +199,9 @@ impl Instance<'_> {
                 return Ok(Some(without_pod("FailedPvcNotFound", &why)));
             }
         }
-        let pod = launcher(&json!(self.vmi));
+        let mut pod = launcher(&json!(self.vmi));
+        let volume = |(n, claim)| json!({"name": format!("disk-{n}"), "persistentVolumeClaim": {"claimName": claim}});
+        pod["spec"]["volumes"] = claims.iter().enumerate().map(volume).collect();
         match self.sim.beside(self.vmi, "Pod").create_dry_run(pod).await {
             Err(kube::Error::Api(refusal)) if matches!(refusal.code, 400 | 403) => {
                 let why = format!("failed to create virtual machine pod: {}", refusal.message);

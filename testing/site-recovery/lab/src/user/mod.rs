@@ -333,6 +333,10 @@ impl<'a> User<'a> {
         manifest: &Value,
     ) -> anyhow::Result<FailoverRequest> {
         self.apply("hub", manifest).await?;
+        self.failover_completed(name).await
+    }
+
+    pub(crate) async fn failover_completed(&self, name: &str) -> anyhow::Result<FailoverRequest> {
         let request = self.failover_ended(name).await?;
         let status = request.status.clone().unwrap_or_default();
         let state = status.state.map_or("none", FailoverState::as_str);

@@ -1,18 +1,32 @@
-//! The API requests of the benchmark. The limits hold what is reached; the goals are on the benchmarks page.
+//! The API requests of the benchmark, for each VM. With so few VMs, those of the zone and of the group weigh more than with 1,000,
+//! and all are protected before the manager has filled its caches.
 
-use farshore_site_recovery_lab::bench::scale::in_virtual_time;
+use farshore_site_recovery_lab::bench::scale::{Scale, in_virtual_time};
 
-#[tokio::test(start_paused = true)]
-async fn twenty_vms_stay_within_their_requests() {
-    let report = in_virtual_time(20).await.unwrap();
+/// The limits are requests and writes: protecting, an idle minute, a planned and an unplanned failover.
+async fn stays_within(scale: Scale, limits: [(f64, f64); 4]) {
+    let report = in_virtual_time(scale).await.unwrap();
     println!("{report}");
-    for (name, phase, requests, writes) in [
-        ("protect", &report.protect, 640.0, 75.0),
-        ("idle", &report.idle, 11.0, 0.0),
-        ("planned", &report.planned, 35.0, 13.0),
-        ("unplanned", &report.unplanned, 74.0, 17.0),
-    ] {
+    let phases = [
+        ("protect", &report.protect),
+        ("idle", &report.idle),
+        ("planned", &report.planned),
+        ("unplanned", &report.unplanned),
+    ];
+    for ((name, phase), (requests, writes)) in phases.into_iter().zip(limits) {
         assert!(phase.requests_per_vm <= requests, "{name}: requests");
         assert!(phase.writes_per_vm <= writes, "{name}: writes");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn twenty_vms_in_one_group_stay_within_their_requests() {
+    let limits = [(165.0, 72.0), (9.0, 0.0), (26.0, 13.0), (54.0, 17.0)];
+    stays_within(Scale { vms: 20, groups: 1 }, limits).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn twenty_vms_in_groups_of_five_stay_within_their_requests() {
+    let limits = [(165.0, 72.0), (9.0, 0.0), (35.0, 19.0), (66.0, 24.0)];
+    stays_within(Scale { vms: 20, groups: 4 }, limits).await;
 }

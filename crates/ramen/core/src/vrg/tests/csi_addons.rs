@@ -261,7 +261,7 @@ fn a_group_is_stored_once_its_content_is_complete_and_restored_with_this_cluster
         );
         let spec = &written(&decision, kinds::VGR).unwrap()["spec"];
         assert_eq!(spec["volumeGroupReplicationClassName"], "local");
-        let Step::Write(Write::Patch(_, first)) = &decision.steps[1] else {
+        let Step::Write(Write::Patch(_, first)) = &decision.steps[0] else {
             panic!("{decision:?}")
         };
         assert_eq!(first["metadata"]["labels"][labels::CONSISTENCY_GROUP], "g");

@@ -130,7 +130,7 @@ fn a_pvc_that_nothing_replicates_is_named_and_the_others_are_stored() {
         assert_eq!(Vec::from_iter(stored.of(CLAIM).map(object::name)), ["data"]);
         o.stores[0].1 = Seen::Present(stored);
         let decision = decide(&o, now());
-        assert_eq!(decision.steps, [Step::AddFinalizer]);
+        assert_eq!(decision.steps, []);
         assert_eq!(decision.status.state, Some(State::Primary));
         assert_says(
             &decision,
@@ -165,10 +165,10 @@ fn a_replication_outlives_a_change_of_its_classes_and_of_the_selectors_validity(
         o.stores.clear();
         o.config.volume_unprotection_enabled = true;
         o.vrg.spec.async_.as_mut().unwrap().peer_classes[0].grouping = !grouped;
-        assert_eq!(decide(&o, now()).steps, [Step::AddFinalizer]);
+        assert_eq!(decide(&o, now()).steps, []);
         o.classes.replication.clear();
         let decision = decide(&o, now());
-        assert_eq!(decision.steps, [Step::AddFinalizer]);
+        assert_eq!(decision.steps, []);
         assert_says(
             &decision,
             DATA_READY,
@@ -244,7 +244,7 @@ fn what_ramendr_has_marked_is_adopted_unchanged_and_released_completely() {
         o.volumes[0]["metadata"]["annotations"][key] = json!("1");
     }
     let decision = decide(&o, now());
-    assert_eq!(decision.steps, [Step::AddFinalizer]);
+    assert_eq!(decision.steps, []);
     assert_eq!(decision.status.state, Some(State::Primary));
 
     o.vrg.metadata.deletion_timestamp = Some(Time(now()));

@@ -6,6 +6,7 @@ mod classes;
 mod direct;
 mod fence;
 mod ocm;
+mod polling;
 
 use std::collections::BTreeSet;
 
@@ -22,6 +23,8 @@ use farshore_runtime::{Process, ProcessError};
 use kube::api::ObjectMeta;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+
+pub(super) use polling::Polling;
 
 use crate::Result;
 

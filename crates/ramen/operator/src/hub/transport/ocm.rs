@@ -49,7 +49,7 @@ fn work_name(object: &RemoteObject) -> String {
 }
 
 /// RamenDR's name for a view, and that of release 0.1.0. Whichever exists is used.
-fn view_names(kind: Kind, namespace: &str, name: &str) -> [String; 2] {
+pub(super) fn view_names(kind: Kind, namespace: &str, name: &str) -> [String; 2] {
     let long = kind.kind.to_lowercase();
     let short = match kind.kind {
         "VolumeReplicationGroup" => "vrg",
@@ -98,8 +98,7 @@ pub(super) async fn last_shown(link: &ClusterLink<'_>, object: &RemoteObject) ->
     Ok(view["status"]["result"].take())
 }
 
-/// Seconds between two reads by the view agent, whose default is 30. It sends at most 50 requests a second, so only what
-/// an action waits for is read often.
+/// Seconds between two reads of a new view by the view agent, whose default is 30. [`super::Polling`] changes those of DRPCs.
 pub(super) fn interval(kind: Kind) -> u32 {
     match kind.kind {
         "VolumeReplicationGroup" | "DRClusterConfig" | "MaintenanceMode" | "NetworkFence" => 2,

@@ -1,6 +1,8 @@
 //! A model of the clusters for dry runs: writes take effect, VMs stop and start, DRBD follows its roles where its disks
 //! allow it, and Jobs succeed.
 
+use std::sync::Arc;
+
 use farshore_common::Seen;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::meta::{annotations, finalizers};
@@ -78,6 +80,7 @@ pub fn take(seen: &mut Observed, step: &Step) {
             let name = Some(protection_request);
             let members = seen.members.iter_mut().chain(&mut seen.former);
             for member in members.filter(|m| m.metadata.name.as_ref() == name) {
+                let member = Arc::make_mut(member);
                 member.spec.source_cluster.clone_from(to);
                 let notes = member.metadata.annotations.get_or_insert_default();
                 notes.remove(annotations::FORCE_PRIMARY);
@@ -122,7 +125,7 @@ pub fn lose_peers(side: &mut Side) {
     };
     for resource in all.values_mut() {
         let record = Interruption::of(resource).filter(|r| r.disks != Alignment::Disconnecting);
-        let Some(status) = &mut resource.status else {
+        let Some(status) = &mut Arc::make_mut(resource).status else {
             continue;
         };
         Interruption::store(record, &mut status.conditions, None);
@@ -167,7 +170,9 @@ fn follow(side: &mut Side, vm: &VmRef, primary: &str, forced: bool) {
         Role::Secondary
     };
     if let Seen::Present(all) = &mut side.resources
-        && let Some(status) = all.get_mut(vm).and_then(|r| r.status.as_mut())
+        && let Some(status) = all
+            .get_mut(vm)
+            .and_then(|r| Arc::make_mut(r).status.as_mut())
         && (role == Role::Secondary || forced || status.disk_state == Some(DiskState::UpToDate))
     {
         status.role = Some(role);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use farshore_common::conditions::Truth;
-use farshore_common::{Cause, ObjectRef, Problem};
+use farshore_common::{Cause, ObjectRef, Problem, words};
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState as State;
 use jiff::SignedDuration;
@@ -14,13 +14,63 @@ use crate::failover::journal::Failure;
 use crate::failover::journal::Journal;
 use crate::failover::preflight::{self, Obstacle};
 use crate::failover::safety::{self, Verdict};
-use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, readiness};
+use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, readiness, turn, unplanned};
 
 /// How often Leases are read while a sign of life is awaited. They wake nobody.
 const LEASES_AGAIN: Duration = Duration::from_secs(1);
 
 /// Looks before anything is touched. Does nothing itself.
 pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
+    let seen = stage.seen;
+    // While it waits, the checks go on: after the loss of a site, an unplanned failover needs the group's lock.
+    let mut checked = journal.clone();
+    turn::leave(seen, &mut checked, stage.now);
+    let mut anew = Stage::new(seen, &checked, stage.now);
+    anew.since = stage
+        .since
+        .max(turn::left_at(&checked).unwrap_or(stage.since));
+    let next = checks(&anew, &mut checked);
+    match (&next, seen.full_at.filter(|_| !unplanned::is(seen))) {
+        (Next::Enter(..), Some(limit)) => wait_for_room(stage, journal, limit),
+        _ => {
+            *journal = checked;
+            next
+        }
+    }
+}
+
+fn wait_for_room(stage: &Stage, journal: &mut Journal, limit: usize) -> Next {
+    let (seen, seconds) = (stage.seen, turn::TURN_LIMIT.as_secs());
+    let cause = format!(
+        "the zone fails over at most {} at a time (spec.maxFailingOverVMs)",
+        words::count(limit, "VM")
+    );
+    let (command, until) = (
+        seen.hub_command("get failoverrequests"),
+        stage.since + turn::TURN_LIMIT,
+    );
+    if stage.now >= until {
+        turn::leave(seen, journal, stage.now);
+        let fact = format!("Timed out after {seconds} s waiting for other failovers");
+        let problem = Problem::new(fact, cause).run(command);
+        return stage.fail_or_roll_back(reason::PENDING_TOO_LONG, problem);
+    }
+    let problem = Problem::new("Waiting for other failovers", cause)
+        .advise(format!(
+            "The group keeps running, and waits up to {seconds} s"
+        ))
+        .run(command);
+    let message = problem.to_string();
+    turn::wait(seen, journal, until, &message);
+    let wait = Wait {
+        message,
+        obstacle: Obstacle::new(reason::WAITING_FOR_TURN, problem),
+        again: QUEUE_AGAIN,
+    };
+    Next::Wait(wait, vec![])
+}
+
+fn checks(stage: &Stage, journal: &mut Journal) -> Next {
     let seen = stage.seen;
     if let Some(cause) = preflight::already_active(seen) {
         return Next::Fail {

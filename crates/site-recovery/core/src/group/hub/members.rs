@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 
 use super::{FAILOVER_ACTIVE, Hub};
+use crate::by_member::ByMember;
 use crate::failover::lock;
 
 /// A member of the spec with what was found of it.
@@ -52,28 +53,10 @@ fn runs_on(of: &ProtectionRequest) -> &str {
     other.unwrap_or(&of.spec.source_cluster)
 }
 
-/// The request that a member names.
-fn resolve<'a>(
-    member: &GroupMember,
-    requests: &'a [ProtectionRequest],
-) -> Option<&'a ProtectionRequest> {
-    requests
-        .iter()
-        .find(|r| match (&member.protection_request_ref, &member.vm_ref) {
-            (Some(name), _) => r.metadata.name.as_ref() == Some(name),
-            (_, Some(vm)) => r.spec.vm_name == vm.name && r.spec.vm_namespace == vm.namespace,
-            _ => false,
-        })
-}
-
 /// Whether a group has this request as a member.
 pub fn contains(group: &ProtectionGroup, request: &ProtectionRequest) -> bool {
-    let requests = std::slice::from_ref(request);
-    group
-        .spec
-        .members
-        .iter()
-        .any(|m| resolve(m, requests).is_some())
+    let only = ByMember::new(std::slice::from_ref(request));
+    group.spec.members.iter().any(|m| only.get(m).is_some())
 }
 
 /// Whether a group holds its members. One that is being deleted does as long as a failover moves them; else it may wait for a
@@ -119,9 +102,9 @@ impl<'a> Hub<'a> {
             (created, g.metadata.name.clone())
         };
         let seen = self.seen;
-        let mut named_before = BTreeSet::new();
+        let (known, mut named_before) = (ByMember::new(&seen.requests), BTreeSet::new());
         let member = |spec: &'a GroupMember| {
-            let request = resolve(spec, &seen.requests);
+            let request = known.get(spec).map(|request| &**request);
             let older = seen.others.iter().find(|other| {
                 // A group that was refused for its name holds nobody.
                 let refused = other

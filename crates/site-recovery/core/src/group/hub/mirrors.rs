@@ -138,7 +138,7 @@ impl<'a> Hub<'a> {
             let epoch = r.status.as_ref()?.role_epoch?;
             Some((epoch, r.metadata.uid.clone()?))
         };
-        let (epoch, uid) = self.seen.requests.iter().filter_map(epoch).max()?;
+        let (epoch, uid) = self.seen.requests.iter().filter_map(|r| epoch(r)).max()?;
         Some(format!("{uid}:{epoch}"))
     }
 

@@ -11,6 +11,7 @@ mod mirrors;
 mod report;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::message;
@@ -55,9 +56,9 @@ pub struct Observed {
     /// Its FailoverRequests.
     pub failovers: Vec<FailoverRequest>,
     /// The requests that its members name, and those of the VMs that they name.
-    pub requests: Vec<ProtectionRequest>,
-    /// The other groups of the namespace.
-    pub others: Vec<ProtectionGroup>,
+    pub requests: Vec<Arc<ProtectionRequest>>,
+    /// The other groups that may have one of its members.
+    pub others: Vec<Arc<ProtectionGroup>>,
     /// Its ReplicationGroupStatus.
     pub replication: Option<ReplicationGroupStatus>,
     /// Why a step of the last attempt failed, if one did.

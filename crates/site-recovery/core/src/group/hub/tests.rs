@@ -1,3 +1,5 @@
+use std::sync::Arc;
+
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -66,8 +68,8 @@ fn observed() -> Observed {
         lease: None,
         failovers: Vec::new(),
         requests: vec![
-            request("db01", "east", "Protected"),
-            request("app01", "east", "Protected"),
+            request("db01", "east", "Protected").into(),
+            request("app01", "east", "Protected").into(),
         ],
         others: Vec::new(),
         replication: None,
@@ -180,14 +182,17 @@ fn changes_of_the_group_reach_both_mirrors() {
 fn mirrors_with_later_roles_than_the_hub_knows_of_stay_as_they_are() {
     let mut seen = observed();
     for (request, uid) in seen.requests.iter_mut().zip(["a", "b"]) {
-        request.metadata.uid = Some(uid.into());
-        request.status.get_or_insert_default().role_epoch = Some(3);
+        Arc::make_mut(request).metadata.uid = Some(uid.into());
+        Arc::make_mut(request)
+            .status
+            .get_or_insert_default()
+            .role_epoch = Some(3);
     }
     let mut seen = settle(seen);
     let before = states(&seen);
     for request in &mut seen.requests {
-        request.status.as_mut().unwrap().role_epoch = Some(2);
-        request.spec.source_cluster = "west".into();
+        Arc::make_mut(request).status.as_mut().unwrap().role_epoch = Some(2);
+        Arc::make_mut(request).spec.source_cluster = "west".into();
     }
     let decision = decide(&seen, now());
     assert_eq!(decision.steps, []);
@@ -197,8 +202,8 @@ fn mirrors_with_later_roles_than_the_hub_knows_of_stay_as_they_are() {
         ready(&decision)
     );
     for request in &mut seen.requests {
-        request.status.as_mut().unwrap().role_epoch = Some(3);
-        request.spec.source_cluster = "east".into();
+        Arc::make_mut(request).status.as_mut().unwrap().role_epoch = Some(3);
+        Arc::make_mut(request).spec.source_cluster = "east".into();
     }
     assert_eq!(states(&settle(seen)), before);
 }
@@ -214,7 +219,7 @@ fn what_the_user_wants_of_the_group_is_wanted_of_its_active_side() {
     ] {
         seen.group.spec.desired_state = wanted;
         for request in &mut seen.requests {
-            request.spec.source_cluster = active.into();
+            Arc::make_mut(request).spec.source_cluster = active.into();
         }
         seen = settle(seen);
         for (cluster, state) in states(&seen) {
@@ -248,7 +253,7 @@ fn a_name_that_no_label_can_have_is_told_and_holds_nobody() {
     let mut refused = group(json!([{"protectionRequestRef": "db01"}]));
     refused.metadata.name = Some(long);
     refused.metadata.creation_timestamp = Some(Time("2025-01-01T00:00:00Z".parse().unwrap()));
-    heir.others.push(refused);
+    heir.others.push(refused.into());
     let heir = settle(heir);
     assert!(ready(&decide(&heir, now())).starts_with("True"));
 }
@@ -260,7 +265,7 @@ fn while_a_failover_holds_the_lock_only_it_says_what_runs() {
     seen.group.spec.desired_state = DesiredState::Stopped;
     seen.group.spec.members[0].start_order = 7;
     for request in &mut seen.requests {
-        request.spec.source_cluster = "west".into();
+        Arc::make_mut(request).spec.source_cluster = "west".into();
     }
     let before = states(&seen);
     let seen = settle(seen);
@@ -307,7 +312,7 @@ fn while_a_failover_holds_the_lock_no_member_leaves_a_mirror() {
     let all = named(&seen);
     lock(&mut seen);
     let mut unprotected = seen.clone();
-    goes(&mut unprotected.requests[0]);
+    goes(Arc::make_mut(&mut unprotected.requests[0]));
     assert_eq!(named(&settle(unprotected.clone())), all);
     let mut removed = seen.clone();
     removed.group.spec.members.remove(0);
@@ -381,7 +386,7 @@ fn a_mirror_that_is_missing_during_a_failover_is_made_only_to_stop() {
 #[test]
 fn members_that_disagree_are_named_and_nothing_is_started_or_stopped() {
     let mut seen = settle(observed());
-    seen.requests[0].spec.source_cluster = "west".into();
+    Arc::make_mut(&mut seen.requests[0]).spec.source_cluster = "west".into();
     let before = states(&seen);
     let decision = decide(&seen, now());
     insta::assert_snapshot!(ready(&decision));
@@ -394,7 +399,7 @@ fn no_vm_joins_a_mirror_while_the_members_disagree() {
     let late = seen.group.spec.members.pop().unwrap();
     let mut seen = settle(seen);
     seen.group.spec.members.push(late);
-    seen.requests[1].spec.source_cluster = "west".into();
+    Arc::make_mut(&mut seen.requests[1]).spec.source_cluster = "west".into();
     let seen = settle(seen);
     for mirror in seen.mirrors.values() {
         assert_eq!(mirror.present().unwrap().spec.members.len(), 1);
@@ -404,8 +409,16 @@ fn no_vm_joins_a_mirror_while_the_members_disagree() {
 #[test]
 fn members_enter_the_mirrors_after_the_swap_and_leave_them_before_it_is_undone() {
     let mut seen = observed();
-    seen.requests[0].status.as_mut().unwrap().phase = Some(ProtectionPhase::Syncing);
-    seen.requests[1].status.as_mut().unwrap().phase = Some(ProtectionPhase::Degraded);
+    Arc::make_mut(&mut seen.requests[0])
+        .status
+        .as_mut()
+        .unwrap()
+        .phase = Some(ProtectionPhase::Syncing);
+    Arc::make_mut(&mut seen.requests[1])
+        .status
+        .as_mut()
+        .unwrap()
+        .phase = Some(ProtectionPhase::Degraded);
     let mut seen = settle(seen);
     let names = |seen: &Observed| {
         let members = seen.mirrors["east"]
@@ -419,10 +432,12 @@ fn members_enter_the_mirrors_after_the_swap_and_leave_them_before_it_is_undone()
     };
     assert_eq!(names(&seen), ["app01"]);
     // It may wait long for a site that is lost, and fail over meanwhile.
-    seen.requests[1].metadata.deletion_timestamp = Some(Time(now()));
+    Arc::make_mut(&mut seen.requests[1])
+        .metadata
+        .deletion_timestamp = Some(Time(now()));
     let mut seen = settle(seen);
     assert_eq!(names(&seen), ["app01"]);
-    goes(&mut seen.requests[1]);
+    goes(Arc::make_mut(&mut seen.requests[1]));
     let seen = settle(seen);
     assert!(
         seen.mirrors["east"].is_absent(),
@@ -466,13 +481,17 @@ fn what_is_wrong_with_members_is_told() {
     seen.requests.pop();
     told.push(ready(&decide(&seen, now())));
     let mut seen = observed();
-    seen.requests[0].status.as_mut().unwrap().phase = Some(ProtectionPhase::Failed);
+    Arc::make_mut(&mut seen.requests[0])
+        .status
+        .as_mut()
+        .unwrap()
+        .phase = Some(ProtectionPhase::Failed);
     told.push(ready(&decide(&seen, now())));
     let mut seen = observed();
     let mut older = group(json!([{"protectionRequestRef": "db01"}]));
     older.metadata.name = Some("first".into());
     older.metadata.creation_timestamp = Some(Time("2025-01-01T00:00:00Z".parse().unwrap()));
-    seen.others.push(older);
+    seen.others.push(older.into());
     told.push(ready(&decide(&seen, now())));
     insta::assert_snapshot!(told.join("\n"));
 }
@@ -517,7 +536,8 @@ fn a_change_of_state_or_of_the_active_cluster_is_told_once() {
     for name in ["db01", "app01"] {
         seen.requests
             .retain(|r| r.metadata.name.as_deref() != Some(name));
-        seen.requests.push(request(name, "west", "Protected"));
+        seen.requests
+            .push(request(name, "west", "Protected").into());
     }
     let moved = heard(&mut seen);
     assert!(
@@ -588,14 +608,14 @@ fn the_last_failover_is_one_that_moved_something() {
 #[test]
 fn a_member_that_leaves_has_no_say_about_where_the_group_runs() {
     let mut seen = settle(observed());
-    seen.requests[1].spec.source_cluster = "west".into();
+    Arc::make_mut(&mut seen.requests[1]).spec.source_cluster = "west".into();
     let stuck = decide(&seen, now());
     assert!(
         ready(&stuck).contains("MembersDisagree"),
         "{}",
         ready(&stuck)
     );
-    goes(&mut seen.requests[1]);
+    goes(Arc::make_mut(&mut seen.requests[1]));
     let seen = settle(seen);
     assert!(
         named(&seen).iter().all(|members| *members == 1),
@@ -604,7 +624,7 @@ fn a_member_that_leaves_has_no_say_about_where_the_group_runs() {
     );
     // When all leave, the group stays where they say until the last has gone.
     let mut last = seen.clone();
-    goes(&mut last.requests[0]);
+    goes(Arc::make_mut(&mut last.requests[0]));
     last.requests.truncate(1);
     assert_eq!(
         decide(&last, now()).status.active_cluster.as_deref(),
@@ -635,7 +655,7 @@ fn a_failover_that_only_looks_does_not_hide_what_is_in_its_way() {
         ("StoppingOnSource", "FailoverInProgress"),
     ] {
         let mut seen = observed();
-        seen.requests[0] = request("db01", "east", "Degraded");
+        seen.requests[0] = request("db01", "east", "Degraded").into();
         lock(&mut seen);
         seen.failovers = vec![from_json(json!({
             "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "FailoverRequest",
@@ -678,7 +698,7 @@ fn a_restored_group_leaves_its_mirrors_alone_until_its_requests_are_back() {
             request("app01", "east", "Validating"),
         ],
     ] {
-        seen.requests = requests;
+        seen.requests = requests.into_iter().map(Arc::new).collect();
         seen = settle(seen);
         assert_eq!(
             (states(&seen), named(&seen)),
@@ -727,7 +747,7 @@ fn an_outdated_desired_state_starts_and_stops_nothing() {
 fn outdated_members_and_sources_stop_nothing() {
     let mut seen = restored(settle(observed()));
     for request in &mut seen.requests {
-        request.spec.source_cluster = "west".into();
+        Arc::make_mut(request).spec.source_cluster = "west".into();
     }
     let seen = settle(seen);
     assert_eq!(states(&seen)[0].1, DesiredState::Running);
@@ -759,7 +779,7 @@ fn outdated_members_and_sources_stop_nothing() {
 fn a_member_is_unprotected_while_the_mirrors_are_not_adopted() {
     let mut seen = restored(settle(observed()));
     seen.group.spec.desired_state = DesiredState::Stopped;
-    goes(&mut seen.requests[0]);
+    goes(Arc::make_mut(&mut seen.requests[0]));
     let seen = settle(seen);
     assert_eq!(
         (named(&seen), states(&seen)[0].1),
@@ -771,7 +791,11 @@ fn a_member_is_unprotected_while_the_mirrors_are_not_adopted() {
 fn what_a_member_reports_reaches_the_group() {
     let mut seen = observed();
     let mut report = |member: usize, type_, truth, reason| {
-        let all = &mut seen.requests[member].status.as_mut().unwrap().conditions;
+        let all = &mut Arc::make_mut(&mut seen.requests[member])
+            .status
+            .as_mut()
+            .unwrap()
+            .conditions;
         conditions::set(all, type_, truth, reason, "", None, now());
         settle(seen.clone())
     };
@@ -825,8 +849,8 @@ fn requests_restored_with_an_outdated_source_do_not_stop_the_group() {
     let mut seen = settle(observed());
     let before = states(&seen);
     for request in &mut seen.requests {
-        request.spec.source_cluster = "west".into();
-        let status = request.status.as_mut().unwrap();
+        Arc::make_mut(request).spec.source_cluster = "west".into();
+        let status = Arc::make_mut(request).status.as_mut().unwrap();
         (status.phase, status.target_cluster) =
             (Some(ProtectionPhase::Degraded), Some("east".into()));
         conditions::set(

@@ -5,6 +5,7 @@ mod instance;
 mod plan;
 mod report;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::Note;
@@ -50,11 +51,11 @@ pub struct Member {
     pub start_delay_seconds: i32,
     /// The VirtualMachine; it must be read before the instance, so that "halted, and no instance"
     /// cannot be the moment before an instance appears.
-    pub object: Option<Value>,
+    pub object: Option<Arc<Value>>,
     /// Its VirtualMachineInstance.
     pub instance: Option<Instance>,
     /// The DRBDResource of its disks on this cluster.
-    pub resource: Option<DRBDResource>,
+    pub resource: Option<Arc<DRBDResource>>,
 }
 
 impl Member {

@@ -38,7 +38,7 @@ impl Plan {
         member: &Member,
         edit: impl FnOnce(&mut Self, &mut Value) -> Result<(), Problem>,
     ) {
-        let Some(old) = &member.object else {
+        let Some(old) = member.object.as_deref() else {
             self.waits.insert(member.vm.clone(), missing(seen, member));
             return;
         };
@@ -231,7 +231,7 @@ fn on_primary(seen: &Observed, member: &Member) -> Result<(), Problem> {
     let Some(cause) = not_primary(member) else {
         return Ok(());
     };
-    let resource = member.resource.as_ref();
+    let resource = member.resource.as_deref();
     let object = resource.map_or_else(|| mirror(seen), refs::resource);
     Err(not_started(seen, member, cause, object))
 }

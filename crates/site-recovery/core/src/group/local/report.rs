@@ -69,7 +69,7 @@ fn run_states(seen: &Observed) -> (Truth, &'static str, String) {
 }
 
 fn vm_status(member: &Member, plan: &Plan) -> GroupVmStatus {
-    let resource = member.resource.as_ref();
+    let resource = member.resource.as_deref();
     let off = plan.off.contains(&member.vm);
     let wait = plan.waits.get(&member.vm);
     let pinned = resource.and_then(|r| r.spec.node_name.clone());

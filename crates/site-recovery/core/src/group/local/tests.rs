@@ -93,7 +93,7 @@ impl Short {
             },
             start_order: self.order,
             start_delay_seconds: self.delay,
-            object,
+            object: object.map(Into::into),
             instance: self.instance.clone(),
             resource,
         }

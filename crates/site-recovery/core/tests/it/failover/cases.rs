@@ -1,5 +1,6 @@
 //! One look at one world: what is decided, as snapshots.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::{Seen, conditions};
@@ -145,13 +146,21 @@ pub fn cases() -> Vec<(&'static str, World)> {
         "validating_member_still_syncing",
         World::in_state(Validating),
         &|w| {
-            w.seen.members[1].status.as_mut().unwrap().phase = Some(ProtectionPhase::Syncing);
+            Arc::make_mut(&mut w.seen.members[1])
+                .status
+                .as_mut()
+                .unwrap()
+                .phase = Some(ProtectionPhase::Syncing);
         },
     );
     case(
         "validating_member_is_being_deleted",
         World::in_state(Validating),
-        &|w| w.seen.members[1].metadata.deletion_timestamp = Some(time(at(0))),
+        &|w| {
+            Arc::make_mut(&mut w.seen.members[1])
+                .metadata
+                .deletion_timestamp = Some(time(at(0)))
+        },
     );
     case("validating_aborted", World::in_state(Validating), &|w| {
         w.seen.request.spec.abort = true
@@ -194,7 +203,7 @@ pub fn cases() -> Vec<(&'static str, World)> {
         "validating_resync_may_take_the_budget",
         World::in_state(Validating),
         &|w| {
-            for resource in World::resources(&mut w.seen.target).values_mut() {
+            for resource in World::each_resource(&mut w.seen.target) {
                 let status = resource.status.as_mut().unwrap();
                 status.disk_state = Some(DiskState::Inconsistent);
                 status.volumes[0].replication_state = ReplicationState::SyncTarget;
@@ -215,7 +224,7 @@ pub fn cases() -> Vec<(&'static str, World)> {
         "validating_resync_runs",
         World::in_state(Validating),
         &|w| {
-            for resource in World::resources(&mut w.seen.target).values_mut() {
+            for resource in World::each_resource(&mut w.seen.target) {
                 resource.status.as_mut().unwrap().disk_state = Some(DiskState::Inconsistent);
             }
         },
@@ -262,7 +271,9 @@ pub fn cases() -> Vec<(&'static str, World)> {
     ] {
         case(name, World::in_state(Validating), &|w| {
             w.seen.request.spec.failover_type = failover_type;
-            w.seen.members[0].metadata.deletion_timestamp = Some(time(at(-5)));
+            Arc::make_mut(&mut w.seen.members[0])
+                .metadata
+                .deletion_timestamp = Some(time(at(-5)));
         });
     }
     case(
@@ -297,7 +308,9 @@ pub fn cases() -> Vec<(&'static str, World)> {
         "validating_target_still_stops",
         World::in_state(Validating),
         &|w| {
-            let status = w.seen.members[0].status.get_or_insert_default();
+            let status = Arc::make_mut(&mut w.seen.members[0])
+                .status
+                .get_or_insert_default();
             conditions::set(
                 &mut status.conditions,
                 "StandbyInStep",
@@ -319,7 +332,7 @@ pub fn cases() -> Vec<(&'static str, World)> {
             } else {
                 &mut w.seen.source
             };
-            let first = World::resources(side).values_mut().next().unwrap();
+            let first = World::each_resource(side).next().unwrap();
             first.metadata.deletion_timestamp = Some(time(at(-5)));
         });
     }
@@ -327,7 +340,7 @@ pub fn cases() -> Vec<(&'static str, World)> {
         "validating_split_brain",
         World::in_state(Validating),
         &|w| {
-            for resource in World::resources(&mut w.seen.source).values_mut() {
+            for resource in World::each_resource(&mut w.seen.source) {
                 let status = resource.status.as_mut().unwrap();
                 status.split_brain = Some(true);
                 status.connection_state = Some(ConnectionState::StandAlone);
@@ -509,7 +522,10 @@ pub fn cases() -> Vec<(&'static str, World)> {
         World::in_state(RemovingTaints),
         &|w| {
             w.source_has_stopped();
-            let status = w.seen.members[0].status.as_mut().unwrap();
+            let status = Arc::make_mut(&mut w.seen.members[0])
+                .status
+                .as_mut()
+                .unwrap();
             status.conditions = serde_json::from_value(json!([{
                 "type": "Protected", "status": "False", "reason": "UnreplicatedVolume",
                 "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
@@ -522,7 +538,9 @@ pub fn cases() -> Vec<(&'static str, World)> {
         World::in_state(RemovingTaints),
         &|w| {
             w.source_has_stopped();
-            w.seen.members[0].metadata.deletion_timestamp = Some(time(w.now));
+            Arc::make_mut(&mut w.seen.members[0])
+                .metadata
+                .deletion_timestamp = Some(time(w.now));
         },
     );
     let leave = |w: &mut World| {
@@ -577,7 +595,7 @@ pub fn cases() -> Vec<(&'static str, World)> {
         World::in_state(PromotingTarget),
         &|w| {
             w.source_has_stopped();
-            w.seen.members[0].spec.source_cluster = "west".into();
+            Arc::make_mut(&mut w.seen.members[0]).spec.source_cluster = "west".into();
         },
     );
     case(
@@ -801,7 +819,7 @@ pub fn cases() -> Vec<(&'static str, World)> {
         World::in_state(RollingBack),
         &|w| {
             back(w);
-            w.seen.members[0].spec.source_cluster = "west".into();
+            Arc::make_mut(&mut w.seen.members[0]).spec.source_cluster = "west".into();
         },
     );
 

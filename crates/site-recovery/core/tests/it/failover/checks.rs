@@ -1,5 +1,6 @@
 //! What is checked before anything is stopped, and what a blocked failover reports.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::Seen;
@@ -15,7 +16,11 @@ use serde_json::json;
 use super::world::{World, at, complain, fault, time, told, vms};
 
 fn recoverable(world: &mut World, reason: &str, message: &str) {
-    let all = &mut world.seen.members[0].status.as_mut().unwrap().conditions;
+    let all = &mut Arc::make_mut(&mut world.seen.members[0])
+        .status
+        .as_mut()
+        .unwrap()
+        .conditions;
     conditions::set(
         all,
         "Recoverable",
@@ -47,7 +52,7 @@ fn lost() -> World {
     let mut world = World::new();
     world.seen.request.spec.failover_type = FailoverType::Unplanned;
     world.seen.source = Side::unknown("east", "connection refused");
-    for resource in World::resources(&mut world.seen.target).values_mut() {
+    for resource in World::each_resource(&mut world.seen.target) {
         resource.status.as_mut().unwrap().connection_state = Some(ConnectionState::Connecting);
     }
     world
@@ -185,7 +190,11 @@ fn a_finding_about_the_standby_stays_in_the_plan_when_the_source_is_lost() {
         ("UnreplicatedState", Truth::True),
     ] {
         let mut world = unprotected();
-        let all = &mut world.seen.members[0].status.as_mut().unwrap().conditions;
+        let all = &mut Arc::make_mut(&mut world.seen.members[0])
+            .status
+            .as_mut()
+            .unwrap()
+            .conditions;
         let message = "It lacks ConfigMap a.b. Copy it from east. Run: kubectl";
         conditions::set(all, type_, truth, type_, message, None, at(0));
         let (plan, expected) = (world.plan(), format!("{line} (It lacks ConfigMap a.b)."));
@@ -295,7 +304,11 @@ fn known_data_loss_outlives_the_site_that_counted_it() {
     let mut world = lost();
     world.seen.known_loss = [(vms()[0].clone(), 3 << 20)].into();
     for member in &mut world.seen.members {
-        member.status.as_mut().unwrap().last_in_sync_time = Some(time(at(0)));
+        Arc::make_mut(member)
+            .status
+            .as_mut()
+            .unwrap()
+            .last_in_sync_time = Some(time(at(0)));
     }
     let words = "at least 3 MiB of VM shop/db01 (last seen in sync at 2026-01-01T00:00:00Z)";
     assert!(world.plan().contains(words), "{}", world.plan());

@@ -9,5 +9,6 @@ mod restored;
 mod reversal;
 mod story;
 mod terms;
+mod turn;
 mod unplanned;
 pub mod world;

@@ -113,7 +113,7 @@ fn what_is_in_the_way_is_told_before_anything_is_done() {
             w.seen.target = Side::unknown("west", "no answer within 5 s");
         }),
         ("the target has no good data", |w| {
-            for resource in World::resources(&mut w.seen.target).values_mut() {
+            for resource in World::each_resource(&mut w.seen.target) {
                 let status = resource.status.as_mut().unwrap();
                 status.disk_state = Some(DiskState::Inconsistent);
                 status.volumes[0].disk_state = DiskState::Inconsistent;
@@ -191,7 +191,10 @@ fn data_that_is_missing_or_unknown_is_told_by_vm() {
     let mut world = World::new();
     let [db, web] = [vms()[0].clone(), vms()[1].clone()];
     let resources = World::resources(&mut world.seen.source);
-    let status = resources.get_mut(&db).unwrap().status.as_mut().unwrap();
+    let status = std::sync::Arc::make_mut(resources.get_mut(&db).unwrap())
+        .status
+        .as_mut()
+        .unwrap();
     status.volumes[0].out_of_sync_bytes = 3 << 20;
     resources.remove(&web);
     world.seen.target.resources = Seen::Unknown("no answer".into());
@@ -209,7 +212,7 @@ fn a_target_that_stands_alone_does_not_know_what_it_lacks() {
     world.seen.source.resources = Seen::Unknown("no answer".into());
     let connected = plan(&world.seen, world.now);
     assert!(connected.unknown.is_empty() && connected.missing.is_empty());
-    for resource in World::resources(&mut world.seen.target).values_mut() {
+    for resource in World::each_resource(&mut world.seen.target) {
         let status = resource.status.as_mut().unwrap();
         status.connection_state = Some(ConnectionState::Connecting);
     }

@@ -1,5 +1,6 @@
 //! What must hold in every world, not only in those that somebody thought of.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::Seen;
@@ -72,7 +73,7 @@ fn apply_side(side: &mut farshore_site_recovery_core::failover::Side, random: &R
     status.observed_generation = Some(if random.lag { 3 } else { 4 });
     status.vms.clear();
     let roles = [Role::Primary, Role::Secondary, Role::Unknown];
-    for (resource, role) in World::resources(side).values_mut().zip(random.roles) {
+    for (resource, role) in World::each_resource(side).zip(random.roles) {
         let status = resource.status.as_mut().unwrap();
         status.role = Some(roles[usize::from(role)]);
         if !random.connected {
@@ -121,7 +122,7 @@ fn random_world() -> impl Strategy<Value = World> {
             apply_side(&mut world.seen.target, &target);
             for (member, flipped) in world.seen.members.iter_mut().zip(flipped) {
                 if flipped {
-                    member.spec.source_cluster = "west".into();
+                    Arc::make_mut(member).spec.source_cluster = "west".into();
                 }
             }
             let [force, queue, abort, deleted, stopped_group, no_group, no_standby, no_member] = flags;
@@ -260,7 +261,7 @@ fn all_in_sync(world: &World) -> bool {
     [&world.seen.source, &world.seen.target].iter().all(|side| {
         side.resources
             .present()
-            .is_some_and(|all| all.len() == 2 && all.values().all(good))
+            .is_some_and(|all| all.len() == 2 && all.values().all(|r| good(r)))
     })
 }
 

@@ -1,5 +1,7 @@
 //! A planned failover that stalls after the role change.
 
+use std::sync::Arc;
+
 use farshore_site_recovery_api::drbd::{ConnectionState, Role};
 use farshore_site_recovery_api::failover_request::FailoverState::{self, *};
 use farshore_site_recovery_api::failover_request::FailoverType;
@@ -29,7 +31,7 @@ fn not_starting() -> World {
 }
 
 fn disconnect(side: &mut Side) {
-    let resource = World::resources(side).values_mut().next().unwrap();
+    let resource = World::each_resource(side).next().unwrap();
     resource.status.as_mut().unwrap().connection_state = Some(ConnectionState::Connecting);
 }
 
@@ -44,7 +46,7 @@ fn returns_roles(world: &World) -> bool {
 fn half_promoted() -> World {
     let mut world = reach(PromotingTarget);
     set_role(&mut world.seen.source, Role::Secondary);
-    let first = World::resources(&mut world.seen.target).values_mut().next();
+    let first = World::each_resource(&mut world.seen.target).next();
     first.unwrap().status.as_mut().unwrap().role = Some(Role::Primary);
     world
 }
@@ -138,8 +140,7 @@ fn a_start_is_not_reversed_unless_that_is_safe_and_helps() {
         }),
         ("did not run on the source", |w| {
             w.guests(&serde_json::json!({}));
-            w.seen
-                .guests
+            Arc::make_mut(&mut w.seen.guests)
                 .values_mut()
                 .for_each(|guest| guest.running = false);
         }),
@@ -172,10 +173,7 @@ fn a_start_is_not_reversed_unless_that_is_safe_and_helps() {
 fn a_promotion_that_stalls_with_disks_in_sync_is_reversed() {
     let mut world = reach(PromotingTarget);
     set_role(&mut world.seen.source, Role::Secondary);
-    let first = World::resources(&mut world.seen.target)
-        .values_mut()
-        .next()
-        .unwrap();
+    let first = World::each_resource(&mut world.seen.target).next().unwrap();
     first.status.as_mut().unwrap().role = Some(Role::Primary);
     world.budget_is_over();
     world.round();

@@ -1,5 +1,6 @@
 //! Whole failovers in a world that does what it is told, and in worlds that do not.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::{Seen, conditions};
@@ -236,8 +237,7 @@ fn roles_do_not_go_back_unless_all_that_it_needs_was_seen() {
             w.seen.source = farshore_site_recovery_core::failover::Side::unknown("east", "silent")
         }),
         ("one VM is Primary there", |w| {
-            World::resources(&mut w.seen.target)
-                .values_mut()
+            World::each_resource(&mut w.seen.target)
                 .next()
                 .unwrap()
                 .status
@@ -246,16 +246,12 @@ fn roles_do_not_go_back_unless_all_that_it_needs_was_seen() {
                 .role = Some(Role::Primary)
         }),
         ("one VM was Primary there", |w| {
-            let resource = World::resources(&mut w.seen.target)
-                .values_mut()
-                .next()
-                .unwrap();
+            let resource = World::each_resource(&mut w.seen.target).next().unwrap();
             (resource.spec.role, resource.spec.role_epoch) = (Role::Primary, 2);
             resource.status.as_mut().unwrap().role_epoch = Some(2);
         }),
         ("its role is not known", |w| {
-            World::resources(&mut w.seen.target)
-                .values_mut()
+            World::each_resource(&mut w.seen.target)
                 .next()
                 .unwrap()
                 .status
@@ -264,8 +260,7 @@ fn roles_do_not_go_back_unless_all_that_it_needs_was_seen() {
                 .role = None
         }),
         ("the source is behind", |w| {
-            World::resources(&mut w.seen.source)
-                .values_mut()
+            World::each_resource(&mut w.seen.source)
                 .next()
                 .unwrap()
                 .status
@@ -347,7 +342,7 @@ fn a_target_that_lost_a_resource_is_not_waited_for() {
             super::world::told(&mut w.seen.target, DesiredState::Running)
         }),
         ("the source is behind", PromotingTarget, |w| {
-            let resource = World::resources(&mut w.seen.source).values_mut().next();
+            let resource = World::each_resource(&mut w.seen.source).next();
             resource.unwrap().status.as_mut().unwrap().disk_state = Some(DiskState::Outdated)
         }),
         ("the other member wrote apart", PromotingTarget, |w| {
@@ -441,7 +436,7 @@ fn a_copy_whose_peer_is_gone_is_not_waited_for() {
     );
     // One that may be promoted alone, or is silent, is waited for.
     let mut alone = stranded();
-    for resource in World::resources(&mut alone.seen.target).values_mut() {
+    for resource in World::each_resource(&mut alone.seen.target) {
         resource.status.as_mut().unwrap().disk_state = Some(DiskState::UpToDate);
     }
     let mut silent = stranded();
@@ -609,7 +604,7 @@ fn disks_that_part_after_the_source_stopped_turn_the_failover_back() {
     // Writes that were acknowledged between the link's loss and the stop exist on the source only.
     let mut world = World::in_state(StoppingOnSource);
     world.source_has_stopped();
-    for resource in World::resources(&mut world.seen.target).values_mut() {
+    for resource in World::each_resource(&mut world.seen.target) {
         resource.status.as_mut().unwrap().connection_state =
             Some(farshore_site_recovery_api::drbd::ConnectionState::Connecting);
     }
@@ -664,7 +659,7 @@ fn an_abort_while_validating_ends_it_without_touching_anything() {
         for state in [Validating, RunningPreHooks] {
             let mut world = World::in_state(state);
             for member in world.seen.members.iter_mut().take(flipped) {
-                member.spec.source_cluster = "west".into();
+                Arc::make_mut(member).spec.source_cluster = "west".into();
             }
             world.seen.request.spec.abort = true;
             assert_eq!(world.run(), Failed);
@@ -796,7 +791,11 @@ fn a_failover_that_broke_off_after_the_flip_is_continued_by_a_new_request() {
         let mut world = World::new();
         world.source_has_stopped();
         match broken {
-            "split" => world.seen.members[0].spec.source_cluster = "west".into(),
+            "split" => {
+                Arc::make_mut(&mut world.seen.members[0])
+                    .spec
+                    .source_cluster = "west".into()
+            }
             _ => world.flip_all(),
         }
         if broken == "flipped, not started" {
@@ -826,7 +825,7 @@ fn a_vm_that_joins_the_group_on_the_way_stays_where_it_is() {
     world
         .seen
         .members
-        .push(super::world::request(&late, "east"));
+        .push(super::world::request(&late, "east").into());
     assert_eq!(world.run(), Completed);
     assert_eq!(world.seen.members[2].spec.source_cluster, "east");
     assert_eq!(world.status().vm_statuses.len(), vms().len());

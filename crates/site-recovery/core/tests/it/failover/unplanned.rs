@@ -1,5 +1,7 @@
 //! Failovers whose source is lost, or cannot be asked.
 
+use std::sync::Arc;
+
 use farshore_common::conditions::{self, Truth};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Protocol, Role};
 use farshore_site_recovery_api::failover_request::FailoverState::*;
@@ -28,7 +30,7 @@ fn lost() -> World {
 
 /// West has lost its peer, and its disks are like this.
 fn alone(world: &mut World, disk: DiskState) {
-    for resource in World::resources(&mut world.seen.target).values_mut() {
+    for resource in World::each_resource(&mut world.seen.target) {
         let status = resource.status.as_mut().unwrap();
         status.connection_state = Some(ConnectionState::Connecting);
         status.disk_state = Some(disk);
@@ -98,7 +100,7 @@ fn a_lost_source_that_did_not_wait_for_its_copy_may_have_written_more() {
     for protocol in [Protocol::C, Protocol::A] {
         let mut world = lost();
         for member in &mut world.seen.members {
-            member.spec.replication_protocol = protocol;
+            Arc::make_mut(member).spec.replication_protocol = protocol;
         }
         assert_eq!(world.run(), Completed);
         let status = world.status();
@@ -113,7 +115,7 @@ fn a_lost_source_that_did_not_wait_for_its_copy_may_have_written_more() {
 fn a_hub_with_old_roles_moves_nobody_away_from_where_they_run() {
     let mut world = unplanned();
     for member in &mut world.seen.members {
-        let status = member.status.get_or_insert_default();
+        let status = Arc::make_mut(member).status.get_or_insert_default();
         let reason = "HubBehind";
         let (truth, now) = (Truth::False, world.now);
         conditions::set(
@@ -207,7 +209,7 @@ fn a_split_brain_that_the_source_alone_has_found_is_in_the_way() {
         let mut world = unplanned();
         alone(&mut world, DiskState::Consistent);
         world.seen.request.spec.force = force;
-        for resource in World::resources(&mut world.seen.source).values_mut() {
+        for resource in World::each_resource(&mut world.seen.source) {
             resource.status.as_mut().unwrap().split_brain = Some(true);
         }
         assert_eq!(world.run(), end);
@@ -218,7 +220,7 @@ fn a_split_brain_that_the_source_alone_has_found_is_in_the_way() {
 fn what_a_source_wrote_alone_is_told_before_it_is_left_behind() {
     let mut world = unplanned();
     alone(&mut world, DiskState::Consistent);
-    for resource in World::resources(&mut world.seen.source).values_mut() {
+    for resource in World::each_resource(&mut world.seen.source) {
         let status = resource.status.as_mut().unwrap();
         status.connection_state = Some(ConnectionState::Connecting);
         status.volumes[0].out_of_sync_bytes = 3 << 20;
@@ -308,7 +310,7 @@ fn a_parted_source_that_tells_of_nothing_missing_is_believed_only_when_it_has_gi
     let parted = |role: Role| {
         let mut world = unplanned();
         for side in [&mut world.seen.source, &mut world.seen.target] {
-            for resource in World::resources(side).values_mut() {
+            for resource in World::each_resource(side) {
                 resource.status.as_mut().unwrap().connection_state =
                     Some(ConnectionState::Connecting);
             }
@@ -324,7 +326,9 @@ fn a_parted_source_that_tells_of_nothing_missing_is_believed_only_when_it_has_gi
 #[test]
 fn what_vms_refer_to_must_be_on_the_target_unless_the_source_is_lost() {
     for mut world in [World::new(), lost()] {
-        let status = world.seen.members[0].status.get_or_insert_default();
+        let status = Arc::make_mut(&mut world.seen.members[0])
+            .status
+            .get_or_insert_default();
         conditions::set(
             &mut status.conditions,
             "DependenciesMissing",
@@ -375,7 +379,7 @@ fn a_plan_tells_both_ends_while_drbd_has_not_noticed_a_loss() {
 
 /// Each VM has two disks, and the first so many of them are connected on this side.
 fn two_disks(side: &mut Side, connected: usize, record: Option<(Role, Alignment)>) {
-    for resource in World::resources(side).values_mut() {
+    for resource in World::each_resource(side) {
         resource.spec.volumes.push(resource.spec.volumes[0].clone());
         let status = resource.status.as_mut().unwrap();
         status.volumes.push(status.volumes[0].clone());
@@ -411,8 +415,11 @@ fn disks_from_different_moments_are_taken_by_force_alone() {
             let stored = record.map(|disks| (Role::Secondary, disks));
             two_disks(&mut world.seen.target, 0, stored);
             for member in &mut world.seen.members {
-                member.spec.replication_protocol = protocol;
-                let all = &mut member.status.get_or_insert_default().conditions;
+                Arc::make_mut(member).spec.replication_protocol = protocol;
+                let all = &mut Arc::make_mut(member)
+                    .status
+                    .get_or_insert_default()
+                    .conditions;
                 if remembered {
                     let why = "ReplicatedSeparately";
                     conditions::set(all, "DisksSkewed", Truth::True, why, "", None, world.now);
@@ -474,7 +481,7 @@ fn protocol_a_needs_no_force_if_the_source_stops_and_sends_the_rest() {
     two_disks(&mut world.seen.target, 2, None);
     two_disks(&mut world.seen.source, 2, None);
     for member in &mut world.seen.members {
-        member.spec.replication_protocol = Protocol::A;
+        Arc::make_mut(member).spec.replication_protocol = Protocol::A;
     }
     assert_eq!(world.run(), Completed);
 }

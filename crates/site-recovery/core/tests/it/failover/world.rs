@@ -2,6 +2,7 @@
 //! east. Its workload side does what it is told when it is asked to settle.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::{Seen, conditions};
@@ -74,7 +75,8 @@ impl World {
                 "metadata": {"name": "shop", "namespace": NAMESPACE, "uid": "uid-of-shop", "resourceVersion": "20"},
                 "spec": {"members": [{"protectionRequestRef": "db01"}, {"vmRef": {"namespace": "shop", "name": "web01"}}]},
             }))),
-            members,
+            members: members.into_iter().map(Arc::new).collect(),
+            full_at: None,
             former: vec![],
             unresolved: vec![],
             lease: None,
@@ -90,7 +92,7 @@ impl World {
             neighbours: Seen::Present(vec![]),
             standby: Seen::Present(vms().into_iter().map(|vm| (vm, tolerant())).collect()),
             jobs: BTreeMap::new(),
-            guests: BTreeMap::new(),
+            guests: Arc::default(),
             refusals: vec![],
             unrenewed: vec![],
             known_loss: BTreeMap::new(),
@@ -207,7 +209,7 @@ impl World {
     /// Every VM has an instance on the source with this spec.
     pub fn guests(&mut self, spec: &Value) {
         let guest = Guest::of(&json!({"spec": spec, "status": {"phase": "Running"}}));
-        self.seen.guests = vms().into_iter().map(|vm| (vm, guest.clone())).collect();
+        self.seen.guests = Arc::new(vms().into_iter().map(|vm| (vm, guest.clone())).collect());
     }
 
     /// The plan as a user reads it.
@@ -228,7 +230,7 @@ impl World {
         }
     }
 
-    pub fn resources(side: &mut Side) -> &mut BTreeMap<VmRef, DRBDResource> {
+    pub fn resources(side: &mut Side) -> &mut BTreeMap<VmRef, Arc<DRBDResource>> {
         match &mut side.resources {
             Seen::Present(resources) => resources,
             other => panic!("the resources are {other:?}"),
@@ -236,6 +238,10 @@ impl World {
     }
 
     /// The mirror of a side reports this of all its VMs, for its present spec.
+    pub fn each_resource(side: &mut Side) -> impl Iterator<Item = &mut DRBDResource> {
+        Self::resources(side).values_mut().map(Arc::make_mut)
+    }
+
     pub fn report(side: &mut Side, current: CurrentState) {
         let mirror = Self::mirror(side);
         mirror.status = Some(mirror_status(current, mirror.metadata.generation));
@@ -250,7 +256,7 @@ impl World {
     /// `sourceCluster` of every member is the target.
     pub fn flip_all(&mut self) {
         for member in &mut self.seen.members {
-            member.spec.source_cluster = "west".into();
+            Arc::make_mut(member).spec.source_cluster = "west".into();
         }
     }
 
@@ -275,7 +281,7 @@ impl World {
             (&mut self.seen.source, DiskState::UpToDate),
             (&mut self.seen.target, DiskState::Consistent),
         ] {
-            for resource in Self::resources(side).values_mut() {
+            for resource in Self::each_resource(side) {
                 let status = resource.status.as_mut().unwrap();
                 status.role = Some(Role::Secondary);
                 status.connection_state = Some(ConnectionState::Connecting);
@@ -353,7 +359,7 @@ pub fn told(side: &mut Side, desired: DesiredState) {
 
 /// The first resource of a side has this condition False.
 pub fn fault(side: &mut Side, type_: &str, reason: &str) {
-    let resource = World::resources(side).values_mut().next().unwrap();
+    let resource = World::each_resource(side).next().unwrap();
     let all = &mut resource.status.as_mut().unwrap().conditions;
     let message = format!("It reports {reason}.");
     conditions::set(
@@ -368,7 +374,7 @@ pub fn fault(side: &mut Side, type_: &str, reason: &str) {
 }
 
 pub fn set_role(side: &mut Side, role: Role) {
-    for resource in World::resources(side).values_mut() {
+    for resource in World::each_resource(side) {
         resource.status.as_mut().unwrap().role = Some(role);
     }
 }
@@ -424,7 +430,7 @@ pub fn side(cluster: &str, desired: DesiredState, role: Role) -> Side {
         resources: Seen::Present(
             vms()
                 .into_iter()
-                .map(|vm| (vm.clone(), resource(&vm, cluster, role)))
+                .map(|vm| (vm.clone(), resource(&vm, cluster, role).into()))
                 .collect(),
         ),
         nodes: BTreeMap::from([(format!("{cluster}-1"), true)]),

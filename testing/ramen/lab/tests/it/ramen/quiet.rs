@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Result;
+use farshore_lab::bench::cost::Cost;
 use farshore_lab::objects::{condition, items, text};
 use farshore_lab::topology::CLUSTERS;
 use farshore_ramen_lab::classes::{GROUP, VOLUME};
@@ -15,6 +16,32 @@ use super::steps::*;
 use super::{CheckedUser, pass};
 
 on_both_transports!(a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served);
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_stays_within_its_reads_and_views_rest_afterwards_in_virtual_time() -> Result<()>
+{
+    let user = registered(Transport::Ocm).await?;
+    let apps = Vec::from_iter((0..10).map(|n| App::global(&format!("app{n}"))));
+    user.protect(&apps).await?;
+    pass(20).await;
+    let failover = async {
+        user.fail_over(&apps, "west").await?;
+        user.settled(&apps, "FailedOver").await
+    };
+    let (cost, _) = Cost::of(&user.lab, failover).await?;
+    println!("{:#?}", cost.by_kind);
+    assert!(cost.reads_of("ramen") <= 80 * apps.len());
+    pass(20).await;
+    let views = user
+        .objects("hub", "ManagedClusterView", "")
+        .list("")
+        .await?;
+    let scopes = views.iter().map(|view| &view["spec"]["scope"]);
+    let of_vrgs = scopes.filter(|scope| scope["kind"] == "VolumeReplicationGroup");
+    let intervals = Vec::from_iter(of_vrgs.map(|scope| &scope["updateIntervalSeconds"]));
+    assert_eq!(intervals, [30; 20]);
+    Ok(())
+}
 
 async fn a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served(
     transport: Transport,

@@ -99,8 +99,8 @@ async fn nothing_is_stopped_while_an_agent_or_a_workload_manager_is_dead() {
         ("drbd-node-agent", "drbd-node-agent"),
         ("workload-manager", "workload manager"),
     ] {
-        // At once no status shows it yet.
-        for (cluster, dead_for) in [("west", 45), ("west", 0), ("east", 0)] {
+        // A renewal counts for 15 s. No status shows the death that soon.
+        for (cluster, dead_for) in [("west", 45), ("west", 17), ("east", 17)] {
             fault(
                 &lab,
                 &format!("wire partition --process {process} --on {cluster} --for 10m"),

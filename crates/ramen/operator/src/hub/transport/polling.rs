@@ -1,0 +1,105 @@
+//! How often the view agent reads the objects of a DRPC. It sends at most 50 requests a second, so only what an action waits
+//! for is read often.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use farshore_common::meta;
+use farshore_ramen_api::{Action, DRPlacementControl};
+use farshore_ramen_core::drpc::{Observed, is_at_rest};
+use farshore_ramen_core::kinds::{self, Kind};
+use farshore_runtime::frame::{Frame, lock};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::Transport;
+use super::ocm::{interval, view_names};
+
+/// Seconds between two reads at rest: the view agent's default.
+const AT_REST: u64 = 30;
+/// Reads a second for the VRGs in action, and for the namespaces, of one cluster.
+const VRG_RATE: u64 = 25;
+const NAMESPACE_RATE: u64 = 10;
+
+/// A ManagedClusterView, read for its interval.
+#[derive(Clone, Deserialize)]
+#[serde(from = "Value")]
+struct Interval(Option<u64>);
+
+impl From<Value> for Interval {
+    fn from(view: Value) -> Self {
+        Self(view["spec"]["scope"]["updateIntervalSeconds"].as_u64())
+    }
+}
+
+pub(in crate::hub) struct Polling {
+    /// Outside any reconcile: no decision rests on an interval.
+    frame: Frame,
+    /// By DRPC: when its views will have been read at their shorter interval.
+    refreshed: Mutex<BTreeMap<String, Instant>>,
+}
+
+impl Polling {
+    pub fn new(frame: &Frame) -> Self {
+        Self {
+            frame: frame.cached(),
+            refreshed: Mutex::default(),
+        }
+    }
+
+    /// Sets the intervals of a DRPC's views. Returns how long its decision must wait: a relocation stops the application, so
+    /// its checks do not rest on what was read at rest.
+    pub async fn adjust(&self, transport: Transport, o: &Observed) -> Option<Duration> {
+        let namespace = o.namespace().filter(|_| transport == Transport::Ocm)?;
+        let all = self.frame.own::<DRPlacementControl>("").shared();
+        let all = all.list("").await.ok()?;
+        let active = all.iter().filter(|drpc| !is_at_rest(drpc)).count();
+        let seconds = |kind, views: usize, rate: u64| {
+            (views as u64 / rate).clamp(interval(kind).into(), AT_REST)
+        };
+        let of_vrg = match is_at_rest(&o.drpc) {
+            true => AT_REST,
+            false => seconds(kinds::VRG, active, VRG_RATE),
+        };
+        let of_namespace = seconds(kinds::NAMESPACE, all.len(), NAMESPACE_RATE);
+        let (own, mut was_at_rest) = (meta::path(&o.drpc.metadata), false);
+        for site in &o.sites {
+            let vrg = (kinds::VRG, namespace, meta::name(&o.drpc.metadata));
+            was_at_rest |= self.set(&site.name, vrg, of_vrg).await == Some(AT_REST);
+            for name in site.namespaces.keys() {
+                self.set(&site.name, (kinds::NAMESPACE, "", name), of_namespace)
+                    .await;
+            }
+        }
+        let (mut refreshed, now) = (lock(&self.refreshed), Instant::now());
+        refreshed.retain(|_, at| *at > now);
+        if was_at_rest {
+            refreshed.insert(own.clone(), now + Duration::from_secs(of_vrg));
+        }
+        let until = refreshed.get(&own)?;
+        (o.drpc.spec.action == Some(Action::Relocate)).then(|| *until - now)
+    }
+
+    /// Returns the interval that it has replaced. One that is within a factor of two stays, to save writes.
+    async fn set(
+        &self,
+        cluster: &str,
+        (kind, namespace, name): (Kind, &str, &str),
+        seconds: u64,
+    ) -> Option<u64> {
+        let [name, _] = view_names(kind, namespace, name);
+        let views = self.frame.local::<Interval>(kinds::VIEW, cluster);
+        let old = views.get(&name).await.ok()??.0?;
+        if old < 2 * seconds && seconds < 2 * old {
+            return None;
+        }
+        let patch = json!({"spec": {"scope": {"updateIntervalSeconds": seconds}}});
+        if let Err(error) = views.merge(&name, &patch).await {
+            tracing::debug!(view = name, %error, "cannot change the interval");
+            return None;
+        }
+        Some(old)
+    }
+}

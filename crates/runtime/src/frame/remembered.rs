@@ -1,0 +1,66 @@
+//! Recent responses about kinds that the process may not watch.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::object::Object;
+use super::source::{ClusterRef, Collection};
+
+/// Nothing is remembered for longer.
+pub const LONGEST_MEMORY: Duration = Duration::from_mins(20);
+
+/// What was asked of a collection.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Question {
+    /// By its label selector.
+    List(String),
+    Metadata(String),
+    Object(String),
+}
+
+pub(super) type Place = (Option<Arc<ClusterRef>>, Collection);
+
+/// None if the object, or the kind, is not there.
+pub(super) type Found = Option<Vec<Arc<Object>>>;
+
+type Answers = BTreeMap<Question, (Instant, Found)>;
+
+#[derive(Default)]
+pub(super) struct Remembered {
+    all: BTreeMap<Place, Answers>,
+    swept: Option<Instant>,
+}
+
+impl Remembered {
+    pub fn get(&self, place: &Place, asked: &Question, age: Duration) -> Option<Found> {
+        let (at, found) = self.all.get(place)?.get(asked)?;
+        (at.elapsed() < age.min(LONGEST_MEMORY)).then(|| found.clone())
+    }
+
+    /// `at` is when the request was sent.
+    pub fn set(&mut self, place: Place, asked: Question, at: Instant, found: Found) {
+        if self.swept.is_none_or(|at| at.elapsed() >= LONGEST_MEMORY) {
+            self.swept = Some(Instant::now());
+            self.all.retain(|_, answers| {
+                answers.retain(|_, (at, _)| at.elapsed() < LONGEST_MEMORY);
+                !answers.is_empty()
+            });
+        }
+        self.all
+            .entry(place)
+            .or_default()
+            .insert(asked, (at, found));
+    }
+
+    /// Forgets an object that the process writes, and the lists of its collection.
+    pub fn forget(&mut self, place: &Place, name: &str) {
+        if let Some(answers) = self.all.get_mut(place) {
+            *answers = answers.split_off(&Question::Metadata(String::new()));
+            answers.remove(&Question::Metadata(name.into()));
+            answers.remove(&Question::Object(name.into()));
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! A planned failover waits until the zone has room for its VMs.
+
+use farshore_site_recovery_api::conditions::failover::{COMPLETE, WAITING_FOR_TURN};
+use farshore_site_recovery_api::failover_request::FailoverState::*;
+use farshore_site_recovery_api::failover_request::FailoverType;
+
+use super::world::{UID, World, at};
+
+/// A request that has waited until this second.
+fn waiting(seconds: i64) -> World {
+    let mut world = World::in_state(Validating);
+    world.seen.full_at = Some(50);
+    round_at(&mut world, 1);
+    round_at(&mut world, seconds);
+    world
+}
+
+fn round_at(world: &mut World, second: i64) {
+    world.now = at(second);
+    world.hold_lock(UID, world.now);
+    world.round();
+}
+
+#[test]
+fn the_wait_stops_nothing_and_leaves_the_whole_timeout() {
+    let mut world = waiting(1000);
+    assert_eq!(world.state(), Validating);
+    assert_eq!(world.condition(COMPLETE).0, WAITING_FOR_TURN);
+    assert!(!world.touched_production());
+    world.seen.full_at = None;
+    round_at(&mut world, 1001);
+    assert_eq!(world.state(), StoppingOnSource);
+    assert_eq!(world.condition(WAITING_FOR_TURN).0, "Ended");
+    assert_eq!(world.status().deadline.unwrap().0, at(1301));
+}
+
+#[test]
+fn the_wait_has_a_limit_of_its_own() {
+    assert_eq!(waiting(3599).state(), Validating);
+    let world = waiting(3600);
+    assert_eq!(world.state(), Failed);
+    assert_eq!(world.condition(COMPLETE).0, "PendingTooLong");
+    assert!(!world.touched_production());
+}
+
+#[test]
+fn a_check_that_fails_meanwhile_has_its_usual_time_and_then_frees_the_group() {
+    for full_at in [None, Some(50)] {
+        let mut world = waiting(1000);
+        world.seen.full_at = full_at;
+        world.cut_link();
+        for (second, state) in [(1001, Validating), (1060, Validating), (1061, Failed)] {
+            round_at(&mut world, second);
+            assert_eq!(world.state(), state, "at {second} s");
+        }
+        assert!(!world.touched_production());
+    }
+}
+
+#[test]
+fn an_unplanned_failover_waits_for_no_turn() {
+    let mut world = World::in_state(Validating);
+    world.seen.request.spec.failover_type = FailoverType::Unplanned;
+    world.seen.full_at = Some(50);
+    world.round();
+    assert_eq!(world.state(), StoppingOnSource);
+}

@@ -1,0 +1,79 @@
+//! Planned failovers of many groups roll, and a healthy one waits for nothing.
+
+use std::time::Duration;
+
+use farshore_lab::objects::condition;
+use farshore_lab::wait::TIMEOUT;
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::Vm;
+use serde_json::{Value, json};
+
+use super::{ZONE, assert_no_data_loss, lab_with_zone, pass, user};
+
+/// Groups of one VM each, in a zone that fails over one VM at a time. All are asked at once.
+async fn asked_at_once(names: &[&str]) -> (SiteRecoveryLab, Vec<Vm>) {
+    let lab = lab_with_zone().await;
+    let vms = Vec::from_iter(names.iter().map(|name| Vm::new("shop", name, 1, 32)));
+    let (user, limit) = (user(&lab), json!({"spec": {"maxFailingOverVMs": 1}}));
+    user.hub("ProtectionZone").patch(ZONE, limit).await.unwrap();
+    user.protect("east", &vms, "Online").await.unwrap();
+    for group in vms.chunks(1) {
+        user.create_group(&group[0].name, group).await.unwrap();
+    }
+    pass(20).await;
+    for name in names {
+        let failover = user.failover_manifest(name, name, "west");
+        user.apply("hub", &failover).await.unwrap();
+    }
+    (lab, vms)
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_group_is_stopped_as_soon_as_the_one_before_runs_in_virtual_time() {
+    let (lab, vms) = asked_at_once(&["a", "b", "c"]).await;
+    let (asked, mut down) = (tokio::time::Instant::now(), Vec::new());
+    for vm in &vms {
+        user(&lab).failover_ended(&vm.name).await.unwrap();
+    }
+    pass(5).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
+    for vm in &vms {
+        let gaps = lab.guests.ledger().gaps(&vm.key());
+        let gap = gaps.last().unwrap();
+        down.push((gap.from, gap.to));
+    }
+    // A gap runs from one write of the guest to the next, so it overlaps its neighbours a little.
+    let slack = Duration::from_secs(1);
+    let mut free = asked;
+    for (from, to) in down {
+        assert!(
+            free <= from + slack && from <= free + slack,
+            "{:?}",
+            (from - asked, free - asked)
+        );
+        free = to;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_waits_for_its_turn_frees_its_group_when_the_site_is_lost() {
+    let (lab, vms) = asked_at_once(&["a", "b"]).await;
+    let waits = |request: &Value| condition(request, "WaitingForTurn")["status"] == "True";
+    let (requests, poll) = (
+        user(&lab).hub("FailoverRequest"),
+        (Duration::from_millis(5), TIMEOUT),
+    );
+    requests.until("b", poll, &waits).await.unwrap();
+    lab.set_site("east", false).await.unwrap();
+    user(&lab)
+        .fail_over_unplanned("lost", "b", "west")
+        .await
+        .unwrap();
+    let given_up = requests.get("b").await.unwrap();
+    assert_eq!(
+        condition(&given_up, "Complete")["reason"],
+        "ClusterUnreachable"
+    );
+    user(&lab).vm_runs("west", &vms[1]).await.unwrap();
+    assert_no_data_loss(&lab, "west", &vms[1..]).await;
+}
