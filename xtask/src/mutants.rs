@@ -1,6 +1,7 @@
 //! Mutation testing: each patch in `testing/mutations` breaks one decision, and the simulation must detect it.
 //! A patch whose name begins with `testudo-` or `ramen-` runs in that engine's simulation, and with `night-` in the
-//! worst night. One with a schedule beside it (`NAME.json`) is tried on that instead of seeds.
+//! worst night. One with a schedule beside it (`NAME.json`) is tried on that instead of seeds. One with
+//! `NAME.test` beside it must fail the scenario of Site Recovery that this file names.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -64,6 +65,15 @@ fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
         copy(&tree)?;
         git(&tree, &["apply", "--unsafe-paths", "-p1"], Some(&patch))
             .with_context(|| format!("{name} no longer applies. Update the patch"))?;
+        if let Ok(test) = std::fs::read_to_string(patch.with_extension("test")) {
+            if fails_scenario(test.trim(), &tree, &target)? {
+                println!("{name}: detected by {}", test.trim());
+            } else {
+                println!("{name}: NOT detected");
+                survivors.push(name);
+            }
+            continue;
+        }
         let built = cargo(&format!(
             "build --profile {PROFILE} --locked -p farshore-sim"
         ))
@@ -98,6 +108,22 @@ fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
         }
     }
     Ok(survivors)
+}
+
+fn fails_scenario(test: &str, tree: &Path, target: &Path) -> anyhow::Result<bool> {
+    let words =
+        format!("test --profile {PROFILE} --locked -p farshore-site-recovery-lab --test it");
+    let mut command = cargo(&words);
+    command.args(["--", "--exact", test]).current_dir(tree);
+    let output = command.env("CARGO_TARGET_DIR", target).output()?;
+    let said = String::from_utf8_lossy(&output.stdout);
+    if !said.contains("running 1 test") {
+        bail!(
+            "{test} did not run: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+    }
+    Ok(!output.status.success())
 }
 
 /// Brings the copy in step with the tree: every file that git knows, and no other. A file that is as it was keeps
