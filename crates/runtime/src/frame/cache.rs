@@ -88,9 +88,14 @@ impl Cache {
         self.is_usable() && !self.outdated.contains(key)
     }
 
-    /// Whether it serves reads, and has the objects with this one's labels.
+    /// Whether it serves reads, and its watch selects an object like this one.
     pub fn would_have(&self, object: &Object) -> bool {
-        self.is_usable() && self.labels.selects(object)
+        let mut terms = (self.watch.fields.split(',')).filter_map(|term| term.split_once('='));
+        let has = |(field, value): (&str, &str)| {
+            let pointer = format!("/{}", field.replace('.', "/"));
+            object.outline().text(&pointer) == value
+        };
+        self.is_usable() && self.labels.selects(object) && terms.all(has)
     }
 
     /// The object, or that there is none. None if the cache cannot tell.

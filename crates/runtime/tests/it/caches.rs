@@ -237,8 +237,10 @@ async fn a_process_sees_its_own_writes_before_the_watch_delivers_them() {
     assert_eq!(verbs(&setting.server, mark), ["patch", "create"]);
     maps.delete("new").await.unwrap();
     assert_eq!(maps.get("new").await.unwrap(), None);
+    // A role that may list need not be allowed to get.
+    let mark = setting.server.request_log().mark();
     assert_eq!(maps.list("").await.unwrap().len(), 1);
-    assert!(!verbs(&setting.server, mark).contains(&"list".into()));
+    assert_eq!(verbs(&setting.server, mark), ["list"]);
 }
 
 #[tokio::test(start_paused = true)]

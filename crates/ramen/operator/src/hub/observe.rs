@@ -118,7 +118,8 @@ async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Res
     let capture = captures.and_then(|status| status.capture_to_recover_from.as_ref());
     let site = Site {
         name: cluster.into(),
-        cluster: cx.frame.own::<DRCluster>("").get(cluster).await?,
+        // This process writes its status, and fences and unfences it.
+        cluster: cx.frame.cached().own::<DRCluster>("").get(cluster).await?,
         sent,
         captured: capture.and_then(|capture| capture.end_time.clone()),
         view: view.map_into(|vrg| vrg.object),

@@ -244,9 +244,11 @@ impl Requests {
             let mut rest = Terms::parse(selector).unwrap_or_default();
             let narrowest = || rest.take_narrowest(&self.collection.namespace).into();
             let selection = &self.selection.clone().unwrap_or_else(narrowest);
+            // A plain list must not need the permission to get.
+            let by_name = if self.selection.is_some() { FEW } else { 0 };
             let cached = self.cached(selection, |cache| {
                 let found = cache.select(selection, labels.as_ref()?)?;
-                (found.doubtful.len() <= FEW).then_some(found)
+                (found.doubtful.len() <= by_name).then_some(found)
             });
             let found = match cached {
                 Some(found) => Some(self.completed(found, selection, expected).await?),

@@ -108,7 +108,13 @@ async fn a_listener_closes_when_it_is_dropped_or_after_a_few_wrong_connections()
         host.send(LOOPBACK, address, "theirs").await.unwrap_err();
     }
     assert_says(receiving.await.unwrap(), "not from the test's sender");
-    assert_says(host.send(LOOPBACK, address, "ours").await, "refused");
+    // The child of another test holds the socket until it runs its program, and then resets the connection.
+    let said = host
+        .send(LOOPBACK, address, "ours")
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(said.contains("refused") || said.contains("reset"), "{said}");
 }
 
 #[needs(drbdadm)]

@@ -192,9 +192,6 @@ async fn a_late_application_set_and_a_placement_without_a_kind_are_found() -> Re
 async fn a_group_whose_target_cannot_be_promoted_returns_by_itself() -> Result<()> {
     let (user, apps) = (registered(Transport::Ocm).await?, pair());
     user.protect_group(&apps).await?;
-    let views = user.objects("hub", "ManagedClusterView", "west");
-    let view = views.get("app-1-app-1-ns-vrg-mcv").await?;
-    assert_eq!(view["spec"]["scope"]["updateIntervalSeconds"], 2);
     // The default of the real agent, which would only make a run in real time long.
     let interval = engine().is_virtual().then_some(Duration::from_secs(30));
     user.ramen.set(|knobs| knobs.view_interval = interval);
@@ -205,6 +202,9 @@ async fn a_group_whose_target_cannot_be_promoted_returns_by_itself() -> Result<(
     });
     user.ask_all(&apps, "Relocate", "west").await?;
     user.progressed(&apps[0], "WaitForReadiness").await?;
+    let views = user.objects("hub", "ManagedClusterView", "west");
+    let view = views.get("app-1-app-1-ns-vrg-mcv").await?;
+    assert_eq!(view["spec"]["scope"]["updateIntervalSeconds"], 2);
     user.hears(&apps[0], "RolledBack", "True", &[]).await?;
     for app in &apps {
         user.hears(app, "Available", "False", &["back on east", "rolled back"])
