@@ -2,7 +2,7 @@
 //!
 //! Every round decides, stores the status, publishes the transitions, and then runs the steps. What a round may do
 //! is stored before it begins, so a process that dies anywhere is continued by the next. A round reads its own group from
-//! the caches. Before it writes, it reads live what [`evidence`] names, in the order that `observe` gives.
+//! the caches. Before it writes, it reads live what `evidence` names, in the order that `observe` gives.
 
 mod act;
 mod evidence;
