@@ -7,4 +7,4 @@ pub mod layers;
 pub mod mutants;
 pub mod packages;
 pub mod repo;
-pub mod verify;
+pub mod suites;

@@ -4,10 +4,12 @@ use std::process::Command;
 
 use anyhow::{bail, ensure};
 use xtask::repo::{cargo, target};
+use xtask::suites::{self, Suite};
 
 const USAGE: &str = "\
 usage: cargo xtask <task>
   verify [part …]    run the checks that are too slow for .ci/run; `verify --list` lists the parts
+  soak [part …]      run the checks that take hours, in parts; `soak --list` lists them
   layers             check the dependencies between crates and between modules
   docs               generate crds.md and openapi.json in docs/reference
   manifests          generate the charts' CRDs and deploy/
@@ -37,7 +39,8 @@ fn main() -> anyhow::Result<()> {
             println!("The crates follow the layer rules, and their modules have no cycles.");
             Ok(())
         }
-        Some("verify") => xtask::verify::run(&arguments),
+        Some("verify") => suites::run(Suite::Verify, &arguments),
+        Some("soak") => suites::run(Suite::Soak, &arguments),
         Some("dist") => xtask::dist::run(clap::Parser::parse_from(std::env::args().skip(1))),
         Some("bed") => {
             // Paths in the arguments and in the environment are the caller's.

@@ -40,6 +40,26 @@ pub fn check(named: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The same for the faults whose names are `wanted`.
+pub fn check_those(wanted: fn(&str) -> bool) -> anyhow::Result<()> {
+    let all = patches()?.into_iter().map(|patch| name_of(&patch));
+    check(&Vec::from_iter(all.filter(|name| wanted(name))))
+}
+
+/// The simulation in which a fault must show.
+pub fn story(name: &str) -> &str {
+    match name.split_once('-') {
+        Some((story @ ("testudo" | "ramen"), _)) => story,
+        Some(("night", _)) => "worst-night",
+        _ => "site-recovery",
+    }
+}
+
+fn name_of(patch: &Path) -> String {
+    let stem = patch.file_stem().unwrap_or_default();
+    stem.to_string_lossy().into_owned()
+}
+
 /// The names of the faults that the simulation did not notice.
 fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
     // One place for all copies, so that what a patch does not touch is built once, and built apart:
@@ -47,10 +67,6 @@ fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
     let place = target()?.join("mutants");
     let (tree, target) = (place.join("tree"), place.join("target"));
     let mut survivors = Vec::new();
-    let name_of = |patch: &Path| {
-        let stem = patch.file_stem().unwrap_or_default();
-        stem.to_string_lossy().into_owned()
-    };
     let mut all = patches()?;
     if let Some(unknown) = named
         .iter()
@@ -83,13 +99,8 @@ fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
         if !built.success() {
             bail!("the tree does not build with {name}. Update the patch");
         }
-        let story = match name.split_once('-') {
-            Some((story @ ("testudo" | "ramen"), _)) => story,
-            Some(("night", _)) => "worst-night",
-            _ => "site-recovery",
-        };
         let mut simulation = Command::new(target.join(PROFILE).join("farshore-sim"));
-        simulation.args(["--story", story, "--once", "--no-shrink"]);
+        simulation.args(["--story", story(&name), "--once", "--no-shrink"]);
         let schedule = patch.with_extension("json");
         if schedule.exists() {
             simulation.arg("--schedule").arg(schedule);

@@ -91,7 +91,7 @@ fn only_a_withdrawn_relocation_may_be_available_on_another_cluster_than_the_spec
     assert_eq!(without_action(Value::Null), Some("evaluated"));
 }
 
-/// So many seeds does `cargo xtask verify` run.
+/// So many seeds does `cargo xtask soak` run.
 #[test]
 fn the_first_150_seeds_meet_each_obstacle_while_the_deadlines_hold() {
     let schedules = (0..150).map(generate::schedule);

@@ -16,12 +16,13 @@ pub(super) fn check(shell: &mut Shell) -> Result<()> {
     // Outside the repository, so that nothing finds its files by accident.
     let place = tempfile::tempdir()?;
     let place = place.path();
-    // All four installations share what they compile.
+    // All four installations share what they compile. Optimizing it would take half an hour, and check no more.
+    shell.set("CARGO_PROFILE_DEV_DEBUG", "false");
     shell.set("CARGO_TARGET_DIR", place.join("target"));
     from_packages(shell, place)?;
     run_installed(shell, &place.join("from-packages"))?;
 
-    let mut install = shell.cargo("install --locked --root");
+    let mut install = shell.cargo("install --debug --locked --root");
     install.arg(place.join("from-git")).arg("--git");
     run(install
         .arg(format!("file://{}", root().display()))
@@ -51,7 +52,7 @@ fn from_packages(shell: &Shell, place: &Path) -> Result<()> {
         run(shell
             .cargo("update --quiet --workspace")
             .current_dir(&folder))?;
-        let mut install = shell.cargo("install --locked --path . --root");
+        let mut install = shell.cargo("install --debug --locked --path . --root");
         run(install
             .arg(place.join("from-packages"))
             .current_dir(&folder))?;

@@ -1,0 +1,216 @@
+//! The parts of `soak`.
+
+use anyhow::Result;
+
+use super::part::{Part, UPSTREAM_CRDS, VELERO};
+use super::shell::Shell;
+use crate::command::run;
+use crate::mutants;
+
+const CLI_TOOLS: &[&str] = &["kubectl", "bsdutils"];
+const SITE_RECOVERY: &str = "scenarios::";
+const TESTUDO: &str = "testudo::";
+const RAMEN: &str = "ramen::";
+const CLIS: &[&str] = &["engine::", "tools::", "quickstart::", "runbook::", "helm::"];
+
+pub(super) const PARTS: &[Part] = &[
+    Part::new(
+        "scenarios/site-recovery-1",
+        "a quarter of Site Recovery's scenarios on real API servers",
+        |shell| shell.on_real_servers(&[SITE_RECOVERY], 0, 4),
+    )
+    .tools(CLI_TOOLS),
+    Part::new(
+        "scenarios/site-recovery-2",
+        "a quarter of Site Recovery's scenarios on real API servers",
+        |shell| shell.on_real_servers(&[SITE_RECOVERY], 1, 4),
+    )
+    .tools(CLI_TOOLS),
+    Part::new(
+        "scenarios/site-recovery-3",
+        "a quarter of Site Recovery's scenarios on real API servers",
+        |shell| shell.on_real_servers(&[SITE_RECOVERY], 2, 4),
+    )
+    .tools(CLI_TOOLS),
+    Part::new(
+        "scenarios/site-recovery-4",
+        "a quarter of Site Recovery's scenarios on real API servers",
+        |shell| shell.on_real_servers(&[SITE_RECOVERY], 3, 4),
+    )
+    .tools(CLI_TOOLS),
+    Part::new(
+        "scenarios/testudo-1",
+        "a third of Testudo's scenarios on real API servers",
+        |shell| shell.on_real_servers(&[TESTUDO], 0, 3),
+    )
+    .tools(CLI_TOOLS),
+    Part::new(
+        "scenarios/testudo-2",
+        "a third of Testudo's scenarios on real API servers",
+        |shell| shell.on_real_servers(&[TESTUDO], 1, 3),
+    )
+    .tools(CLI_TOOLS),
+    Part::new(
+        "scenarios/testudo-3",
+        "a third of Testudo's scenarios on real API servers",
+        |shell| shell.on_real_servers(&[TESTUDO], 2, 3),
+    )
+    .tools(CLI_TOOLS),
+    Part::new(
+        "scenarios/ramen",
+        "Ramen's scenarios on real API servers",
+        |shell| shell.on_real_servers(&[RAMEN], 0, 1),
+    )
+    .tools(CLI_TOOLS),
+    Part::new(
+        "scenarios/clis",
+        "the CLIs' scenarios on real API servers",
+        |shell| shell.on_real_servers(CLIS, 0, 1),
+    )
+    .tools(CLI_TOOLS),
+    Part::new(
+        "upstream-crds",
+        "every scenario on embedded API servers, with the peers' real CRDs",
+        upstream_crds,
+    )
+    .tools(&["kubectl"])
+    .peer(UPSTREAM_CRDS),
+    Part::new(
+        "crash-points/engines",
+        "each engine's simulation, with a fault at every write and in every state",
+        |shell| shell.simulate("release", &CRASH_POINTS),
+    ),
+    Part::new(
+        "crash-points/night-1",
+        "the same for the worst night: its first 500 points",
+        |shell| night(shell, "0..500"),
+    ),
+    Part::new(
+        "crash-points/night-2",
+        "the same for the worst night: its other points",
+        |shell| night(shell, "500..1000000"),
+    ),
+    Part::new(
+        "seeds/site-recovery",
+        "1,500 seeds, each run twice",
+        |shell| shell.simulate("release", &["--seeds 0..1500"]),
+    ),
+    Part::new(
+        "seeds/others",
+        "150 seeds each of Testudo and Ramen, and 64 of the worst night, each run twice",
+        |shell| shell.simulate("release", &OTHER_SEEDS),
+    ),
+    Part::new(
+        "mutations/site-recovery",
+        "the simulation detects each deliberate fault in Site Recovery",
+        |_| mutants::check_those(|name| !is_evidence(name) && !is_other(name)),
+    ),
+    Part::new(
+        "mutations/evidence",
+        "a scenario detects each live read that is taken away",
+        |_| mutants::check_those(is_evidence),
+    ),
+    Part::new(
+        "mutations/others",
+        "the simulation detects each deliberate fault in Testudo, Ramen and plans",
+        |_| mutants::check_those(is_other),
+    ),
+    Part::new("demos", "every demo on real API servers", demos),
+    Part::new(
+        "dist",
+        "cargo xtask dist makes a release, with images whose programs start",
+        dist,
+    )
+    .tools(&["buildah", "mmdebstrap"]),
+    Part::new(
+        "bed/story",
+        "Site Recovery's story on the test bed",
+        |shell| bed(shell, "site-recovery"),
+    ),
+    Part::new("bed/slow", "a failover on slow clusters", |shell| {
+        bed(shell, "site-recovery --slow")
+    }),
+    Part::new(
+        "bed/worst-night",
+        "the loss of the hub with a site",
+        |shell| bed(shell, "site-recovery --worst-night"),
+    ),
+    Part::new("bed/upgrade", "an upgrade from 0.1.0", |shell| {
+        bed(shell, "site-recovery --upgrade")
+    }),
+    Part::new(
+        "bed-testudo",
+        "Testudo's story on the test bed, with real Velero",
+        |shell| bed(shell, "testudo"),
+    )
+    .peer(VELERO),
+    Part::new(
+        "bed-ramen",
+        "Ramen's story on the test bed, with its real peers and the original",
+        |shell| bed(shell, "ramen"),
+    )
+    .tools(&["curl"])
+    .peer("FARSHORE_PEERS/ramen"),
+];
+
+const CRASH_POINTS: [&str; 3] = [
+    "--every-moment --once",
+    "--story testudo --every-moment --once",
+    "--story ramen --every-moment --once",
+];
+
+const OTHER_SEEDS: [&str; 3] = [
+    "--story testudo --seeds 0..150",
+    "--story ramen --seeds 0..150",
+    "--story worst-night --seeds 0..64",
+];
+
+fn is_evidence(mutation: &str) -> bool {
+    mutation.starts_with("unconfirmed-")
+}
+
+fn is_other(mutation: &str) -> bool {
+    mutants::story(mutation) != "site-recovery"
+}
+
+fn night(shell: &Shell, points: &str) -> Result<()> {
+    let words = format!("--story worst-night --every-moment --once --seeds {points}");
+    shell.simulate("release", &[&words])
+}
+
+fn upstream_crds(shell: &mut Shell) -> Result<()> {
+    shell.pass_folder(UPSTREAM_CRDS)?;
+    shell.tests(&[SITE_RECOVERY, TESTUDO, RAMEN], &["--skip=upgrade::"])
+}
+
+fn demos(shell: &mut Shell) -> Result<()> {
+    shell.kube_assets()?;
+    shell.demos(
+        "kube",
+        &["site-recovery", "testudo", "ramen", "worst-night"],
+    )
+}
+
+fn dist(shell: &mut Shell) -> Result<()> {
+    let with_helm = shell.kube_assets()?;
+    shell.put_on_path(with_helm)?;
+    let place = tempfile::tempdir()?;
+    let (base, out) = (place.path().join("base.tar"), place.path().join("dist"));
+    // A base that needs no registry.
+    let mut mmdebstrap = shell.command("mmdebstrap");
+    run(mmdebstrap
+        .args(["--quiet", "--variant=apt", "bookworm"])
+        .arg(&base))?;
+    let mut dist = shell.cargo("xtask dist --url https://git.example/farshore");
+    run(dist.arg("--base").arg(base).arg("--out").arg(&out))?;
+    let mut check = shell.command("sha256sum");
+    run(check.args(["--check", "SHA256SUMS"]).current_dir(out))
+}
+
+fn bed(shell: &mut Shell, story: &str) -> Result<()> {
+    // `Shell::command` clears this variable, and Ramen's bed does not start without it.
+    if let Some(folder) = std::env::var_os(UPSTREAM_CRDS) {
+        shell.set(UPSTREAM_CRDS, std::path::absolute(folder)?);
+    }
+    run(&mut shell.cargo(&format!("run --quiet -p farshore-bed -- test {story}")))
+}

@@ -1,0 +1,170 @@
+//! The parts of `verify`. They use the build of the tests.
+
+use anyhow::Result;
+
+use super::part::{Part, UPSTREAM_CRDS, VELERO};
+use super::shell::Shell;
+use crate::command::run;
+
+pub(super) const PARTS: &[Part] = &[
+    Part::new(
+        "differential",
+        "the recorded requests and kubectl sessions, against a real API server",
+        differential,
+    )
+    .tools(&["kubectl", "curl"]),
+    Part::new(
+        "scenarios",
+        "the scenarios about an API server's behaviour, on real ones",
+        |shell| shell.on_real_servers(ABOUT_THE_SERVER, 0, 1),
+    )
+    .tools(&["kubectl", "bsdutils"]),
+    Part::new(
+        "upstream-crds",
+        "one failover for each engine on real API servers, with the peers' real CRDs",
+        upstream_crds,
+    )
+    .tools(&["kubectl"])
+    .peer(UPSTREAM_CRDS),
+    Part::new(
+        "velero",
+        "the same Backups and Restores with the simulated Velero and the real one",
+        velero,
+    )
+    .tools(&["minio", "iproute2"])
+    .peer(VELERO),
+    Part::new(
+        "crash-points",
+        "a fixed sample of each simulation's crash points",
+        |shell| shell.simulate("dev", &CRASH_POINTS),
+    ),
+    Part::new(
+        "seeds",
+        "the seeds after the gate's, of each simulation",
+        |shell| shell.simulate("dev", &SEEDS),
+    ),
+    Part::new("browser", "every test of the console in Chromium", browser)
+        .tools(&["kubectl", "chromium", "curl", "openssl"]),
+    Part::new("demos", "the demos that the gate does not run", |shell| {
+        shell.demos("embedded", &["testudo", "ramen", "worst-night"])
+    }),
+    Part::new(
+        "e2e-drbd",
+        "the node agent on a real kernel, in two virtual machines",
+        |shell| run(&mut shell.command(shell.built("dev", "farshore-e2e-drbd")?)),
+    )
+    .tools(&[
+        "drbd-utils",
+        "qemu-system-x86",
+        "busybox-static",
+        "cpio",
+        "kmod",
+        "nftables",
+        "binutils",
+    ]),
+    Part::new(
+        "volumes",
+        "the node agent on real loop devices, device nodes and mounts; needs root",
+        |shell| shell.tests(&["volumes::"], &["--include-ignored"]),
+    )
+    .tools(&["e2fsprogs"]),
+    Part::new(
+        "monitoring",
+        "a real Prometheus scrapes the lab, alerts, and has data for every dashboard",
+        |shell| shell.tests(&["monitoring::"], &["--include-ignored"]),
+    )
+    .tools(&["prometheus"]),
+    Part::new(
+        "upgrade",
+        "today's operators on the state that each release has stored",
+        |shell| shell.tests(&["upgrade::"], &[]),
+    )
+    .tools(&["kubectl"]),
+    Part::new(
+        "install",
+        "the CLIs and the lab install from the packaged crates and from Git",
+        super::install::check,
+    ),
+    Part::new(
+        "licenses",
+        "every crate has an allowed licence, and comes from crates.io",
+        licenses,
+    ),
+];
+
+/// Webhooks, validation rules, finalizers, garbage collection, permissions, and the servers' own processes.
+const ABOUT_THE_SERVER: &[&str] = &[
+    "scenarios::admission::",
+    "scenarios::deletions::",
+    "scenarios::rights::",
+    "scenarios::zone::a_manual_edit_of_a_kind_is_reverted",
+    "scenarios::zone::a_zone_of_one_or_three_clusters_is_refused",
+    "testudo::admission::",
+    "engine::a_stopped_lab_leaves_no_process_and_no_folder",
+    "engine::the_servers_of_a_killed_lab_die_and_the_next_lab_cleans_up",
+];
+
+/// The main failover scenario of each engine.
+const FAILOVERS: [&str; 3] = [
+    "scenarios::failover::a_group_moves_to_the_other_site_and_back_without_losing_a_block",
+    "testudo::story::the_demo_passes_its_checks",
+    "ramen::story::the_demo_passes_its_checks_through_open_cluster_management",
+];
+
+/// The points are numbered in a mixed order, so a range has all flows and faults.
+const CRASH_POINTS: [&str; 4] = [
+    "--every-moment --once --seeds 0..100",
+    "--story testudo --every-moment --once --seeds 0..50",
+    "--story ramen --every-moment --once --seeds 0..100",
+    "--story worst-night --every-moment --once --seeds 0..10",
+];
+
+const SEEDS: [&str; 4] = [
+    "--once --seeds 12..60",
+    "--story testudo --once --seeds 8..24",
+    "--story ramen --once --seeds 12..36",
+    "--story worst-night --seeds 0..2",
+];
+
+fn differential(shell: &mut Shell) -> Result<()> {
+    shell.kube_assets()?;
+    shell.tests(&["differential::", "sessions::"], &["--include-ignored"])
+}
+
+fn velero(shell: &mut Shell) -> Result<()> {
+    shell.pass_folder("FARSHORE_PEERS")?;
+    shell.pass_folder(UPSTREAM_CRDS)?;
+    shell.kube_assets()?;
+    shell.tests(&["comparison::"], &["--include-ignored"])
+}
+
+fn upstream_crds(shell: &mut Shell) -> Result<()> {
+    shell.pass_folder(UPSTREAM_CRDS)?;
+    shell.on_real_servers(&FAILOVERS, 0, 1)
+}
+
+fn browser(shell: &mut Shell) -> Result<()> {
+    shell.kube_assets()?;
+    let npm = |shell: &Shell, words: &[&str]| {
+        run(shell.command("npm").args(["--prefix", "ui"]).args(words))
+    };
+    npm(shell, &["ci", "--no-audit", "--no-fund"])?;
+    // The program embeds the pages.
+    npm(shell, &["run", "build"])?;
+    shell.set("FARSHORE", shell.built("dev", "farshore")?);
+    npm(shell, &["test"])
+}
+
+fn licenses(shell: &mut Shell) -> Result<()> {
+    let place = tempfile::tempdir()?;
+    let prefix = place.path().join("conda");
+    let create = "create --yes --quiet --channel conda-forge cargo-deny=0.19 --prefix";
+    run(shell
+        .command("micromamba")
+        .args(create.split(' '))
+        .arg(&prefix))?;
+    let check = "--workspace --locked check licenses sources";
+    run(shell
+        .command(prefix.join("bin/cargo-deny"))
+        .args(check.split(' ')))
+}
