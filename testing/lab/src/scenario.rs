@@ -12,10 +12,6 @@ use crate::objects::{name_of, uid_of};
 use crate::servers::ServerKind;
 use crate::topology::CLUSTERS;
 
-/// Seconds after which a real lab has seen every periodic task at least once: probes and monitors
-/// look every 15 s.
-const LONGEST_REAL_WAIT: u64 = 35;
-
 /// The API servers that the scenarios run on.
 pub fn engine() -> ServerKind {
     match std::env::var("FARSHORE_ENGINE").as_deref() {
@@ -50,13 +46,8 @@ fn is_paused() -> bool {
     (0..1000).all(|_| tokio::time::Instant::now() == now)
 }
 
-/// Lets time pass: all of it in virtual time, at most 35 s on real servers.
+/// Lets time pass, also on real servers. A scenario that waits ten minutes or more has a name that ends in `in_virtual_time`.
 pub async fn pass(seconds: u64) {
-    let seconds = if engine().is_virtual() {
-        seconds
-    } else {
-        seconds.min(LONGEST_REAL_WAIT)
-    };
     tokio::time::sleep(Duration::from_secs(seconds)).await;
 }
 

@@ -74,7 +74,8 @@ async fn without_the_operator_a_stopped_workload_comes_back_by_itself() -> Resul
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hold_outlasts_the_engines_timeout_while_the_operator_renews_it() -> Result<()> {
+async fn a_hold_outlasts_the_engines_timeout_while_the_operator_renews_it_in_virtual_time()
+-> Result<()> {
     let mut workload = db();
     workload["timeoutSeconds"] = 60.into();
     let (lab, planner, name) = held(VMS, workload).await?;

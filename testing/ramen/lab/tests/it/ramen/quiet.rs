@@ -15,7 +15,9 @@ use serde_json::{Value, json};
 use super::steps::*;
 use super::{CheckedUser, pass};
 
-on_both_transports!(a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served);
+on_both_transports!(
+    a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served_in_virtual_time
+);
 
 #[tokio::test(start_paused = true)]
 async fn a_failover_stays_within_its_reads_and_views_rest_afterwards_in_virtual_time() -> Result<()>
@@ -44,7 +46,7 @@ async fn a_failover_stays_within_its_reads_and_views_rest_afterwards_in_virtual_
     Ok(())
 }
 
-async fn a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served(
+async fn a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served_in_virtual_time(
     transport: Transport,
 ) -> Result<()> {
     let user = registered(transport).await?;

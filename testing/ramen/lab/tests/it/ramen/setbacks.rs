@@ -13,7 +13,7 @@ use farshore_lab::scenario::engine;
 on_both_transports!(
     a_relocation_can_be_called_off_at_each_stage_and_loses_nothing,
     a_former_primary_that_was_never_demoted_is_a_target_only_by_consent,
-    no_application_is_started_without_what_the_stores_held,
+    no_application_is_started_without_what_the_stores_held_in_virtual_time,
     protection_ends_with_a_dead_cluster_once_that_is_given_up,
 );
 
@@ -220,7 +220,7 @@ fn empty(user: &CheckedUser, site: &str) {
         .for_each(|key| user.ramen.store(site).remove(BUCKET, key));
 }
 
-async fn no_application_is_started_without_what_the_stores_held(
+async fn no_application_is_started_without_what_the_stores_held_in_virtual_time(
     transport: Transport,
 ) -> Result<()> {
     let (user, apps) = (registered(transport).await?, [App::global("app")]);

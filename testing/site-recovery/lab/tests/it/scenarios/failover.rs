@@ -178,7 +178,7 @@ async fn the_sites_never_call_the_hub() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_moves_without_a_failover_request() {
+async fn nothing_moves_without_a_failover_request_in_virtual_time() {
     // C33
     let (lab, vms) = lab_with_group().await;
     lab.set_site("east", false).await.unwrap();

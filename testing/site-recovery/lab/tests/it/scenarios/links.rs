@@ -114,7 +114,7 @@ async fn the_loss_of_one_site_does_not_stop_the_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_settled_zone_sends_no_write_and_no_list() {
+async fn a_settled_zone_sends_no_write_and_no_list_in_virtual_time() {
     let (lab, vms) = lab_with_group().await;
     // With that, all is said.
     let zones: Api<ProtectionZone> = Api::all(lab.cluster("hub").admin.clone());

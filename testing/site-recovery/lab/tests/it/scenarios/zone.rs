@@ -84,7 +84,7 @@ async fn a_validated_zone_holds_both_clusters_and_has_a_default_policy() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_claimed_cluster_is_never_stolen() {
+async fn a_claimed_cluster_is_never_stolen_in_virtual_time() {
     // C5
     let lab = lab_with_zone().await;
     let second = User::new(&lab, "other");
