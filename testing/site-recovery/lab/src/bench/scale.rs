@@ -133,7 +133,14 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     let (user, vms) = (&User::new(lab, ZONE), &many_vms(count));
     let groups = &Vec::from_iter((0..scale.groups).map(|n| format!("shop-{n:04}")));
     let mut peak_mib = BTreeMap::new();
+    let begin = |step: &str| {
+        if !lab.clock.is_virtual() {
+            eprintln!("{step}");
+        }
+    };
+    begin("Creating the VMs");
     create_all(user, vms).await?;
+    begin("Protecting");
     let (protect, ()) = Cost::of(lab, protect_all(user, vms)).await?;
     for (n, group) in groups.iter().enumerate() {
         let members = &vms[n * count / scale.groups..(n + 1) * count / scale.groups];
@@ -141,12 +148,14 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
             .await?;
     }
     all_ready(user, groups).await?;
+    begin("Idling for a minute");
     let (idle, ()) = Cost::of(lab, async {
         sleep(IDLE).await;
         Ok(())
     })
     .await?;
 
+    begin("Planned failover");
     let instances = Instances::watch(lab, Some("east"), "west", count);
     let failover = fail_over(user, groups, "west", "planned");
     let planned = Cost::of(lab, instances.during(failover)).await?;
@@ -154,6 +163,7 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     all_ready(user, groups).await?;
     note_peaks(lab, &mut peak_mib)?;
 
+    begin("Unplanned failover");
     lab.set_site("west", false).await?;
     // A site without power does not refuse a connection: it lets every request wait.
     let lost = &lab.cluster("west").server;
@@ -166,6 +176,7 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     note_peaks(lab, &mut peak_mib)?;
 
     // The floor comes last, because it removes the control plane.
+    begin("Resyncing, and measuring the floor");
     lost.set_down(true);
     lost.set_latency(Duration::ZERO);
     lab.set_site("west", true).await?;

@@ -52,6 +52,9 @@ impl User<'_> {
         claim: &str,
     ) -> Result<Option<String>> {
         // Checking each of a thousand VMs must not read the resources of all.
+        if !claim.ends_with(&frontend_pvc("")) {
+            return Ok(None);
+        }
         let claims = self
             .lab
             .objects(cluster, "PersistentVolumeClaim", namespace);
