@@ -57,7 +57,7 @@ impl<T> Objects<T> {
     #[must_use]
     pub fn by_each(mut self, index: Index, places: impl IntoIterator<Item = Key>) -> Self {
         let places = places.into_iter().collect();
-        self.0.selection = Some(Arc::new(Selection { index, places }));
+        self.0.selection = Some(Arc::new(Selection::new(index, places)));
         self
     }
 

@@ -107,7 +107,8 @@ impl Readers {
         let places = filters.entry((selection.index.clone(), matters));
         let places = places.or_default();
         for place in &selection.places {
-            let readers = places.entry(place.clone()).or_default();
+            // Most places have one reader.
+            let readers = (places.entry(place.clone())).or_insert_with(|| Vec::with_capacity(1));
             readers.push((subscriber.reader.clone(), self.numbers));
         }
         let subscription = Subscription {

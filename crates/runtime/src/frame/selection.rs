@@ -1,7 +1,6 @@
 //! Which objects of a collection a read is about: by labels, or by the values of an index.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
 use super::object::{Key, Object};
 use super::raw::Outline;
@@ -82,11 +81,19 @@ impl Index {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Selection {
     pub index: Index,
-    /// Each value after its namespace, which is empty for all.
-    pub places: BTreeSet<Key>,
+    /// Each value after its namespace, which is empty for all. Sorted, and each once. Not a set: each subscription keeps
+    /// one, mostly with a single place, and a set has room for eleven.
+    pub places: Box<[Key]>,
 }
 
 impl Selection {
+    pub fn new(index: Index, mut places: Vec<Key>) -> Self {
+        places.sort();
+        places.dedup();
+        let places = places.into();
+        Self { index, places }
+    }
+
     pub fn one(index: Index, namespace: &str, value: &str) -> Self {
         Self {
             index,
@@ -101,7 +108,8 @@ impl Selection {
             [&*object.key.0, ""].map(|namespace| (namespace.to_owned(), value.to_string()))
         };
         let all = values.into_iter().flat_map(both);
-        all.filter(|place| self.places.contains(place)).collect()
+        all.filter(|place| self.places.binary_search(place).is_ok())
+            .collect()
     }
 
     pub fn selects(&self, object: &Object) -> bool {

@@ -333,8 +333,7 @@ impl Requests {
             return Ok(None);
         }
         if *index == Index::NAME {
-            let keys = Vec::from_iter(places.iter().cloned());
-            return self.read_each(&keys, expected).await.map(Some);
+            return self.read_each(places, expected).await.map(Some);
         }
         let (cluster, of) = (self.cluster.as_deref(), &self.collection);
         let Some(keys) = lock(&self.scope.shared.caches).keys_of(cluster, of, selection) else {
@@ -343,7 +342,7 @@ impl Requests {
         let mut found = self.read_each(&keys, expected).await?;
         found.retain(|object| selection.selects(object));
         let filled = BTreeSet::from_iter(found.iter().flat_map(|it| selection.places_of(it)));
-        Ok((filled == *places).then_some(found))
+        Ok(filled.iter().eq(places.iter()).then_some(found))
     }
 
     /// Lists live and returns the resourceVersion. The timeout is for each page: a slow cluster with many objects is not
