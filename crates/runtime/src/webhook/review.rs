@@ -13,8 +13,15 @@ type Question = AdmissionRequest<DynamicObject>;
 
 /// What a review asks, with its objects as they came. The error is a sentence for whoever sent it.
 pub(super) fn read(body: &[u8]) -> Result<(Asked<Value>, Question), String> {
+    let unreadable = |why: serde_json::Error| format!("this is no AdmissionReview: {why}");
+    let mut review: Value = serde_json::from_slice(body).map_err(unreadable)?;
+    // The objects are most of a review, so they are parsed only this once. Anything else in their place is refused below.
+    let [new, old] = ["/request/object", "/request/oldObject"].map(|at| {
+        let object = review.pointer_mut(at);
+        object.filter(|it| it.is_object()).map(Value::take)
+    });
     let review: AdmissionReview<DynamicObject> =
-        serde_json::from_slice(body).map_err(|e| format!("this is no AdmissionReview: {e}"))?;
+        serde_json::from_value(review).map_err(unreadable)?;
     let types = &review.types;
     if types.api_version != META_API_VERSION_V1 || types.kind != META_KIND {
         return Err(format!(
@@ -22,13 +29,9 @@ pub(super) fn read(body: &[u8]) -> Result<(Asked<Value>, Question), String> {
             types.kind, types.api_version
         ));
     }
-    let mut request: Question = review
+    let request: Question = review
         .try_into()
         .map_err(|_| "this AdmissionReview has no request".to_string())?;
-    let (new, old) = (
-        json(request.object.take())?,
-        json(request.old_object.take())?,
-    );
     let change = match (&request.operation, old, new) {
         (Operation::Create, _, Some(new)) => Change::Create { new },
         (Operation::Update, Some(old), Some(new)) => Change::Update { old, new },
@@ -50,11 +53,6 @@ pub(super) fn read(body: &[u8]) -> Result<(Asked<Value>, Question), String> {
         dry_run: request.dry_run,
     };
     Ok((asked, request))
-}
-
-fn json(object: Option<DynamicObject>) -> Result<Option<Value>, String> {
-    let value = |object| serde_json::to_value(object).map_err(|e| e.to_string());
-    object.map(value).transpose()
 }
 
 /// A field that cannot be read as what it is to be.
