@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::routes::collect;
 
 /// How long an idle connection is used again. A handshake for each call would be a fifth of the work of a large failover.
-const IDLE: Duration = Duration::from_millis(500);
+const IDLE: Duration = Duration::from_secs(5);
 
 /// Idle connections, each with the address, host and roots that it was made for, and the time of its last use.
 #[derive(Default)]

@@ -210,7 +210,7 @@ pub(crate) fn child(parent: &str, name: &str) -> String {
     if parent.is_empty() {
         name.to_string()
     } else {
-        format!("{parent}.{name}")
+        [parent, name].join(".")
     }
 }
 

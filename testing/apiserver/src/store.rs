@@ -49,6 +49,7 @@ pub(crate) struct Stored {
     pub schema: i64,
     json: OnceLock<Bytes>,
     item: OnceLock<Bytes>,
+    parsed: OnceLock<Box<dyn std::any::Any + Send + Sync>>,
 }
 
 impl Stored {
@@ -60,6 +61,7 @@ impl Stored {
             schema,
             json: OnceLock::new(),
             item: OnceLock::new(),
+            parsed: OnceLock::new(),
         })
     }
 
@@ -78,6 +80,7 @@ impl Stored {
             schema: other.schema,
             json: OnceLock::new(),
             item: OnceLock::new(),
+            parsed: OnceLock::new(),
         })
     }
 
@@ -93,6 +96,13 @@ impl Stored {
                 Bytes::from(Value::Object(rest).to_string())
             })
             .clone()
+    }
+
+    /// What `parse` makes of the object. The first result is kept, for a configuration that every request needs.
+    pub fn parsed<T: Clone + Send + Sync + 'static>(&self, parse: impl Fn(&Value) -> T) -> T {
+        let known = self.parsed.get_or_init(|| Box::new(parse(&self.value)));
+        let known = known.downcast_ref::<T>().cloned();
+        known.unwrap_or_else(|| parse(&self.value))
     }
 
     pub fn json(&self) -> Bytes {

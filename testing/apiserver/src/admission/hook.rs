@@ -1,5 +1,6 @@
 //! Webhooks as the stored configurations describe them, and whether one is meant by a request.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -53,20 +54,23 @@ pub(super) fn any(server: &Server) -> bool {
 }
 
 /// The mutating webhooks in the order they are called: by configuration name, then as listed.
-pub(super) fn mutating(server: &Server) -> Vec<Hook> {
+pub(super) fn mutating(server: &Server) -> Vec<Arc<Hook>> {
     hooks(server, MUTATING)
 }
 
 /// The validating webhooks, in the same order.
-pub(super) fn validating(server: &Server) -> Vec<Hook> {
+pub(super) fn validating(server: &Server) -> Vec<Arc<Hook>> {
     hooks(server, VALIDATING)
 }
 
-fn hooks(server: &Server, table: &str) -> Vec<Hook> {
+fn hooks(server: &Server, table: &str) -> Vec<Arc<Hook>> {
+    let read = |configuration: &Value| {
+        let webhooks = configuration["webhooks"].as_array().into_iter().flatten();
+        Vec::from_iter(webhooks.map(Hook::read).map(Arc::new))
+    };
     let mut hooks = Vec::new();
     for stored in server.store.list(table, None).objects {
-        let webhooks = stored.value.get("webhooks").and_then(Value::as_array);
-        hooks.extend(webhooks.into_iter().flatten().map(Hook::read));
+        hooks.extend(stored.parsed(read));
     }
     hooks
 }
@@ -145,8 +149,8 @@ impl Attributes<'_> {
         let may = |question: &Question| self.may(question);
         match conditions::hold(
             &hook.conditions,
-            object.as_ref(),
-            old.as_ref(),
+            object.as_deref(),
+            old.as_deref(),
             &request,
             &may,
         ) {
@@ -213,9 +217,14 @@ impl Attributes<'_> {
         if !hook.equivalent {
             return None;
         }
-        let faces = self.server.registry().faces(self.resource);
-        for rule in &hook.rules {
-            for (other, name) in &faces {
+        let plural = self.resource.plural.as_str();
+        let may_mean = |rule: &&Value| {
+            let words = rule["resources"].as_array().into_iter().flatten();
+            let mut words = words.filter_map(Value::as_str);
+            words.any(|word| word.starts_with('*') || word.starts_with(plural))
+        };
+        for rule in hook.rules.iter().filter(may_mean) {
+            for (other, name) in &self.server.registry().faces(self.resource) {
                 if (other, name) != (group, version) && matches(rule, other, name) {
                     return Some(Invocation {
                         group: Some(other.clone()),

@@ -9,6 +9,7 @@ mod hook;
 mod policy;
 mod review;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -160,6 +161,9 @@ impl Attributes<'_> {
             return Ok(None);
         }
         let hooks = hook::mutating(self.server);
+        if hooks.is_empty() {
+            return Ok(None);
+        }
         let mut current = object.cloned();
         let mut changed = false;
         // Those that asked to be called again and have run since the last change, and those that have to.
@@ -356,8 +360,8 @@ impl Attributes<'_> {
         let (object, old) = (object.map_err(Failure::Ends)?, old.map_err(Failure::Ends)?);
         let request = self.request(invocation, &uid, object, old);
         let api_version = format!("admission.k8s.io/{version}");
-        let review =
-            json!({"kind": "AdmissionReview", "apiVersion": api_version, "request": request});
+        let mut review = json!({"kind": "AdmissionReview", "apiVersion": api_version});
+        review["request"] = request;
         let left = self
             .admission
             .deadline
@@ -386,14 +390,14 @@ impl Attributes<'_> {
         Ok(object)
     }
 
-    async fn converted_or_none(
+    async fn converted_or_none<'v>(
         &self,
         invocation: &Invocation,
-        object: Option<&Value>,
-    ) -> ApiResult<Option<Value>> {
-        match object {
-            Some(object) => self.converted(invocation, object).await.map(Some),
-            None => Ok(None),
+        object: Option<&'v Value>,
+    ) -> ApiResult<Option<Cow<'v, Value>>> {
+        match object.filter(|_| invocation.version.is_some()) {
+            Some(object) => Ok(Some(Cow::Owned(self.converted(invocation, object).await?))),
+            None => Ok(object.map(Cow::Borrowed)),
         }
     }
 
@@ -401,8 +405,8 @@ impl Attributes<'_> {
         &self,
         invocation: &Invocation,
         uid: &str,
-        object: Option<Value>,
-        old: Option<Value>,
+        object: Option<Cow<Value>>,
+        old: Option<Cow<Value>>,
     ) -> Value {
         let asked = self.kind();
         let group = |kind: &str| invocation.group.clone().unwrap_or_else(|| kind.to_owned());

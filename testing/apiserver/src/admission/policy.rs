@@ -150,8 +150,8 @@ impl Attributes<'_> {
         let mut refusals = Vec::new();
         for parameter in parameters {
             let given = vec![
-                ("object", of(object.as_ref())),
-                ("oldObject", of(old.as_ref())),
+                ("object", of(object.as_deref())),
+                ("oldObject", of(old.as_deref())),
                 ("request", condition::of(&request)),
                 ("namespaceObject", condition::of(&home)),
                 ("params", condition::of(&parameter)),
