@@ -10,8 +10,8 @@ use kube::{Client, Config};
 
 use crate::error::ConnectError;
 use crate::kubeconfig::{Stored, local};
-use crate::timeouts::{ANSWER_LIMIT, TimeoutLayer};
-use crate::{proxy, tls};
+use crate::proxy;
+use crate::timeouts::TimeoutLayer;
 
 /// Time to open a connection: a dead cluster fails fast.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -95,27 +95,19 @@ pub async fn own_cluster(user_agent: &str) -> Result<Client, ConnectError> {
 
 /// A client from a configuration, with the product's timeouts and without random retries.
 pub fn client(mut config: Config, user_agent: &str) -> Result<Client, ConnectError> {
-    config.connect_timeout = Some(CONNECT_TIMEOUT);
-    config.write_timeout = Some(ANSWER_LIMIT);
-    config.default_retry = false;
     let agent = HeaderValue::from_str(user_agent)
         .map_err(|_| ConnectError::Invalid(format!("{user_agent:?} is no User-Agent")))?;
     config.headers.push((USER_AGENT, agent));
     let plugin = config.auth_info.exec.clone();
     let service = match &config.proxy_url {
-        Some(url) => Some(proxy::service(&config, url, CONNECT_TIMEOUT)),
-        None => tls::is_pinned(&config).then(|| proxy::direct(&config, CONNECT_TIMEOUT)),
+        Some(url) => proxy::service(&config, url, CONNECT_TIMEOUT),
+        None => proxy::direct(&config, CONNECT_TIMEOUT),
     };
-    let client = match service {
-        None => {
-            ClientBuilder::try_from(config).map(|builder| builder.with_layer(&TimeoutLayer).build())
-        }
-        Some(service) => service.map(|service| {
-            ClientBuilder::new(service, &config.default_namespace)
-                .with_layer(&TimeoutLayer)
-                .build()
-        }),
-    };
+    let client = service.map(|service| {
+        ClientBuilder::new(service, &config.default_namespace)
+            .with_layer(&TimeoutLayer)
+            .build()
+    });
     client.map_err(|error| {
         ConnectError::Invalid(match (error, plugin) {
             (kube::Error::Auth(error), Some(plugin)) => plugin_failure(&plugin, &error),

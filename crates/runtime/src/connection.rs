@@ -36,6 +36,8 @@ pub(crate) struct Connection {
 #[derive(Default)]
 struct Health {
     responded: Option<Instant>,
+    /// When the first request was sent that has got no response since.
+    silent: Option<Instant>,
     failing: bool,
     newly_open: bool,
     /// Until when the breaker is open, and why.
@@ -54,6 +56,12 @@ impl Connection {
     /// Whether the last request found the server unreachable, or was not authenticated.
     pub fn is_failing(&self) -> bool {
         lock(&self.health).failing
+    }
+
+    /// For how long the server has answered no request, if the last one found it unreachable.
+    pub fn silent_for(&self) -> Option<Duration> {
+        let health = lock(&self.health);
+        Some(health.responded.max(Some(health.silent?))?.elapsed())
     }
 
     /// True once each time that the breaker opens.
@@ -87,8 +95,11 @@ impl Connection {
             Some(CauseKind::Unreachable | CauseKind::Unauthorized | CauseKind::InvalidCertificate)
         );
         if kind != Some(CauseKind::Unreachable) || matches!(result, Err(kube::Error::Api(_))) {
-            (health.responded, health.open) = (Some(Instant::now()), None);
-        } else if began.elapsed() < SLOW_FAILURE {
+            (health.responded, health.open, health.silent) = (Some(Instant::now()), None, None);
+            return result;
+        }
+        health.silent.get_or_insert(began);
+        if began.elapsed() < SLOW_FAILURE {
             health.open = None;
         } else if health.responded <= Some(began) {
             health.newly_open |= health.open.is_none();

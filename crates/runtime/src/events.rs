@@ -4,6 +4,7 @@
 //! describe` and `kubectl get events --sort-by=.lastTimestamp` put a story in order.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use farshore_common::Note;
@@ -31,10 +32,11 @@ pub struct Recorder {
     group: &'static str,
     instance: String,
     clock: Clock,
-    said: Arc<Mutex<BTreeMap<Key, Said>>>,
+    /// By [`Key::digest`]: protecting a thousand VMs has thousands.
+    said: Arc<Mutex<BTreeMap<u64, Said>>>,
 }
 
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Hash)]
 struct Key {
     kind: String,
     namespace: String,
@@ -43,6 +45,14 @@ struct Key {
     warning: bool,
     reason: String,
     message: String,
+}
+
+impl Key {
+    fn digest(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        self.hash(&mut hasher);
+        hasher.finish()
+    }
 }
 
 struct Said {
@@ -137,7 +147,7 @@ impl Recorder {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .insert(
-                key,
+                key.digest(),
                 Said {
                     event: name,
                     count: 1,
@@ -151,11 +161,11 @@ impl Recorder {
     fn again(&self, key: &Key, now: Timestamp) -> Option<(String, i32)> {
         let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
         let is_recent = |said: &Said| now.duration_since(said.last) < SERIES;
-        // Not for each event: protecting a thousand VMs has thousands.
+        // Not for each event: it goes through all.
         if said.len().is_multiple_of(100) {
             said.retain(|_, said| is_recent(said));
         }
-        let entry = said.get_mut(key).filter(|said| is_recent(said))?;
+        let entry = said.get_mut(&key.digest()).filter(|said| is_recent(said))?;
         entry.count = entry.count.saturating_add(1);
         entry.last = now;
         Some((entry.event.clone(), entry.count))

@@ -13,7 +13,7 @@ use kube::client::Body;
 use tower::{BoxError, Layer, Service};
 
 /// Time for a whole answer, watches and followed logs excepted.
-pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// Size of a whole response, which is held in memory. etcd stores no object above a few MiB.
 const SIZE_LIMIT: usize = 256 << 20;
 /// A watch that says nothing for so long is ended, and so opened anew: a kube-apiserver sends a bookmark

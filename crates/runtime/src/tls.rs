@@ -103,11 +103,6 @@ pub(crate) fn is_ca_as_server(error: &Error) -> bool {
         if other.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity))
 }
 
-/// Whether the configuration needs [`connector`] in place of kube's.
-pub(crate) fn is_pinned(config: &Config) -> bool {
-    Pinned::of(config).is_some()
-}
-
 /// TLS to the configured server, over these connections.
 pub(crate) fn connector<C>(config: &Config, connections: C) -> kube::Result<HttpsConnector<C>> {
     // kube installs it only in its own builder. An error means that it is installed already.

@@ -6,14 +6,26 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::object::{Format, Key, Object};
+use super::raw::Outline;
 use super::selection::{Index, Selection, Terms};
 use super::source::{Kept, Watch};
 
 /// An object before and after a change. None: it is not in the cache.
 pub(super) type Change = [Option<Arc<Object>>; 2];
 
+/// A cache with more objects compresses their texts.
+const UNCOMPRESSED: usize = 32;
+
 /// The objects by each of their values.
 type Indexed = BTreeMap<String, Vec<Arc<Key>>>;
+
+fn insert(indexed: &mut Indexed, value: String, key: &Arc<Key>) {
+    // Most values have one object.
+    let keys = indexed
+        .entry(value)
+        .or_insert_with(|| Vec::with_capacity(1));
+    keys.push(key.clone());
+}
 
 /// What a cache has of a selection.
 pub(super) struct Found {
@@ -25,8 +37,10 @@ pub(super) struct Found {
 
 pub(super) struct Cache {
     watch: Watch,
-    labels: Terms,
+    /// None for a selector that only the server understands.
+    labels: Option<Terms>,
     objects: BTreeMap<Arc<Key>, Arc<Object>>,
+    dictionary: Arc<str>,
     /// Each is built when it is first read by.
     indexes: BTreeMap<Index, Indexed>,
     /// Objects that this process has deleted, or has written with an unknown result.
@@ -40,9 +54,10 @@ pub(super) struct Cache {
 impl Cache {
     pub fn new(watch: Watch) -> Self {
         Self {
-            labels: Terms::parse(&watch.labels).unwrap_or_default(),
+            labels: Terms::parse(&watch.labels),
             watch,
             objects: BTreeMap::new(),
+            dictionary: Arc::default(),
             indexes: BTreeMap::new(),
             outdated: BTreeSet::new(),
             position: 0,
@@ -75,7 +90,12 @@ impl Cache {
 
     /// Whether it has every object that these terms select.
     fn covers(&self, wanted: &Terms) -> bool {
-        self.watch.fields.is_empty() && wanted.implies(&self.labels)
+        self.watch.fields.is_empty()
+            && (self.labels.as_ref()).is_some_and(|own| wanted.implies(own))
+    }
+
+    fn selects(&self, object: &Object) -> bool {
+        self.labels.as_ref().is_some_and(|own| own.selects(object))
     }
 
     /// An object as the cache last had it, however old that is.
@@ -93,9 +113,9 @@ impl Cache {
         let mut terms = (self.watch.fields.split(',')).filter_map(|term| term.split_once('='));
         let has = |(field, value): (&str, &str)| {
             let pointer = format!("/{}", field.replace('.', "/"));
-            object.outline().text(&pointer) == value
+            Outline::new(&object.json()).text(&pointer) == value
         };
-        self.is_usable() && self.labels.selects(object) && terms.all(has)
+        self.is_usable() && self.selects(object) && terms.all(has)
     }
 
     /// The object, or that there is none. None if the cache cannot tell.
@@ -151,8 +171,8 @@ impl Cache {
         if !self.indexes.contains_key(index) {
             let mut new = Indexed::new();
             for (key, object) in &self.objects {
-                for value in index.values(key, &mut object.outline()) {
-                    new.entry(value.into()).or_default().push(key.clone());
+                for value in index.values(key, &mut Outline::new(&object.json())) {
+                    insert(&mut new, value.into(), key);
                 }
             }
             self.indexes.insert(index.clone(), new);
@@ -188,14 +208,14 @@ impl Cache {
         if !news {
             return None;
         }
-        if !self.labels.selects(object) {
+        if !self.selects(object) {
             self.outdate(key, false);
             return None;
         }
         let kept = self.watch.kept;
         let object = match kept == Kept::default() {
             true => object.clone(),
-            false => Object::new(object.json(), Format { kept, ..format }).ok()?,
+            false => Object::new(&object.json(), Format { kept, ..format }).ok()?,
         };
         self.set(key.clone(), Some(object))
     }
@@ -217,7 +237,8 @@ impl Cache {
         };
         self.objects
             .extend(new.clone().map(|new| (key.clone(), new)));
-        let [mut before, mut after] = [&old, &new].map(|it| it.as_deref().map(Object::outline));
+        let texts = [&old, &new].map(|it| it.as_deref().map(Object::json));
+        let [mut before, mut after] = texts.each_ref().map(|it| it.as_deref().map(Outline::new));
         for (index, indexed) in &mut self.indexes {
             if let (Some(before), Some(after)) = (&mut before, &mut after)
                 && index.is_same(before, after)
@@ -232,13 +253,16 @@ impl Cache {
                 }
             }
             for value in after.iter_mut().flat_map(|it| index.values(&key, it)) {
-                indexed.entry(value.into()).or_default().push(key.clone());
+                insert(indexed, value.into(), &key);
             }
         }
         let is_same = match (&old, &new) {
             (Some(old), Some(new)) => old.has_content_of(new),
             (old, new) => old.is_none() && new.is_none(),
         };
+        if let Some(new) = new.as_ref().filter(|_| self.objects.len() > UNCOMPRESSED) {
+            new.compress(&mut self.dictionary);
+        }
         // In a watch of metadata, the version is all that shows a change of the rest.
         (!is_same || !self.watch.serves_reads).then_some([old, new])
     }

@@ -1,6 +1,6 @@
 //! All caches of a process, and the wake-ups that their changes cause.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::cache::{Cache, Change};
 use super::object::{Format, Key, Object};
+use super::raw::Outline;
 use super::readers::{Matters, Reader, Readers, matters};
 use super::selection::Selection;
 use super::source::{ClusterRef, Collection, Kept, Source};
@@ -105,7 +106,8 @@ impl Caches {
         let keys = self
             .cache(source)
             .map(|cache| cache.keys().cloned().collect());
-        self.wake(source, None, keys.unwrap_or_default());
+        let readers = self.readers.all_of(source);
+        self.wake(source, keys.unwrap_or_default(), readers);
     }
 
     /// Wakes everything that has read from a cluster.
@@ -120,17 +122,21 @@ impl Caches {
     }
 
     pub fn changed(&mut self, source: &Source, change: Option<Change>) {
-        if let Some(change) = change {
-            let mut outlines = (change.each_ref()).map(|it| it.as_deref().map(Object::outline));
-            let fields = self.reconciled.get(source);
-            let is_due = fields.is_some_and(|fields| matters(fields, &mut outlines));
-            let object = change.iter().flatten().next().filter(|_| is_due);
-            let keys = Vec::from_iter(object.map(|object| object.key.clone()));
-            self.wake(source, Some(&change), keys);
-        }
+        let Some(object) = change.iter().flatten().flatten().next() else {
+            return;
+        };
+        let both = change.as_ref().unwrap_or(&[None, None]).each_ref();
+        let texts = both.map(|it| it.as_deref().map(Object::json));
+        let mut versions = texts.each_ref().map(|it| it.as_deref().map(Outline::new));
+        let fields = self.reconciled.get(source);
+        let is_due = fields.is_some_and(|fields| matters(fields, &mut versions));
+        let keys = Vec::from_iter(is_due.then(|| object.key.clone()));
+        let readers = self.readers.concerned(source, &object.key, &mut versions);
+        self.wake(source, keys, readers);
     }
 
-    fn wake(&mut self, source: &Source, change: Option<&Change>, keys: Vec<Key>) {
+    /// Wakes these readers, and these objects if they are reconciled.
+    pub fn wake(&mut self, source: &Source, keys: Vec<Key>, readers: BTreeSet<Arc<Reader>>) {
         if self.reconciled.contains_key(source) {
             for (namespace, name) in keys {
                 let kind = source.watch.collection.kind.to_string();
@@ -141,7 +147,7 @@ impl Caches {
                 });
             }
         }
-        for reader in self.readers.concerned(source, change) {
+        for reader in readers {
             self.enqueue(Arc::unwrap_or_clone(reader));
         }
     }
@@ -201,6 +207,7 @@ impl Caches {
         for (source, cache) in self.of_kind(cluster, format.collection) {
             if let Some(known) = cache.last_known(&object.key)
                 && source.watch.kept == Kept::default()
+                && known.version == object.version
                 && known.json() == object.json()
             {
                 object = known.clone();

@@ -16,6 +16,7 @@ use super::Result;
 use super::context::{Frame, Own};
 use super::object::Object;
 use super::queue::{Pace, Queue};
+use super::raw::Outline;
 use super::readers::{Matters, Reader};
 use super::scope::Evidence;
 use super::source::{Collection, Source, Watch};
@@ -195,7 +196,7 @@ impl Controller {
                     kind: Some(collection.kind.into()),
                     namespace: Some(reader.namespace.clone()).filter(|name| !name.is_empty()),
                     name: Some(reader.name.clone()),
-                    uid: Some(object.outline().text("/metadata/uid").into()),
+                    uid: Some(Outline::new(&object.json()).text("/metadata/uid").into()),
                     ..ObjectReference::default()
                 };
                 frame.publish_about(about, &note).await;

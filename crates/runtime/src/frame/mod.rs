@@ -22,6 +22,7 @@ mod scope;
 mod selection;
 mod source;
 mod statistics;
+mod text;
 mod watcher;
 
 pub use context::{ClusterClient, Engine, FindKubeconfig, Frame, Own, kubeconfig};

@@ -1,7 +1,6 @@
 //! An object from an API server: its JSON text, and each type that it has been decoded as.
 
 use std::any::{Any, TypeId};
-use std::borrow::Cow;
 use std::sync::{Arc, Mutex};
 
 use farshore_common::Cause;
@@ -10,6 +9,7 @@ use serde_json::Value;
 
 use super::raw::{self, Fields, Outline};
 use super::source::{Collection, Kept};
+use super::text::Text;
 use crate::connection::lock;
 
 /// Namespace and name.
@@ -28,7 +28,7 @@ pub(super) struct Object {
     pub key: Key,
     /// The resourceVersion as a number, which orders the versions of one kind on one server. 0 if it is none.
     pub version: u64,
-    json: Box<str>,
+    text: Mutex<Text>,
     /// Where the text goes on after the resourceVersion, which comes first.
     content: usize,
     /// None if only the text is kept.
@@ -108,27 +108,28 @@ impl Object {
         Ok(Arc::new(Self {
             key: (text("namespace").into(), text("name").into()),
             version: text("resourceVersion").parse().unwrap_or(0),
-            json: out.as_str().into(),
+            text: Mutex::new(Text::Plain(out.into())),
             content,
             decoded: (!format.kept.text_only).then(Mutex::default),
         }))
     }
 
-    pub fn json(&self) -> &str {
-        &self.json
+    pub fn json(&self) -> Arc<str> {
+        lock(&self.text).get()
     }
 
-    pub fn resource_version(&self) -> Cow<'_, str> {
-        raw::text(&self.json[START.len()..self.content])
+    /// See [`Text::compress`].
+    pub fn compress(&self, dictionary: &mut Arc<str>) {
+        lock(&self.text).compress(dictionary);
     }
 
-    pub fn outline(&self) -> Outline<'_> {
-        Outline::new(&self.json)
+    pub fn resource_version(&self) -> String {
+        raw::text(&self.json()[START.len()..self.content]).into()
     }
 
     /// Whether the two differ in nothing but their versions.
     pub fn has_content_of(&self, other: &Self) -> bool {
-        self.json[self.content..] == other.json[other.content..]
+        self.json()[self.content..] == other.json()[other.content..]
     }
 
     /// Decodes a part of the text.
@@ -145,11 +146,11 @@ impl Object {
     }
 
     pub fn value(&self) -> Value {
-        self.parse(&self.json).unwrap_or_default()
+        self.parse(&self.json()).unwrap_or_default()
     }
 
     pub fn metadata(&self) -> Result<kube::api::ObjectMeta, Cause> {
-        self.parse(self.outline().at("/metadata").unwrap_or("{}"))
+        self.parse(Outline::new(&self.json()).at("/metadata").unwrap_or("{}"))
     }
 
     /// The object as `T`, which is decoded once for all readers.
@@ -158,7 +159,7 @@ impl Object {
             return Ok(known);
         }
         // A decoded list has room to spare, and its clone has none.
-        let new = Arc::new(self.parse::<T>(&self.json)?.clone());
+        let new = Arc::new(self.parse::<T>(&self.json())?.clone());
         self.keep(new.clone());
         Ok(new)
     }
@@ -166,7 +167,7 @@ impl Object {
     /// The object as a `T` of the reader's own. JSON trees are not kept: they take ten times the memory of their text.
     pub fn owned<T: Readable>(&self) -> Result<T, Cause> {
         match self.decoded.is_none() || TypeId::of::<T>() == TypeId::of::<Value>() {
-            true => self.parse(&self.json),
+            true => self.parse(&self.json()),
             false => self.shared().map(Arc::unwrap_or_clone),
         }
     }
@@ -178,7 +179,9 @@ impl Object {
 
     fn keep(&self, decoded: Decoded) {
         if let Some(all) = &self.decoded {
-            lock(all).push(decoded);
+            let mut all = lock(all);
+            all.reserve_exact(1);
+            all.push(decoded);
         }
     }
 }

@@ -9,6 +9,7 @@ use kube::api::ObjectMeta;
 
 use super::Result;
 use super::object::{Key, Object, Readable};
+use super::raw::Outline;
 use super::requests::{Requests, UNSERVED};
 use super::scope::Evidence;
 use super::selection::{Index, Selection};
@@ -124,7 +125,7 @@ impl<T: Send> Objects<T> {
             match self.1(&object) {
                 Ok(decoded) => all.extend(keep(decoded)),
                 // One without a spec asks for nothing, and its own reconcile reports it. Any other may matter to the reader.
-                Err(_) if object.outline().at("/spec").is_none() => {}
+                Err(_) if Outline::new(&object.json()).at("/spec").is_none() => {}
                 Err(cause) => return Err(cause.into()),
             }
             Ok(())

@@ -1,6 +1,5 @@
-//! A work queue: by priority, then first come, first served, and never two reconciles of one object at a time.
+//! A work queue: by priority and age, and never two reconciles of one object at a time.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -35,6 +34,13 @@ impl Pace {
         }
     }
 
+    /// Of a group whose reconcile reads all its members. A small one waits for nothing. The changes of a large one are taken
+    /// in batches, at an interval that grows with it: otherwise the work would grow with the square of its size.
+    pub fn of_group(members: usize) -> Self {
+        let millis = u32::try_from(members).unwrap_or(u32::MAX).clamp(500, 2000);
+        Self::bursts(10_000 / millis, Duration::from_millis(millis.into()))
+    }
+
     /// The same pace with this priority.
     #[must_use]
     pub const fn first(self, priority: u8) -> Self {
@@ -42,7 +48,11 @@ impl Pace {
     }
 }
 
-type Position = (Reverse<u8>, u64);
+/// An object that has waited so much longer goes before one of the next higher priority, so none waits for ever.
+const HEAD_START: Duration = Duration::from_secs(30);
+
+/// The arrival, less the head start of its priority; and the number of the arrival.
+type Position = (Instant, u64);
 
 #[derive(Clone, Copy)]
 enum State {
@@ -95,8 +105,11 @@ impl<'a> Queue<'a> {
             Some(by_burst.min(*began + pace.interval))
         });
         let mut later = allowed.filter(|at| *at > Instant::now());
+        self.arrivals += 1;
+        let behind = HEAD_START * (u8::MAX - pace.priority).into();
+        let position = (Instant::now() + behind, self.arrivals);
         match self.states.get(&reader) {
-            Some(State::Waiting((Reverse(priority), _))) if *priority >= pace.priority => return,
+            Some(State::Waiting(own)) if *own < position => return,
             Some(State::Waiting(position)) => {
                 self.waiting.remove(position);
                 later = None;
@@ -109,8 +122,6 @@ impl<'a> Queue<'a> {
         if let Some(at) = later {
             return self.set_timer(reader, at);
         }
-        self.arrivals += 1;
-        let position = (Reverse(pace.priority), self.arrivals);
         self.states.insert(reader.clone(), State::Waiting(position));
         self.waiting.insert(position, (reader, pace.interval));
     }
@@ -151,5 +162,29 @@ impl<'a> Queue<'a> {
 
     pub fn next_timer(&self) -> Option<Instant> {
         self.timers.first().map(|(at, _)| *at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_higher_priority_goes_first_but_not_for_ever() {
+        let reader = |name: &str| Reader {
+            kind: String::new(),
+            namespace: String::new(),
+            name: name.into(),
+        };
+        let pace = |it: &Reader| Some(Pace::default().first((it.name == "high").into()));
+        let (mut queue, began) = (Queue::new(&pace), Instant::now());
+        queue.add(reader("low"));
+        queue.add(reader("high"));
+        while let Some(high) = queue.take().filter(|it| it.name == "high") {
+            assert!(began.elapsed() < HEAD_START);
+            tokio::time::advance(Duration::from_secs(1)).await;
+            queue.done(high, Some(Duration::ZERO));
+        }
+        assert_eq!(began.elapsed(), HEAD_START);
     }
 }

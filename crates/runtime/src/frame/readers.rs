@@ -4,10 +4,10 @@
 //! has renewed it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use super::cache::Change;
-use super::object::{Key, Object};
+use super::object::Key;
 use super::raw::Outline;
 use super::selection::{Index, Selection};
 use super::source::Source;
@@ -32,53 +32,72 @@ pub(super) fn matters(fields: Matters, change: &mut [Option<Outline>; 2]) -> boo
     fields.is_empty() || fields.iter().any(|field| old.at(field) != new.at(field))
 }
 
+/// The hash of a namespace and a value. A collision only wakes a reader in vain.
+type Place = u64;
+
+fn place(namespace: &str, value: &str) -> Place {
+    let mut hasher = DefaultHasher::new();
+    (namespace, value).hash(&mut hasher);
+    hasher.finish()
+}
+
+/// How a change is matched with subscriptions.
+type Filter = Arc<(Index, Matters)>;
+
+/// Each place with the number of a subscription to it.
+type Places = BTreeSet<(Place, u64)>;
+
 struct Subscription {
+    reader: Arc<Reader>,
     source: Arc<Source>,
-    matters: Matters,
-    selection: Arc<Selection>,
+    filter: Filter,
+    places: Box<[Place]>,
     /// Whether the reader's present run has made it.
     renewed: bool,
 }
 
-struct Subscriber {
-    reader: Arc<Reader>,
-    /// By a number that is never used again.
-    subscriptions: BTreeMap<u64, Subscription>,
-}
-
-/// The readers of each place, with the number of the subscription.
-type Places = BTreeMap<Key, Vec<(Arc<Reader>, u64)>>;
-
+/// Subscriptions have a number that is never used again.
 #[derive(Default)]
 pub(super) struct Readers {
-    of: BTreeMap<Arc<Source>, BTreeMap<(Index, Matters), Places>>,
-    subscribers: BTreeMap<Arc<Reader>, Subscriber>,
+    subscriptions: BTreeMap<u64, Subscription>,
+    by_place: BTreeMap<Arc<Source>, BTreeMap<Filter, Places>>,
+    by_reader: BTreeMap<Arc<Reader>, Vec<u64>>,
     numbers: u64,
 }
 
 impl Readers {
-    pub fn any_of(&self, source: &Source) -> bool {
-        let filters = self.of.get(source).into_iter().flat_map(BTreeMap::values);
-        let mut all = filters.flat_map(BTreeMap::values).flatten();
-        all.any(|(reader, number)| self.is_renewed(reader, *number))
+    fn renewed<'a>(
+        &'a self,
+        places: impl Iterator<Item = &'a (Place, u64)>,
+    ) -> impl Iterator<Item = &'a Arc<Reader>> {
+        let all = places.filter_map(|(_, number)| self.subscriptions.get(number));
+        all.filter(|it| it.renewed).map(|it| &it.reader)
     }
 
-    fn is_renewed(&self, reader: &Reader, number: u64) -> bool {
-        self.subscribers.get(reader).is_some_and(|subscriber| {
-            let subscription = subscriber.subscriptions.get(&number);
-            subscription.is_some_and(|it| it.renewed)
-        })
+    fn of(&self, source: &Source) -> impl Iterator<Item = &Arc<Reader>> {
+        let filters = self.by_place.get(source).into_iter();
+        self.renewed(filters.flat_map(BTreeMap::values).flatten())
+    }
+
+    pub fn any_of(&self, source: &Source) -> bool {
+        self.of(source).next().is_some()
+    }
+
+    pub fn all_of(&self, source: &Source) -> BTreeSet<Arc<Reader>> {
+        self.of(source).cloned().collect()
     }
 
     /// Begins a run. What the reader has read before no longer wakes it.
     pub fn begin(&mut self, reader: &Reader) {
-        let Some(subscriber) = self.subscribers.get_mut(reader) else {
+        let Some(numbers) = self.by_reader.get_mut(reader) else {
             return;
         };
-        let all = &mut subscriber.subscriptions;
-        let unused = all.extract_if(.., |_, it| !std::mem::take(&mut it.renewed));
-        for (number, subscription) in Vec::from_iter(unused) {
-            self.remove(number, &subscription);
+        let unused = numbers.extract_if(.., |number| {
+            let subscription = self.subscriptions.get_mut(number);
+            subscription.is_none_or(|it| !std::mem::take(&mut it.renewed))
+        });
+        for number in Vec::from_iter(unused) {
+            self.remove(number);
         }
     }
 
@@ -87,89 +106,76 @@ impl Readers {
         &mut self,
         reader: &Arc<Reader>,
         source: &Arc<Source>,
-        selection: &Arc<Selection>,
+        selection: &Selection,
         matters: Matters,
     ) {
-        let new = || Subscriber {
-            reader: reader.clone(),
-            subscriptions: BTreeMap::new(),
-        };
-        let subscriber = self.subscribers.entry(reader.clone()).or_insert_with(new);
-        let is_same = |it: &&mut Subscription| {
-            Arc::ptr_eq(&it.source, source) && it.selection == *selection && it.matters == matters
-        };
-        if let Some(known) = subscriber.subscriptions.values_mut().find(is_same) {
-            known.renewed = true;
-            return;
+        let places = selection.places.iter();
+        let places = Box::from_iter(places.map(|(namespace, value)| place(namespace, value)));
+        let filter = (selection.index.clone(), matters);
+        let entry = self.by_reader.entry(reader.clone());
+        let (reader, numbers) = (entry.key().clone(), entry.or_default());
+        for number in &*numbers {
+            if let Some(known) = self.subscriptions.get_mut(number)
+                && Arc::ptr_eq(&known.source, source)
+                && (&known.places, &*known.filter) == (&places, &filter)
+            {
+                known.renewed = true;
+                return;
+            }
         }
         self.numbers += 1;
-        let filters = self.of.entry(source.clone()).or_default();
-        let places = filters.entry((selection.index.clone(), matters));
-        let places = places.or_default();
-        for place in &selection.places {
-            // Most places have one reader.
-            let readers = (places.entry(place.clone())).or_insert_with(|| Vec::with_capacity(1));
-            readers.push((subscriber.reader.clone(), self.numbers));
-        }
+        numbers.push(self.numbers);
+        let filters = self.by_place.entry(source.clone()).or_default();
+        let entry = filters.entry(Arc::new(filter));
+        let (filter, all) = (entry.key().clone(), entry.or_default());
+        all.extend(places.iter().map(|place| (*place, self.numbers)));
         let subscription = Subscription {
+            reader,
             source: source.clone(),
-            matters,
-            selection: selection.clone(),
+            filter,
+            places,
             renewed: true,
         };
-        subscriber.subscriptions.insert(self.numbers, subscription);
+        self.subscriptions.insert(self.numbers, subscription);
     }
 
     pub fn forget(&mut self, reader: &Reader) {
-        let subscriber = self.subscribers.remove(reader);
-        for (number, subscription) in subscriber.into_iter().flat_map(|it| it.subscriptions) {
-            self.remove(number, &subscription);
+        for number in self.by_reader.remove(reader).unwrap_or_default() {
+            self.remove(number);
         }
     }
 
-    fn remove(&mut self, number: u64, subscription: &Subscription) {
-        let filter = (subscription.selection.index.clone(), subscription.matters);
-        let Some(filters) = self.of.get_mut(&subscription.source) else {
-            return;
-        };
-        let places = filters.entry(filter.clone()).or_default();
-        for place in &subscription.selection.places {
-            if let Some(readers) = places.get_mut(place) {
-                readers.retain(|(_, other)| *other != number);
-                if readers.is_empty() {
-                    places.remove(place);
-                }
+    fn remove(&mut self, number: u64) {
+        if let Some(old) = self.subscriptions.remove(&number)
+            && let Some(filters) = self.by_place.get_mut(&old.source)
+            && let Some(all) = filters.get_mut(&old.filter)
+        {
+            for place in old.places {
+                all.remove(&(place, number));
+            }
+            if all.is_empty() {
+                filters.remove(&old.filter);
             }
         }
-        if places.is_empty() {
-            filters.remove(&filter);
-        }
     }
 
-    /// The readers that a change concerns; without one, all of the source.
-    pub fn concerned(&self, source: &Source, change: Option<&Change>) -> BTreeSet<Arc<Reader>> {
-        let objects = change.map_or([None, None], |both| both.each_ref().map(Option::as_deref));
-        let mut outlines = objects.map(|object| object.map(Object::outline));
+    /// The readers that the change of an object concerns.
+    pub fn concerned<'a>(
+        &self,
+        source: &Source,
+        key: &'a Key,
+        versions: &mut [Option<Outline<'a>>; 2],
+    ) -> BTreeSet<Arc<Reader>> {
         let mut woken = BTreeSet::new();
-        for ((index, fields), places) in self.of.get(source).into_iter().flatten() {
-            let mut concerned = Vec::new();
-            if change.is_none() {
-                concerned.extend(places.values().flatten());
-            }
-            for (object, outline) in objects.iter().zip(&mut outlines) {
-                let Some((object, outline)) = object.zip(outline.as_mut()) else {
-                    continue;
-                };
-                for value in index.values(&object.key, outline) {
-                    for namespace in ["", &object.key.0] {
-                        let place = (namespace.to_owned(), value.to_string());
-                        concerned.extend(places.get(&place).into_iter().flatten());
-                    }
-                }
-            }
-            concerned.retain(|(reader, number)| self.is_renewed(reader, *number));
-            if !concerned.is_empty() && matters(fields, &mut outlines) {
-                woken.extend(concerned.into_iter().map(|(reader, _)| reader.clone()));
+        for (filter, all) in self.by_place.get(source).into_iter().flatten() {
+            let (index, fields) = &**filter;
+            let values = versions.iter_mut().flatten();
+            let values = values.flat_map(|version| index.values(key, version));
+            let places = values.flat_map(|value| [place("", &value), place(&key.0, &value)]);
+            let found = places.flat_map(|place| all.range((place, 0)..=(place, u64::MAX)));
+            let concerned = Vec::from_iter(self.renewed(Vec::from_iter(found).into_iter()));
+            if !concerned.is_empty() && matters(fields, versions) {
+                woken.extend(concerned.into_iter().cloned());
             }
         }
         woken

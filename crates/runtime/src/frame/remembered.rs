@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::object::Object;
 use super::source::{ClusterRef, Collection};
 
-/// Nothing is remembered for longer.
+/// No older response is used.
 pub const LONGEST_MEMORY: Duration = Duration::from_mins(20);
 
 /// What was asked of a collection.
@@ -35,13 +35,13 @@ pub(super) struct Remembered {
 }
 
 impl Remembered {
-    pub fn get(&self, place: &Place, asked: &Question, age: Duration) -> Option<Found> {
+    pub fn get(&mut self, place: &Place, asked: &Question, age: Duration) -> Option<Found> {
+        self.sweep();
         let (at, found) = self.all.get(place)?.get(asked)?;
         (at.elapsed() < age.min(LONGEST_MEMORY)).then(|| found.clone())
     }
 
-    /// `at` is when the request was sent.
-    pub fn set(&mut self, place: Place, asked: Question, at: Instant, found: Found) {
+    fn sweep(&mut self) {
         if self.swept.is_none_or(|at| at.elapsed() >= LONGEST_MEMORY) {
             self.swept = Some(Instant::now());
             self.all.retain(|_, answers| {
@@ -49,6 +49,10 @@ impl Remembered {
                 !answers.is_empty()
             });
         }
+    }
+
+    /// `at` is when the request was sent.
+    pub fn set(&mut self, place: Place, asked: Question, at: Instant, found: Found) {
         self.all
             .entry(place)
             .or_default()

@@ -42,8 +42,8 @@ impl Index {
         }
     }
 
-    /// As [`Self::of`], for values that at most one object of a namespace has. A live read then asks for the objects that
-    /// the cache names, and lists only if one is missing.
+    /// As [`Self::of`], for values that at most one object of a namespace has, beside those that are being deleted. A live
+    /// read then asks for the objects that the cache names, and lists only if one is missing or being deleted.
     pub const fn unique(pointers: &'static [&'static str]) -> Self {
         Self {
             fields: Indexed::Pointers(pointers),
@@ -81,8 +81,7 @@ impl Index {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Selection {
     pub index: Index,
-    /// Each value after its namespace, which is empty for all. Sorted, and each once. Not a set: each subscription keeps
-    /// one, mostly with a single place, and a set has room for eleven.
+    /// Each value after its namespace, which is empty for all. Sorted, and each once.
     pub places: Box<[Key]>,
 }
 
@@ -103,7 +102,8 @@ impl Selection {
 
     /// The places that an object is at.
     pub fn places_of(&self, object: &Object) -> Vec<Key> {
-        let values = self.index.values(&object.key, &mut object.outline());
+        let json = object.json();
+        let values = self.index.values(&object.key, &mut Outline::new(&json));
         let both = |value: Cow<str>| {
             [&*object.key.0, ""].map(|namespace| (namespace.to_owned(), value.to_string()))
         };
@@ -134,7 +134,11 @@ impl Terms {
     }
 
     pub fn selects(&self, object: &Object) -> bool {
-        let mut outline = object.outline();
+        if self.0.is_empty() {
+            return true;
+        }
+        let json = object.json();
+        let mut outline = Outline::new(&json);
         self.0.iter().all(|(label, wanted)| {
             let mut values = label.values(&object.key, &mut outline).into_iter();
             values.any(|value| wanted.as_ref().is_none_or(|wanted| value == **wanted))

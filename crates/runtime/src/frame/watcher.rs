@@ -1,5 +1,6 @@
 //! Keeps each cache current: one list, then watches from its version for as long as they work.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::cache::Cache;
 use super::caches::Caches;
 use super::context::Frame;
-use super::object::Object;
+use super::object::{Key, Object};
 use super::raw::{self, Outline};
 use super::requests::Requests;
 use super::source::Source;
@@ -64,6 +65,8 @@ struct Watcher<'a> {
     overdue: bool,
     /// After the next failure.
     pause: Duration,
+    /// What the cache had before a list. No event tells of those that were deleted between two watches.
+    former: BTreeSet<Key>,
 }
 
 impl<'a> Watcher<'a> {
@@ -74,6 +77,7 @@ impl<'a> Watcher<'a> {
             source,
             overdue: false,
             pause: PAUSE,
+            former: BTreeSet::new(),
         }
     }
 
@@ -162,11 +166,12 @@ impl<'a> Watcher<'a> {
     async fn list(&mut self, requests: &Requests) -> Result<String, Cause> {
         let watch = self.source.watch.clone();
         // A server that was restored counts its versions from an earlier point.
-        self.caches(|caches, source| {
-            caches
-                .cache(source)
-                .map(|cache| *cache = Cache::new(watch.clone()))
+        let old = self.caches(|caches, source| {
+            let cache = caches.cache(source)?;
+            Some(std::mem::replace(cache, Cache::new(watch.clone())))
         });
+        (self.former).extend(old.iter().flat_map(Cache::keys).cloned());
+        drop(old);
         let mut listed = Cache::new(watch.clone());
         let version = loop {
             let params = ListParams::default()
@@ -197,6 +202,8 @@ impl<'a> Watcher<'a> {
         });
         self.confirm();
         self.caches(Caches::wake_all);
+        let former = Vec::from_iter(std::mem::take(&mut self.former));
+        self.caches(|caches, source| caches.wake(source, former, BTreeSet::new()));
         Ok(version)
     }
 
@@ -226,7 +233,7 @@ impl<'a> Watcher<'a> {
                 return Err(Outline::new(json).text("/message").into_owned().into());
             }
             let object = Object::new(json, requests.format(watch.kept))?;
-            *version = object.resource_version().into();
+            *version = object.resource_version();
             if kind != "BOOKMARK" {
                 self.caches(|caches, source| {
                     let change = caches

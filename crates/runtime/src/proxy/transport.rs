@@ -1,4 +1,4 @@
-//! Requests through a proxy: CONNECT for https servers, absolute URLs for http servers, or SOCKS5 for both.
+//! Requests, direct or through a proxy: CONNECT for https servers, absolute URLs for http servers, or SOCKS5 for both.
 
 use std::io;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use http::header::{HOST, HeaderValue, PROXY_AUTHORIZATION};
 use http::{Request, Response, Uri};
 use hyper::body::Incoming;
 use hyper::rt::{Read, Write};
+use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
 use hyper_util::client::legacy::connect::{Connection, HttpConnector};
@@ -21,6 +22,10 @@ use tower::{BoxError, Service, ServiceBuilder, ServiceExt, service_fn};
 
 use super::port;
 use crate::tls;
+
+/// Size of a connection's read buffer, and so of a response's headers. By default each connection that has carried a
+/// list keeps 400 KiB.
+const BUFFER_LIMIT: usize = 32 << 10;
 
 type Requests = BoxService<Request<Body>, Response<Incoming>, BoxError>;
 type Transport = BoxCloneService<Request<Body>, Response<Incoming>, BoxError>;
@@ -156,12 +161,15 @@ pub(crate) fn service(
     configured(config, transport)
 }
 
-/// The same without a proxy, for a server that kube's own client would reject: see [`tls`].
+/// The same without a proxy. kube's own client has no [`BUFFER_LIMIT`], and rejects some servers: see [`tls`].
 pub(crate) fn direct(config: &Config, connect_timeout: Duration) -> kube::Result<Requests> {
     let mut connections = HttpConnector::new();
     connections.enforce_http(false);
-    connections.set_connect_timeout(Some(connect_timeout));
-    configured(config, pooled(tls::connector(config, connections)?))
+    connections.set_nodelay(true);
+    // The timeout includes the TLS handshake.
+    let mut connector = TimeoutConnector::new(tls::connector(config, connections)?);
+    connector.set_connect_timeout(Some(connect_timeout));
+    configured(config, pooled(connector))
 }
 
 fn configured(config: &Config, transport: Transport) -> kube::Result<Requests> {
@@ -179,7 +187,9 @@ where
     C::Response: Connection + Read + Write + Unpin + Send + 'static,
     C::Future: Unpin + Send,
 {
-    let client: Client<C, Body> = Client::builder(TokioExecutor::new()).build(connector);
+    let client: Client<C, Body> = Client::builder(TokioExecutor::new())
+        .http1_max_buf_size(BUFFER_LIMIT)
+        .build(connector);
     BoxCloneService::new(client.map_err(BoxError::from))
 }
 

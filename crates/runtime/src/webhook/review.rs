@@ -11,14 +11,18 @@ use serde_json::Value;
 
 type Question = AdmissionRequest<DynamicObject>;
 
-/// What a review asks, with its objects as they came. The error is a sentence for whoever sent it.
+/// What a review asks, with its objects as they came, but for `managedFields`. The error is a sentence for whoever sent it.
 pub(super) fn read(body: &[u8]) -> Result<(Asked<Value>, Question), String> {
     let unreadable = |why: serde_json::Error| format!("this is no AdmissionReview: {why}");
     let mut review: Value = serde_json::from_slice(body).map_err(unreadable)?;
     // The objects are most of a review, so they are parsed only this once. Anything else in their place is refused below.
     let [new, old] = ["/request/object", "/request/oldObject"].map(|at| {
-        let object = review.pointer_mut(at);
-        object.filter(|it| it.is_object()).map(Value::take)
+        let mut object = review.pointer_mut(at).filter(|it| it.is_object())?.take();
+        // They are most of an object, and no webhook judges them.
+        if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
+            metadata.remove("managedFields");
+        }
+        Some(object)
     });
     let review: AdmissionReview<DynamicObject> =
         serde_json::from_value(review).map_err(unreadable)?;

@@ -194,6 +194,14 @@ async fn a_read_by_an_index_finds_the_same_in_the_cache_and_live_and_lists_only_
             assert_eq!(verbs(&setting.server, mark), requests, "{values:?}");
         }
     }
+    setting.hang.store(true, Ordering::Relaxed);
+    let user = support::maps(&setting.server);
+    user.delete("other").await.unwrap();
+    let successor = map("successor", other["data"].take());
+    user.create(&successor).await.unwrap();
+    let live = setting.frame.live().own::<ConfigMap>("default");
+    let found = live.by(STATE, ["a \"b\""]).list("").await.unwrap();
+    assert_eq!(found.len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -221,6 +229,41 @@ async fn a_cache_whose_watch_hangs_is_not_used_until_a_watch_works_again() {
     let mark = setting.server.request_log().mark();
     assert_eq!(setting.state().await, "99");
     assert!(verbs(&setting.server, mark).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_object_that_is_deleted_between_two_watches_is_reported_gone() {
+    let setting = Setting::new().await;
+    let gone = Arc::new(AtomicBool::new(false));
+    let report = gone.clone();
+    let controller = Controller::new(&setting.frame, |_, _: ConfigMap| {
+        Box::pin(async { Ok(Requeue::Change) })
+    })
+    .on_gone(move |_, name| {
+        report.fetch_or(name == "source", Ordering::Relaxed);
+        Box::pin(async {})
+    });
+    support::start(&setting.frame, vec![controller]);
+    setting.start_unseen().await;
+    // The watch has been given up, and the object was reconciled live.
+    sleep(Duration::from_secs(38)).await;
+    let user = support::maps(&setting.server);
+    user.delete("source").await.unwrap();
+    setting.hang.store(false, Ordering::Relaxed);
+    assert!(!gone.load(Ordering::Relaxed));
+    sleep(Duration::from_secs(60)).await;
+    assert!(gone.load(Ordering::Relaxed));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_that_no_object_can_have_is_absent_in_the_cache_and_live() {
+    let setting = Setting::new().await;
+    for frame in [setting.frame.cached(), setting.frame.live()] {
+        for name in ["", "db 01", "ä", "source?", "../configmaps/source"] {
+            let found = frame.own::<ConfigMap>("default").get(name).await;
+            assert_eq!(found.unwrap(), None, "{name}");
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -264,6 +264,11 @@ impl ClusterClient {
         }
     }
 
+    /// For how long it has answered no request, if the last one found it unreachable. The wait for that one counts.
+    pub fn silent_for(&self) -> Option<Duration> {
+        self.connection.as_ref().ok()?.silent_for()
+    }
+
     /// The same cluster, with every request failing for this cause.
     #[must_use]
     pub fn refusing(self, cause: Cause) -> Self {

@@ -30,6 +30,12 @@ const FEW: usize = 20;
 
 type Keep<'a> = dyn FnMut(Arc<Object>) -> Result<()> + Send + 'a;
 
+/// Whether an object can be asked for by this name. Users write names into references, and a cache finds any other absent.
+fn is_path_segment(name: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._:@+=,~".contains(c);
+    !["", ".", ".."].contains(&name) && name.chars().all(is_plain)
+}
+
 impl Requests {
     /// Registers the reader for a selection, and returns its source if that may serve the read.
     fn source(&self, selection: &Arc<Selection>) -> Option<Arc<Source>> {
@@ -169,6 +175,9 @@ impl Requests {
     }
 
     async fn read_live(&self, name: &str, expected: &[&str]) -> Result<Option<Arc<Object>>, Cause> {
+        if expected.contains(&"NotFound") && !is_path_segment(name) {
+            return Ok(None);
+        }
         let request = self.request().get(name, &GetParams::default());
         let found = self.send(request, expected).await?;
         if found.is_none() {
@@ -341,7 +350,11 @@ impl Requests {
         };
         let mut found = self.read_each(&keys, expected).await?;
         found.retain(|object| selection.selects(object));
-        let filled = BTreeSet::from_iter(found.iter().flat_map(|it| selection.places_of(it)));
+        let stays = |it: &&Arc<Object>| {
+            (Outline::new(&it.json()).text("/metadata/deletionTimestamp")).is_empty()
+        };
+        let staying = found.iter().filter(stays);
+        let filled = BTreeSet::from_iter(staying.flat_map(|it| selection.places_of(it)));
         Ok(filled.iter().eq(places.iter()).then_some(found))
     }
 

@@ -45,7 +45,7 @@ impl Requests {
             match &written {
                 Ok(Some(_)) if of_status => self.scope.wrote_status(),
                 Ok(Some(_)) => {}
-                _ => self.outdate(name, !deletes),
+                _ => self.outdate(name, !deletes || written.is_err()),
             }
             written.map_err(|cause| self.failed(doing, name, cause))
         })
