@@ -46,10 +46,6 @@ pub struct Habits {
     pub never_stops: AtomicBool,
     /// DRBD is not promoted.
     pub never_promotes: AtomicBool,
-    /// Jobs never end.
-    pub jobs_hang: AtomicBool,
-    /// Jobs fail.
-    pub jobs_fail: AtomicBool,
 }
 
 impl World {
@@ -330,12 +326,6 @@ impl World {
 
     async fn beat_of_jobs(&self, client: &Client) {
         let jobs: Api<Job> = Api::namespaced(client.clone(), "ops");
-        let hang = self.habits.jobs_hang.load(Ordering::Relaxed);
-        let failed = self.habits.jobs_fail.load(Ordering::Relaxed);
-        let steps = match failed {
-            true => ["FailureTarget", "Failed"],
-            false => ["SuccessCriteriaMet", "Complete"],
-        };
         for job in jobs
             .list(&ListParams::default())
             .await
@@ -343,13 +333,12 @@ impl World {
             .flatten()
         {
             let ended = job.status.as_ref().is_some_and(|s| s.conditions.is_some());
-            if !hang && !ended {
+            if !ended {
                 let began = job.creation_timestamp();
-                let mut told = json!({"startTime": began, "conditions": steps
-                    .map(|step| json!({"type": step, "status": "True", "reason": "Test"}))});
-                if !failed {
-                    told["completionTime"] = json!(began);
-                }
+                let conditions = ["SuccessCriteriaMet", "Complete"]
+                    .map(|step| json!({"type": step, "status": "True", "reason": "Test"}));
+                let told =
+                    json!({"startTime": began, "completionTime": began, "conditions": conditions});
                 status::<Job>(client, "ops", &job.name_any(), told).await;
             }
         }
@@ -381,26 +370,6 @@ impl World {
             .patch(name, &PatchParams::default(), &abort)
             .await
             .unwrap();
-    }
-
-    /// Tells a mirror, as the hub's group controller would; it reports at the next beat.
-    pub async fn tell_mirror(&self, cluster: &str, state: &str) {
-        let api: Api<ProtectionGroup> = Api::namespaced(self.client(cluster), NS);
-        let told = Patch::Merge(json!({"spec": {"desiredState": state}}));
-        api.patch("shop", &PatchParams::default(), &told)
-            .await
-            .unwrap();
-    }
-
-    /// The replication link is cut: the source, Primary last, calls its data UpToDate.
-    pub async fn cut_link(&self) {
-        for (cluster, disk) in [("east", "UpToDate"), ("west", "Consistent")] {
-            for vm in ["db01", "web01"] {
-                let name = format!("drbd-shop-{vm}-01234567");
-                let told = json!({"connectionState": "Connecting", "diskState": disk});
-                status::<DRBDResource>(&self.client(cluster), "shop", &name, told).await;
-            }
-        }
     }
 
     /// Waits until the request is in this state.
