@@ -118,8 +118,7 @@ async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Res
     let capture = captures.and_then(|status| status.capture_to_recover_from.as_ref());
     let site = Site {
         name: cluster.into(),
-        // This process writes its status, and fences and unfences it.
-        cluster: cx.frame.cached().own::<DRCluster>("").get(cluster).await?,
+        cluster: dr_cluster(cx, cluster).await?,
         sent,
         captured: capture.and_then(|capture| capture.end_time.clone()),
         view: view.map_into(|vrg| vrg.object),
@@ -132,6 +131,14 @@ async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Res
         namespaces: Default::default(),
     };
     Ok(site.confirmed())
+}
+
+/// This process writes its status. Only its fence can be taken away by a user, while a failover rests on it.
+async fn dr_cluster(cx: &Context, name: &str) -> Result<Option<DRCluster>> {
+    match cx.frame.cached().own::<DRCluster>("").get(name).await? {
+        Some(cluster) if cluster.spec.cluster_fence.is_some() => cx.frame.own("").get(name).await,
+        cached => Ok(cached),
+    }
 }
 
 async fn namespaces(cx: &Context, o: &mut Observed) {
@@ -168,7 +175,13 @@ async fn placement(cx: &Context, drpc: &DRPlacementControl) -> Result<Placement>
     order.sort_by_key(|one| one.kind != kind);
     let mut found = None;
     for kind in order.into_iter().filter(|_| !name.is_empty()) {
-        match objects(kind).get_if_served(name).await? {
+        // Every patch of it carries its resourceVersion.
+        let cached = cx.frame.cached().local::<Value>(kind, namespace);
+        let placement = match cached.get_if_served(name).await? {
+            Some(held) if has_finalizer(&held, finalizers::DRPC) => Some(held),
+            _ => objects(kind).get_if_served(name).await?,
+        };
+        match placement {
             // The one that was taken stays, if another of its name appears.
             Some(held) if has_finalizer(&held, finalizers::DRPC) => {
                 found = Some((kind, held));

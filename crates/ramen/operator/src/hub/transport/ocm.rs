@@ -314,7 +314,12 @@ pub(super) async fn send(
     if object.kind == kinds::NAMESPACE {
         spec["deleteOption"] = json!({"propagationPolicy": "Orphan"});
     }
-    match works.get(&own).await? {
+    let work = match look_at_work(link, &own).await {
+        Seen::Present(work) => Some(work),
+        Seen::Absent => None,
+        Seen::Unknown(why) => return Err(why.into()),
+    };
+    match work {
         None => works.create(&carrier(kinds::MANIFEST_WORK, own, object, &spec)).await.map(drop),
         Some(work) if object.drpc.is_some() && !is_for(object, &carried(&work)["metadata"]) => Err(taken("ManifestWork", &own).into()),
         Some(work) if is_deleted(&work) => Err(ReconcileError::new(format!("ManifestWork {}/{own} is still being deleted", link.cluster))),

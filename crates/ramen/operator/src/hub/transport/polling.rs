@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use farshore_common::meta;
-use farshore_ramen_api::{Action, DRPlacementControl};
+use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_core::drpc::{Observed, is_at_rest};
 use farshore_ramen_core::kinds::{self, Kind};
 use farshore_runtime::frame::{Frame, lock};
@@ -19,6 +19,8 @@ use super::ocm::{interval, view_names};
 
 /// Seconds between two reads at rest: the view agent's default.
 const AT_REST: u64 = 30;
+/// How long a DRPC's wait for its views is remembered.
+const FORGOTTEN: Duration = Duration::from_hours(1);
 /// Reads a second for the VRGs in action, and for the namespaces, of one cluster.
 const VRG_RATE: u64 = 25;
 const NAMESPACE_RATE: u64 = 10;
@@ -49,8 +51,8 @@ impl Polling {
         }
     }
 
-    /// Sets the intervals of a DRPC's views. Returns how long its decision must wait: a relocation stops the application, so
-    /// its checks do not rest on what was read at rest.
+    /// Sets the intervals of a DRPC's views. Returns how long its decision must wait: the checks of a failover or relocation
+    /// do not rest on what was read before it was asked for.
     pub async fn adjust(&self, transport: Transport, o: &Observed) -> Option<Duration> {
         let namespace = o.namespace().filter(|_| transport == Transport::Ocm)?;
         let all = self.frame.own::<DRPlacementControl>("").shared();
@@ -64,42 +66,48 @@ impl Polling {
             false => seconds(kinds::VRG, active, VRG_RATE),
         };
         let of_namespace = seconds(kinds::NAMESPACE, all.len(), NAMESPACE_RATE);
-        let (own, mut was_at_rest) = (meta::path(&o.drpc.metadata), false);
+        let mut stale_for = None;
         for site in &o.sites {
             let vrg = (kinds::VRG, namespace, meta::name(&o.drpc.metadata));
-            was_at_rest |= self.set(&site.name, vrg, of_vrg).await == Some(AT_REST);
+            if let Some([AT_REST, seconds]) = self.set(&site.name, vrg, of_vrg).await {
+                stale_for = stale_for.max(Some(Duration::from_secs(seconds)));
+            }
             for name in site.namespaces.keys() {
                 self.set(&site.name, (kinds::NAMESPACE, "", name), of_namespace)
                     .await;
             }
         }
         let (mut refreshed, now) = (lock(&self.refreshed), Instant::now());
-        refreshed.retain(|_, at| *at > now);
-        if was_at_rest {
-            refreshed.insert(own.clone(), now + Duration::from_secs(of_vrg));
+        let own = meta::path(&o.drpc.metadata);
+        // An entry stays while it is needed, so that a view that keeps its interval is waited for once.
+        refreshed.retain(|_, at| *at + FORGOTTEN > now);
+        if is_at_rest(&o.drpc) {
+            refreshed.remove(&own);
+        } else if let Some(pause) = stale_for {
+            refreshed.entry(own.clone()).or_insert(now + pause);
         }
-        let until = refreshed.get(&own)?;
-        (o.drpc.spec.action == Some(Action::Relocate)).then(|| *until - now)
+        let until = refreshed.get(&own).filter(|until| **until > now)?;
+        o.drpc.spec.action.is_some().then(|| *until - now)
     }
 
-    /// Returns the interval that it has replaced. One that is within a factor of two stays, to save writes.
+    /// Returns the interval before and after. A short one that is within a factor of two stays, to save writes.
     async fn set(
         &self,
         cluster: &str,
         (kind, namespace, name): (Kind, &str, &str),
         seconds: u64,
-    ) -> Option<u64> {
+    ) -> Option<[u64; 2]> {
         let [name, _] = view_names(kind, namespace, name);
         let views = self.frame.local::<Interval>(kinds::VIEW, cluster);
         let old = views.get(&name).await.ok()??.0?;
-        if old < 2 * seconds && seconds < 2 * old {
-            return None;
+        if old == seconds || (old != AT_REST && old < 2 * seconds && seconds < 2 * old) {
+            return Some([old, old]);
         }
         let patch = json!({"spec": {"scope": {"updateIntervalSeconds": seconds}}});
         if let Err(error) = views.merge(&name, &patch).await {
             tracing::debug!(view = name, %error, "cannot change the interval");
-            return None;
+            return Some([old, old]);
         }
-        Some(old)
+        Some([old, seconds])
     }
 }

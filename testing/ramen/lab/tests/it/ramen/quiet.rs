@@ -33,7 +33,7 @@ async fn a_failover_stays_within_its_reads_and_views_rest_afterwards_in_virtual_
     let (cost, _) = Cost::of(&user.lab, failover).await?;
     println!("{:#?}", cost.by_kind);
     // About eight for each are periodic lists, which do not grow with the applications.
-    assert!(cost.reads_of("ramen") <= 85 * apps.len());
+    assert!(cost.reads_of("ramen") <= 80 * apps.len());
     pass(20).await;
     let views = user
         .objects("hub", "ManagedClusterView", "")
@@ -43,6 +43,25 @@ async fn a_failover_stays_within_its_reads_and_views_rest_afterwards_in_virtual_
     let of_vrgs = scopes.filter(|scope| scope["kind"] == "VolumeReplicationGroup");
     let intervals = Vec::from_iter(of_vrgs.map(|scope| &scope["updateIntervalSeconds"]));
     assert_eq!(intervals, [30; 40]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_waits_until_resting_views_are_read_again_in_virtual_time() -> Result<()> {
+    let (user, apps) = (registered(Transport::Ocm).await?, [App::global("app")]);
+    user.protect(&apps).await?;
+    pass(60).await;
+    let hub = &user.lab.cluster("hub").server;
+    let mark = hub.mark();
+    let has_written = |resource: &str| {
+        let mut all = hub.writes_since(mark).into_iter();
+        all.any(|it| it.resource == resource && it.name.contains("-vrg-"))
+    };
+    user.ask(&apps[0], "Failover", "west").await?;
+    pass(1).await;
+    assert!(has_written("managedclusterviews") && !has_written("manifestworks"));
+    pass(2).await;
+    assert!(has_written("manifestworks"));
     Ok(())
 }
 
