@@ -6,6 +6,20 @@ use serde_json::Value;
 use crate::reader::Reader;
 use crate::terminal::{Running, Terminal, on_tty, page, says};
 
+const PAGE: &str = "docs/operations/kubectl-dr.md";
+const PLANNED: [&str; 2] = [
+    "docs/operations/kubectl-dr.md#Test",
+    "docs/operations/kubectl-dr.md#Fail over and back",
+];
+const LOST_SITE: [&str; 2] = [
+    "docs/operations/kubectl-dr.md#A site is lost",
+    "docs/operations/kubectl-dr.md#Stop protecting",
+];
+const UNTIL_RECOVERABLE: &str =
+    "kubectl -n disaster-system wait di/shop --for=condition=Recoverable --timeout=2m
+    kubectl -n dr-metro wait pg/database --for=condition=Recoverable --timeout=2m
+    kubectl dr check --workload --wait";
+
 /// The lab of the plans page, in which nothing is protected yet.
 pub fn lab(arguments: &[&str]) -> Terminal {
     let terminal = Terminal::open_with(arguments);
@@ -18,6 +32,14 @@ pub fn lab(arguments: &[&str]) -> Terminal {
         }
     }
     terminal
+}
+
+/// That lab, with one protected workload of each engine.
+fn protected_lab() -> Terminal {
+    let t = lab(&["--all"]);
+    confirm(&t, &Reader::of(&t, &[PAGE]).take("protect namespace/shop"));
+    t.does(UNTIL_RECOVERABLE);
+    t
 }
 
 /// Runs each command of a block on a terminal of its own, where the user answers yes.
@@ -74,11 +96,7 @@ fn one_workload_is_shown_and_checked(t: &Terminal, page: &mut Reader<'_>) {
         );
     }
 
-    t.does(
-        "kubectl -n disaster-system wait di/shop --for=condition=Recoverable --timeout=2m
-        kubectl -n dr-metro wait pg/database --for=condition=Recoverable --timeout=2m
-        kubectl dr check --workload --wait",
-    );
+    t.does(UNTIL_RECOVERABLE);
     let check = page.take("check --workload");
     let warning = "it was never tested";
     says(&t.exits(6, &check), &[warning, "1 warning, 0 failed"]);
@@ -160,9 +178,9 @@ fn testudo_fails_over_and_a_plan_brings_it_back(t: &Terminal, page: &mut Reader<
 
 #[needs(kubectl, script)]
 #[test]
-fn kubectl_dr_protects_and_fails_over_with_each_engine() {
+fn kubectl_dr_protects_and_shows_a_workload_of_each_engine() {
     let t = lab(&["--all"]);
-    let mut page = Reader::of(&t, &["docs/operations/kubectl-dr.md"]);
+    let mut page = Reader::of(&t, &[PAGE]).without(&[PLANNED, LOST_SITE].concat());
     says(
         &t.does("kubectl dr status"),
         &["Not protected on east", "database/db01", "shop"],
@@ -233,7 +251,15 @@ fn kubectl_dr_protects_and_fails_over_with_each_engine() {
         ));
         assert!(out.starts_with(offered), "{typed}: {out}");
     }
+    page.finish();
+    assert!(t.close());
+}
 
+#[needs(kubectl, script)]
+#[test]
+fn kubectl_dr_tests_and_fails_over_with_each_engine() {
+    let t = protected_lab();
+    let mut page = Reader::of(&t, &PLANNED);
     page.follow("test database", &["Running", "cleaned up"]);
     says(
         &t.exits(4, "kubectl dr test billing"),
@@ -280,7 +306,15 @@ fn kubectl_dr_protects_and_fails_over_with_each_engine() {
         &["The group is running on east", "database/db01  Running"],
     );
     testudo_fails_over_and_a_plan_brings_it_back(&t, &mut page);
+    page.finish();
+    assert!(t.close());
+}
 
+#[needs(kubectl, script)]
+#[test]
+fn kubectl_dr_recovers_each_engine_from_a_lost_site() {
+    let t = protected_lab();
+    let mut page = Reader::of(&t, &LOST_SITE);
     t.fault("east down");
     t.does("n=0; until kubectl dr status | grep -q '3 active workloads'; do test $((n += 1)) -lt 180; sleep 1; done");
     let (status, command) = (t.does("kubectl dr status"), page.take("--from east"));

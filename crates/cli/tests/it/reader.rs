@@ -23,6 +23,13 @@ impl<'a> Reader<'a> {
         Self { terminal, left }
     }
 
+    /// Leaves the blocks of these pages or sections to another test.
+    pub fn without(mut self, pages: &[&str]) -> Self {
+        let others = Self::of(self.terminal, pages).left;
+        self.left.retain(|block| !others.contains(block));
+        self
+    }
+
     /// The first remaining block with these words.
     #[track_caller]
     pub fn take(&mut self, words: &str) -> String {
