@@ -51,7 +51,7 @@ pub(super) const PARTS: &[Part] = &[
     Part::new(
         "e2e-drbd",
         "the node agent on a real kernel, in two virtual machines",
-        |shell| run(&mut shell.command(shell.built("dev", "farshore-e2e-drbd")?)),
+        |shell| run(&mut shell.cargo("xtask e2e-drbd")),
     )
     .tools(&[
         "drbd-utils",
