@@ -436,7 +436,7 @@ spec:
                 nullable: true
                 type: string
               durationSeconds:
-                description: Seconds from start to end.
+                description: Seconds from start to end, without a wait for its turn.
                 format: int64
                 nullable: true
                 type: integer

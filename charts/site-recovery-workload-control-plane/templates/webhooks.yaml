@@ -19,6 +19,14 @@ webhooks:
   - name: changed.drbdresources.siterecovery.trilio.io
     failurePolicy: Ignore
     {{- include "site-recovery.webhook" . | nindent 4 }}
+    {{- with .Values.webhook.managerUsers }}
+    # A failover's role changes do not wait for it.
+    matchConditions:
+      - name: is-not-a-role-change-by-the-manager
+        expression: >-
+          !(request.userInfo.username in {{ toJson . }}.split(',')) ||
+          oldObject == null || object.spec.roleEpoch <= oldObject.spec.roleEpoch
+    {{- end }}
     clientConfig:
       caBundle: {{ .Values.webhook.caBundle }}
       service:

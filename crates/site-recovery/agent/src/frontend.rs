@@ -145,6 +145,7 @@ pub(crate) async fn ensure(
             )));
         }
     }
+    let is_new = existing.is_none() && live.is_none();
     if existing.is_none() && live.is_some_and(|live| is_of_an_earlier_life(&live, &pv)) {
         volumes.delete(&names.volume).await?;
         let left = volumes.get(&names.volume).await?;
@@ -155,10 +156,13 @@ pub(crate) async fn ensure(
             )));
         }
     }
+    let claim = claim(resource, volume, &names, &labels);
+    if is_new {
+        volumes.apply(&manifest).await?;
+        return claims.apply(&claim).await.map(drop);
+    }
     volumes.ensure(&manifest).await?;
-    claims
-        .ensure(&claim(resource, volume, &names, &labels))
-        .await
+    claims.ensure(&claim).await
 }
 
 /// Whether a PV that no PVC uses can never be what is wanted: Kubernetes changes neither its device nor its node, and

@@ -159,7 +159,7 @@ pub struct FailoverRequestStatus {
     /// When the failover times out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline: Option<Time>,
-    /// Seconds from start to end.
+    /// Seconds from start to end, without a wait for its turn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration_seconds: Option<i64>,
     /// The states passed, in order.

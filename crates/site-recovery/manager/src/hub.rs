@@ -58,6 +58,8 @@ pub struct Hub {
     claims: Arc<Mutex<BTreeMap<String, (Claim, Record)>>>,
     /// The last round of a failover that stops or starts VMs.
     last_round: Arc<Mutex<Option<Instant>>>,
+    /// The same for each ProtectionRequest that such a failover moves, by name.
+    moved: Arc<Mutex<BTreeMap<String, Instant>>>,
     pub(crate) heartbeats: Arc<Heartbeats>,
 }
 
@@ -132,6 +134,7 @@ impl Hub {
             identity: Arc::default(),
             claims: Arc::default(),
             last_round: Arc::default(),
+            moved: Arc::default(),
             heartbeats: Arc::default(),
         })
     }
@@ -306,12 +309,20 @@ impl Hub {
         }
     }
 
-    /// Notes that a failover is stopping or starting VMs.
-    pub fn note_failover(&self) {
-        *lock(&self.last_round) = Some(Instant::now());
+    /// Notes that a failover is stopping or starting the VMs of these ProtectionRequests.
+    pub fn note_failover(&self, members: impl IntoIterator<Item = String>) {
+        let (now, mut moved) = (Instant::now(), lock(&self.moved));
+        *lock(&self.last_round) = Some(now);
+        moved.retain(|_, at| now - *at < ROUND_VALID);
+        moved.extend(members.into_iter().map(|name| (name, now)));
     }
 
-    /// Whether that was just noted. Periodic checks then wait, to leave the servers to the failover.
+    /// Whether that was just noted of this ProtectionRequest.
+    pub fn is_moved(&self, request: &str) -> bool {
+        (lock(&self.moved).get(request)).is_some_and(|at| at.elapsed() < ROUND_VALID)
+    }
+
+    /// Whether that was just noted of any. Periodic checks then wait, to leave the servers to the failover.
     pub fn is_failing_over(&self) -> bool {
         lock(&self.last_round).is_some_and(|at| at.elapsed() < ROUND_VALID)
     }

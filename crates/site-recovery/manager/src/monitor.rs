@@ -67,7 +67,7 @@ pub fn controller(hub: &Hub) -> Controller {
     Controller::new(&monitor, |monitor, status| Box::pin(monitor.update(status)))
         .paced(PACE)
         // Its own status would use up the burst.
-        .wake_on(&["/metadata", "/spec"])
+        .wake_on(&["/metadata/generation"])
         .named(managers::REPLICATION_MONITOR)
         .concurrency(4)
         .on_gone(move |_, name| {

@@ -45,7 +45,7 @@ fn version(metadata: &Value) -> String {
 }
 
 /// Gives the object on `to` the content of the one on `from`, unless it has changed since it was `seen`. With an
-/// `origin`, it is marked as a copy. The content goes nowhere else.
+/// `origin`, it is marked as a copy; without, the one on `from` is. The content goes nowhere else.
 pub async fn follow(
     from: &ClusterClient,
     need: &Need,
@@ -78,7 +78,18 @@ pub async fn follow(
     };
     let mut patch = vm::difference(&need.content(&live), &new).unwrap_or_else(|| json!({}));
     patch["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
-    copies.merge(&need.name, &patch).await
+    copies.merge(&need.name, &patch).await?;
+    if origin.is_none()
+        && let Some(written) = copies.get_if_served(&need.name).await?
+        && need.content(&written) == new
+    {
+        // If this waited for the next reconcile, a second change until then would look like one on both sides.
+        let origin = format!("{}/{}", to.name, version(&written["metadata"]));
+        let metadata = json!({"uid": original["metadata"]["uid"], "annotations": {annotations::COPIED_FROM: origin}});
+        let note = json!({"metadata": metadata});
+        originals.merge(&need.name, &note).await?;
+    }
+    Ok(())
 }
 
 /// Copies an object, with this namespace, these labels and these annotations as its `metadata`. Its content goes

@@ -83,6 +83,8 @@ async fn obstacle(west: &Site<'_>, force: bool) -> Result<Option<String>> {
         lease: Default::default(),
         others: Default::default(),
         ahead: Default::default(),
+        urgent: None,
+        source_silent_since: None,
         queued_ahead: Default::default(),
         last_move: Default::default(),
         nodes: Default::default(),

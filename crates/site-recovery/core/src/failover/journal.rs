@@ -379,13 +379,17 @@ impl Journal {
         step.message = (!message.is_empty()).then(|| message.to_string());
     }
 
+    /// When the wait for its turn ended, if one has.
+    pub fn waited_until(&self) -> Option<Timestamp> {
+        let waited = conditions::get(&self.status.conditions, reason::WAITING_FOR_TURN)?;
+        (waited.status == "False").then_some(waited.last_transition_time.0)
+    }
+
     fn stamp_end(&mut self) {
         self.status.completion_time = Some(Time(self.now));
-        self.status.duration_seconds = self
-            .status
-            .start_time
-            .as_ref()
-            .map(|start| self.now.as_second() - start.0.as_second());
+        let start = self.status.start_time.as_ref().map(|start| start.0);
+        let start = self.waited_until().or(start);
+        self.status.duration_seconds = start.map(|at| self.now.as_second() - at.as_second());
     }
 }
 

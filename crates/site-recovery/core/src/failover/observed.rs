@@ -47,6 +47,8 @@ pub struct Observed {
     /// The request for the same group whose turn is before this one, while this one is pending: by
     /// creationTimestamp, then by name.
     pub ahead: Option<String>,
+    /// An unplanned request for the same group that waits for the lock.
+    pub urgent: Option<String>,
     /// The request of another group that queues for the same cluster and came earlier; looked for by one that queues.
     pub queued_ahead: Option<String>,
     /// The zone's limit of VMs in flight, if it leaves no room for this request ([`turn`](super::turn)).
@@ -56,6 +58,8 @@ pub struct Observed {
     /// The cluster that the group leaves. Its mirror is read before its resources: resources seen
     /// equal after the mirror was seen stopped stay equal.
     pub source: Side,
+    /// Since when the source has answered none of this process's requests.
+    pub source_silent_since: Option<Timestamp>,
     /// The cluster that the group moves to.
     pub target: Side,
     /// Nodes of the target that members are pinned to.

@@ -27,7 +27,7 @@ pub fn related_vms<'a>(
             && (standby.iter()).any(|(vm, needs)| other.may_conflict(&vm.namespace, needs))
     };
     let primaries = on_target.into_iter().filter(|binding| binding.is_primary);
-    let primaries = primaries.filter_map(|binding| binding.placed.as_ref());
+    let primaries = primaries.filter_map(|binding| binding.placed.as_deref());
     primaries.filter(is_related).cloned().collect()
 }
 

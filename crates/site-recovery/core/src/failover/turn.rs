@@ -7,7 +7,7 @@ use farshore_common::conditions::{self, Truth};
 use farshore_common::hold::HELD;
 use farshore_site_recovery_api::FailoverRequest;
 use farshore_site_recovery_api::conditions::failover as reason;
-use farshore_site_recovery_api::failover_request::FailoverState as State;
+use farshore_site_recovery_api::failover_request::{FailoverState as State, FailoverType};
 use jiff::Timestamp;
 
 use super::journal::Journal;
@@ -22,6 +22,22 @@ pub fn waits(request: &FailoverRequest) -> bool {
         status.state == Some(State::Validating)
             && conditions::is_true(&status.conditions, reason::WAITING_FOR_TURN)
     })
+}
+
+/// Whether it waits, and there is still no room.
+pub fn keeps_waiting(seen: &Observed) -> bool {
+    seen.full_at.is_some() && waits(&seen.request)
+}
+
+/// Of a group's requests, an unplanned one that waits for the lock.
+pub fn urgent(of_group: &[FailoverRequest]) -> Option<String> {
+    let found = of_group.iter().find(|request| {
+        request.spec.failover_type == FailoverType::Unplanned
+            && request.status.as_ref().and_then(|s| s.state) == Some(State::Pending)
+            && request.metadata.deletion_timestamp.is_none()
+            && !request.spec.abort
+    });
+    found?.metadata.name.clone()
 }
 
 /// The VMs of a request that are down, or about to be. Those that a plan holds take no room: it may wait for the others
@@ -101,12 +117,6 @@ pub(super) fn leave(seen: &Observed, journal: &mut Journal, now: Timestamp) {
         let sentence = "The request no longer waits for other failovers.";
         journal.fact(reason::WAITING_FOR_TURN, Truth::False, "Ended", sentence);
     }
-}
-
-/// When the wait ended, if there was one.
-pub(super) fn left_at(journal: &Journal) -> Option<Timestamp> {
-    let waited = conditions::get(&journal.status().conditions, reason::WAITING_FOR_TURN)?;
-    Some(waited.last_transition_time.0)
 }
 
 #[cfg(test)]

@@ -65,12 +65,14 @@ pub fn unreachable(seen: &Observed) -> Option<Cause> {
     Some(Cause::from(format!("Node {} is not reporting", words::list(&lost))).about(first))
 }
 
-/// Since when the hub's group has found the source unreachable, if it still is.
+/// Since when the source has been unreachable, if it still is. The hub's group remembers that across a restart.
 pub fn lost_since(seen: &Observed) -> Option<Timestamp> {
     seen.source.mirror.unknown()?;
-    let mut clusters = seen.group.as_ref()?.status.as_ref()?.clusters.iter();
-    let source = clusters.find(|c| c.cluster == seen.source.cluster)?;
-    Some(source.unreachable_since.as_ref()?.0)
+    let status = seen.group.iter().flat_map(|group| &group.status);
+    let clusters = status.flat_map(|status| &status.clusters);
+    let source = clusters.filter(|c| c.cluster == seen.source.cluster);
+    let recorded = source.filter_map(|c| Some(c.unreachable_since.as_ref()?.0));
+    recorded.chain(seen.source_silent_since).min()
 }
 
 /// What the mirror on the source says of each VM, since it was told to stop.

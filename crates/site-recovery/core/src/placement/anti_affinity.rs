@@ -1,7 +1,11 @@
 //! Required pod anti-affinity between protected VMs. A standby has no pod, so the scheduler cannot keep standbys apart.
 
+use std::sync::Arc;
+
+use farshore_common::meta;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use k8s_openapi::api::core::v1::PodAffinityTerm;
 use serde::{Deserialize, Serialize};
 
@@ -26,20 +30,39 @@ pub struct Placed {
     pub ports: Vec<i32>,
 }
 
+/// A port of a DRBDResource.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Held {
+    /// `namespace/name` of the resource.
+    pub by: String,
+    /// Its node, once it has one.
+    pub node: Option<String>,
+    /// The port.
+    pub port: i32,
+}
+
 /// A DRBDResource, read for its VM alone: None while it is not bound. A cache decodes that once for all who compare VMs.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(from = "DRBDResource")]
 pub struct Binding {
     /// The VM.
-    pub placed: Option<Placed>,
+    pub placed: Option<Arc<Placed>>,
     /// Whether the resource shall be Primary.
     pub is_primary: bool,
+    /// Its ports, also while it is not bound.
+    pub ports: Vec<Arc<Held>>,
 }
 
 impl From<DRBDResource> for Binding {
     fn from(resource: DRBDResource) -> Self {
+        let held = |volume: &DRBDVolumeSpec| Held {
+            by: meta::path(&resource.metadata),
+            node: resource.spec.node_name.clone(),
+            port: volume.port,
+        };
         Self {
-            placed: Placed::of(&resource),
+            ports: (resource.spec.all_volumes().map(held).map(Arc::new)).collect(),
+            placed: Placed::of(&resource).map(Arc::new),
             is_primary: resource.spec.role == Role::Primary,
         }
     }
@@ -79,8 +102,15 @@ impl Placed {
 pub(crate) type OnNode<'a> = (&'a str, &'a Constraints, &'a Node);
 
 /// The first of the placed VMs that cannot run while this one does.
-pub(crate) fn conflict<'a>(vm: OnNode, placed: &'a [Placed], nodes: &[Node]) -> Option<&'a Placed> {
-    let mut related = placed.iter().filter(|p| p.may_conflict(vm.0, vm.1));
+pub(crate) fn conflict<'a>(
+    vm: OnNode,
+    placed: &'a [Arc<Placed>],
+    nodes: &[Node],
+) -> Option<&'a Placed> {
+    let mut related = placed
+        .iter()
+        .map(Arc::as_ref)
+        .filter(|p| p.may_conflict(vm.0, vm.1));
     related.find(|p| nodes.iter().any(|n| n.name == p.node && p.conflicts(n, vm)))
 }
 

@@ -18,7 +18,7 @@ mod users;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use anti_affinity::{Binding, Placed};
+pub use anti_affinity::{Binding, Held, Placed};
 pub(crate) use anti_affinity::{conflict, covers, repels};
 pub use constraints::{Constraints, HOSTNAME, SELECTED_NODE, Topology, hostname};
 use farshore_common::conditions::{self, Truth};

@@ -1,6 +1,7 @@
 //! What placement looks at.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
@@ -24,7 +25,7 @@ pub struct Observed {
     pub nodes: Vec<Node>,
     /// The VMs of the other resources that are bound; read while any node may be chosen.
     #[serde(default)]
-    pub placed: Vec<Placed>,
+    pub placed: Vec<Arc<Placed>>,
     /// Where the PVCs and their classes allow the disks to be; read while no node is bound.
     #[serde(default)]
     pub topologies: Vec<Topology>,

@@ -34,6 +34,7 @@ mod report;
 pub mod resource;
 pub mod restore;
 pub mod revisions;
+pub mod role_change;
 pub mod roles;
 mod rollback;
 mod settled;

@@ -4,18 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_site_recovery_api::zone::PortRange;
-use serde::{Deserialize, Serialize};
 
-/// A port of a DRBDResource.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Held {
-    /// `namespace/name` of the resource.
-    pub by: String,
-    /// Its node, once it has one.
-    pub node: Option<String>,
-    /// The port.
-    pub port: i32,
-}
+use crate::placement::Held;
 
 /// What one cluster has of other VMs' ports, and the node that the new volumes are to fit on.
 pub struct OnCluster<'a> {

@@ -2,7 +2,7 @@
 
 use super::context::RequestContext;
 use super::health::{self, Degradation, Health};
-use super::{Decision, MOVING, SETTLED, Side, WAITING, disks, roles};
+use super::{Decision, MOVING, SETTLED, Side, WAITING, disks, role_change, roles};
 use crate::drbd::skew::{self, Skew};
 use crate::zone::access;
 use crate::{message, refs, replication};
@@ -13,12 +13,7 @@ use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::{DiskState, Protocol, Role};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
-use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-
-/// How long a role change is reported as one line of progress. A healthy one ends sooner, and costs two writes of the
-/// status: one before any role is touched, one after.
-const ROLE_CHANGE_GRACE: SignedDuration = SignedDuration::from_secs(10);
 
 /// What each side of a split brain has that the other lacks: who chooses gives one of the two up.
 fn split_writes(ctx: &RequestContext) -> String {
@@ -379,7 +374,7 @@ fn report_role_change(ctx: &RequestContext, decision: &mut Decision, epoch: i64)
     let (source, target) = (ctx.source, ctx.target);
     let all = &decision.status.conditions;
     let began = message::since(all, condition::PROTECTED, Truth::False, ctx.now);
-    let brisk = ctx.now.duration_since(began) < ROLE_CHANGE_GRACE;
+    let brisk = ctx.now.duration_since(began) < role_change::GRACE;
     let declared = ctx.declared(epoch);
     let demoted = roles::may_promote(epoch, ctx.t, declared);
     let unread = [(target, ctx.t), (source, ctx.s)]

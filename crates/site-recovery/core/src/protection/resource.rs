@@ -9,6 +9,7 @@ use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
 use farshore_site_recovery_api::{DRBDResource, LocalRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::context::{RequestContext, Which};
@@ -327,25 +328,25 @@ fn patch(
     marks: BTreeMap<String, String>,
     notes: Vec<(&str, Option<String>)>,
 ) -> Option<Value> {
-    let metadata = &live.metadata;
-    let old = json!({"spec": live.spec, "metadata": {
-        "resourceVersion": metadata.resource_version,
-        "labels": metadata.labels.clone().unwrap_or_default(),
-        "annotations": metadata.annotations.clone().unwrap_or_default(),
-    }});
-    let mut new = old.clone();
+    let mut patch = Value::Null;
+    if *spec != live.spec
+        && let Some(changed) = crate::vm::difference(&json!(live.spec), &json!(spec))
+    {
+        patch["spec"] = changed;
+    }
     for (key, value) in marks {
-        new["metadata"]["labels"][key] = value.into();
+        if live.labels().get(&key) != Some(&value) {
+            patch["metadata"]["labels"][key] = value.into();
+        }
     }
-    new["spec"] = serde_json::to_value(spec).ok()?;
-    for (name, value) in notes {
-        let all = new["metadata"]["annotations"].as_object_mut()?;
-        match value {
-            Some(value) => all.insert(name.into(), value.into()),
-            None => all.remove(name),
-        };
+    for (key, value) in notes {
+        if live.annotations().get(key) != value.as_ref() {
+            patch["metadata"]["annotations"][key] = value.into();
+        }
     }
-    crate::vm::patch(&old, &new)
+    patch.as_object()?;
+    patch["metadata"]["resourceVersion"] = json!(live.metadata.resource_version);
+    Some(patch)
 }
 
 /// Whether Protocol A may be used in this zone.

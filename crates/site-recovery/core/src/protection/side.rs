@@ -1,6 +1,7 @@
 //! What is observed on one workload cluster.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use farshore_common::{Cause, Seen};
 use farshore_site_recovery_api::DRBDResource;
@@ -9,10 +10,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::ports::Held;
-
 use crate::drbd::options::{Options, Origin};
-use crate::placement::{Node, Placed, Topology};
+use crate::placement::{Held, Node, Placed, Topology};
 
 /// What one workload cluster shows of the VM.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -22,7 +21,7 @@ pub struct Side {
     pub vm: Seen<Value>,
     /// Its VirtualMachineInstance: there while the VM runs.
     pub vmi: Seen<Value>,
-    /// Names of unfinished migrations of the VM; read only while validating.
+    /// Names of unfinished migrations of the VM; read only on the source, while validating.
     pub migrations: Seen<Vec<String>>,
     /// The DRBDResource.
     pub resource: Seen<DRBDResource>,
@@ -34,7 +33,7 @@ pub struct Side {
     #[serde(default)]
     pub site: Option<Seen<Site>>,
     /// The ports of its DRBDResources; read only while ports are chosen.
-    pub ports: Seen<Vec<Held>>,
+    pub ports: Seen<Vec<Arc<Held>>>,
     /// The VM's namespace.
     pub namespace: Seen<Namespace>,
     /// The Secret of the peers. Its content is never observed.
@@ -192,7 +191,7 @@ pub struct Site {
     pub nodes: Vec<Node>,
     /// The other protected VMs that are bound to one of them.
     #[serde(default)]
-    pub placed: Vec<Placed>,
+    pub placed: Vec<Arc<Placed>>,
     /// The topologies of the VM's claims that have one, by name.
     pub claims: BTreeMap<String, Topology>,
     /// The topologies of the storage classes that have one, by name.

@@ -63,13 +63,13 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
     }
     let settled = roles::seen(&ctx.s.resource, Role::Primary, epoch)
         && roles::seen(&ctx.t.resource, Role::Secondary, epoch);
+    if !settled || ctx.t.vm.unknown().is_some() {
+        return;
+    }
     let volumes = decision.status.volumes.clone();
     let (Some(source), Some(model)) = (ctx.s.vm.present(), model(ctx, &volumes)) else {
         return;
     };
-    if !settled || ctx.t.vm.unknown().is_some() {
-        return;
-    }
     if !disks::is_swapped(source, &decision.status.volumes) {
         let message = format!(
             "VM {} on {} no longer uses its replicated disks, so its writes are not replicated. Stop it, then recreate this request.",

@@ -404,7 +404,7 @@ fn free_ports(
 ) -> Result<Vec<i32>, Verdict> {
     let own = format!("{}/{}", ctx.vm.namespace, ctx.resource);
     let clusters = [(ctx.source, ctx.s), (ctx.target, ctx.t)].map(|(cluster, side)| {
-        let held = side.ports.present().into_iter().flatten();
+        let held = side.ports.present().into_iter().flatten().map(|it| &**it);
         ports::OnCluster {
             held: held.filter(|held| held.by != own).collect(),
             node: nodes.get(cluster).map(String::as_str),

@@ -28,12 +28,9 @@ pub(super) async fn act(
     let independent =
         |step: &Step| matches!(step, Step::SetSourceCluster { .. } | Step::PowerOff { .. });
     for chunk in steps.chunk_by(|a, b| independent(a) && independent(b)) {
-        let writes = Vec::from_iter(
-            chunk
-                .iter()
-                .map(|step| run(hub, seen, request.clone(), step)),
-        );
-        stream::iter(writes)
+        // By index: a closure over references would keep the future from being Send.
+        stream::iter(0..chunk.len())
+            .map(|at| run(hub, seen, request.clone(), &chunk[at]))
             .buffered(AT_ONCE)
             .try_collect::<()>()
             .await?;

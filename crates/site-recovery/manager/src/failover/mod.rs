@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_common::meta;
+use farshore_common::{Seen, meta};
 use farshore_runtime::frame::{Controller, Evidence, Frame, Pace, lock};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::failover_request::FailoverState::{
@@ -25,7 +25,7 @@ use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::{DRBDResource, FailoverRequest};
 use farshore_site_recovery_core::failover::evidence::is_primary;
 use farshore_site_recovery_core::failover::plan::plan;
-use farshore_site_recovery_core::failover::{LOOK_AGAIN, Observed, decide, needs, turn};
+use farshore_site_recovery_core::failover::{LOOK_AGAIN, Observed, Side, decide, needs, turn};
 use kube::ResourceExt;
 use observe::ZoneFailovers;
 use survey::Survey;
@@ -33,8 +33,6 @@ use tokio::time::{Instant, timeout};
 
 use crate::hub::Hub;
 
-/// A small group waits for nothing. The changes of a large one are taken in batches.
-const PACE: Pace = Pace::bursts(20, Duration::from_millis(500));
 /// Pause after another writer was first.
 const AFTER_CONFLICT: Duration = Duration::from_millis(200);
 /// How long the plan of an unplanned failover waits for a cluster: a site is probably lost, and a user is waiting.
@@ -79,14 +77,16 @@ pub fn controller(hub: &Hub) -> Controller {
 
 /// VMs that are down come first, and of those the ones that are closest to running again.
 fn pace(request: &FailoverRequest) -> Pace {
-    match request.status.as_ref().and_then(|s| s.state) {
-        Some(state) if state.is_terminal(request.spec.queue) => Pace::default().first(1),
-        Some(PromotingTarget | StartingOnTarget | RollingBack) => PACE.first(3),
-        Some(StoppingOnSource | RemovingTaints) => PACE.first(2),
-        _ if request.spec.failover_type == FailoverType::Unplanned => PACE.first(2),
-        Some(_) => PACE.first(1),
-        None => PACE,
-    }
+    let status = request.status.as_ref();
+    let priority = match status.and_then(|s| s.state) {
+        Some(state) if state.is_terminal(request.spec.queue) => return Pace::default().first(1),
+        Some(PromotingTarget | StartingOnTarget | RollingBack) => 3,
+        Some(StoppingOnSource | RemovingTaints) => 2,
+        _ if request.spec.failover_type == FailoverType::Unplanned => 2,
+        Some(_) => 1,
+        None => 0,
+    };
+    Pace::of_group(status.map_or(0, |s| s.vm_statuses.len())).first(priority)
 }
 
 /// What a request would do if it were made now, a sentence each.
@@ -187,7 +187,7 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
         }
     }
     if let Some(StoppingOnSource | PromotingTarget | StartingOnTarget) = decision.status.state {
-        hub.note_failover();
+        hub.note_failover(seen.members.iter().map(|member| member.name_any()));
     }
     let requests = hub.objects::<FailoverRequest>();
     let requests = match decision.notes.is_empty() && before.state != Some(Validating) {
@@ -209,6 +209,12 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
     }
     if let Some(patch) = seen.origin().mark() {
         requests.patch(&mut metadata, patch).await?;
+    }
+    // The role change of a large group takes long, and the caches replace all these objects meanwhile.
+    seen.members.clear();
+    seen.standby = Seen::Absent;
+    for side in [&mut seen.source, &mut seen.target] {
+        *side = Side::unknown(&side.cluster, "it is no longer needed");
     }
     let acted = act::act(hub, &seen, &metadata, &decision.steps).await;
     hub.record_steps(&acted);

@@ -72,10 +72,12 @@ pub(super) async fn observe(
         unresolved: vec![],
         others: BTreeMap::new(),
         ahead: None,
+        urgent: None,
         queued_ahead: None,
         full_at: None,
         last_move: None,
         source: Side::unknown("", "it was not read"),
+        source_silent_since: None,
         target: Side::unknown(&target_name, "it was not read"),
         nodes: BTreeMap::new(),
         agents: Seen::Unknown("they were not read".into()),
@@ -116,6 +118,7 @@ pub(super) async fn observe(
         // The end of one request is the beginning of the next on the same group.
         let of_group = reads::failovers(hub, &group_name, seen.lease.as_ref()).await?;
         seen.ahead = first_ahead(&seen.request, &of_group);
+        seen.urgent = turn::urgent(&of_group);
         seen.last_move = last_move(&seen.request, &of_group);
         let named = |r: &FailoverRequest| Some((r.uid()?, r.name_any()));
         seen.others = of_group.iter().filter_map(named).collect();
@@ -156,6 +159,8 @@ pub(super) async fn observe(
             seen.source = of_source.unwrap_or_else(|_| late(source));
             of_target.put_into(&mut seen);
             if unplanned::is(&seen) {
+                let silent = hub.cluster_to_read(&seen.zone, source).await.silent_for();
+                seen.source_silent_since = silent.map(|time| hub.now() - time);
                 let of_source = nodes_of(hub, &seen, &seen.source, source);
                 let of_target = nodes_of(hub, &seen, &seen.target, target);
                 (seen.source.nodes, seen.target.nodes) = futures::join!(of_source, of_target);
@@ -208,8 +213,8 @@ impl ZoneFailovers {
 pub(super) async fn add_guests(hub: &Hub, seen: &mut Observed, survey: &mut Survey) {
     let state = seen.request.status.as_ref().and_then(|s| s.state);
     let begins = needs(state, seen.request.spec.queue).begins;
-    // They are checked once more when its turn has come.
-    let waits = seen.full_at.is_some() && turn::waits(&seen.request);
+    survey.note_turn(seen.full_at.is_none());
+    let waits = turn::keeps_waiting(seen);
     if (begins || state == Some(FailoverState::StoppingOnSource))
         && let Some(source) = reachable(hub, seen, &seen.source).await
     {
@@ -229,6 +234,10 @@ pub(super) async fn add_guests(hub: &Hub, seen: &mut Observed, survey: &mut Surv
 pub(super) async fn add_liveness(hub: &Hub, seen: &mut Observed) {
     let state = seen.request.status.as_ref().and_then(|s| s.state);
     if !needs(state, seen.request.spec.queue).liveness || unplanned::is(seen) {
+        return;
+    }
+    // Without a watch on the Leases, each look would wait for a renewal, and give up its place for that.
+    if turn::keeps_waiting(seen) {
         return;
     }
     let mut all = Vec::new();

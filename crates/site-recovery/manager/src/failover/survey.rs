@@ -33,9 +33,17 @@ pub(super) struct Survey {
     pub informed: Option<Instant>,
     guests_read: Option<Instant>,
     probed: Option<Instant>,
+    has_waited: bool,
 }
 
 impl Survey {
+    /// Has everything checked again when a turn has come: the failovers before it may have used up a quota.
+    pub fn note_turn(&mut self, has_room: bool) {
+        if std::mem::replace(&mut self.has_waited, !has_room) && has_room {
+            (self.guests_read, self.probed) = (None, None);
+        }
+    }
+
     /// Reads the instances of these VMs. Once they are told to stop (`again` is false), what was read before is kept.
     pub async fn read_guests(
         &mut self,

@@ -1,6 +1,7 @@
 //! What each decision about a protection rests on. That is read live before the decision is written; the rest may be cached.
 
 use farshore_runtime::frame::Evidence;
+use farshore_site_recovery_api::meta::annotations::{SOURCE_HASH, STANDBY_HASH};
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
 use farshore_site_recovery_core::protection::{self, Decision, Observed, Step, roles};
 use serde_json::Value;
@@ -84,6 +85,17 @@ fn of_established(seen: &Observed, step: &Step) -> Evidence {
             !roles::declared(request, epoch)
                 && only(&patch["spec"], &["role", "roleEpoch"])
                 && only(&patch["metadata"], &["resourceVersion"])
+        }
+        // It only records what the standby's cluster has made of our last write.
+        Step::PatchVm { patch, .. }
+            if only(patch, &["metadata"])
+                && only(&patch["metadata"], &["annotations", "resourceVersion"])
+                && only(
+                    &patch["metadata"]["annotations"],
+                    &[STANDBY_HASH, SOURCE_HASH],
+                ) =>
+        {
+            true
         }
         // The former primary becomes the standby. It is halted, and stays so.
         Step::PatchVm { cluster, patch, .. } => {

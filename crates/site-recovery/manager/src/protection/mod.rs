@@ -6,12 +6,13 @@ mod dry_runs;
 mod evidence;
 mod observe;
 mod references;
+mod role_change;
 mod site;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::conditions;
+use farshore_common::{conditions, meta};
 use farshore_runtime::frame::{Controller, Frame, Pace};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::ProtectionRequest;
@@ -25,8 +26,8 @@ use crate::hub::Hub;
 
 /// Of a request whose roles do not change. A VM that stops or starts changes some twenty times within seconds.
 const PACE: Pace = Pace::every(Duration::from_millis(500));
-/// The same while the zone fails over: nothing waits for its status meanwhile.
-const DURING_FAILOVER: Pace = Pace::every(Duration::from_secs(5));
+/// The same while a failover stops or starts its VM. The checks that rest on its status have passed by then.
+const DURING_FAILOVER: Pace = Pace::every(Duration::from_secs(15));
 /// The fields of a status that only report progress.
 const PROGRESS: &[&str] = &["message", "syncPercent", "outOfSyncBytes"];
 
@@ -62,12 +63,15 @@ fn pace(hub: &Hub, request: &ProtectionRequest) -> Pace {
         Some(FailingOver) => Pace::default().first(3),
         _ if protection::is_moving(request) => Pace::default().first(2),
         Some(CreatingDRBD | Syncing) => PACE.first(1),
-        Some(Protected) if hub.is_failing_over() => DURING_FAILOVER,
+        Some(Protected) if hub.is_moved(meta::name(&request.metadata)) => DURING_FAILOVER,
         _ => PACE,
     }
 }
 
 async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeue, ReconcileError> {
+    if let Some(requeue) = role_change::run(&cx.hub, &request).await? {
+        return Ok(requeue);
+    }
     let epoch = roles::epoch_with(&request, &request.spec.source_cluster);
     let hub = &match protection::is_moving(&request) && roles::declared(&request, epoch) {
         true => cx

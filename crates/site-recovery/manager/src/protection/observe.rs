@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use farshore_common::kind::{Kind, NAMESPACE, SECRET, STORAGE_CLASS, kind};
 use farshore_common::object;
-use farshore_common::{CauseKind, Seen, conditions, meta};
+use farshore_common::{CauseKind, Seen, conditions};
 use farshore_runtime::frame::{ClusterClient, Index, LONGEST_MEMORY};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::conditions::request as condition;
-use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::policy_settings::PolicySettings;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
@@ -19,8 +18,8 @@ use farshore_site_recovery_api::{
     DRBDResource, DRBDVolume, GROUP, ProtectionGroup, ProtectionRequest, VmRef, names,
 };
 use farshore_site_recovery_core::group;
-use farshore_site_recovery_core::kinds::{INSTANCE, MIGRATION, VM};
-use farshore_site_recovery_core::protection::ports::Held;
+use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, MIGRATION, VM};
+use farshore_site_recovery_core::placement::{Binding, Held};
 use farshore_site_recovery_core::protection::{
     self, Namespace, Observed, Side, policy, roles, volumes,
 };
@@ -38,6 +37,8 @@ use crate::reads;
 
 /// How long it is believed that a Secret exists. No watch reports those.
 const SECRET_VALID: Duration = Duration::from_secs(30);
+/// The same in the phase Protected. DRBD needs the Secret only when a node configures it anew.
+const SECRET_OF_PROTECTED_VALID: Duration = Duration::from_mins(5);
 /// What matters of the VM of an established pair. Its conditions change many times with each stop and start.
 const OF_ESTABLISHED_VM: &[&str] = &[
     "/metadata/annotations",
@@ -86,6 +87,7 @@ impl Needs {
             secret_age: match hub.is_failing_over() || protection::is_moving(request) {
                 _ if deleting || hub.failed_steps().is_some() => Duration::ZERO,
                 true => LONGEST_MEMORY,
+                false if phase == Some(Protected) => SECRET_OF_PROTECTED_VALID,
                 false => SECRET_VALID,
             },
             added: settled && (added || joins) && !deleting,
@@ -342,7 +344,7 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
         resource,
         ..Side::empty()
     };
-    if needs.validating {
+    if needs.validating && cluster.name == seen.request.spec.source_cluster {
         side.migrations = migrations(cluster, &vm).await;
     }
     let creates_state =
@@ -411,17 +413,9 @@ async fn migrations(cluster: &ClusterClient, vm: &VmRef) -> Seen<Vec<String>> {
 }
 
 /// Ports of a cluster's DRBDResources, with the holder of each. One that the cache lacks is refused by its webhook and its agent.
-async fn ports(cluster: &ClusterClient) -> Seen<Vec<Held>> {
-    let held = |resource: Arc<DRBDResource>| {
-        let held = |volume: &DRBDVolumeSpec| Held {
-            by: meta::path(&resource.metadata),
-            node: resource.spec.node_name.clone(),
-            port: volume.port,
-        };
-        Some(Vec::from_iter(resource.spec.all_volumes().map(held)))
-    };
-    let all = cluster.cached().objects("").unwatched().shared();
-    let all = all.look_some("", held).await;
+async fn ports(cluster: &ClusterClient) -> Seen<Vec<Arc<Held>>> {
+    let all = cluster.cached().view(DRBD_RESOURCE, "").unwatched();
+    let all = all.look_some("", |it: Binding| Some(it.ports)).await;
     all.map_into(|all| all.into_iter().flatten().collect())
 }
 

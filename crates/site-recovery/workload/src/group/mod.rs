@@ -25,8 +25,6 @@ use serde_json::Value;
 
 use crate::context::Context;
 
-/// A small group waits for nothing. The changes of a large one are taken in batches.
-const PACE: Pace = Pace::bursts(20, Duration::from_millis(500));
 /// The fields of a status that only report progress.
 const PROGRESS: &[&str] = &["message", "readyVMs", "vms"];
 /// VMs of one decision at a time.
@@ -44,7 +42,8 @@ pub fn controller(cx: &Context) -> Controller {
 
 /// A start ends a downtime, and a stop begins one.
 fn pace(group: &ProtectionGroup) -> Pace {
-    PACE.first((group.spec.desired_state == DesiredState::Running).into())
+    let starts = group.spec.desired_state == DesiredState::Running;
+    Pace::of_group(group.spec.members.len()).first(starts.into())
 }
 
 async fn reconcile(cx: &Context, group: ProtectionGroup) -> Result<Requeue, ReconcileError> {

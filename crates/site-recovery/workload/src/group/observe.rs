@@ -11,6 +11,7 @@ use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef};
 use farshore_site_recovery_core::group::local::{self, Instance, Observed};
 use farshore_site_recovery_core::kinds::{INSTANCE, VM};
+use farshore_site_recovery_core::vm;
 use kube::ResourceExt;
 use serde::Deserialize;
 use serde_json::Value;
@@ -56,17 +57,14 @@ struct Machine(VmRef, Arc<Value>);
 
 impl From<Value> for Machine {
     fn from(mut object: Value) -> Self {
-        let vm = vm_of(&object);
-        let metadata: &[&str] = &["annotations", "deletionTimestamp", "resourceVersion"];
-        for (part, kept) in [
-            ("metadata", metadata),
-            ("spec", &["running", "runStrategy"]),
-        ] {
-            if let Some(Value::Object(fields)) = object.get_mut(part) {
-                fields.retain(|field, _| kept.contains(&field.as_str()));
+        let mut kept = Value::Null;
+        for pointer in OF_VM.iter().chain(&["/metadata/resourceVersion"]) {
+            if let Some(value) = object.pointer_mut(pointer) {
+                let path = Vec::from_iter(pointer.split('/').skip(1));
+                vm::set(&mut kept, &path, value.take());
             }
         }
-        Self(vm, Arc::new(object))
+        Self(vm_of(&object), Arc::new(kept))
     }
 }
 

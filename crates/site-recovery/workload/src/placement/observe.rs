@@ -1,5 +1,6 @@
 //! Reads what placement decides on.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::Seen;
@@ -376,7 +377,7 @@ async fn all_nodes(cx: &Context, zone: &str) -> Result<Vec<Node>, ReconcileError
 }
 
 /// The VMs of all DRBDResources that are bound. Only this process binds them, and its cache has its own writes.
-async fn placed(cx: &Context) -> Result<Vec<Placed>, ReconcileError> {
+async fn placed(cx: &Context) -> Result<Vec<Arc<Placed>>, ReconcileError> {
     let all = cx.cached().local(DRBD_RESOURCE, "").unwatched();
     all.filter_map("", |binding: Binding| binding.placed).await
 }

@@ -13,6 +13,8 @@ async fn stays_within(scale: Scale, limits: [(f64, f64); 4]) {
         ("planned", &report.planned),
         ("unplanned", &report.unplanned),
     ];
+    // Virtual time, so the same in every run.
+    assert!(report.unplanned.cost.seconds <= report.planned.cost.seconds + 10.0);
     for ((name, phase), (requests, writes)) in phases.into_iter().zip(limits) {
         assert!(phase.requests_per_vm <= requests, "{name}: requests");
         assert!(phase.writes_per_vm <= writes, "{name}: writes");
@@ -21,12 +23,12 @@ async fn stays_within(scale: Scale, limits: [(f64, f64); 4]) {
 
 #[tokio::test(start_paused = true)]
 async fn twenty_vms_in_one_group_stay_within_their_requests() {
-    let limits = [(165.0, 72.0), (9.0, 0.0), (26.0, 13.0), (54.0, 17.0)];
+    let limits = [(160.0, 72.0), (7.0, 0.0), (26.0, 13.0), (51.0, 15.0)];
     stays_within(Scale { vms: 20, groups: 1 }, limits).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn twenty_vms_in_groups_of_five_stay_within_their_requests() {
-    let limits = [(165.0, 72.0), (9.0, 0.0), (35.0, 19.0), (66.0, 24.0)];
+    let limits = [(160.0, 72.0), (7.0, 0.0), (35.0, 19.0), (63.0, 22.0)];
     stays_within(Scale { vms: 20, groups: 4 }, limits).await;
 }

@@ -74,6 +74,8 @@ pub fn plan(seen: &Observed, now: Timestamp) -> Plan {
 
 fn simulate(seen: &Observed, mut now: Timestamp) -> Plan {
     let mut world = seen.clone();
+    // Other failovers only delay it.
+    world.full_at = None;
     let mut steps = Vec::new();
     for _ in 0..ROUNDS {
         dry_run::settle(&mut world);

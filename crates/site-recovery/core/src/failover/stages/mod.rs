@@ -54,6 +54,16 @@ pub enum Next {
     },
 }
 
+impl Next {
+    /// The same; a wait looks again after this time at the latest.
+    fn within(mut self, time: Duration) -> Self {
+        if let Self::Wait(wait, _) = &mut self {
+            wait.again = wait.again.min(time);
+        }
+        self
+    }
+}
+
 /// Why a state is not left yet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Wait {

@@ -22,21 +22,37 @@ const LEASES_AGAIN: Duration = Duration::from_secs(1);
 /// Looks before anything is touched. Does nothing itself.
 pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
     let seen = stage.seen;
-    // While it waits, the checks go on: after the loss of a site, an unplanned failover needs the group's lock.
+    // While it waits, the checks go on.
     let mut checked = journal.clone();
     turn::leave(seen, &mut checked, stage.now);
     let mut anew = Stage::new(seen, &checked, stage.now);
     anew.since = stage
         .since
-        .max(turn::left_at(&checked).unwrap_or(stage.since));
-    let next = checks(&anew, &mut checked);
-    match (&next, seen.full_at.filter(|_| !unplanned::is(seen))) {
+        .max(checked.waited_until().unwrap_or(stage.since));
+    // One that continues a failover has VMs that are down already.
+    let takes_turns = !unplanned::is(seen) && !seen.any_flipped();
+    let has_waited = takes_turns && checked.waited_until().is_some();
+    let next = match seen.urgent.as_ref().filter(|_| has_waited) {
+        Some(urgent) => give_way(&anew, urgent),
+        None => checks(&anew, &mut checked),
+    };
+    match (&next, seen.full_at.filter(|_| takes_turns)) {
         (Next::Enter(..), Some(limit)) => wait_for_room(stage, journal, limit),
         _ => {
             *journal = checked;
             next
         }
     }
+}
+
+/// Ends, so that an unplanned failover gets the group's lock.
+fn give_way(stage: &Stage, urgent: &str) -> Next {
+    let urgent = ObjectRef::new("FailoverRequest", stage.seen.namespace(), urgent);
+    let cause = Cause::of(urgent, "is unplanned, and goes first");
+    stage.fail_or_roll_back(
+        reason::ABORTED,
+        Problem::new("Ended before its turn", cause),
+    )
 }
 
 fn wait_for_room(stage: &Stage, journal: &mut Journal, limit: usize) -> Next {
@@ -128,11 +144,8 @@ fn wait_for_signs_of_life(stage: &Stage) -> Option<Next> {
         return Some(stage.fail_or_roll_back(reason::COMPONENT_DOWN, problem));
     }
     let line = "Checking that the agents and workload managers are alive";
-    let mut next = stage.progress(line.into(), problem, vec![]);
-    if let Next::Wait(wait, _) = &mut next {
-        wait.again = wait.again.min(LEASES_AGAIN);
-    }
-    Some(next)
+    let next = stage.progress(line.into(), problem, vec![]);
+    Some(next.within(LEASES_AGAIN))
 }
 
 /// Waits for what may go away by itself, but not for long: nothing was stopped yet, and the lock

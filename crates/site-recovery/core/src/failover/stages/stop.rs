@@ -1,5 +1,7 @@
 //! `StoppingOnSource` and `RemovingTaints`. Up to here, everything can be rolled back.
 
+use std::time::Duration;
+
 use farshore_common::conditions::Truth;
 use farshore_common::hold::{self, HELD, Hold};
 use farshore_common::words::{self};
@@ -120,6 +122,7 @@ fn without_the_source(stage: &Stage, journal: &mut Journal, why: &Cause) -> Next
         .command
         .get_or_insert_with(|| remedy::for_cluster(meta::name(&seen.zone.metadata), source, why));
     let waited = stage.now.duration_since(stage.since).as_secs();
+    let mut left = Duration::MAX;
     let problem = match unplanned::alive(seen) {
         Some(alive) => {
             let limit = unplanned::STOP_LIMIT.as_secs().cast_signed();
@@ -143,17 +146,16 @@ fn without_the_source(stage: &Stage, journal: &mut Journal, why: &Cause) -> Next
                     format!("continuing without {source}, which is unreachable"),
                 );
             }
+            let until = since + unplanned::UNREACHABLE_TIMEOUT;
+            left = until.duration_since(stage.now).unsigned_abs();
             problem.advise(format!(
                 "The failover continues without {source} after {limit} s"
             ))
         }
     };
     // Its API server may be reachable although its nodes are not.
-    stage.wait(
-        reason,
-        problem,
-        set_desired_state(&seen.source, DesiredState::Stopped),
-    )
+    let steps = set_desired_state(&seen.source, DesiredState::Stopped);
+    stage.wait(reason, problem, steps).within(left)
 }
 
 /// Checks, with the source stopped, that nothing can be lost and nobody is hurt; takes the taints off.

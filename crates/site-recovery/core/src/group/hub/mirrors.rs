@@ -169,10 +169,8 @@ impl<'a> Hub<'a> {
         let wanted = match state {
             Some(state) => self.new_mirror(members, state),
             None => {
-                let now = |old: &GroupMember| {
-                    let same = members.iter().find(|m| m.vm_ref == old.vm_ref);
-                    same.unwrap_or(old).clone()
-                };
+                let by_vm = BTreeMap::from_iter(members.iter().rev().map(|m| (&m.vm_ref, m)));
+                let now = |old: &GroupMember| by_vm.get(&old.vm_ref).map_or(old, |m| m).clone();
                 let stay: Vec<GroupMember> = live.spec.members.iter().map(now).collect();
                 let mut same = self.new_mirror(&stay, live.spec.desired_state);
                 let notes = same.metadata.annotations.get_or_insert_default();
@@ -184,7 +182,8 @@ impl<'a> Hub<'a> {
         let part = |g: &ProtectionGroup, (labels, notes): (Marks, Marks)| {
             json!({
                 "metadata": {"labels": labels, "annotations": notes, "resourceVersion": live.metadata.resource_version},
-                "spec": g.spec,
+                // The members of a large group take megabytes as JSON.
+                "spec": (live.spec != wanted.spec).then_some(&g.spec),
             })
         };
         let marks = |g: &ProtectionGroup| {

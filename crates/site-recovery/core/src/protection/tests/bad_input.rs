@@ -366,12 +366,12 @@ fn a_refused_request_does_not_keep_out_the_one_that_corrects_it() {
     );
 }
 
-fn held(port: i32) -> crate::protection::ports::Held {
-    crate::protection::ports::Held {
+fn held(port: i32) -> std::sync::Arc<crate::placement::Held> {
+    std::sync::Arc::new(crate::placement::Held {
         by: "shop/drbd-other".into(),
         node: Some("west-1".into()),
         port,
-    }
+    })
 }
 
 #[test]

@@ -1,13 +1,17 @@
 //! The roles change sides, and what is told of it.
 
 use farshore_common::Seen;
+use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::meta::annotations::FORCE_PRIMARY;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use kube::ResourceExt;
 use serde_json::json;
 
 use super::bring_up::story;
 use super::world::{EAST, WEST, World, observed, stop_both};
-use crate::protection::decide;
+use crate::protection::role_change::{Next, RoleChange};
+use crate::protection::{Step, decide};
 
 #[test]
 fn a_brisk_flip_writes_the_status_twice_and_a_slow_one_says_who_is_slow() {
@@ -52,6 +56,86 @@ fn a_brisk_flip_writes_the_status_twice_and_a_slow_one_says_who_is_slow() {
     let (_, reason, message) = world.says("Protected").unwrap();
     assert_eq!(reason, "NotPrimary");
     assert!(message.contains("DRBD on west is not Primary"), "{message}");
+}
+
+fn short_path(world: &World) -> Option<Next<'_>> {
+    let (change, sides) = (
+        RoleChange::of(&world.seen.request, world.now)?,
+        &world.seen.sides,
+    );
+    change.next(&sides[change.source], &sides[change.target])
+}
+
+/// A world whose new epoch has just been stored.
+fn flipped() -> World {
+    let mut world = World::new(observed());
+    world.settle();
+    stop_both(&mut world);
+    world.seen.request.spec.source_cluster = WEST.into();
+    assert_eq!(short_path(&world), None);
+    world.act(&decide(&world.seen, world.now), usize::MAX);
+    world
+}
+
+fn change_resource(world: &mut World, cluster: &str, change: impl FnOnce(&mut DRBDResource)) {
+    let Seen::Present(resource) = &mut world.side(cluster).resource else {
+        panic!("no DRBDResource")
+    };
+    change(resource);
+}
+
+#[test]
+fn the_short_path_writes_what_the_whole_decision_would() {
+    let mut world = flipped();
+    for expected in [EAST, WEST] {
+        let whole = decide(&world.seen, world.now);
+        let Some(Next::Patch(cluster, patch)) = short_path(&world) else {
+            panic!("no patch for {expected}")
+        };
+        assert_eq!(cluster, expected);
+        let cluster = cluster.into();
+        assert!(
+            whole
+                .steps
+                .contains(&Step::PatchResource { cluster, patch })
+        );
+        world.act(&whole, usize::MAX);
+        let agent_has_seen = |world: &mut World, seen| {
+            change_resource(world, expected, |resource| {
+                resource.metadata.generation = Some(9);
+                resource.status.as_mut().unwrap().observed_generation = Some(seen);
+            });
+        };
+        agent_has_seen(&mut world, 8);
+        assert_eq!(short_path(&world), Some(Next::Wait));
+        // It has answered without the role.
+        agent_has_seen(&mut world, 9);
+        assert_eq!(short_path(&world), None);
+        world.agent(expected);
+    }
+    assert_eq!(short_path(&world), None);
+}
+
+#[test]
+fn the_short_path_leaves_what_is_not_routine() {
+    let changes: [fn(&mut World); 6] = [
+        |w| w.now += jiff::SignedDuration::from_secs(10),
+        |w| w.delete(),
+        |w| drop((w.seen.request.annotations_mut()).insert(FORCE_PRIMARY.into(), "2".into())),
+        |w| w.side(WEST).resource = Seen::Unknown("timeout".into()),
+        |w| change_resource(w, WEST, |r| r.spec.role_epoch = 5),
+        |w| {
+            change_resource(w, EAST, |r| {
+                drop(r.annotations_mut().insert(FORCE_PRIMARY.into(), "1".into()))
+            })
+        },
+    ];
+    for (nth, change) in changes.into_iter().enumerate() {
+        let mut world = flipped();
+        assert!(short_path(&world).is_some());
+        change(&mut world);
+        assert_eq!(short_path(&world), None, "change {nth}");
+    }
 }
 
 /// `kubectl wait` takes a condition of an older generation for none.

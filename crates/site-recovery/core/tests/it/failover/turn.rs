@@ -65,3 +65,41 @@ fn an_unplanned_failover_waits_for_no_turn() {
     world.round();
     assert_eq!(world.state(), StoppingOnSource);
 }
+
+#[test]
+fn a_request_that_waits_gives_way_to_an_unplanned_one_of_its_group() {
+    let mut world = waiting(1000);
+    world.seen.urgent = Some("lost".into());
+    round_at(&mut world, 1001);
+    assert_eq!(world.state(), Failed);
+    assert_eq!(world.condition(COMPLETE).0, "Aborted");
+    assert!(!world.touched_production());
+}
+
+#[test]
+fn the_wait_is_no_part_of_the_duration() {
+    let mut world = waiting(1000);
+    world.seen.full_at = None;
+    round_at(&mut world, 1001);
+    assert_eq!(world.run(), Completed);
+    let seconds = world.now.duration_since(at(1001)).as_secs();
+    assert!(world.status().duration_seconds.unwrap() <= seconds);
+}
+
+#[test]
+fn a_request_that_continues_a_failover_waits_for_no_turn() {
+    let mut world = World::in_state(Validating);
+    world.source_has_stopped();
+    world.flip_all();
+    world.seen.full_at = Some(50);
+    world.round();
+    assert_ne!(world.state(), Validating);
+}
+
+#[test]
+fn a_busy_zone_does_not_change_the_plan() {
+    let mut world = World::new();
+    let plan = world.plan();
+    world.seen.full_at = Some(50);
+    assert_eq!(world.plan(), plan);
+}

@@ -82,6 +82,8 @@ impl World {
             lease: None,
             others: BTreeMap::from([("uid-of-shop-0".to_string(), "shop-0".to_string())]),
             ahead: None,
+            urgent: None,
+            source_silent_since: None,
             queued_ahead: None,
             last_move: None,
             source: side("east", DesiredState::Running, Role::Primary),

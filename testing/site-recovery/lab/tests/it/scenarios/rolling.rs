@@ -70,10 +70,7 @@ async fn a_request_that_waits_for_its_turn_frees_its_group_when_the_site_is_lost
         .await
         .unwrap();
     let given_up = requests.get("b").await.unwrap();
-    assert_eq!(
-        condition(&given_up, "Complete")["reason"],
-        "ClusterUnreachable"
-    );
+    assert_eq!(condition(&given_up, "Complete")["reason"], "Aborted");
     user(&lab).vm_runs("west", &vms[1]).await.unwrap();
     assert_no_data_loss(&lab, "west", &vms[1..]).await;
 }

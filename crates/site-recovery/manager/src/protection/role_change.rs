@@ -1,0 +1,50 @@
+//! Runs the short path of a role change, which reads the two DRBDResources and nothing else of the VM.
+
+use farshore_runtime::frame::Evidence;
+use farshore_runtime::reconcile::{ReconcileError, Requeue};
+use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, names};
+use farshore_site_recovery_core::protection::Side;
+use farshore_site_recovery_core::protection::role_change::{Next, RoleChange};
+
+use super::evidence::RESOURCES;
+use crate::hub::{Hub, named};
+
+/// None if the request needs a whole reconcile.
+pub async fn run(
+    hub: &Hub,
+    request: &ProtectionRequest,
+) -> Result<Option<Requeue>, ReconcileError> {
+    let change = RoleChange::of(request, hub.now()).filter(|_| hub.failed_steps().is_none());
+    let Some(change) = change else {
+        return Ok(None);
+    };
+    let clusters = hub.clusters(hub.read_zone().await?.as_ref()).await;
+    let name = names::drbd_resource(hub.namespace_uid().await?, &request.vm());
+    let on = |cluster: &str| {
+        let all = named(&clusters, cluster)?.objects::<DRBDResource>(&request.spec.vm_namespace);
+        Ok::<_, ReconcileError>(all.evidence(RESOURCES))
+    };
+    // A cluster that does not answer would be waited for twice.
+    let is_cached = |cluster| on(cluster).is_ok_and(|all| all.unwatched().is_cached());
+    if !is_cached(change.source) || !is_cached(change.target) {
+        return Ok(None);
+    }
+    let (source, target) = (on(change.source)?, on(change.target)?);
+    let side = |resource| Side {
+        resource,
+        ..Side::empty()
+    };
+    let (source, target) = (source.look(&name).await, target.look(&name).await);
+    match change.next(&side(source), &side(target)) {
+        None => return Ok(None),
+        Some(Next::Wait) => {}
+        Some(Next::Patch(cluster, patch)) => {
+            // The old side's role carries the epoch that it answers, and the patch carries the resourceVersion.
+            hub.rests_on(Evidence::NONE).await;
+            let patched = on(cluster)?.merge(&name, &patch).await;
+            hub.record_steps(&patched);
+            patched?;
+        }
+    }
+    Ok(Some(Requeue::After(change.grace)))
+}
