@@ -17,6 +17,7 @@ use crate::connection::lock;
 use crate::frame::object::Object;
 use crate::frame::{Result, compare};
 
+const DRY_RUN: &str = "&dryRun=All";
 const STRICT: &str = "&fieldValidation=Strict";
 
 fn value(written: Option<Arc<Object>>) -> Value {
@@ -84,11 +85,11 @@ impl Requests {
     }
 
     /// `options` are further parameters of the query.
-    fn posting(&self, object: &Value, options: &str) -> Built {
+    fn posting(&self, object: &impl Serialize, options: &str) -> Built {
         let (path, manager) = (self.collection.path(), self.scope.manager);
         http::Request::post(format!("{path}?fieldManager={manager}{options}"))
             .header(http::header::CONTENT_TYPE, "application/json")
-            .body(object.to_string().into_bytes())
+            .body(serde_json::to_vec(object).map_err(request::Error::SerializeBody)?)
             .map_err(request::Error::BuildRequest)
     }
 
@@ -112,25 +113,20 @@ impl Requests {
     }
 
     /// Whether the API server, with its admission and quotas, would create this object. Stores nothing.
-    pub async fn dry_run_create(&self, object: &Value) -> Result<(), Cause> {
-        self.dry_run_admitted(object).await.map(drop)
+    pub async fn dry_run_create(&self, object: &(impl Serialize + Sync)) -> Result<(), Cause> {
+        let request = self.posting(object, DRY_RUN);
+        self.send(request, &["AlreadyExists"]).await.map(drop)
     }
 
     /// As [`Self::dry_run_create`], and returns the object as it would be stored. None if one of its name exists.
     pub async fn dry_run_admitted(&self, object: &Value) -> Result<Option<Value>, Cause> {
-        let params = PostParams {
-            dry_run: true,
-            field_manager: Some(self.scope.manager.into()),
-        };
-        let request = self
-            .request()
-            .create(&params, object.to_string().into_bytes());
+        let request = self.posting(object, DRY_RUN);
         self.send_for_value(request, &["AlreadyExists"]).await
     }
 
     /// As [`Self::dry_run_admitted`], and an unknown field is refused.
     pub async fn dry_run_strict(&self, object: &Value) -> Result<Option<Value>, Cause> {
-        let request = self.posting(object, &format!("&dryRun=All{STRICT}"));
+        let request = self.posting(object, &format!("{DRY_RUN}{STRICT}"));
         self.send_for_value(request, &["AlreadyExists"]).await
     }
 

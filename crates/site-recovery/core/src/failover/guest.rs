@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use farshore_common::object::{phase, text};
 use farshore_common::quantity;
 use farshore_site_recovery_api::VmRef;
+use serde::Serialize;
+use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
 use crate::placement::Constraints;
@@ -66,24 +68,50 @@ impl Guest {
     }
 
     /// Limits equal the requests: KubeVirt adds limits where a quota demands them, and never lower ones.
-    fn container(&self, index: usize) -> Value {
-        json!({
+    fn container(&self, index: usize) -> Box<RawValue> {
+        let container = json!({
             "name": format!("compute-{index}"), "image": self.image,
             "resources": {"requests": self.requests, "limits": self.requests},
             "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
-        })
+        });
+        to_raw_value(&container).expect("JSON can be serialized")
     }
 }
 
 /// A pod that stands for launcher pods in a dry run on the target.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Debug)]
 pub struct Probe {
-    /// The VMs that it stands for.
+    /// The VMs that it stands for, all of one namespace.
     pub vms: Vec<VmRef>,
+    /// That namespace.
+    pub namespace: String,
     /// The pod.
-    pub pod: Value,
+    pub pod: Pod,
     /// Whether it requests the sum of several VMs. Only a quota's refusal of it says anything about them.
     pub is_sum: bool,
+}
+
+/// The manifest of a [`Probe`].
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Pod {
+    api_version: &'static str,
+    kind: &'static str,
+    metadata: Value,
+    /// Its spec.
+    pub spec: PodSpec,
+}
+
+/// The spec of a [`Pod`].
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PodSpec {
+    /// As text: the trees of a thousand take megabytes.
+    containers: Vec<Box<RawValue>>,
+    /// The guests' priority class.
+    pub priority_class_name: Option<String>,
+    automount_service_account_token: bool,
+    security_context: Value,
 }
 
 /// For each namespace, one probe for each size of VM and one for their sum.
@@ -104,15 +132,18 @@ pub fn probes(guests: &BTreeMap<VmRef, Guest>) -> Vec<Probe> {
             Probe {
                 vms: members.iter().map(|(vm, _)| (*vm).clone()).collect(),
                 is_sum,
-                pod: json!({
-                    "apiVersion": "v1", "kind": "Pod",
-                    "metadata": {"name": "virt-launcher-dry-run", "namespace": namespace, "labels": labels},
-                    "spec": {
-                        "containers": containers.collect::<Vec<_>>(), "priorityClassName": priority_class,
-                        "automountServiceAccountToken": false,
-                        "securityContext": {"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}},
+                namespace: namespace.clone(),
+                pod: Pod {
+                    api_version: "v1",
+                    kind: "Pod",
+                    metadata: json!({"name": "virt-launcher-dry-run", "namespace": namespace, "labels": labels}),
+                    spec: PodSpec {
+                        containers: containers.collect(),
+                        priority_class_name: priority_class.clone(),
+                        automount_service_account_token: false,
+                        security_context: json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}}),
                     },
-                }),
+                },
             }
         };
         let mut sizes: BTreeMap<_, Vec<_>> = BTreeMap::new();

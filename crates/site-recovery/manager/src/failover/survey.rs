@@ -85,7 +85,7 @@ impl Survey {
             return;
         }
         let ask = |probe: Probe| async move {
-            let pods = target.json(POD, object::namespace(&probe.pod));
+            let pods = target.json(POD, &probe.namespace);
             let why = pods.dry_run_create(&probe.pod).await.err()?;
             // The API server has no reason or code of its own for a quota.
             let counts = !probe.is_sum

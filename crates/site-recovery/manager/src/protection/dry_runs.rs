@@ -7,7 +7,6 @@ use farshore_common::{CauseKind, Seen};
 use farshore_site_recovery_core::failover::guest::{self, Guest};
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::protection::{DryRun, Observed, Side, restore};
-use farshore_site_recovery_core::vm;
 
 use crate::hub::{Clusters, Hub};
 
@@ -29,7 +28,7 @@ pub async fn pod(seen: &mut Observed, clusters: &Clusters) {
         };
         for mut probe in guest::probes(&guests) {
             // A missing class is reported as a dependency.
-            vm::remove(&mut probe.pod, &["spec", "priorityClassName"]);
+            probe.pod.spec.priority_class_name = None;
             let refusal = client
                 .json(POD, &name.namespace)
                 .dry_run_create(&probe.pod)

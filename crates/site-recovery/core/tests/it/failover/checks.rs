@@ -226,7 +226,10 @@ fn a_namespace_is_probed_once_for_each_size_and_once_for_the_sum() {
     let shape = |n: usize| {
         (
             all[n].vms.len(),
-            all[n].pod["spec"]["containers"].as_array().unwrap().len(),
+            json!(all[n].pod)["spec"]["containers"]
+                .as_array()
+                .unwrap()
+                .len(),
             all[n].is_sum,
         )
     };
@@ -236,7 +239,7 @@ fn a_namespace_is_probed_once_for_each_size_and_once_for_the_sum() {
     );
     let wanted = json!({"cpu": "100m", "memory": (1224_i64 << 20).to_string()});
     assert_eq!(
-        all[0].pod["spec"]["containers"][0]["resources"],
+        json!(all[0].pod)["spec"]["containers"][0]["resources"],
         json!({"requests": wanted, "limits": wanted})
     );
 }
