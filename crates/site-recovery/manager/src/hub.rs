@@ -56,9 +56,7 @@ pub struct Hub {
     identity: Arc<OnceCell<String>>,
     /// By cluster: the claim as it was last read. It still counts while that cluster is unreachable.
     claims: Arc<Mutex<BTreeMap<String, (Claim, Record)>>>,
-    /// The last round of a failover that stops or starts VMs.
-    last_round: Arc<Mutex<Option<Instant>>>,
-    /// The same for each ProtectionRequest that such a failover moves, by name.
+    /// The last round of a failover that stops or starts VMs, by the name of each of its ProtectionRequests.
     moved: Arc<Mutex<BTreeMap<String, Instant>>>,
     pub(crate) heartbeats: Arc<Heartbeats>,
 }
@@ -133,7 +131,6 @@ impl Hub {
             own_uid: Arc::default(),
             identity: Arc::default(),
             claims: Arc::default(),
-            last_round: Arc::default(),
             moved: Arc::default(),
             heartbeats: Arc::default(),
         })
@@ -312,7 +309,6 @@ impl Hub {
     /// Notes that a failover is stopping or starting the VMs of these ProtectionRequests.
     pub fn note_failover(&self, members: impl IntoIterator<Item = String>) {
         let (now, mut moved) = (Instant::now(), lock(&self.moved));
-        *lock(&self.last_round) = Some(now);
         moved.retain(|_, at| now - *at < ROUND_VALID);
         moved.extend(members.into_iter().map(|name| (name, now)));
     }
@@ -324,7 +320,8 @@ impl Hub {
 
     /// Whether that was just noted of any. Periodic checks then wait, to leave the servers to the failover.
     pub fn is_failing_over(&self) -> bool {
-        lock(&self.last_round).is_some_and(|at| at.elapsed() < ROUND_VALID)
+        let (now, moved) = (Instant::now(), lock(&self.moved));
+        moved.values().any(|at| now - *at < ROUND_VALID)
     }
 
     /// Both workload clusters; none without a zone.

@@ -273,9 +273,9 @@ impl Journal {
         rolled_back: Option<bool>,
         resumable: Option<bool>,
     ) {
+        self.stamp_end();
         self.turn(state, &cause, rolled_back);
         self.finish_step(StepState::Failed, &cause.message);
-        self.stamp_end();
         self.status.resumable = resumable;
     }
 
@@ -388,7 +388,8 @@ impl Journal {
     fn stamp_end(&mut self) {
         self.status.completion_time = Some(Time(self.now));
         let start = self.status.start_time.as_ref().map(|start| start.0);
-        let start = self.waited_until().or(start);
+        let waits = conditions::is_true(&self.status.conditions, reason::WAITING_FOR_TURN);
+        let start = self.waited_until().or(waits.then_some(self.now)).or(start);
         self.status.duration_seconds = start.map(|at| self.now.as_second() - at.as_second());
     }
 }

@@ -73,6 +73,7 @@ fn a_request_that_waits_gives_way_to_an_unplanned_one_of_its_group() {
     round_at(&mut world, 1001);
     assert_eq!(world.state(), Failed);
     assert_eq!(world.condition(COMPLETE).0, "Aborted");
+    assert_eq!(world.status().duration_seconds, Some(0));
     assert!(!world.touched_production());
 }
 

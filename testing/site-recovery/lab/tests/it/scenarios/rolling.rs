@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_lab::objects::condition;
+use farshore_lab::objects::{condition, items};
 use farshore_lab::wait::TIMEOUT;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::Vm;
@@ -26,6 +26,12 @@ async fn asked_at_once(names: &[&str]) -> (SiteRecoveryLab, Vec<Vm>) {
         user.apply("hub", &failover).await.unwrap();
     }
     (lab, vms)
+}
+
+async fn waits_for_its_turn(lab: &SiteRecoveryLab, name: &str) {
+    let waits = |request: &Value| condition(request, "WaitingForTurn")["status"] == "True";
+    let (requests, poll) = (user(lab).hub("FailoverRequest"), Duration::from_millis(5));
+    requests.until(name, (poll, TIMEOUT), &waits).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -58,19 +64,31 @@ async fn each_group_is_stopped_as_soon_as_the_one_before_runs_in_virtual_time() 
 #[tokio::test(start_paused = true)]
 async fn a_request_that_waits_for_its_turn_frees_its_group_when_the_site_is_lost() {
     let (lab, vms) = asked_at_once(&["a", "b"]).await;
-    let waits = |request: &Value| condition(request, "WaitingForTurn")["status"] == "True";
-    let (requests, poll) = (
-        user(&lab).hub("FailoverRequest"),
-        (Duration::from_millis(5), TIMEOUT),
-    );
-    requests.until("b", poll, &waits).await.unwrap();
+    waits_for_its_turn(&lab, "b").await;
     lab.set_site("east", false).await.unwrap();
     user(&lab)
         .fail_over_unplanned("lost", "b", "west")
         .await
         .unwrap();
-    let given_up = requests.get("b").await.unwrap();
+    let given_up = user(&lab).hub("FailoverRequest").get("b").await.unwrap();
     assert_eq!(condition(&given_up, "Complete")["reason"], "Aborted");
     user(&lab).vm_runs("west", &vms[1]).await.unwrap();
     assert_no_data_loss(&lab, "west", &vms[1..]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_quota_that_appears_during_the_wait_is_found_before_the_stop_in_virtual_time() {
+    let (lab, vms) = asked_at_once(&["a", "b"]).await;
+    waits_for_its_turn(&lab, "b").await;
+    // It leaves room for the VM of the first group.
+    let quota = json!({
+        "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "one", "namespace": "shop"},
+        "spec": {"hard": {"requests.cpu": "150m"}},
+    });
+    user(&lab).apply("west", &quota).await.unwrap();
+    let refused = json!(user(&lab).failover_ended("b").await.unwrap());
+    assert_eq!(condition(&refused, "Complete")["reason"], "StartRefused");
+    let steps = &refused["status"]["steps"];
+    assert!(!items(steps).any(|step| step["name"] == "StoppingOnSource"));
+    assert_no_data_loss(&lab, "east", &vms[1..]).await;
 }
