@@ -2,6 +2,7 @@
 //! of the API server. Everything here is pure.
 
 mod cel;
+mod compiled;
 mod default;
 mod defaults;
 pub(crate) mod expression;

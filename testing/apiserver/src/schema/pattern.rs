@@ -5,11 +5,18 @@
 
 use regex::Regex;
 
+use super::compiled::Compiled;
+
 /// How often something can be repeated.
 const MOST: u32 = 1000;
 
 /// The expression of a pattern, or what Go says is wrong with it.
 pub(super) fn compile(pattern: &str) -> Result<Regex, String> {
+    static COMPILED: Compiled<Regex> = Compiled::new();
+    COMPILED.get(pattern, compile_anew)
+}
+
+fn compile_anew(pattern: &str) -> Result<Regex, String> {
     let told = |problem: String| format!("error parsing regexp: {problem}");
     let mut translation = Translation {
         rest: pattern,

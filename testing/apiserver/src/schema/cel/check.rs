@@ -7,6 +7,7 @@ use kube_cel::cel::common::ast::{
 };
 use kube_cel::cel::parser::Parser;
 
+use super::super::compiled::Compiled;
 use super::authorizer;
 use super::cost::Part;
 use super::expand::expand;
@@ -30,6 +31,11 @@ pub(super) struct Checked {
 /// # Errors
 /// What is wrong with its form, in the words of the compiler.
 pub(super) fn parse(source: &str) -> Result<IdedExpr, String> {
+    static PARSED: Compiled<IdedExpr> = Compiled::new();
+    PARSED.get(source, parse_anew)
+}
+
+fn parse_anew(source: &str) -> Result<IdedExpr, String> {
     if let Some(why) = expression::problem(source) {
         return Err(why);
     }

@@ -1,10 +1,9 @@
 //! `matchConditions`: expressions over values without a schema.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use kube_cel::cel::Value as Cel;
-use kube_cel::cel::common::ast::IdedExpr;
 use kube_cel::cel::objects::{Key, Map};
 use serde_json::Value;
 
@@ -44,25 +43,8 @@ pub(crate) fn holds(source: &str, given: &[(&str, Cel)], ask: Ask<'_>) -> Result
 pub(super) fn value(source: &str, given: &[(&str, Cel)], ask: Ask<'_>) -> Result<Cel, Failure> {
     // No type says what a round of a loop costs: each costs one.
     let rounds = BTreeMap::new();
-    let parsed = parsed(source).map_err(Failure::Broken)?;
+    let parsed = check::parse(source).map_err(Failure::Broken)?;
     evaluate::evaluate(&parsed, given, Some(&rounds), Some(ask))
-}
-
-/// Parsing costs more than evaluating, and the same few expressions come with every write.
-fn parsed(source: &str) -> Result<Arc<IdedExpr>, String> {
-    const KEPT: usize = 256;
-    static PARSED: Mutex<BTreeMap<String, Arc<IdedExpr>>> = Mutex::new(BTreeMap::new());
-    let lock = || PARSED.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(known) = lock().get(source) {
-        return Ok(known.clone());
-    }
-    let new = Arc::new(check::parse(source)?);
-    let mut all = lock();
-    if all.len() >= KEPT {
-        all.clear();
-    }
-    all.insert(source.into(), new.clone());
-    Ok(new)
 }
 
 /// Whether a value is true, or in words why there is none.
