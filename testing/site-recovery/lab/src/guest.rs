@@ -292,12 +292,8 @@ fn check(acknowledged: u64, ring: u64, found: impl Fn(u64) -> Option<u64>) -> (u
 
 /// Header: number, then SHA-256 over number, VM and disk; the rest repeats the number.
 fn print(number: u64, vm: &str, disk: &str) -> Bytes {
-    let mut block = Vec::with_capacity(BLOCK_BYTES);
-    block.extend_from_slice(&number.to_be_bytes());
-    block.extend_from_slice(&checksum(number, vm, disk));
-    while block.len() < BLOCK_BYTES {
-        block.extend_from_slice(&number.to_be_bytes());
-    }
+    let mut block = number.to_be_bytes().repeat(BLOCK_BYTES / 8);
+    block[8..40].copy_from_slice(&checksum(number, vm, disk));
     Bytes::from(block)
 }
 

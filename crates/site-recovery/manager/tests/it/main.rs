@@ -10,3 +10,7 @@ mod policy;
 mod protection;
 mod workload;
 mod world;
+
+/// The API servers would spend a third of the tests' time in the system's allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

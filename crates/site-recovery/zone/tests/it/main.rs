@@ -13,3 +13,7 @@ mod removal;
 mod steady;
 mod support;
 mod trouble;
+
+/// The API servers would spend a third of the tests' time in the system's allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
