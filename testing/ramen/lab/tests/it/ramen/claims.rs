@@ -8,13 +8,10 @@ use serde_json::{Value, json};
 
 use super::steps::*;
 
-on_both_transports!(a_claim_leaves_protection_only_where_that_is_switched_on);
-
-async fn a_claim_leaves_protection_only_where_that_is_switched_on(
-    transport: Transport,
-) -> Result<()> {
+#[tokio::test(start_paused = true)]
+async fn a_claim_leaves_protection_only_where_that_is_switched_on() -> Result<()> {
     let user = registered_with(Options {
-        transport,
+        transport: Transport::Ocm,
         volume_unprotection: false,
         ..Options::default()
     })

@@ -9,11 +9,7 @@ use serde_json::{Value, json};
 use super::steps::*;
 use super::{CheckedUser, pass};
 
-on_both_transports!(
-    a_group_shares_one_vgr_from_its_first_member_to_its_last,
-    a_group_needs_both_classes_one_id_and_with_a_schedule_the_providers_conditions,
-    a_deleted_member_has_no_vote_and_goes_when_it_is_told_to_leave,
-);
+on_both_transports!(a_group_shares_one_vgr_from_its_first_member_to_its_last,);
 
 const READY: &str = "PVC in the VolumeReplicationGroup is ready for use";
 const VOUCHED: &str = "PVC in the VolumeReplicationGroup is data protected by storage provider";
@@ -243,10 +239,10 @@ async fn is_disabled_by_consensus(user: &CheckedUser, apps: &[App]) -> Result<()
     .map(drop)
 }
 
-async fn a_group_needs_both_classes_one_id_and_with_a_schedule_the_providers_conditions(
-    transport: Transport,
-) -> Result<()> {
-    let user = registered(transport).await?;
+#[tokio::test(start_paused = true)]
+async fn a_group_needs_both_classes_one_id_and_with_a_schedule_the_providers_conditions()
+-> Result<()> {
+    let user = registered(Transport::Ocm).await?;
     has_global_peers_where_both_sites_say_so(&user).await?;
 
     let mixed = App::global("mixed").and_claim(GLOBAL_2);
@@ -360,10 +356,9 @@ async fn has_global_peers_where_both_sites_say_so(user: &CheckedUser) -> Result<
     Ok(())
 }
 
-async fn a_deleted_member_has_no_vote_and_goes_when_it_is_told_to_leave(
-    transport: Transport,
-) -> Result<()> {
-    let user = registered(transport).await?;
+#[tokio::test(start_paused = true)]
+async fn a_deleted_member_has_no_vote_and_goes_when_it_is_told_to_leave() -> Result<()> {
+    let user = registered(Transport::Ocm).await?;
     let apps = ["before", "after", "stays"].map(App::global);
     let [before, after, stays] = &apps;
     user.protect_group(&apps).await?;

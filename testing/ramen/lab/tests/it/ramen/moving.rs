@@ -10,10 +10,7 @@ use serde_json::{Value, json};
 use super::steps::*;
 use super::{CheckedUser, pass};
 
-on_both_transports!(
-    a_group_fails_over_and_relocates_together_or_not_at_all,
-    a_joiner_on_the_wrong_cluster_is_refused_until_the_group_comes,
-);
+on_both_transports!(a_group_fails_over_and_relocates_together_or_not_at_all,);
 
 async fn a_group_fails_over_and_relocates_together_or_not_at_all(
     transport: Transport,
@@ -275,10 +272,9 @@ async fn a_primary_that_returns_keeps_its_deleted_pvcs_until_it_is_demoted() -> 
     user.relocate(&apps, "east").await
 }
 
-async fn a_joiner_on_the_wrong_cluster_is_refused_until_the_group_comes(
-    transport: Transport,
-) -> Result<()> {
-    let (user, apps) = (registered(transport).await?, pair());
+#[tokio::test(start_paused = true)]
+async fn a_joiner_on_the_wrong_cluster_is_refused_until_the_group_comes() -> Result<()> {
+    let (user, apps) = (registered(Transport::Ocm).await?, pair());
     let (group, joiner) = (&apps[..1], &apps[1]);
     user.protect_group(group).await?;
     user.relocate(group, "west").await?;

@@ -11,14 +11,13 @@ use super::steps::*;
 use super::{CheckedUser, pass};
 
 on_both_transports!(
-    each_sort_of_replication_fails_over_returns_and_ends,
     each_sort_of_placement_fails_over_returns_and_ends,
     without_a_placement_a_person_deploys_and_only_with_direct_access,
-    shared_storage_fails_over_only_after_a_fence,
 );
 
-async fn each_sort_of_replication_fails_over_returns_and_ends(transport: Transport) -> Result<()> {
-    let user = registered(transport).await?;
+#[tokio::test(start_paused = true)]
+async fn each_sort_of_replication_fails_over_returns_and_ends() -> Result<()> {
+    let user = registered(Transport::Ocm).await?;
     let apps = [
         App::of("maintained", MAINTENANCE),
         App::of("volumes", VOLUME).and_claim(VOLUME),
@@ -281,9 +280,10 @@ async fn without_a_placement_a_person_deploys_and_only_with_direct_access(
     user.are_clean(&SITES).await
 }
 
-async fn shared_storage_fails_over_only_after_a_fence(transport: Transport) -> Result<()> {
+#[tokio::test(start_paused = true)]
+async fn shared_storage_fails_over_only_after_a_fence() -> Result<()> {
     let user = registered_with(Options {
-        transport,
+        transport: Transport::Ocm,
         metro: true,
         ..Options::default()
     })

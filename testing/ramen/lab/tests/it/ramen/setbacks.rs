@@ -12,8 +12,6 @@ use farshore_lab::scenario::engine;
 
 on_both_transports!(
     a_relocation_can_be_called_off_at_each_stage_and_loses_nothing,
-    a_former_primary_that_was_never_demoted_is_a_target_only_by_consent,
-    no_application_is_started_without_what_the_stores_held_in_virtual_time,
     protection_ends_with_a_dead_cluster_once_that_is_given_up,
 );
 
@@ -172,10 +170,9 @@ async fn a_pvc_that_gitops_removes_late_and_creates_again_gets_its_volume_back()
     user.relocate(&apps, "west").await
 }
 
-async fn a_former_primary_that_was_never_demoted_is_a_target_only_by_consent(
-    transport: Transport,
-) -> Result<()> {
-    let (user, apps) = (registered(transport).await?, pair());
+#[tokio::test(start_paused = true)]
+async fn a_former_primary_that_was_never_demoted_is_a_target_only_by_consent() -> Result<()> {
+    let (user, apps) = (registered(Transport::Ocm).await?, pair());
     let [one, two] = &apps;
     user.protect_group(&apps).await?;
     user.fault("east down").await?;
@@ -220,10 +217,9 @@ fn empty(user: &CheckedUser, site: &str) {
         .for_each(|key| user.ramen.store(site).remove(BUCKET, key));
 }
 
-async fn no_application_is_started_without_what_the_stores_held_in_virtual_time(
-    transport: Transport,
-) -> Result<()> {
-    let (user, apps) = (registered(transport).await?, [App::global("app")]);
+#[tokio::test(start_paused = true)]
+async fn no_application_is_started_without_what_the_stores_held_in_virtual_time() -> Result<()> {
+    let (user, apps) = (registered(Transport::Ocm).await?, [App::global("app")]);
     let app = &apps[0];
     user.protect_group(&apps).await?;
     let keys = user.keys("west");

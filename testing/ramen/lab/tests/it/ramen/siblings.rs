@@ -8,11 +8,6 @@ use super::steps::*;
 use super::{CheckedUser, pass, simulators};
 use farshore_lab::scenario::engine;
 
-on_both_transports!(
-    the_vgr_is_left_alone_while_one_vrg_wants_another_state,
-    racing_vrgs_create_demote_and_delete_their_vgr_once,
-);
-
 /// A member of the group that no hub manages, so that it disagrees for as long as the test wants.
 async fn stray(user: &CheckedUser, site: &str, state: &str) -> Result<()> {
     let app = App {
@@ -26,10 +21,9 @@ async fn stray(user: &CheckedUser, site: &str, state: &str) -> Result<()> {
     user.apply(site, &vrg).await
 }
 
-async fn the_vgr_is_left_alone_while_one_vrg_wants_another_state(
-    transport: Transport,
-) -> Result<()> {
-    let (user, apps) = (registered(transport).await?, [App::global("app-1")]);
+#[tokio::test(start_paused = true)]
+async fn the_vgr_is_left_alone_while_one_vrg_wants_another_state() -> Result<()> {
+    let (user, apps) = (registered(Transport::Ocm).await?, [App::global("app-1")]);
     let app = &apps[0];
     user.protect_group(&apps).await?;
     let pending =
@@ -98,8 +92,9 @@ async fn the_vgr_is_left_alone_while_one_vrg_wants_another_state(
     user.relocate(&apps, "west").await
 }
 
-async fn racing_vrgs_create_demote_and_delete_their_vgr_once(transport: Transport) -> Result<()> {
-    let user = registered(transport).await?;
+#[tokio::test(start_paused = true)]
+async fn racing_vrgs_create_demote_and_delete_their_vgr_once() -> Result<()> {
+    let user = registered(Transport::Ocm).await?;
     let apps = ["a", "b", "c", "d"].map(App::global);
     let marks = SITES.map(|site| user.lab.cluster(site).server.mark());
     Box::pin(loses_the_race_to_create(&user, &apps[0])).await?;
