@@ -6,33 +6,25 @@ use farshore_lab::wait::eventually;
 
 use super::{assert_no_data_loss, lab_with_group, user};
 
-/// Kills a process at many moments of a failover, one lab for each.
+/// Kills a process at another moment of each failover, while the group goes back and forth.
 async fn survives(process: &str) {
-    // Real servers take their time to start: one moment there.
+    // On real servers each failover takes its time.
     let moments: &[u64] = if super::engine().is_virtual() {
         &[1, 8, 16, 25, 40]
     } else {
         &[16]
     };
-    for tenths in moments {
-        let (lab, vms) = lab_with_group().await;
-        user(&lab)
-            .apply(
-                "hub",
-                &user(&lab).failover_manifest("to-west", "shop", "west"),
-            )
-            .await
-            .unwrap();
+    let (lab, vms) = lab_with_group().await;
+    for (tenths, target) in moments.iter().zip(["west", "east"].into_iter().cycle()) {
+        let name = format!("after-{tenths}");
+        let manifest = user(&lab).failover_manifest(&name, "shop", target);
+        user(&lab).apply("hub", &manifest).await.unwrap();
         tokio::time::sleep(Duration::from_millis(100 * tenths)).await;
         lab.inject(&format!("restart {process}").parse().unwrap())
             .await
             .unwrap();
-        let status = user(&lab)
-            .failover_ended("to-west")
-            .await
-            .unwrap()
-            .status
-            .unwrap();
+        let ended = user(&lab).failover_ended(&name).await.unwrap();
+        let status = ended.status.unwrap();
         assert_eq!(
             status.state.map(|s| s.as_str()),
             Some("Completed"),
@@ -40,11 +32,10 @@ async fn survives(process: &str) {
             status.message
         );
         for vm in &vms {
-            user(&lab).vm_runs("west", vm).await.unwrap();
+            user(&lab).vm_runs(target, vm).await.unwrap();
         }
         user(&lab).group_ready("shop").await.unwrap();
-        assert_no_data_loss(&lab, "west", &vms).await;
-        lab.stop();
+        assert_no_data_loss(&lab, target, &vms).await;
     }
 }
 

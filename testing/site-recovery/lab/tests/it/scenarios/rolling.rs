@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 
 use super::{ZONE, assert_no_data_loss, lab_with_zone, pass, user};
 
-/// Groups of one VM each, in a zone that fails over one VM at a time. All are asked at once.
+/// Groups of one VM each, with a namespace of its name, in a zone that fails over one VM at a time. All are asked at once.
 async fn asked_at_once(names: &[&str]) -> (SiteRecoveryLab, Vec<Vm>) {
     let lab = lab_with_zone().await;
-    let vms = Vec::from_iter(names.iter().map(|name| Vm::new("shop", name, 1, 32)));
+    let vms = Vec::from_iter(names.iter().map(|name| Vm::new(name, name, 1, 32)));
     let (user, limit) = (user(&lab), json!({"spec": {"maxFailingOverVMs": 1}}));
     user.hub("ProtectionZone").patch(ZONE, limit).await.unwrap();
     user.protect("east", &vms, "Online").await.unwrap();
@@ -80,10 +80,9 @@ async fn a_request_that_waits_for_its_turn_frees_its_group_when_the_site_is_lost
 async fn a_quota_that_appears_during_the_wait_is_found_before_the_stop_in_virtual_time() {
     let (lab, vms) = asked_at_once(&["a", "b"]).await;
     waits_for_its_turn(&lab, "b").await;
-    // It leaves room for the VM of the first group.
     let quota = json!({
-        "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "one", "namespace": "shop"},
-        "spec": {"hard": {"requests.cpu": "150m"}},
+        "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "small", "namespace": "b"},
+        "spec": {"hard": {"requests.cpu": "50m"}},
     });
     user(&lab).apply("west", &quota).await.unwrap();
     let refused = json!(user(&lab).failover_ended("b").await.unwrap());

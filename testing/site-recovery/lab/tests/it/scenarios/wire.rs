@@ -188,20 +188,20 @@ async fn the_lab_s_own_processes_suffer_on_the_wire() {
     lab.faults().listen(move |request| {
         let _ = tell.send((request.route.to_string(), request.outcome.to_string()));
     });
-    // In an empty zone, only the zone controller has watches on the sites.
+    // It renews its Lease there every few seconds.
     say(
         &lab,
-        "answer-lost --process protectionzone --to east --for 1h",
+        "answer-lost --process protectionzone --to hub --for 1h",
     )
     .await;
     let mut lost = 0;
     while lost < 3 {
         let (route, outcome) = traffic.recv().await.unwrap();
         if outcome.contains("before the answer") {
-            assert_eq!(route, "protectionzone@hub -> east");
+            assert_eq!(route, "protectionzone@hub -> hub");
             lost += 1;
         }
     }
     say(&lab, "heal").await;
-    while traffic.recv().await.unwrap() != ("protectionzone@hub -> east".into(), "200".into()) {}
+    while traffic.recv().await.unwrap() != ("protectionzone@hub -> hub".into(), "200".into()) {}
 }
