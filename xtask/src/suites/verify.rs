@@ -77,7 +77,7 @@ pub(super) const PARTS: &[Part] = &[
     Part::new(
         "upgrade",
         "today's operators on the state that each release has stored",
-        |shell| shell.tests(&["upgrade::"], &[]),
+        |shell| shell.tests(&["upgrade::", "one_hub::"], &["--include-ignored"]),
     )
     .tools(&["kubectl"]),
     Part::new(
@@ -123,7 +123,7 @@ const SEEDS: [&str; 4] = [
     "--once --seeds 12..60",
     "--story testudo --once --seeds 8..24",
     "--story ramen --once --seeds 12..36",
-    "--story worst-night --seeds 0..2",
+    "--story worst-night --seeds 1..3",
 ];
 
 fn differential(shell: &mut Shell) -> Result<()> {

@@ -8,7 +8,6 @@ use std::path::Path;
 use std::process::Command;
 
 use farshore_cli::exit::Exit;
-use farshore_needs::needs;
 use serde_json::Value;
 
 use crate::dr;
@@ -167,8 +166,8 @@ const DEGRADED: &str = "pgctl explain pr/db01
     tsrctl zone-credential rotate --zone metro --cluster west --grace 1s
     tsrctl zone-credential delete --zone metro --cluster east --force --yes";
 
-#[needs(kubectl)]
 #[test]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
 fn json_fields_and_exit_codes_are_kept_and_the_configuration_opens() {
     let (t, mut lines) = (Terminal::open(), Lines::new());
     t.does("kubectl --context east apply -f examples/site-recovery/2-vms.yaml");
@@ -243,8 +242,8 @@ const HUB_LOST: &str = "kubectl dr status
     pgctl --context west recover --from east west
     pgctl --context west recover --from east west --yes";
 
-#[needs(kubectl)]
 #[test]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
 fn json_fields_and_exit_codes_are_kept_with_all_engines_and_a_plan() {
     let (t, mut lines) = (dr::lab(&["--all", "--transport", "direct"]), Lines::new());
     // A sync that happens to run would change the verdicts.

@@ -17,7 +17,6 @@ mod transcript;
 use std::path::PathBuf;
 
 use farshore_apiserver::{ApiServer, Options, Tls};
-use farshore_needs::needs;
 use futures::{StreamExt, stream};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -78,8 +77,8 @@ async fn here(client: &Client, session: Session) -> (Session, Vec<String>) {
     (session, outputs)
 }
 
-#[needs(kubectl, curl)]
 #[tokio::test]
+#[ignore = "runs kubectl 634 times: cargo xtask verify differential"]
 async fn kubectl_prints_what_it_prints_of_a_real_kube_apiserver() {
     let client = Client::find().await;
     let ran: Vec<_> = stream::iter(sessions())

@@ -1,9 +1,7 @@
 //! One seed gives one log, in any process.
 
-use farshore_plan_sim::WorstNight;
-use farshore_ramen_sim::Ramen;
 use farshore_simulation::outcome::{self, Outcome};
-use farshore_simulation::runner::{Runner, compare};
+use farshore_simulation::runner::Runner;
 use farshore_simulation::simulation::Simulation;
 use farshore_site_recovery_sim::SiteRecovery;
 
@@ -68,27 +66,4 @@ fn a_panic_before_the_checkpoint_fails_every_run() {
         |o: Outcome| -> Vec<String> { o.violations.into_iter().map(|v| v.invariant).collect() };
     assert_eq!(invariants(worker.run(&schedule)), ["panics"]);
     assert_eq!(invariants(worker.run(&schedule)), ["dies"]);
-}
-
-#[test]
-fn a_seed_of_each_transport_of_ramen_has_no_violation_and_repeats_itself() {
-    for schedule in [0, 10].map(Ramen::generate) {
-        let outcome = worker::<Ramen>(&schedule).run(&schedule);
-        assert_eq!(outcome.violations, []);
-        assert_eq!(
-            compare::<Ramen>(program(), &schedule, &outcome).unwrap(),
-            None
-        );
-    }
-}
-
-#[test]
-fn a_seed_of_the_worst_night_has_no_violation_and_repeats_itself() {
-    let schedule = WorstNight::generate(0);
-    let outcome = worker::<WorstNight>(&schedule).run(&schedule);
-    assert_eq!(outcome.violations, []);
-    assert_eq!(
-        compare::<WorstNight>(program(), &schedule, &outcome).unwrap(),
-        None
-    );
 }

@@ -103,6 +103,7 @@ async fn fail_over(lab: &CombinedLab) -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
 async fn an_upgraded_hub_adopts_its_copies_and_starts_at_the_highest_stored_epoch() -> Result<()> {
     for state in [each_state("ready")?, each_state("rebuilt")?].concat() {
         let (lab, hub) = (Box::pin(released::upgraded(&state)).await?, hub_of(&state));
@@ -123,6 +124,7 @@ async fn an_upgraded_hub_adopts_its_copies_and_starts_at_the_highest_stored_epoc
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
 async fn a_releases_copies_rebuild_a_hub_with_one_epoch() -> Result<()> {
     for state in each_state("ready")? {
         let lab = Box::pin(released::without_hub(&state)).await?;

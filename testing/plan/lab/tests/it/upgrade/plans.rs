@@ -85,6 +85,7 @@ async fn finish(planner: &Planner, run: &str) -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
 async fn no_workload_restarts_and_runs_end_and_work() -> Result<()> {
     if let Some(release) = recorded::new_release() {
         Box::pin(record(&release)).await?;

@@ -67,6 +67,7 @@ async fn record(release: &Path) -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
 async fn no_vm_restarts_no_disk_resyncs_and_failovers_end_and_work() -> Result<()> {
     if let Some(release) = recorded::new_release() {
         Box::pin(record(&release)).await?;

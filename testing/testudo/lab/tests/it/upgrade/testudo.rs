@@ -69,6 +69,7 @@ async fn record(release: &Path) -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
 async fn no_pod_restarts_no_sync_repeats_and_failovers_end_and_work() -> Result<()> {
     if let Some(release) = recorded::new_release() {
         Box::pin(record(&release)).await?;
