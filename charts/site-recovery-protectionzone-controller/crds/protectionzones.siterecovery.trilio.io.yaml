@@ -349,7 +349,7 @@ spec:
                 type: object
               maxFailingOverVMs:
                 description: >-
-                  Most VMs that are down at a time for planned failovers; 50 by default. Further
+                  Most VMs that are down at a time for planned failovers; 80 by default. Further
                   groups keep running and wait for their turn. A group with more VMs fails over
                   alone. Unplanned failovers never wait.
                 format: int32

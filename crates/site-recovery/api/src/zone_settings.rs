@@ -46,7 +46,7 @@ pub struct ZoneLimits {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ZoneLimitsSpec {
-    /// Most VMs that are down at a time for planned failovers; 50 by default. Further groups keep running and wait for
+    /// Most VMs that are down at a time for planned failovers; 80 by default. Further groups keep running and wait for
     /// their turn. A group with more VMs fails over alone. Unplanned failovers never wait.
     #[serde(
         default,
@@ -61,7 +61,7 @@ impl ZoneLimitsSpec {
     /// `maxFailingOverVMs`, or its default.
     pub fn failing_over_vms(&self) -> usize {
         let limit = self.max_failing_over_vms;
-        limit.and_then(|vms| vms.try_into().ok()).unwrap_or(50)
+        limit.and_then(|vms| vms.try_into().ok()).unwrap_or(80)
     }
 }
 

@@ -17,6 +17,13 @@ const DEFAULT_GRACE_SECONDS: i64 = 30;
 /// Less than KubeVirt adds to the memory of any launcher pod.
 const MEMORY_OVERHEAD: i64 = 200 << 20;
 
+/// The entries of a map, which itself would have room for eleven.
+type Pairs = Box<[(String, String)]>;
+
+fn map(pairs: &Pairs) -> Value {
+    pairs.iter().cloned().collect()
+}
+
 /// The instance of a VM.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Guest {
@@ -24,8 +31,8 @@ pub struct Guest {
     pub running: bool,
     /// Seconds that it may take to shut down.
     pub grace_seconds: i64,
-    requests: BTreeMap<String, String>,
-    labels: BTreeMap<String, String>,
+    requests: Pairs,
+    labels: Pairs,
     image: String,
     priority_class: Option<String>,
 }
@@ -57,8 +64,8 @@ impl Guest {
             grace_seconds: grace
                 .unwrap_or(DEFAULT_GRACE_SECONDS)
                 .clamp(0, i32::MAX.into()),
-            requests,
-            labels,
+            requests: requests.into_iter().collect(),
+            labels: labels.into_iter().collect(),
             image: match text(&instance["status"]["launcherContainerImageVersion"]) {
                 "" => "virt-launcher".into(),
                 image => image.into(),
@@ -71,7 +78,7 @@ impl Guest {
     fn container(&self, index: usize) -> Box<RawValue> {
         let container = json!({
             "name": format!("compute-{index}"), "image": self.image,
-            "resources": {"requests": self.requests, "limits": self.requests},
+            "resources": {"requests": map(&self.requests), "limits": map(&self.requests)},
             "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
         });
         to_raw_value(&container).expect("JSON can be serialized")
@@ -128,7 +135,7 @@ pub fn probes(guests: &BTreeMap<VmRef, Guest>) -> Vec<Probe> {
             let guests = members.iter().map(|(_, guest)| *guest);
             let counted = guests.take(if is_sum { usize::MAX } else { 1 });
             let containers = counted.enumerate().map(|(n, guest)| guest.container(n));
-            let labels = members.first().map(|(_, guest)| &guest.labels);
+            let labels = members.first().map(|(_, guest)| map(&guest.labels));
             Probe {
                 vms: members.iter().map(|(vm, _)| (*vm).clone()).collect(),
                 is_sum,

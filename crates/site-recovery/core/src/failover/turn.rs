@@ -12,6 +12,7 @@ use jiff::Timestamp;
 
 use super::journal::Journal;
 use super::observed::{Observed, turn};
+use super::unplanned;
 
 /// Longest wait for room. The failover's own timeout begins after it.
 pub const TURN_LIMIT: Duration = Duration::from_secs(3600);
@@ -22,6 +23,16 @@ pub fn waits(request: &FailoverRequest) -> bool {
         status.state == Some(State::Validating)
             && conditions::is_true(&status.conditions, reason::WAITING_FOR_TURN)
     })
+}
+
+/// Whether it needs room. One that continues a failover has VMs that are down already.
+pub(super) fn takes_turns(seen: &Observed) -> bool {
+    !unplanned::is(seen) && !seen.any_flipped()
+}
+
+/// Whether it cannot begin yet, whatever its checks find.
+pub fn lacks_room(seen: &Observed) -> bool {
+    seen.full_at.is_some() && takes_turns(seen)
 }
 
 /// Whether it waits, and there is still no room.

@@ -23,7 +23,7 @@ pub struct Placed {
     pub name: String,
     /// Name of its node.
     pub node: String,
-    /// What it requires, and its labels.
+    /// Its anti-affinity and its labels. Caches hold one for each VM, so the rest is left out.
     pub constraints: Constraints,
     /// The ports of its disks.
     #[serde(default)]
@@ -71,12 +71,17 @@ impl From<DRBDResource> for Binding {
 impl Placed {
     /// The VM of a resource, if that is bound.
     pub fn of(resource: &DRBDResource) -> Option<Self> {
+        // An invalid annotation on one resource must not block other VMs.
+        let all = Constraints::of_resource(resource).unwrap_or_default();
         Some(Self {
             namespace: resource.metadata.namespace.clone()?,
             name: resource.spec.vm_ref.name.clone(),
             node: resource.spec.node_name.clone()?,
-            // An invalid annotation on one resource must not block other VMs.
-            constraints: Constraints::of_resource(resource).unwrap_or_default(),
+            constraints: Constraints {
+                anti_affinity: all.anti_affinity,
+                labels: all.labels,
+                ..Constraints::default()
+            },
             ports: resource.spec.all_volumes().map(|v| v.port).collect(),
         })
     }

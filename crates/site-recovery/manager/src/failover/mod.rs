@@ -100,6 +100,8 @@ pub(crate) async fn planned(
         FailoverType::Planned => Duration::MAX,
     };
     let mut seen = observe::observe(hub, request, limit).await?;
+    // It is planned as at its turn.
+    seen.full_at = None;
     let mut survey = Survey::default();
     let surveyed = timeout(
         SURVEY_TIMEOUT,

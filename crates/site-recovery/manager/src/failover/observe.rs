@@ -30,7 +30,6 @@ use futures::future::join_all;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
-use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -221,8 +220,10 @@ pub(super) async fn add_guests(hub: &Hub, seen: &mut Observed, survey: &mut Surv
         (survey.read_guests(&source, &seen.members, begins && !waits)).await;
     }
     seen.guests.clone_from(&survey.guests);
+    // The failovers before it may use up a quota, so a dry run counts only when its turn has come.
     if begins
         && !unplanned::is(seen)
+        && !turn::lacks_room(seen)
         && let Some(target) = reachable(hub, seen, &seen.target).await
     {
         survey.probe(&target).await;
@@ -472,28 +473,20 @@ async fn neighbours(
     Seen::Present(others.map(neighbour).collect())
 }
 
-/// A VirtualMachine, read for what it requires of a node.
-#[derive(Clone, Deserialize)]
-#[serde(from = "Value")]
-struct Standby(VmRef, Constraints);
-
-impl From<Value> for Standby {
-    fn from(machine: Value) -> Self {
-        let vm = VmRef {
-            namespace: object::namespace(&machine).into(),
-            name: object::name(&machine).into(),
-        };
-        Self(vm, Constraints::of_vm(&machine))
-    }
-}
-
 /// Which of the members' VirtualMachines exist on the target, and what they require of a node.
 async fn standby(seen: &Observed, cluster: &ClusterClient) -> Seen<BTreeMap<VmRef, Constraints>> {
     let places = seen.members.iter().map(|member| member.vm());
     let places = places.map(|vm| (vm.namespace, vm.name));
-    let all = cluster.view(VM, "").by_each(Index::NAME, places);
-    let found = all.look_some("", |Standby(vm, needs)| Some((vm, needs)));
-    found.await.map_into(BTreeMap::from_iter)
+    // Not a typed view: the cache would keep that through the failover, when memory is shortest.
+    let all = cluster.json(VM, "").by_each(Index::NAME, places);
+    let needs = |machine: Value| {
+        let vm = VmRef {
+            namespace: object::namespace(&machine).into(),
+            name: object::name(&machine).into(),
+        };
+        Some((vm, Constraints::of_vm(&machine)))
+    };
+    all.look_some("", needs).await.map_into(BTreeMap::from_iter)
 }
 
 /// The VMs outside the group that run there and must be kept apart from one of these, with their nodes.

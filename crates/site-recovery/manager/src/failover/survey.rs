@@ -37,7 +37,7 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    /// Has everything checked again when a turn has come: the failovers before it may have used up a quota.
+    /// Has everything checked again when a turn has come.
     pub fn note_turn(&mut self, has_room: bool) {
         if std::mem::replace(&mut self.has_waited, !has_room) && has_room {
             (self.guests_read, self.probed) = (None, None);

@@ -14,7 +14,7 @@ use crate::failover::journal::Failure;
 use crate::failover::journal::Journal;
 use crate::failover::preflight::{self, Obstacle};
 use crate::failover::safety::{self, Verdict};
-use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, readiness, turn, unplanned};
+use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, readiness, turn};
 
 /// How often Leases are read while a sign of life is awaited. They wake nobody.
 const LEASES_AGAIN: Duration = Duration::from_secs(1);
@@ -29,8 +29,7 @@ pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
     anew.since = stage
         .since
         .max(checked.waited_until().unwrap_or(stage.since));
-    // One that continues a failover has VMs that are down already.
-    let takes_turns = !unplanned::is(seen) && !seen.any_flipped();
+    let takes_turns = turn::takes_turns(seen);
     let has_waited = takes_turns && checked.waited_until().is_some();
     let next = match seen.urgent.as_ref().filter(|_| has_waited) {
         Some(urgent) => give_way(&anew, urgent),
