@@ -151,7 +151,7 @@ impl Cache {
         }
         objects.sort_by(|a, b| a.key.cmp(&b.key));
         objects.dedup_by(|a, b| Arc::ptr_eq(a, b));
-        objects.retain(|object| !self.outdated.contains(&object.key));
+        objects.retain(|object| !self.outdated.contains(&*object.key));
         let inside = |key: &&Key| {
             let mut namespaces = selection.places.iter().map(|(namespace, _)| namespace);
             namespaces.any(|namespace| namespace.is_empty() || *namespace == key.0)
@@ -196,7 +196,7 @@ impl Cache {
 
     /// Takes an object from a response of the server, if the watch has not come that far.
     pub fn learn(&mut self, object: &Arc<Object>, format: Format) -> Option<Change> {
-        let (key, version) = (&object.key, object.version);
+        let (key, version) = (&*object.key, object.version);
         let known = self.objects.get(key).map(|known| known.version);
         if known.is_none_or(|known| known == version) {
             self.outdated.remove(key);
@@ -217,7 +217,7 @@ impl Cache {
             true => object.clone(),
             false => Object::new(&object.json(), Format { kept, ..format }).ok()?,
         };
-        self.set(key.clone(), Some(object))
+        self.set(object.key.clone(), Some(object))
     }
 
     /// Has an object read live until the watch delivers it or is confirmed. `may_exist`: also if the cache lacks it.
@@ -229,12 +229,10 @@ impl Cache {
         }
     }
 
-    fn set(&mut self, key: Key, new: Option<Arc<Object>>) -> Option<Change> {
-        self.outdated.remove(&key);
-        let (key, old) = match self.objects.remove_entry(&key) {
-            Some((key, old)) => (key, Some(old)),
-            None => (Arc::new(key), None),
-        };
+    fn set(&mut self, key: Arc<Key>, new: Option<Arc<Object>>) -> Option<Change> {
+        self.outdated.remove(&*key);
+        // Removed first, so that the map shares the key of the new object.
+        let old = self.objects.remove(&key);
         self.objects
             .extend(new.clone().map(|new| (key.clone(), new)));
         let texts = [&old, &new].map(|it| it.as_deref().map(Object::json));
@@ -247,7 +245,7 @@ impl Cache {
             }
             for value in before.iter_mut().flat_map(|it| index.values(&key, it)) {
                 let keys = indexed.entry(value.to_string()).or_default();
-                keys.retain(|other| !Arc::ptr_eq(other, &key));
+                keys.retain(|other| *other != key);
                 if keys.is_empty() {
                     indexed.remove(&*value);
                 }

@@ -130,7 +130,7 @@ impl Caches {
         let mut versions = texts.each_ref().map(|it| it.as_deref().map(Outline::new));
         let fields = self.reconciled.get(source);
         let is_due = fields.is_some_and(|fields| matters(fields, &mut versions));
-        let keys = Vec::from_iter(is_due.then(|| object.key.clone()));
+        let keys = Vec::from_iter(is_due.then(|| Key::clone(&object.key)));
         let readers = self.readers.concerned(source, &object.key, &mut versions);
         self.wake(source, keys, readers);
     }
@@ -187,7 +187,7 @@ impl Caches {
             for place in &selection.places {
                 let found = cache.at(&selection.index, place);
                 found.first()?;
-                keys.extend(found.iter().map(|object| object.key.clone()));
+                keys.extend(found.iter().map(|object| Key::clone(&object.key)));
             }
             keys.sort();
             keys.dedup();

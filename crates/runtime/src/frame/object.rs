@@ -25,7 +25,7 @@ const START: &str = r#"{"metadata":{"resourceVersion":"#;
 type Decoded = Arc<dyn Any + Send + Sync>;
 
 pub(super) struct Object {
-    pub key: Key,
+    pub key: Arc<Key>,
     /// The resourceVersion as a number, which orders the versions of one kind on one server. 0 if it is none.
     pub version: u64,
     text: Mutex<Text>,
@@ -106,7 +106,7 @@ impl Object {
         format.write(&mut out, "", &top, &["metadata", "apiVersion", "kind"]);
         out.push('}');
         Ok(Arc::new(Self {
-            key: (text("namespace").into(), text("name").into()),
+            key: Arc::new((text("namespace").into(), text("name").into())),
             version: text("resourceVersion").parse().unwrap_or(0),
             text: Mutex::new(Text::Plain(out.into())),
             content,

@@ -26,6 +26,8 @@ use crate::tls;
 /// Size of a connection's read buffer, and so of a response's headers. By default each connection that has carried a
 /// list keeps 400 KiB.
 const BUFFER_LIMIT: usize = 32 << 10;
+/// Idle connections to one server, as in client-go. Each takes 70 KiB, and by default all of the largest burst stay.
+const IDLE_CONNECTIONS: usize = 25;
 
 type Requests = BoxService<Request<Body>, Response<Incoming>, BoxError>;
 type Transport = BoxCloneService<Request<Body>, Response<Incoming>, BoxError>;
@@ -189,6 +191,7 @@ where
 {
     let client: Client<C, Body> = Client::builder(TokioExecutor::new())
         .http1_max_buf_size(BUFFER_LIMIT)
+        .pool_max_idle_per_host(IDLE_CONNECTIONS)
         .build(connector);
     BoxCloneService::new(client.map_err(BoxError::from))
 }
