@@ -32,8 +32,10 @@ use crate::settings::{Provider, Server};
 pub const CALLBACK: &str = "/auth/callback";
 /// Largest answer of a provider, in bytes.
 const MAX_BYTES: usize = 1 << 20;
-/// The least lifetime that is assumed. With a clock that is ahead, every token would be renewed at once.
-const SHORTEST: Duration = Duration::from_secs(20);
+/// The least lifetime that is assumed from `exp`. With a clock that is ahead, every token would be renewed at once.
+const SHORTEST_BY_CLOCK: Duration = Duration::from_secs(20);
+/// The same for `expires_in`, which no clock affects.
+const SHORTEST: Duration = Duration::from_secs(4);
 /// The lifetime of a token that names none, or a longer one.
 const LONGEST: Duration = Duration::from_hours(24);
 
@@ -91,7 +93,7 @@ impl Tokens {
     fn lifetime(&self, token: &str, now: Timestamp) -> Duration {
         let left = expiry(token).map(|at| at.saturating_sub(now.as_second().unsigned_abs()));
         let known = left
-            .map(Duration::from_secs)
+            .map(|left| Duration::from_secs(left).max(SHORTEST_BY_CLOCK))
             .into_iter()
             .chain(self.expires_in());
         known.fold(LONGEST, Duration::min).max(SHORTEST)
@@ -332,7 +334,9 @@ mod tests {
             (jwt("4600"), json!(86400), 3600),
             (jwt("4600.5"), json!(null), 3600),
             (jwt("4600"), json!("300"), 300),
-            (jwt("1"), json!(300), SHORTEST.as_secs()),
+            (jwt("1"), json!(300), SHORTEST_BY_CLOCK.as_secs()),
+            (jwt("1008"), json!(8), 8),
+            (jwt("4600"), json!(0), SHORTEST.as_secs()),
             ("sha256~opaque".into(), json!(300), 300),
             ("sha256~opaque".into(), json!(-1), LONGEST.as_secs()),
         ] {
