@@ -132,7 +132,7 @@ async fn planned_failover() -> anyhow::Result<()> {
     shop.holds(&ledger.history_of(West), "every committed row")
         .await?;
     application::stopped(East).await?;
-    timing::failover(&failover, ledger.outage(West)?)
+    timing::failover(&failover, ledger.outage(West)?).await
 }
 
 /// The worst moment: a sync is in progress, and the database is between its hooks.

@@ -124,21 +124,13 @@ pub async fn by_hand() -> anyhow::Result<()> {
 }
 
 /// A lossless failover syncs twice. The part that does what a failover by hand does is its downtime.
-pub fn failover(operation: &Value, outage: i64) -> anyhow::Result<()> {
-    let steps = items(operation, "/status/steps").iter();
-    let steps = steps.filter_map(|step| {
-        Some(format!(
-            "{} {:.0} s",
-            text(step, "/name"),
-            seconds(period(step).ok()?)
-        ))
-    });
-    progress(&format!("  time  {}", steps.collect::<Vec<_>>().join(", ")));
+pub async fn failover(operation: &Value, outage: i64) -> anyhow::Result<()> {
+    let downtime = step(operation, "ScaleDownSource")?.start..step(operation, "CheckReplicas")?.end;
+    print_timeline(operation, downtime.start).await?;
     progress(&format!(
         "  time  the client could not commit for {outage} s"
     ));
     let by_hand = kept("failover-by-hand")?;
-    let downtime = step(operation, "ScaleDownSource")?.start..step(operation, "CheckReplicas")?.end;
     compare(
         "the failover from the stop of the source",
         seconds(downtime),
@@ -149,6 +141,43 @@ pub fn failover(operation: &Value, outage: i64) -> anyhow::Result<()> {
         seconds(period(&operation["status"])?),
         by_hand,
     )
+}
+
+/// The steps, and what Velero has done since the stop. Whatever lies between Velero's lines is Testudo's or the kubelet's.
+async fn print_timeline(operation: &Value, stop: Timestamp) -> anyhow::Result<()> {
+    let mut lines = Vec::new();
+    for step in items(operation, "/status/steps") {
+        if let Ok(Range { start, end }) = period(step) {
+            lines.push((start, start, end, format!("step {}", text(step, "/name"))));
+        }
+    }
+    for (site, resource) in [
+        (East, "backups"),
+        (East, "podvolumebackups"),
+        (West, "restores"),
+        (West, "podvolumerestores"),
+    ] {
+        let api = Api::new(site, "admin").await?;
+        for object in api.list(&format!("{VELERO}/{resource}")).await? {
+            let created = time(&object, "/metadata/creationTimestamp")?;
+            if let Ok(start) = time(&object, "/status/startTimestamp")
+                && let Ok(end) = time(&object, "/status/completionTimestamp")
+                && created >= stop
+            {
+                let name = format!("{resource}/{}", text(&object, "/metadata/name"));
+                lines.push((created, start, end, name));
+            }
+        }
+    }
+    lines.sort();
+    progress("  time  created, started and ended, in seconds after the stop began:");
+    for (created, start, end, name) in lines {
+        let [created, start, end] = [created, start, end].map(|at| seconds(stop..at));
+        progress(&format!(
+            "  time  {created:4.0} {start:4.0} {end:4.0}  {name}"
+        ));
+    }
+    Ok(())
 }
 
 /// Asks for a sync every minute, and shows how often one really starts.
