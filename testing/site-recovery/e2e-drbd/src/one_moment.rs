@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use farshore_common::Seen;
 use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_core::drbd::skew::is_partly_connected;
 use farshore_site_recovery_core::failover::context::FailoverContext;
 use farshore_site_recovery_core::failover::{Observed, Side, preflight};
 use serde_json::{from_value, json};
@@ -21,6 +22,9 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Resul
 async fn blocked_port(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
     count(east).await?;
     west.run("nft 'add table inet port; add chain inet port input { type filter hook input priority 0; }; add rule inet port input tcp dport 7000 drop; add rule inet port input tcp sport 7000 drop'").await?;
+    // The standby counts only the writes that arrive after it has noticed the failure.
+    west.until("has lost one connection", is_partly_connected)
+        .await?;
     acknowledged(east, acknowledged(east, 0).await? + 8).await?;
     lose(east, west).await?;
     west.restart_agent().await?;
