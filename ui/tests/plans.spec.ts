@@ -71,7 +71,7 @@ test("a plan shows its graph, and a check that fails with its fix", async ({ pag
 
   await patchPlan("replace", "/spec/steps/0/protectionGroup/name", "typo");
   await expect(state(page)).toHaveText("Not ready");
-  await expect(row(page, "checks", "Failed")).toContainText("Create it, or remove it from the plan.");
+  await expect(row(page, "checks", "Create it, or remove it from the plan.")).toContainText("Failed");
   await expect(step(page, "db")).toContainText("Failed");
   await look(page, "plan-not-ready");
   await patchPlan("replace", "/spec/steps/0/protectionGroup/name", "database");
