@@ -92,11 +92,9 @@ impl Shell {
 
     /// Builds every program, so that all parts share one set of features, and returns the path of one.
     pub fn built(&self, profile: &str, program: &str) -> anyhow::Result<PathBuf> {
-        let (words, folder) = match profile {
-            "dev" => ("test --no-run", "debug"),
-            _ => ("build --bins", profile),
-        };
-        run(&mut self.cargo(&format!("{words} --locked --workspace --profile {profile}")))?;
+        let folder = if profile == "dev" { "debug" } else { profile };
+        let words = format!("build --bins --locked --workspace --profile {profile}");
+        run(&mut self.cargo(&words))?;
         Ok(crate::repo::target()?.join(folder).join(program))
     }
 
