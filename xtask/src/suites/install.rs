@@ -16,7 +16,7 @@ pub(super) fn check(shell: &mut Shell) -> Result<()> {
     // Outside the repository, so that nothing finds its files by accident.
     let place = tempfile::tempdir()?;
     let place = place.path();
-    // All four installations share what they compile. Optimizing it would take half an hour, and check no more.
+    // Debug builds: optimizing would take half an hour, and check no more.
     shell.set("CARGO_PROFILE_DEV_DEBUG", "false");
     shell.set("CARGO_TARGET_DIR", place.join("target"));
     from_packages(shell, place)?;
