@@ -16,9 +16,10 @@ const PROGRAMS: [&str; 9] = [
 ];
 
 fn main() {
-    let missing = Vec::from_iter(PROGRAMS.into_iter().filter(|name| !is_installed(name)));
-    let strict = !missing.is_empty() && watched("CI").is_some_and(|value| value == "true");
-    let skipped = if strict { &[][..] } else { &missing };
+    // The suites skip nothing, so their build must not depend on PATH, which differs between their parts.
+    let strict = watched("CI").is_some_and(|value| value == "true");
+    let is_skipped = |name: &&str| !strict && !is_installed(name);
+    let skipped = Vec::from_iter(PROGRAMS.into_iter().filter(is_skipped));
     println!("cargo::rustc-env=NEEDS_KNOWN={}", PROGRAMS.join(" "));
     println!("cargo::rustc-env=NEEDS_SKIPPED={}", skipped.join(" "));
 }

@@ -145,14 +145,10 @@ fn upstream_crds(shell: &mut Shell) -> Result<()> {
 
 fn browser(shell: &mut Shell) -> Result<()> {
     shell.kube_assets()?;
-    let npm = |shell: &Shell, words: &[&str]| {
-        run(shell.command("npm").args(["--prefix", "ui"]).args(words))
-    };
-    npm(shell, &["ci", "--no-audit", "--no-fund"])?;
     // The program embeds the pages.
-    npm(shell, &["run", "build"])?;
+    run(&mut shell.command("hack/pages"))?;
     shell.set("FARSHORE", shell.built("dev", "farshore")?);
-    npm(shell, &["test"])
+    run(shell.command("npm").args(["--prefix", "ui", "test"]))
 }
 
 fn licenses(shell: &mut Shell) -> Result<()> {
