@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Result;
+use tempfile::TempDir;
 
 use super::shell::Shell;
 use crate::command::{run, run_each};
@@ -12,25 +13,19 @@ use crate::repo::root;
 const PACKAGES: [&str; 2] = ["farshore-cli", "farshore-lab"];
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-pub(super) fn check(shell: &mut Shell) -> Result<()> {
-    // Outside the repository, so that nothing finds its files by accident.
-    let place = tempfile::tempdir()?;
-    let place = place.path();
-    // Debug builds: optimizing would take half an hour, and check no more.
-    shell.set("CARGO_PROFILE_DEV_DEBUG", "false");
-    shell.set("CARGO_TARGET_DIR", place.join("target"));
-    from_packages(shell, place)?;
-    run_installed(shell, &place.join("from-packages"))?;
-
+pub(super) fn from_git(shell: &mut Shell) -> Result<()> {
+    let place = build_outside(shell)?;
     let mut install = shell.cargo("install --debug --locked --root");
-    install.arg(place.join("from-git")).arg("--git");
+    install.arg(place.path()).arg("--git");
     run(install
         .arg(format!("file://{}", root().display()))
         .args(PACKAGES))?;
-    run_installed(shell, &place.join("from-git"))
+    run_installed(shell, place.path())
 }
 
-fn from_packages(shell: &Shell, place: &Path) -> Result<()> {
+pub(super) fn from_packages(shell: &mut Shell) -> Result<()> {
+    let place = build_outside(shell)?;
+    let place = place.path();
     // Cargo counts the console's built pages as uncommitted changes.
     run(&mut shell.cargo("package --workspace --locked --no-verify --allow-dirty"))?;
     // The packages are in no registry, so each is patched in.
@@ -53,11 +48,19 @@ fn from_packages(shell: &Shell, place: &Path) -> Result<()> {
             .cargo("update --quiet --workspace")
             .current_dir(&folder))?;
         let mut install = shell.cargo("install --debug --locked --path . --root");
-        run(install
-            .arg(place.join("from-packages"))
-            .current_dir(&folder))?;
+        run(install.arg(place).current_dir(&folder))?;
     }
-    Ok(())
+    run_installed(shell, place)
+}
+
+/// A folder outside the repository, so that nothing finds the repository's files by accident.
+fn build_outside(shell: &mut Shell) -> Result<TempDir> {
+    let place = tempfile::tempdir()?;
+    // Debug builds: optimizing would take half an hour, and check no more.
+    shell.set("CARGO_PROFILE_DEV_DEBUG", "false");
+    shell.set("CARGO_INCREMENTAL", "0");
+    shell.set("CARGO_TARGET_DIR", place.path().join("target"));
+    Ok(place)
 }
 
 fn run_installed(shell: &Shell, root: &Path) -> Result<()> {

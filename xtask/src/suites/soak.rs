@@ -117,6 +117,11 @@ pub(super) const PARTS: &[Part] = &[
     ),
     Part::new("demos", "every demo on real API servers", demos),
     Part::new(
+        "install",
+        "the CLIs and the lab install from Git",
+        super::install::from_git,
+    ),
+    Part::new(
         "dist",
         "cargo xtask dist makes a release, with images whose programs start",
         dist,

@@ -6,6 +6,7 @@ use super::part::{Part, UPSTREAM_CRDS, VELERO};
 use super::shell::Shell;
 use crate::command::run;
 
+/// Those in real time come first: they are the ones that the machine and its programs can fail.
 pub(super) const PARTS: &[Part] = &[
     Part::new(
         "differential",
@@ -33,16 +34,6 @@ pub(super) const PARTS: &[Part] = &[
     )
     .tools(&["minio", "iproute2"])
     .peer(VELERO),
-    Part::new(
-        "crash-points",
-        "a fixed sample of each simulation's crash points",
-        |shell| shell.simulate("dev", &CRASH_POINTS),
-    ),
-    Part::new(
-        "seeds",
-        "the seeds after the gate's, of each simulation",
-        |shell| shell.simulate("dev", &SEEDS),
-    ),
     Part::new("browser", "every test of the console in Chromium", browser)
         .tools(&["kubectl", "chromium", "curl", "openssl"]),
     Part::new("demos", "the demos that the gate does not run", |shell| {
@@ -75,6 +66,16 @@ pub(super) const PARTS: &[Part] = &[
     )
     .tools(&["prometheus"]),
     Part::new(
+        "crash-points",
+        "a fixed sample of each simulation's crash points",
+        |shell| shell.simulate("dev", &CRASH_POINTS),
+    ),
+    Part::new(
+        "seeds",
+        "the seeds after the gate's, of each simulation",
+        |shell| shell.simulate("dev", &SEEDS),
+    ),
+    Part::new(
         "upgrade",
         "today's operators on the state that each release has stored",
         |shell| shell.tests(&["upgrade::", "one_hub::"], &["--include-ignored"]),
@@ -82,8 +83,8 @@ pub(super) const PARTS: &[Part] = &[
     .tools(&["kubectl"]),
     Part::new(
         "install",
-        "the CLIs and the lab install from the packaged crates and from Git",
-        super::install::check,
+        "the CLIs and the lab install from the packaged crates",
+        super::install::from_packages,
     ),
     Part::new(
         "licenses",
