@@ -14,6 +14,7 @@ pub mod note;
 pub mod object;
 pub mod pod;
 pub mod problem;
+pub mod projection;
 pub mod quantity;
 pub mod schedule;
 pub mod scheduling;

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{NodeSelectorRequirement, NodeSelectorTerm, Taint, Toleration};
+use serde::Deserialize;
+use serde_json::Value;
 
 /// Whether the node with this name and these labels matches a term. An empty term matches no node.
 pub fn matches(term: &NodeSelectorTerm, name: &String, labels: &BTreeMap<String, String>) -> bool {
@@ -11,6 +13,11 @@ pub fn matches(term: &NodeSelectorTerm, name: &String, labels: &BTreeMap<String,
     requirements(term).next().is_some()
         && expressions.all(|r| holds(r, labels.get(&r.key)))
         && fields.all(|r| holds(r, (r.key == "metadata.name").then_some(name)))
+}
+
+/// The terms that select the nodes which reach a PersistentVolume. None if all do.
+pub fn volume_affinity(volume: &Value) -> Option<Vec<NodeSelectorTerm>> {
+    Vec::deserialize(volume.pointer("/spec/nodeAffinity/required/nodeSelectorTerms")?).ok()
 }
 
 fn requirements(term: &NodeSelectorTerm) -> impl Iterator<Item = &NodeSelectorRequirement> {

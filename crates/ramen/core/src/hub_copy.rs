@@ -288,7 +288,7 @@ fn fitted(mut copy: HubCopy, hub: &Hub) -> (String, usize) {
 /// A cache and an API server may list in different orders.
 fn sorted<'a>(objects: impl Iterator<Item = &'a Value>) -> impl Iterator<Item = &'a Value> {
     let mut all = Vec::from_iter(objects);
-    all.sort_by_key(|object| (namespace(object), name(object)));
+    all.sort_by_key(|&object| (namespace(object), name(object)));
     all.into_iter()
 }
 

@@ -3,7 +3,8 @@
 
 use farshore_common::Seen;
 use farshore_common::meta::annotation;
-use farshore_common::object::{items, name, namespace, text};
+use farshore_common::object::{WithJson, items, name, namespace, text};
+use farshore_common::projection::Claim;
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::added::VrgAdded;
 use farshore_ramen_api::meta::annotations;
@@ -28,6 +29,9 @@ const LOCAL: [&str; 6] = [
     // RamenDR's operator does not upload an object that has it.
     "volumereplicationgroups.ramendr.openshift.io/vr-archived",
 ];
+
+/// A PVC. It is stored and restored with all its fields.
+pub type Pvc = WithJson<Claim>;
 
 /// The contents of one prefix.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -88,6 +92,11 @@ impl Stored {
             Some(_) => {}
             None => self.objects.push(object),
         }
+    }
+
+    /// Its PVCs, each with the name of its PV. One that is corrupt otherwise still counts as stored.
+    pub fn claims(&self) -> impl Iterator<Item = (&Value, &str)> {
+        (self.of(PERSISTENT_VOLUME_CLAIM)).map(|claim| (claim, text(&claim["spec"]["volumeName"])))
     }
 
     /// Its objects of one kind.

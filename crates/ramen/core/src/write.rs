@@ -1,7 +1,7 @@
 //! One write to an object of the process's own cluster.
 
 use farshore_common::kind::Kind;
-use farshore_common::object::items;
+use farshore_common::object::{self, Object, name, namespace, resource_version, uid};
 use serde_json::{Value, json};
 
 /// One request. `of` is the object as it was observed: the request fails if somebody has written since.
@@ -18,10 +18,14 @@ pub enum Write {
 }
 
 /// A patch that names its object, and holds for the version that was observed only.
-fn aimed(at: &Value, mut patch: Value) -> Value {
-    for key in ["name", "namespace", "resourceVersion"] {
-        if let Some(value) = at["metadata"].get(key) {
-            patch["metadata"][key] = value.clone();
+fn aimed(at: &dyn Object, mut patch: Value) -> Value {
+    let values = [name(at), namespace(at), resource_version(at)];
+    for (key, value) in ["name", "namespace", "resourceVersion"]
+        .into_iter()
+        .zip(values)
+    {
+        if !value.is_empty() {
+            patch["metadata"][key] = value.into();
         }
     }
     patch
@@ -34,7 +38,7 @@ impl Write {
         Self::Create(kind, manifest)
     }
 
-    pub(super) fn patch(kind: Kind, of: &Value, patch: Value) -> Self {
+    pub(super) fn patch(kind: Kind, of: &dyn Object, patch: Value) -> Self {
         Self::Patch(kind, aimed(of, patch))
     }
 
@@ -42,19 +46,15 @@ impl Write {
         Self::PatchStatus(kind, aimed(of, json!({"status": status})))
     }
 
-    pub(super) fn delete(kind: Kind, of: &Value) -> Self {
-        Self::Delete(
-            kind,
-            aimed(of, json!({"metadata": {"uid": of["metadata"]["uid"]}})),
-        )
+    pub(super) fn delete(kind: Kind, of: &dyn Object) -> Self {
+        Self::Delete(kind, aimed(of, json!({"metadata": {"uid": uid(of)}})))
     }
 }
 
 /// An object's finalizers, with or without this one.
-pub(super) fn finalizers(of: &Value, finalizer: &str, wanted: bool) -> Value {
-    let others = items(&of["metadata"]["finalizers"]).filter(|f| *f != finalizer);
-    others
-        .cloned()
-        .chain(wanted.then(|| finalizer.into()))
-        .collect()
+pub(super) fn finalizers(of: &dyn Object, finalizer: &str, wanted: bool) -> Value {
+    let others = object::finalizers(of)
+        .into_iter()
+        .filter(|f| *f != finalizer);
+    others.chain(wanted.then_some(finalizer)).collect()
 }

@@ -203,7 +203,8 @@ async fn delete_claim(look: &Look, asked: Asked<Value>) -> Verdict {
         return Verdict::default();
     };
     let resources = look.frame.own(metadata(old, "namespace"));
-    claim::deleted(old, &resources.look_all("").await)
+    let resources = resources.look_all("").await;
+    claim::deleted(old, &resources)
 }
 
 async fn use_claim(look: &Look, asked: Asked<Value>) -> Verdict {

@@ -212,7 +212,7 @@ async fn ask(
     } else {
         client.cached()
     };
-    let nodes = nodes.json(NODE, "").wake_on(&["/metadata/uid"]);
+    let nodes = nodes.view(NODE, "").wake_on(&["/metadata/uid"]);
     let number = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
     looked.nodes = Some(
         answer(nodes.filter_map("", |n| Some(Node::of(&n))).await).map(|all| {

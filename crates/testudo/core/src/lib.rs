@@ -24,3 +24,9 @@ pub mod statistics;
 pub mod storage;
 pub mod sync;
 pub mod velero_install;
+
+/// An object that a test has written as JSON.
+#[cfg(test)]
+fn typed<T: serde::de::DeserializeOwned>(object: impl serde::Serialize) -> T {
+    serde_json::from_value(serde_json::json!(object)).unwrap()
+}

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_common::object::name as name_of;
+use farshore_common::projection::Pod;
 use farshore_common::{Note, Problem, Seen, text, words};
 use farshore_testudo_api::app_backup::{AppBackupPhase, FROZEN_PODS};
 use farshore_testudo_api::meta::annotations::FORCE_DELETE;
@@ -161,14 +162,14 @@ async fn volumes_of(remote: &ClusterClient, backup: &str) -> Result<Vec<Value>> 
 }
 
 /// At least the pods in the namespaces of an AppBackup.
-async fn pods(remote: &ClusterClient, app: &AppBackup) -> Result<Vec<Value>> {
+async fn pods(remote: &ClusterClient, app: &AppBackup) -> Result<Vec<Pod>> {
     let namespaces = &app.spec.template.included_namespaces;
     if !namespaces.iter().all(|name| text::is_name(name)) {
-        return remote.json(kinds::POD, "").list("").await;
+        return remote.view::<Pod>(kinds::POD, "").list("").await;
     }
     let mut all = Vec::new();
     for namespace in namespaces {
-        all.extend(remote.json(kinds::POD, namespace).list("").await?);
+        all.extend(remote.view::<Pod>(kinds::POD, namespace).list("").await?);
     }
     Ok(all)
 }

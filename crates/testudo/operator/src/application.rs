@@ -92,19 +92,20 @@ async fn read(
             .flat_map(|(&kind, objects)| objects.into_iter().map(move |object| (kind, object)));
         let workloads: Vec<_> = basic.chain(others).collect();
         // The absence of pods counts only after their workloads were seen held.
-        let pods = match depth {
-            Depth::Replicas => {
-                let run = last::run(&instance.name_any());
-                let selector = format!("{}={run}", labels::TRAFFICLESS_RUN);
-                remote.json(kinds::POD, namespace).list(&selector).await?
-            }
-            Depth::Standby | Depth::Pods => list(kinds::POD).await?,
+        let selector = match depth {
+            Depth::Replicas => format!(
+                "{}={}",
+                labels::TRAFFICLESS_RUN,
+                last::run(&instance.name_any())
+            ),
+            Depth::Standby | Depth::Pods => String::new(),
         };
+        let pods = remote.view(kinds::POD, namespace).list(&selector).await?;
         application.add(instance.spec.label_selector.as_ref(), &workloads, &pods);
         if depth == Depth::Pods {
             let autoscalers = remote.json(AUTOSCALER, namespace);
-            let claims = list(kinds::PERSISTENT_VOLUME_CLAIM);
-            let (claims, autoscalers) = join(claims, autoscalers.look_all("")).await;
+            let claims = remote.view(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
+            let (claims, autoscalers) = join(claims.list(""), autoscalers.look_all("")).await;
             application.add_claims(&claims?);
             match autoscalers {
                 Seen::Present(autoscalers) => application.add_autoscalers(&autoscalers),
@@ -216,18 +217,19 @@ pub(crate) async fn contents(cx: &Context, cluster: &str, namespaces: &[String])
     let remote = cx.cluster(cluster).await;
     let mut all = Contents::default();
     for namespace in namespaces.iter().filter(|name| !name.is_empty()) {
-        let workloads = WorkloadKind::BASIC.map(WorkloadKind::api);
-        for (kinds, found) in [
-            (&workloads[..], &mut all.workloads),
-            (&[kinds::POD][..], &mut all.pods),
-            (&[kinds::PERSISTENT_VOLUME_CLAIM][..], &mut all.claims),
-        ] {
-            for &kind in kinds {
-                match remote.json(kind, namespace).list("").await {
-                    Ok(objects) => found.extend(objects),
-                    Err(error) => return Seen::Unknown(error.into()),
-                }
+        let read = async {
+            for kind in WorkloadKind::BASIC {
+                all.workloads
+                    .extend(list(&remote, kind.api(), namespace).await?);
             }
+            let pods = remote.view(kinds::POD, namespace);
+            all.pods.append(&mut pods.list("").await?);
+            let claims = remote.view(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
+            all.claims.append(&mut claims.list("").await?);
+            Result::<()>::Ok(())
+        };
+        if let Err(error) = read.await {
+            return Seen::Unknown(error.into());
         }
         let mut optional = FurtherKinds::optional();
         match further_workloads(&remote, &mut optional, namespace).await {

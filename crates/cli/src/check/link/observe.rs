@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use farshore_api::meta::{WORKLOAD_NAMESPACE, components, labels};
 use farshore_api::{DRBDResource, FailoverRequest, ProtectionRequest, ProtectionZone, names};
 use farshore_common::object::{name, text};
-use farshore_common::{Seen, words};
+use farshore_common::{Seen, projection, words};
 use farshore_site_recovery_core::drbd::node_report::NodeReport;
 use farshore_site_recovery_core::drbd::ports_of;
 use farshore_site_recovery_core::zone::hand_over::Record;
@@ -99,7 +99,7 @@ impl<'a> Cluster<'a> {
         let pods: Vec<Value> = site.list("the agents' pods", &pods).await?;
         let leases = rest::collection::<Lease>(WORKLOAD_NAMESPACE);
         let leases: Vec<Lease> = site.list("the agents' Leases", &leases).await?;
-        let nodes: Vec<Value> = site.list("the nodes", "/api/v1/nodes").await?;
+        let nodes: Vec<projection::Node> = site.list("the nodes", "/api/v1/nodes").await?;
         let nodes = nodes.iter().map(Node::of).filter_map(|mut node| {
             let mut pods = pods.iter();
             let pod = pods.find(|pod| text(&pod["spec"]["nodeName"]) == node.name)?;

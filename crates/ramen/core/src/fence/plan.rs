@@ -101,7 +101,7 @@ pub(super) fn plan(
     let open = storage
         .iter()
         .filter(|storage| !classes.fence.iter().any(|class| fences(class, storage)));
-    let open = Vec::from_iter(open.map(|storage| name(storage)));
+    let open = Vec::from_iter(open.map(name));
     let mut gap = None;
     if targets.is_empty() || (!shared.is_empty() && !open.is_empty()) {
         match annotated(cluster) {

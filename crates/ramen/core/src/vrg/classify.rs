@@ -11,10 +11,11 @@ use serde_json::Value;
 use super::Observed;
 use crate::kinds::{Kind, VGR_CLASS, VR_CLASS};
 use crate::peer_classes::{Wanted, is_offloaded, same_storage};
+use crate::stored::Pvc;
 
 /// A PVC and its classes.
 pub(super) struct ClassifiedPvc<'a> {
-    pub claim: &'a Value,
+    pub claim: &'a Pvc,
     pub storage: &'a Value,
     /// Its VolumeReplicationClass; shared and offloaded storage have none.
     pub class: Option<&'a Value>,
@@ -31,12 +32,12 @@ pub(super) struct Group<'a> {
 }
 
 /// A PVC that has no classes to be replicated by, and why.
-pub(super) type Unfit<'a> = (&'a Value, String);
+pub(super) type Unfit<'a> = (&'a Pvc, String);
 
 /// Classifies the PVCs. An error is a clause that says why those with classes cannot be protected together.
 pub(super) fn all<'a>(
     o: &'a Observed,
-    claims: &[&'a Value],
+    claims: &[&'a Pvc],
 ) -> Result<(Vec<ClassifiedPvc<'a>>, Vec<Unfit<'a>>), String> {
     let (mut all, mut unfit) = (Vec::new(), Vec::new());
     for claim in claims {
@@ -88,8 +89,8 @@ pub(super) fn global(all: &[ClassifiedPvc]) -> Option<String> {
 }
 
 /// Classifies a PVC. An error is a clause that follows its name.
-pub(super) fn one<'a>(o: &'a Observed, claim: &'a Value) -> Result<ClassifiedPvc<'a>, String> {
-    let class_name = text(&claim["spec"]["storageClassName"]);
+pub(super) fn one<'a>(o: &'a Observed, claim: &'a Pvc) -> Result<ClassifiedPvc<'a>, String> {
+    let class_name = claim.class();
     if class_name.is_empty() {
         return Err("it has no spec.storageClassName".into());
     }

@@ -17,6 +17,7 @@ use super::summary::{self, PvcState};
 use super::verdict::Verdict;
 use super::{POLL, Pass, Step, global, upload};
 use crate::kinds::VGR_CONTENT;
+use crate::stored::Pvc;
 use crate::{Write, epoch, stored};
 
 /// How long a storage system in the middle of a transition, or an unreachable store, holds up the deletion.
@@ -47,7 +48,7 @@ fn release(pass: &mut Pass, within_timeout: bool) -> bool {
     let o = pass.o;
     let (mut lines, mut needed) = (Vec::new(), Vec::new());
     // RamenDR labels the PVCs that it restores, and those of VolSync, without this finalizer.
-    let labelled = |claim: &Value| o.owns(claim) && !label(claim, OWNER_NAME).is_empty();
+    let labelled = |claim: &Pvc| o.owns(claim) && !label(claim, OWNER_NAME).is_empty();
     for claim in o
         .members()
         .filter(|claim| o.holds(claim) || labelled(claim))

@@ -10,9 +10,10 @@ use super::replication::ReplicationRef;
 use super::verdict::condition;
 use super::{Observed, Pass};
 use crate::kinds::{VGR_CONTENT, VR};
+use crate::stored::Pvc;
 
 /// The handle of a held PVC's volume there; none if it is the same. An error says why it is not known.
-pub(super) fn handle<'a>(o: &'a Observed, claim: &Value) -> Result<Option<&'a str>, String> {
+pub(super) fn handle<'a>(o: &'a Observed, claim: &Pvc) -> Result<Option<&'a str>, String> {
     let unit = ReplicationRef::of_held(o, claim);
     let (Some(found), Some(volume)) = (unit.find(o), o.volume(claim)) else {
         return Ok(None);

@@ -3,22 +3,20 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{is_deleted, name, namespace, path, text};
+use farshore_common::object::{creation_time, is_deleted, name, namespace, path};
 use farshore_common::words::{list, list_by};
 use farshore_common::{Problem, conditions};
 use farshore_ramen_api::conditions::{CLUSTER_DATA_READY, FOREIGN_PVCS, NO_CLUSTER_DATA_CONFLICT};
-use jiff::Timestamp;
-use serde_json::Value;
 
 use super::{Observed, Pass, pvc, restore, summary};
-use crate::kinds::PERSISTENT_VOLUME_CLAIM;
 use crate::stored;
+use crate::stored::Pvc;
 
 /// Time between two looks at the stores while a secondary has such a PVC.
 const RECHECK: Duration = Duration::from_mins(1);
 
 /// The PVCs that match and are not the VRG's now.
-pub(super) fn unheld(o: &Observed) -> impl Iterator<Item = &Value> {
+pub(super) fn unheld(o: &Observed) -> impl Iterator<Item = &Pvc> {
     let claims = o.claims.iter();
     claims.filter(|claim| o.selects(claim) && !o.holds(claim) && !is_deleted(claim))
 }
@@ -29,19 +27,19 @@ fn is_known(o: &Observed) -> bool {
     complete || (!o.stores.is_empty() && stored::unreadable(&o.stores).is_empty())
 }
 
-fn is_stored(o: &Observed, claim: &Value) -> bool {
-    let same = |stored: &Value| {
-        path(stored) == path(claim) && pvc::volume_name(stored) == pvc::volume_name(claim)
-    };
-    stored::newest(&o.stores).is_some_and(|stored| stored.of(PERSISTENT_VOLUME_CLAIM).any(same))
+fn is_stored(o: &Observed, claim: &Pvc) -> bool {
+    let mut stored = stored::newest(&o.stores)
+        .into_iter()
+        .flat_map(|it| it.claims());
+    stored.any(|(it, volume)| volume == pvc::volume_name(claim) && path(it) == path(claim))
 }
 
 /// The foreign PVCs of a secondary. Sets ForeignPVCs and NoClusterDataConflict.
-pub(super) fn on_secondary<'a>(pass: &mut Pass<'a>) -> Vec<&'a Value> {
+pub(super) fn on_secondary<'a>(pass: &mut Pass<'a>) -> Vec<&'a Pvc> {
     let o = pass.o;
     let (left, others): (Vec<_>, Vec<_>) = unheld(o).partition(|claim| is_stored(o, claim));
     let fact = "No PVC on the secondary should match the label selector";
-    let names = |claims: &[&Value]| list_by(claims, |claim| path(claim));
+    let names = |claims: &[&Pvc]| list_by(claims, path);
     let (problem, foreign) = if others.is_empty() || is_known(o) {
         let leftover = left.first().map(|first| {
             let delete = format!("-n {} delete pvc {}", namespace(first), name(first));
@@ -69,17 +67,17 @@ pub(super) fn on_secondary<'a>(pass: &mut Pass<'a>) -> Vec<&'a Value> {
 
 /// The foreign PVCs of a primary: those that were here before the application was. Sets ForeignPVCs, and returns the
 /// same problem.
-pub(super) fn on_primary<'a>(pass: &mut Pass<'a>) -> (Vec<&'a Value>, Option<Problem>) {
+pub(super) fn on_primary<'a>(pass: &mut Pass<'a>) -> (Vec<&'a Pvc>, Option<Problem>) {
     let o = pass.o;
     let said = |type_| conditions::get(&pass.status.conditions, type_);
     // They cannot be marked. So the condition records that there are some, and their age tells which.
     let named = said(FOREIGN_PVCS).is_some();
     let others = unheld(o).filter(|claim| summary::entry(pass, claim).is_none());
-    let foreign: Vec<&Value> = match restore::last(o) {
+    let foreign: Vec<&Pvc> = match restore::last(o) {
         Some(restored) => {
-            let is_older = |claim: &&Value| {
-                let created = text(&claim["metadata"]["creationTimestamp"]).parse::<Timestamp>();
-                created.is_ok_and(|created| created <= restored.last_transition_time.0)
+            let is_older = |claim: &&Pvc| {
+                creation_time(claim)
+                    .is_some_and(|created| created <= restored.last_transition_time.0)
             };
             others.filter(|_| named).filter(is_older).collect()
         }
@@ -100,12 +98,12 @@ pub(super) fn on_primary<'a>(pass: &mut Pass<'a>) -> (Vec<&'a Value>, Option<Pro
     (foreign, problem)
 }
 
-fn report(pass: &mut Pass, foreign: &[&Value]) -> Option<Problem> {
+fn report(pass: &mut Pass, foreign: &[&Pvc]) -> Option<Problem> {
     let Some(first) = foreign.first() else {
         pass.report.remove(FOREIGN_PVCS);
         return None;
     };
-    let names = list_by(foreign, |claim| path(claim));
+    let names = list_by(foreign, path);
     let describe = format!("-n {} describe pvc {}", namespace(first), name(first));
     let problem = Problem::new(
         format!("PVC {names} matches the selector but is not one of the application's volumes"),

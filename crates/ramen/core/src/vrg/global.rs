@@ -4,7 +4,8 @@
 //! A VRG that is being deleted stays until the others are, so it has no vote: it would block their failover for ever.
 
 use farshore_common::meta::path;
-use farshore_common::object::{self, name, namespace, text, volumes_of};
+use farshore_common::object::{self, name, namespace, text};
+use farshore_common::projection::Pod;
 use farshore_common::words::{list, list_by};
 use farshore_ramen_api::conditions::{GLOBAL_SECONDARY, GLOBAL_STATE};
 use farshore_ramen_api::vrg::Role;
@@ -13,6 +14,7 @@ use serde_json::Value;
 
 use super::{Observed, Pass, pvc};
 use crate::report::current;
+use crate::stored::Pvc;
 
 /// What one VRG of a group needs to know of another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,8 +127,8 @@ pub(super) fn resyncs(o: &Observed) -> bool {
 }
 
 /// What uses these PVCs, a clause for each PVC in use. A pod counts in any phase.
-pub fn users(claims: &[Value], pods: &[Value], attachments: &[Value]) -> Vec<String> {
-    let user = |claim: &Value| {
+pub fn users(claims: &[Pvc], pods: &[Pod], attachments: &[Value]) -> Vec<String> {
+    let user = |claim: &Pvc| {
         Some(format!(
             "PVC {}: {}",
             object::path(claim),
@@ -137,10 +139,8 @@ pub fn users(claims: &[Value], pods: &[Value], attachments: &[Value]) -> Vec<Str
 }
 
 /// What uses a PVC.
-pub(super) fn user(claim: &Value, pods: &[Value], attachments: &[Value]) -> Option<String> {
-    let mounts = |pod: &&Value| {
-        namespace(pod) == namespace(claim) && volumes_of(pod, name(claim)).next().is_some()
-    };
+pub(super) fn user(claim: &Pvc, pods: &[Pod], attachments: &[Value]) -> Option<String> {
+    let mounts = |pod: &&Pod| namespace(pod) == namespace(claim) && pod.uses(name(claim));
     if let Some(pod) = pods.iter().find(mounts) {
         return Some(format!(
             "Secondary transition failed as PVC is potentially in use by a pod ({})",

@@ -30,6 +30,8 @@ use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth, whole_second};
 use farshore_common::meta::{self, annotation, label};
+use farshore_common::object::Object;
+use farshore_common::projection::Pod;
 use farshore_common::text::shell;
 
 use farshore_common::{Cause, Note, Problem, object, status_differs};
@@ -49,7 +51,7 @@ use serde_json::Value;
 
 use super::peer_classes::Classes;
 use super::report::{Report, holds, with_last_error};
-use super::stored::{Stored, Stores};
+use super::stored::{Pvc, Stored, Stores};
 use super::{Write, epoch};
 
 /// Time between two looks at a VRG that waits for nothing: a store may have lost what it held.
@@ -69,7 +71,7 @@ pub struct Observed {
     /// Its settings.
     pub config: RamenConfig,
     /// The PVCs in [`Self::namespaces`], and those elsewhere that [`Self::owned`] selects.
-    pub claims: Vec<Value>,
+    pub claims: Vec<Pvc>,
     /// The cluster's classes, for a primary.
     pub classes: Classes,
     /// The stores, as far as [`Self::reads_stores`] says.
@@ -83,7 +85,7 @@ pub struct Observed {
     /// The VolumeGroupReplicationContents of those.
     pub contents: Vec<Value>,
     /// The pods in the namespaces of its PVCs, for a secondary that has PVCs.
-    pub pods: Vec<Value>,
+    pub pods: Vec<Pod>,
     /// The VolumeAttachments of its PVs, likewise.
     pub attachments: Vec<Value>,
     /// The VRGs of its global group on this cluster, itself among them.
@@ -226,7 +228,7 @@ impl Observed {
     }
 
     /// The PVCs that it selects or holds.
-    pub fn members(&self) -> impl Iterator<Item = &Value> {
+    pub fn members(&self) -> impl Iterator<Item = &Pvc> {
         self.claims
             .iter()
             .filter(|claim| self.selects(claim) || self.holds(claim))
@@ -258,40 +260,38 @@ impl Observed {
     }
 
     /// The PVs that must be read, once the stores are.
-    pub fn volume_names(&self) -> BTreeSet<&str> {
+    pub fn volume_names(&self) -> BTreeSet<String> {
         let stored = super::stored::newest(&self.stores)
             .filter(|_| self.is_primary())
             .into_iter()
-            .flat_map(|stored| stored.of(super::kinds::PERSISTENT_VOLUME_CLAIM));
+            .flat_map(|stored| stored.claims().map(|(_, volume)| volume));
         self.members()
-            .chain(stored)
             .map(pvc::volume_name)
+            .chain(stored)
             .filter(|name| !name.is_empty())
+            .map(Into::into)
             .collect()
     }
 
-    fn selects(&self, claim: &Value) -> bool {
+    fn selects(&self, claim: &Pvc) -> bool {
         self.namespaces().contains(&object::namespace(claim))
             && self.has_volume(claim)
             && object::label(claim, labels::CREATED_BY_RAMEN) != "true"
             && object::label(claim, "app.kubernetes.io/created-by") != "volsync"
     }
 
-    fn owns(&self, object: &Value) -> bool {
+    fn owns(&self, object: &dyn Object) -> bool {
         let owner = (
             object::label(object, labels::OWNER_NAMESPACE),
             object::label(object, labels::OWNER_NAME),
         );
         // Early releases of RamenDR set no labels.
-        let controls = |reference: &Value| {
-            reference["controller"] == true
-                && self.vrg.metadata.uid.as_deref() == Some(object::text(&reference["uid"]))
-        };
+        let controls = |by: object::Owner| self.vrg.metadata.uid.as_deref() == Some(by.uid);
         owner == meta::namespace_and_name(&self.vrg.metadata)
-            || object::items(&object["metadata"]["ownerReferences"]).any(controls)
+            || object::controller(object).is_some_and(controls)
     }
 
-    fn holds(&self, claim: &Value) -> bool {
+    fn holds(&self, claim: &Pvc) -> bool {
         // Whoever replaces a PVC's labels removes those of its owner.
         let unlabelled = || object::label(claim, labels::OWNER_NAME).is_empty();
         object::has_finalizer(claim, finalizers::PVC)
@@ -299,7 +299,7 @@ impl Observed {
     }
 
     /// The PVCs that it has marked.
-    pub fn held(&self) -> impl Iterator<Item = &Value> {
+    pub fn held(&self) -> impl Iterator<Item = &Pvc> {
         self.claims.iter().filter(|claim| self.holds(claim))
     }
 
@@ -325,7 +325,7 @@ impl Observed {
         )
     }
 
-    fn volume(&self, claim: &Value) -> Option<&Value> {
+    fn volume(&self, claim: &Pvc) -> Option<&Value> {
         object::find(&self.volumes, "", pvc::volume_name(claim))
     }
 
@@ -370,8 +370,8 @@ impl Pass<'_> {
     }
 
     /// Whether this much has passed since a time. If not, the VRG is reconciled again when it has.
-    fn has_lasted(&mut self, since: &Value, timeout: SignedDuration) -> bool {
-        let Ok(since) = object::text(since).parse::<Timestamp>() else {
+    fn has_lasted(&mut self, since: Option<Timestamp>, timeout: SignedDuration) -> bool {
+        let Some(since) = since else {
             return false;
         };
         let left = timeout - self.report.now.duration_since(since);

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use farshore_common::Problem;
-use farshore_common::object::{has_finalizer, is_deleted, label, name, namespace, path, phase};
+use farshore_common::object::{
+    creation_time, has_finalizer, is_deleted, label, name, namespace, path, phase,
+};
 use farshore_common::words::list_by;
 use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY};
 use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_api::vrg::{PvcGroup, Role};
 use jiff::SignedDuration;
-use serde_json::Value;
 
 use super::classify::{self, ClassifiedPvc};
 use super::pvc::{self, Volume};
@@ -19,6 +20,7 @@ use super::verdict::Verdict;
 use super::{Observed, Pass, Step, destination, foreign, global, restore, upload};
 use crate::kinds::VGR;
 use crate::report::holds;
+use crate::stored::Pvc;
 
 const BINDING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
@@ -65,7 +67,7 @@ pub(super) fn run(pass: &mut Pass) {
 fn replicate<'a>(
     pass: &mut Pass<'a>,
     agreed: &Result<(), String>,
-    foreign: (Vec<&'a Value>, Option<Problem>),
+    foreign: (Vec<&'a Pvc>, Option<Problem>),
 ) -> bool {
     let o = pass.o;
     let (claims, leaving) = select(pass, foreign);
@@ -170,8 +172,8 @@ fn replicate<'a>(
 /// The PVCs to protect, and those that leave protection. Sets NoClusterDataConflict.
 fn select<'a>(
     pass: &mut Pass<'a>,
-    (foreign, mut conflict): (Vec<&'a Value>, Option<Problem>),
-) -> (Vec<&'a Value>, Vec<&'a Value>) {
+    (foreign, mut conflict): (Vec<&'a Pvc>, Option<Problem>),
+) -> (Vec<&'a Pvc>, Vec<&'a Pvc>) {
     let o = pass.o;
     // After a failover, GitOps can remove the application from a cluster that returns before the hub demotes it.
     let is_moving = o.is_vacated() || upload::superseded(o).is_some();
@@ -180,7 +182,7 @@ fn select<'a>(
         .filter(|claim| o.holds(claim) || !(is_deleted(claim) || foreign.contains(claim)))
         .partition(|claim| is_moving || (o.selects(claim) && !is_deleted(claim)));
     if !o.config.volume_unprotection_enabled && !leave.is_empty() {
-        let names = list_by(&leave, |claim| path(claim));
+        let names = list_by(&leave, path);
         let fact = format!("PVC {names} is deleted or no longer selected, but stays protected");
         let edit = format!(
             "-n {} edit configmap ramen-dr-cluster-operator-config",
@@ -208,7 +210,7 @@ fn group<'a>(o: &Observed, pvc: &ClassifiedPvc<'a>) -> &'a str {
 }
 
 /// Marks a PVC. An error says why it cannot be replicated yet.
-fn hold(pass: &mut Pass, claim: &Value, group: &str, unit: &ReplicationRef) -> Result<(), Verdict> {
+fn hold(pass: &mut Pass, claim: &Pvc, group: &str, unit: &ReplicationRef) -> Result<(), Verdict> {
     let o = pass.o;
     if has_finalizer(claim, finalizers::PVC) && !o.holds(claim) {
         let owner = [labels::OWNER_NAMESPACE, labels::OWNER_NAME]
@@ -244,12 +246,12 @@ fn hold(pass: &mut Pass, claim: &Value, group: &str, unit: &ReplicationRef) -> R
 }
 
 /// A PVC that waits for its first pod for good must not keep the others from being uploaded.
-fn unbound(pass: &mut Pass, claim: &Value) -> Verdict {
+fn unbound(pass: &mut Pass, claim: &Pvc) -> Verdict {
     let why = "PVC not bound yet".into();
     if !pvc::volume_name(claim).is_empty() || pass.o.held().next().is_none() {
         return Verdict::Waiting(why);
     }
-    match pass.has_lasted(&claim["metadata"]["creationTimestamp"], BINDING_TIMEOUT) {
+    match pass.has_lasted(creation_time(claim), BINDING_TIMEOUT) {
         true => Verdict::Unreplicated(why),
         false => Verdict::Waiting(why),
     }
@@ -296,7 +298,7 @@ fn promote(
     verdict
 }
 
-fn was_ready(pass: &Pass, claim: &Value) -> bool {
+fn was_ready(pass: &Pass, claim: &Pvc) -> bool {
     summary::entry(pass, claim).is_some_and(|entry| {
         holds(
             &entry.conditions,

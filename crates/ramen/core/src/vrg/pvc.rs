@@ -3,13 +3,14 @@
 
 use farshore_common::meta;
 use farshore_common::object::{
-    annotation, has_finalizer, is_deleted, items, label, matches, name, text,
+    self, annotation, has_finalizer, is_deleted, items, label, matches, name, text,
 };
 use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use serde_json::{Value, json};
 
 use super::Observed;
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
+use crate::stored::Pvc;
 use crate::{Write, write};
 
 /// Prefix of csi-addons' finalizers and annotations on a PVC.
@@ -18,8 +19,8 @@ pub(super) const CSI_ADDONS: &str = "replication.storage.openshift.io/";
 /// csi-addons' finalizer on a group and on each of its PVCs.
 const GROUP_MEMBER: &str = "replication.storage.openshift.io/vgr-protection";
 
-pub(super) fn volume_name(claim: &Value) -> &str {
-    text(&claim["spec"]["volumeName"])
+pub(super) fn volume_name(claim: &Pvc) -> &str {
+    &claim.spec.volume_name
 }
 
 /// The labels by which an object is this VRG's.
@@ -29,7 +30,7 @@ pub(super) fn owner_labels(o: &Observed) -> Value {
 }
 
 /// What is still to be written so that neither the PVC nor its volume can vanish. `group` is its replication group and VGR.
-pub(super) fn hold(o: &Observed, claim: &Value, group: Option<(&str, &str)>) -> Vec<Write> {
+pub(super) fn hold(o: &Observed, claim: &Pvc, group: Option<(&str, &str)>) -> Vec<Write> {
     let mut wanted = owner_labels(o);
     if let Some((id, vgr)) = group {
         wanted[labels::CONSISTENCY_GROUP] = json!(id);
@@ -59,7 +60,7 @@ pub(super) fn hold(o: &Observed, claim: &Value, group: Option<(&str, &str)>) -> 
 
 /// Gives a PVC that was recreated the finalizer of its group again. csi-addons knows its members by name and adds it only
 /// once. Without it, the volume would leave the group when the PVC is deleted, before its last writes have crossed.
-pub(super) fn rejoin(group: &Value, claim: &Value) -> Option<Write> {
+pub(super) fn rejoin(group: &Value, claim: &Pvc) -> Option<Write> {
     let mut listed = items(&group["status"]["persistentVolumeClaimsRefList"]);
     let selector = serde_json::from_value(group["spec"]["source"]["selector"].clone());
     let lacks = has_finalizer(group, GROUP_MEMBER)
@@ -94,7 +95,7 @@ pub(super) fn reserve(volume: &Value) -> Option<Write> {
 }
 
 /// Whether a pod may still use a deleted PVC.
-pub(super) fn is_in_use(claim: &Value) -> bool {
+pub(super) fn is_in_use(claim: &Pvc) -> bool {
     has_finalizer(claim, "kubernetes.io/pvc-protection")
 }
 
@@ -113,9 +114,11 @@ pub(super) enum Volume {
 }
 
 /// Takes all marks from a PVC, also those that RamenDR has left.
-pub(super) fn release(o: &Observed, claim: &Value, volume: Volume) -> Vec<Write> {
+pub(super) fn release(o: &Observed, claim: &Pvc, volume: Volume) -> Vec<Write> {
     let ours = [finalizers::PVC, finalizers::VOLSYNC_PVC];
-    let others = items(&claim["metadata"]["finalizers"]).filter(|f| !ours.contains(&text(f)));
+    let others = object::finalizers(claim)
+        .into_iter()
+        .filter(|f| !ours.contains(f));
     let unmarked = json!({"metadata": {
         "labels": {labels::OWNER_NAMESPACE: null, labels::OWNER_NAME: null, labels::CONSISTENCY_GROUP: null, labels::VGR_OWNER: null},
         "annotations": {annotations::PROTECTED: null, annotations::RESTORED: null, annotations::ARCHIVED: null},
@@ -149,13 +152,11 @@ fn unmark(volume: &Value) -> Option<Write> {
 
 /// Lets a deleted PVC go, so that it can be made again. csi-addons holds it too, for as long as it is replicated; ending that
 /// would delete the other side's copy.
-pub(super) fn make_way(claim: &Value) -> Option<Write> {
-    let all = || items(&claim["metadata"]["finalizers"]);
-    let holds = |finalizer: &&Value| {
-        *finalizer == finalizers::PVC || text(finalizer).starts_with(CSI_ADDONS)
-    };
-    let others: Vec<&Value> = all().filter(|finalizer| !holds(finalizer)).collect();
-    all().find(holds).map(|_| {
+pub(super) fn make_way(claim: &Pvc) -> Option<Write> {
+    let holds =
+        |finalizer: &&str| *finalizer == finalizers::PVC || finalizer.starts_with(CSI_ADDONS);
+    let (held, others): (Vec<_>, Vec<_>) = object::finalizers(claim).into_iter().partition(holds);
+    held.first().map(|_| {
         Write::patch(
             PERSISTENT_VOLUME_CLAIM,
             claim,

@@ -1,7 +1,9 @@
 //! A VolumeReplication or VolumeGroupReplication: which one a PVC has, and what it is made of.
 
 use farshore_common::meta;
-use farshore_common::object::{has_finalizer, is_deleted, label, name, namespace, text};
+use farshore_common::object::{
+    deletion_time, has_finalizer, is_deleted, label, name, namespace, text,
+};
 use farshore_ramen_api::API_VERSION;
 use farshore_ramen_api::meta::{labels, own_vgr};
 use farshore_ramen_api::vrg::Role;
@@ -12,6 +14,7 @@ use sha2::{Digest, Sha256};
 use super::classify::ClassifiedPvc;
 use super::{Observed, Pass, pvc};
 use crate::kinds::{Kind, VGR, VR};
+use crate::stored::Pvc;
 use crate::{Write, write};
 
 const CSI_ADDONS_FINALIZER: &str = "replication.storage.openshift.io";
@@ -59,7 +62,7 @@ impl ReplicationRef {
     }
 
     /// The replication of a PVC in this replication group, or in none.
-    pub fn of(o: &Observed, claim: &Value, group: &str) -> Self {
+    pub fn of(o: &Observed, claim: &Pvc, group: &str) -> Self {
         let namespace = namespace(claim).to_owned();
         Self::shared(o).unwrap_or_else(|| match group {
             "" => Self {
@@ -72,7 +75,7 @@ impl ReplicationRef {
     }
 
     /// A VGR keeps the name that it has. A new one gets RamenDR's name, which is cut at 63 characters, unless that is taken.
-    fn of_group(o: &Observed, claim: &Value, id: &str) -> Self {
+    fn of_group(o: &Observed, claim: &Pvc, id: &str) -> Self {
         let named = |name: &str| Self {
             kind: VGR,
             namespace: namespace(claim).into(),
@@ -97,7 +100,7 @@ impl ReplicationRef {
     }
 
     /// The replication of a PVC that is held. Its labels tell, whatever has become of the classes since.
-    pub fn of_held(o: &Observed, claim: &Value) -> Self {
+    pub fn of_held(o: &Observed, claim: &Pvc) -> Self {
         Self::of(o, claim, label(claim, labels::CONSISTENCY_GROUP))
     }
 
@@ -168,7 +171,7 @@ impl ReplicationRef {
         if single["kind"] == VR.kind
             && wants(single, Role::Secondary)
             && has_finalizer(single, CSI_ADDONS_FINALIZER)
-            && pass.has_lasted(&single["metadata"]["deletionTimestamp"], STUCK)
+            && pass.has_lasted(deletion_time(single), STUCK)
         {
             let others = write::finalizers(single, CSI_ADDONS_FINALIZER, false);
             pass.write([Write::patch(

@@ -4,22 +4,23 @@
 use farshore_common::Problem;
 use farshore_common::conditions::{self, whole_second};
 use farshore_common::object::{
-    find, has_finalizer, is_deleted, label, name, namespace, path, text,
+    deletion_time, find, has_finalizer, is_deleted, label, name, namespace, path, text, uid,
 };
 use farshore_common::words::list;
 use farshore_ramen_api::conditions::CLUSTER_DATA_READY;
 use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_api::meta::labels::CONSISTENCY_GROUP;
 use farshore_ramen_api::vrg::State;
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::replication::{ReplicationRef, group_of};
 use super::{Observed, POLL, Pass, classify, localize, pvc};
 use crate::Write;
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT};
-use crate::stored::{self, Stored};
+use crate::stored::{self, Pvc, Stored};
 
 /// A PVC that is deleted within this time after a move is restored again: GitOps may be late in removing an application
 /// whose relocation was called off.
@@ -35,10 +36,10 @@ pub(super) fn last(o: &Observed) -> Option<&Condition> {
 
 pub(super) fn is_needed(o: &Observed) -> bool {
     let Some(last) = last(o) else { return true };
-    let is_late = |claim: &Value| {
-        let deleted = text(&claim["metadata"]["deletionTimestamp"]).parse::<Timestamp>();
+    let is_late = |claim: &Pvc| {
         o.holds(claim)
-            && deleted.is_ok_and(|at| at.duration_since(last.last_transition_time.0) < LATE_REMOVAL)
+            && deletion_time(claim)
+                .is_some_and(|at| at.duration_since(last.last_transition_time.0) < LATE_REMOVAL)
     };
     // The hub may find a PVC missing, which a store has that was silent at first.
     let held_back = o.awaits_application()
@@ -97,8 +98,20 @@ pub(super) fn run(pass: &mut Pass) -> bool {
             );
         }
     };
-    let claims: Vec<&Value> = stored.of(PERSISTENT_VOLUME_CLAIM).collect();
-    let (mut coming, mut conflicts) = (Vec::new(), Vec::new());
+    let (mut claims, mut coming, mut conflicts) = (Vec::new(), Vec::new(), Vec::new());
+    // Whoever can write the store must not get PVCs made wherever they like.
+    let inside = |claim: &&Value| o.namespaces().contains(&namespace(claim));
+    for claim in stored.of(PERSISTENT_VOLUME_CLAIM).filter(inside) {
+        match Pvc::deserialize(claim) {
+            Ok(claim) => claims.push(claim),
+            Err(why) => conflicts.extend(corrupt(
+                pass,
+                stored,
+                &path(claim),
+                &format!("it is corrupt ({why})"),
+            )),
+        }
+    }
     for claim in &claims {
         match one(pass, stored, claim) {
             Ok(()) => {}
@@ -116,7 +129,7 @@ pub(super) fn run(pass: &mut Pass) -> bool {
         return false;
     }
     if last(o).is_none() {
-        match groups(pass, stored) {
+        match groups(pass, stored, &claims) {
             Ok(()) => {}
             Err(NotRestored::Conflict(why)) => return fail(pass, why, "Correct its classes"),
             Err(NotRestored::Coming(why)) => {
@@ -149,13 +162,18 @@ fn fail(pass: &mut Pass, by: String, next: &str) -> bool {
     false
 }
 
-fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), NotRestored> {
+/// The conflict for a PVC that the store cannot restore. None during a move: the hub then reports the PVC as missing.
+fn corrupt(pass: &mut Pass, stored: &Stored, pvc: &str, why: &str) -> Option<String> {
+    // No watch reports that the store was corrected.
+    pass.requeue = POLL;
+    let store = (pass.o.stores.iter()).rfind(|(_, seen)| seen.present() == Some(stored));
+    let profile = store.map_or("", |(profile, _)| profile);
+    (!pass.o.awaits_application()).then(|| format!("S3 profile {profile} has PVC {pvc}, but {why}"))
+}
+
+fn one(pass: &mut Pass, stored: &Stored, claim: &Pvc) -> Result<(), NotRestored> {
     let o = pass.o;
     let (pvc, pv) = (path(claim), pvc::volume_name(claim));
-    // Whoever can write the store must not get PVCs made wherever they like.
-    if !o.namespaces().contains(&namespace(claim)) {
-        return Ok(());
-    }
     let live = find(&o.claims, namespace(claim), name(claim));
     if let Some(other) = live.filter(|live| pvc::volume_name(live) != pv) {
         return match o.vrg.spec.action {
@@ -170,18 +188,14 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), NotRestore
     let wanted = stored
         .of(PERSISTENT_VOLUME)
         .find(|volume| name(volume) == pv);
-    let wanted = match wanted {
-        Some(wanted) => wanted,
-        // The hub misses the PVC, and asks a person.
-        None if o.awaits_application() => return Ok(()),
-        None => {
-            let mut stores = o.stores.iter();
-            let profile = stores.rfind(|(_, seen)| seen.present() == Some(stored));
-            return Err(NotRestored::Conflict(format!(
-                "S3 profile {} has PVC {pvc}, but its PV {pv} is missing or corrupt",
-                profile.map_or("", |(profile, _)| profile)
-            )));
-        }
+    let Some(wanted) = wanted else {
+        let conflict = corrupt(
+            pass,
+            stored,
+            &pvc,
+            &format!("its PV {pv} is missing or corrupt"),
+        );
+        return conflict.map(NotRestored::Conflict).map_or(Ok(()), Err);
     };
     match o.volume(claim) {
         None => pass.write([Write::create(
@@ -197,8 +211,8 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), NotRestore
                     "PV {pv} exists but does not belong to PVC {pvc}"
                 )));
             }
-            let orphaned = bound["uid"].is_string()
-                && live.is_none_or(|live| live["metadata"]["uid"] != bound["uid"]);
+            let orphaned =
+                bound["uid"].is_string() && live.is_none_or(|live| uid(live) != bound["uid"]);
             if (is_deleted(volume) && live.is_none_or(is_deleted))
                 || (orphaned && pvc::is_reclaimed(volume))
             {
@@ -212,7 +226,7 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), NotRestore
                     volume,
                     json!({"spec": {"claimRef": {"uid": null, "resourceVersion": null}}}),
                 )]);
-            } else if let Some(old) = live.filter(|live| is_deleted(live)) {
+            } else if let Some(old) = live.filter(is_deleted) {
                 pass.write(match pvc::is_in_use(old) {
                     true => pvc::retain(volume),
                     false => pvc::reserve(volume),
@@ -230,7 +244,7 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), NotRestore
         Some(_) if o.volume(claim).is_some() => Ok(()),
         Some(_) => Err(NotRestored::Coming(format!("PV {pv} is being created"))),
         None => {
-            let claim = localize::claim(claim);
+            let claim = localize::claim(&claim.json());
             pass.write([Write::create(PERSISTENT_VOLUME_CLAIM, claim)]);
             Err(NotRestored::Coming(format!("PVC {pvc} is being created")))
         }
@@ -238,16 +252,15 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), NotRestore
 }
 
 /// Makes the groups that csi-addons knows by a handle. An error says which is not there yet.
-fn groups(pass: &mut Pass, stored: &Stored) -> Result<(), NotRestored> {
+fn groups(pass: &mut Pass, stored: &Stored, claims: &[Pvc]) -> Result<(), NotRestored> {
     let (o, mut coming) = (pass.o, Vec::new());
     for vgr in stored.of(VGR).filter(|_| o.global().is_none()) {
         let id = group_of(vgr);
-        let is_member = |claim: &&Value| {
+        let is_member = |claim: &&Pvc| {
             namespace(claim) == namespace(vgr) && label(claim, CONSISTENCY_GROUP) == id
         };
         // A leftover PVC has lost its labels, so the stored one is asked.
-        let member = stored.of(PERSISTENT_VOLUME_CLAIM).find(is_member);
-        let Some(claim) = member.filter(|claim| o.namespaces().contains(&namespace(claim))) else {
+        let Some(claim) = claims.iter().find(is_member) else {
             continue;
         };
         let unit = ReplicationRef::of(o, claim, id);
@@ -262,7 +275,7 @@ fn groups(pass: &mut Pass, stored: &Stored) -> Result<(), NotRestored> {
                 let member = classify::one(o, claim)
                     .map_err(|why| NotRestored::Conflict(format!("PVC {}: {why}", path(claim))))?;
                 // csi-addons would remove from the group each volume whose PVC it does not find by the label.
-                let members = stored.of(PERSISTENT_VOLUME_CLAIM).filter(is_member);
+                let members = claims.iter().filter(is_member);
                 let live = members.filter_map(|one| find(&o.claims, namespace(one), name(one)));
                 for claim in
                     live.filter(|claim| o.selects(claim) && !has_finalizer(claim, finalizers::PVC))

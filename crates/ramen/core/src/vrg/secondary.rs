@@ -19,6 +19,7 @@ use super::replication::{ReplicationRef, wants};
 use super::summary::{self, PvcState};
 use super::verdict::Verdict;
 use super::{Observed, POLL, Pass, Step, foreign, global};
+use crate::stored::Pvc;
 use crate::{Write, stored};
 
 pub(super) fn run(pass: &mut Pass) {
@@ -43,8 +44,8 @@ pub(super) fn run(pass: &mut Pass) {
 
     check_stores(pass);
     let foreign = foreign::on_secondary(pass);
-    let (held, left): (Vec<&Value>, Vec<&Value>) = o.members().partition(|claim| o.holds(claim));
-    let mut units = BTreeMap::<ReplicationRef, Vec<&Value>>::new();
+    let (held, left): (Vec<&Pvc>, Vec<&Pvc>) = o.members().partition(|claim| o.holds(claim));
+    let mut units = BTreeMap::<ReplicationRef, Vec<&Pvc>>::new();
     for claim in held {
         units
             .entry(ReplicationRef::of_held(o, claim))
@@ -132,7 +133,7 @@ fn check_stores(pass: &mut Pass) {
 }
 
 /// Why a PVC keeps its volume from being demoted.
-fn busy(o: &Observed, claim: &Value) -> Option<String> {
+fn busy(o: &Observed, claim: &Pvc) -> Option<String> {
     global::user(claim, &o.pods, &o.attachments).or_else(|| {
         // While it is there, a new pod could use it. After a failover what that writes is lost anyway.
         let must_go = o.holds(claim) && o.vrg.spec.action != Some(Action::Failover);
@@ -143,7 +144,7 @@ fn busy(o: &Observed, claim: &Value) -> Option<String> {
 
 /// Whether a relocation would go on with no sign that the last writes have crossed. A replication that this VRG has deleted
 /// was reported in sync before.
-fn is_unproven(pass: &Pass, unit: &ReplicationRef, claim: &Value) -> bool {
+fn is_unproven(pass: &Pass, unit: &ReplicationRef, claim: &Pvc) -> bool {
     let o = pass.o;
     let ready = summary::entry(pass, claim)
         .and_then(|entry| conditions::get(&entry.conditions, DATA_READY));
@@ -160,7 +161,7 @@ fn is_resyncing(replication: &Value) -> bool {
 
 /// Ceph RBD reports a resync for as long as the other side is primary. It refuses the deletion until the resync has ended,
 /// so there the deletion is the evidence.
-fn resyncs_until_deleted(o: &Observed, claims: &[&Value]) -> bool {
+fn resyncs_until_deleted(o: &Observed, claims: &[&Pvc]) -> bool {
     let mut volumes = claims.iter().filter_map(|claim| o.volume(claim));
     o.vrg.spec.action == Some(Action::Failover)
         && volumes
@@ -168,7 +169,7 @@ fn resyncs_until_deleted(o: &Observed, claims: &[&Value]) -> bool {
 }
 
 /// Demotes a replication of the VRG's own, and deletes it when it is in sync.
-fn demote(pass: &mut Pass, unit: &ReplicationRef, claims: &[&Value]) -> Verdict {
+fn demote(pass: &mut Pass, unit: &ReplicationRef, claims: &[&Pvc]) -> Verdict {
     let o = pass.o;
     let Some(found) = unit.find(o) else {
         return Verdict::Synced;
@@ -201,7 +202,7 @@ fn demote(pass: &mut Pass, unit: &ReplicationRef, claims: &[&Value]) -> Verdict 
 }
 
 /// Says whether the VRG's PVCs are in use, and demotes the shared VGR when no VRG's are. It is never made or deleted here
-fn demote_shared(pass: &mut Pass, unit: &ReplicationRef, foreign: &[&Value]) -> Verdict {
+fn demote_shared(pass: &mut Pass, unit: &ReplicationRef, foreign: &[&Pvc]) -> Verdict {
     let o = pass.o;
     let agreed = global::agree(pass, Role::Secondary);
     let mut claims = o.members().filter(|claim| !foreign.contains(claim));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::Problem;
-use farshore_common::object::{items, label, name, namespace, text};
+use farshore_common::object::{label, name, namespace, text};
 use farshore_common::words::{list, list_by};
 use farshore_ramen_api::conditions::{DATA_PROTECTED, DATA_READY, NOT_REPLICATED};
 use farshore_ramen_api::meta::labels::{
@@ -17,6 +17,7 @@ use super::Pass;
 use super::classify::ClassifiedPvc;
 use super::verdict::Verdict;
 use crate::report::Report;
+use crate::stored::Pvc;
 
 // Ramen's design document prints these texts; they must not change.
 const READY: &str = "PVC in the VolumeReplicationGroup is ready for use";
@@ -30,7 +31,7 @@ pub(super) struct PvcState {
 }
 
 /// What the status has said of a PVC.
-pub(super) fn entry<'a>(pass: &'a Pass, claim: &Value) -> Option<&'a ProtectedPvc> {
+pub(super) fn entry<'a>(pass: &'a Pass, claim: &Pvc) -> Option<&'a ProtectedPvc> {
     pass.status
         .protected_pvcs
         .iter()
@@ -57,7 +58,7 @@ impl PvcState {
             })
             .filter(|identifier| !identifier.id.is_empty())
         };
-        let spec = &pvc.claim["spec"];
+        let spec = &pvc.claim.spec;
         let status = replication
             .filter(|_| verdict.is_reached())
             .map_or(&Value::Null, |found| &found["status"]);
@@ -71,11 +72,9 @@ impl PvcState {
                     group.and_then(|group| identifier(group.class, GROUP_REPLICATION_ID))
                 }
             },
-            access_modes: items(&spec["accessModes"])
-                .map(|mode| text(mode).into())
-                .collect(),
-            resources: serde_json::from_value(spec["resources"].clone()).ok(),
-            volume_mode: text(&spec["volumeMode"]).into(),
+            access_modes: spec.access_modes.clone(),
+            resources: serde_json::from_value(pvc.claim.json()["spec"]["resources"].take()).ok(),
+            volume_mode: spec.volume_mode.clone(),
             last_sync_time: serde_json::from_value(status["lastSyncTime"].clone()).ok(),
             last_sync_duration: text(&status["lastSyncDuration"]).into(),
             last_sync_bytes: status["lastSyncBytes"].as_i64(),
@@ -85,11 +84,11 @@ impl PvcState {
     }
 
     /// Of a PVC that is no longer primary, or has no classes.
-    pub fn held(pass: &Pass, claim: &Value, verdict: Verdict) -> Self {
+    pub fn held(pass: &Pass, claim: &Pvc, verdict: Verdict) -> Self {
         let entry = ProtectedPvc {
             namespace: namespace(claim).into(),
             name: name(claim).into(),
-            storage_class_name: text(&claim["spec"]["storageClassName"]).into(),
+            storage_class_name: claim.class().into(),
             last_sync_time: None,
             last_sync_duration: String::new(),
             last_sync_bytes: None,

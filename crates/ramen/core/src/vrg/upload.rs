@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{find, items, namespace, path, text};
+use farshore_common::object::{find, items, name, namespace, path, text};
 use farshore_common::words::list;
 use farshore_common::{Problem, Seen, quantity};
 use farshore_ramen_api::VolumeReplicationGroup;
@@ -16,7 +16,7 @@ use sha2::{Digest, Sha256};
 
 use super::replication::ReplicationRef;
 use super::{Observed, POLL, Pass, Reading, Step};
-use crate::stored::{self, Stored, portable};
+use crate::stored::{self, Pvc, Stored, portable};
 use crate::{epoch, kinds};
 
 /// The epoch of a store that a later primary has written. What this one has to say is then out of date, and would
@@ -128,7 +128,7 @@ fn stored_captures(pass: &Pass) -> VrgAdded {
 pub(super) fn contents(pass: &Pass) -> Stored {
     let o = pass.o;
     let mut objects = Vec::new();
-    let inside = |claim: &&Value| o.namespaces().contains(&namespace(claim));
+    let inside = |claim: &&Pvc| o.namespaces().contains(&namespace(claim));
     for claim in o.held().filter(inside) {
         let Some(volume) = o.volume(claim) else {
             continue;
@@ -145,18 +145,14 @@ pub(super) fn contents(pass: &Pass) -> Stored {
             )
         });
         let mut pv = portable(kinds::PERSISTENT_VOLUME, volume);
-        pv["spec"]["claimRef"] =
-            json!({"namespace": claim["metadata"]["namespace"], "name": claim["metadata"]["name"]});
+        pv["spec"]["claimRef"] = json!({"namespace": namespace(claim), "name": name(claim)});
         if let Ok(Some(there)) = super::destination::handle(o, claim) {
             pv["metadata"]["annotations"][annotations::DESTINATION_HANDLE] = json!(there);
         }
-        let mut pvc = portable(kinds::PERSISTENT_VOLUME_CLAIM, claim);
-        let (asked, has) = (
-            &claim["spec"]["resources"]["requests"]["storage"],
-            &volume["spec"]["capacity"]["storage"],
-        );
+        let mut pvc = portable(kinds::PERSISTENT_VOLUME_CLAIM, &claim.json());
+        let has = &volume["spec"]["capacity"]["storage"];
         // In the middle of a resize the PVC would not bind to its own volume.
-        if quantity::bytes(text(asked)) > quantity::bytes(text(has)) {
+        if quantity::bytes(claim.request()) > quantity::bytes(text(has)) {
             pvc["spec"]["resources"]["requests"]["storage"] = has.clone();
         }
         objects.extend([pv, pvc]);

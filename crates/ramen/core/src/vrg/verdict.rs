@@ -11,6 +11,7 @@ use super::replication::{ReplicationRef, wants};
 use super::{Observed, Pass};
 use crate::kinds::{VGR, VR};
 use crate::lateness;
+use crate::stored::Pvc;
 
 /// How far the volumes of a replication are.
 #[derive(Clone, Debug, PartialEq)]
@@ -169,7 +170,7 @@ impl ReplicationRef {
     }
 
     /// Why a group of csi-addons does not replicate a PVC. When it cannot add one, it changes only its message.
-    pub fn lacks(&self, o: &Observed, claim: &Value) -> Option<String> {
+    pub fn lacks(&self, o: &Observed, claim: &Pvc) -> Option<String> {
         let group = self
             .find(o)
             .filter(|found| self.kind == VGR && found["spec"]["external"] != true)?;

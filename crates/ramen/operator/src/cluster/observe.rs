@@ -1,17 +1,20 @@
 //! Reads what the decision about a VRG needs.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::meta::path;
-use farshore_common::object::{self, items, namespace};
+use farshore_common::object::{self, namespace};
+use farshore_common::projection::Pod;
 use farshore_ramen_api::added::VrgAdded;
 use farshore_ramen_api::meta::labels::{CONSISTENCY_GROUP, VGR_OWNER};
 use farshore_ramen_api::{DRClusterConfig, VolumeReplicationGroup};
 use farshore_ramen_core::kinds::{self, Kind};
+use farshore_ramen_core::stored::Pvc;
 use farshore_ramen_core::vrg::{self, Observed, Reading};
 use farshore_runtime::frame::{Frame, Index};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{Context, config};
 use crate::Result;
@@ -36,7 +39,7 @@ pub(super) async fn vrg(
     for namespace in &namespaces {
         o.claims.extend(
             frame
-                .local::<Value>(kinds::PERSISTENT_VOLUME_CLAIM, namespace)
+                .local::<Pvc>(kinds::PERSISTENT_VOLUME_CLAIM, namespace)
                 .list("")
                 .await?,
         );
@@ -44,7 +47,7 @@ pub(super) async fn vrg(
     let owned = o.owned().unwrap_or_default();
     for former in marked_in(frame, &o, &[kinds::PERSISTENT_VOLUME_CLAIM]).await? {
         if !namespaces.contains(&former) {
-            let claims = frame.local::<Value>(kinds::PERSISTENT_VOLUME_CLAIM, &former);
+            let claims = frame.local::<Pvc>(kinds::PERSISTENT_VOLUME_CLAIM, &former);
             o.claims.extend(claims.list(&owned).await?);
         }
     }
@@ -64,7 +67,7 @@ pub(super) async fn vrg(
         .store(&o.config)
         .read(&o.former_profiles(), &own, Reading::All)
         .await;
-    for name in Vec::from_iter(o.volume_names().into_iter().map(str::to_owned)) {
+    for name in o.volume_names() {
         o.volumes.extend(
             frame
                 .local::<Value>(kinds::PERSISTENT_VOLUME, "")
@@ -193,21 +196,16 @@ pub(super) async fn group_users(frame: &Frame, group: &str) -> Result<Vec<String
     Ok(vrg::users(&claims, &pods, &attachments))
 }
 
-/// Names and PVCs of the pods that have one.
-async fn mounting_pods(frame: &Frame, namespace: &str) -> Result<Vec<Value>> {
-    let mut pods = Vec::new();
-    let mut keep = |pod: Value| {
-        let claims = items(&pod["spec"]["volumes"])
-            .filter(|volume| volume["persistentVolumeClaim"].is_object());
-        let (volumes, meta) = (Vec::from_iter(claims), &pod["metadata"]);
-        if !volumes.is_empty() {
-            pods.push(json!({"metadata": {"namespace": meta["namespace"], "name": meta["name"]}, "spec": {"volumes": volumes}}));
-        }
-        Ok(())
+/// Names and volumes of the pods that have a PVC. A live list has every pod of the cluster.
+async fn mounting_pods(frame: &Frame, namespace: &str) -> Result<Vec<Pod>> {
+    let mounting = |pod: Arc<Pod>| {
+        pod.claims().next()?;
+        let mut kept = Pod::default();
+        kept.metadata.namespace.clone_from(&pod.metadata.namespace);
+        kept.metadata.name.clone_from(&pod.metadata.name);
+        kept.spec.volumes.clone_from(&pod.spec.volumes);
+        Some(kept)
     };
-    frame
-        .local::<Value>(kinds::POD, namespace)
-        .each("", &mut keep)
-        .await?;
-    Ok(pods)
+    let pods = frame.local(kinds::POD, namespace).shared();
+    pods.filter_map("", mounting).await
 }

@@ -2,7 +2,7 @@
 //! Claims carry no mark that a selector could use, so what cannot be read is allowed: it is most likely not ours.
 
 use farshore_common::Seen;
-use farshore_common::object::{items, name, namespace, path, phase, text};
+use farshore_common::object::{Object, items, name, namespace, owners, path, phase, text};
 use farshore_common::text::shell;
 use farshore_site_recovery_api::{DRBDResource, names};
 use serde_json::Value;
@@ -11,7 +11,7 @@ use super::{Asked, Change, Denial, Reviewed, Verdict, deletion};
 use crate::vm::{self, Source};
 
 /// A deletion of a claim, with the DRBDResources of its namespace.
-pub fn deleted(claim: &Value, resources: &Seen<Vec<DRBDResource>>) -> Verdict {
+pub fn deleted(claim: &dyn Object, resources: &Seen<Vec<DRBDResource>>) -> Verdict {
     let all = resources.present().into_iter().flatten();
     // A lost claim has no volume left to keep.
     let mut staying = all.filter(|r| !r.is_leaving() && phase(claim) != "Lost");
@@ -29,9 +29,9 @@ pub fn deleted(claim: &Value, resources: &Seen<Vec<DRBDResource>>) -> Verdict {
 }
 
 /// What a claim is to a resource. Another's claim that only has the name of one of ours is in the way, and may go.
-fn part(claim: &Value, resource: &DRBDResource) -> Option<&'static str> {
+fn part(claim: &dyn Object, resource: &DRBDResource) -> Option<&'static str> {
     let (named, uid) = (name(claim), resource.metadata.uid.as_deref());
-    let owned = items(&claim["metadata"]["ownerReferences"]).any(|o| o["uid"].as_str() == uid);
+    let owned = owners(claim).iter().any(|owner| Some(owner.uid) == uid);
     let of = super::name(&resource.metadata);
     resource.spec.all_volumes().find_map(|volume| {
         if named == volume.pvc_name {

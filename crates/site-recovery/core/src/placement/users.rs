@@ -3,7 +3,8 @@
 use std::fmt;
 
 use farshore_common::conditions::Truth;
-use farshore_common::object::{self, items, text};
+use farshore_common::object::{self, Object, items, text};
+use farshore_common::projection::Pod;
 use farshore_common::{Cause, Problem};
 use farshore_site_recovery_api::conditions::resource::BACKING_READY;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -13,38 +14,53 @@ use super::{NewCondition, Observed, User, UserKind, local, previous, reasons, vm
 
 impl User {
     /// The uses by a pod.
-    pub fn of_pod(pod: &Value) -> Vec<Self> {
+    pub fn of_pod(pod: &Pod) -> Vec<Self> {
         let kind = match object::label(pod, "kubevirt.io") {
             "virt-launcher" | "hotplug-disk" => UserKind::KubeVirtPod,
             _ => UserKind::Pod,
         };
-        Self::all(pod, kind, &pod["spec"]["nodeName"])
+        let claims = pod
+            .claims()
+            .map(|(_, it)| (&*it.claim_name, it.read_only != Some(true)));
+        Self::all(pod, kind, &pod.spec.node_name, claims)
     }
 
     /// The uses by a VirtualMachineInstance.
     pub fn of_instance(instance: &Value) -> Vec<Self> {
+        let claims = items(&instance["spec"]["volumes"]).filter_map(|volume| {
+            let source = &volume["persistentVolumeClaim"];
+            let claim = source["claimName"]
+                .as_str()
+                .or(volume["dataVolume"]["name"].as_str())?;
+            Some((claim, source["readOnly"] != true))
+        });
         Self::all(
             instance,
             UserKind::Instance,
-            &instance["status"]["nodeName"],
+            text(&instance["status"]["nodeName"]),
+            claims,
         )
     }
 
-    fn all(user: &Value, kind: UserKind, node: &Value) -> Vec<Self> {
-        let volumes = items(&user["spec"]["volumes"]).filter(|_| !object::has_finished(user));
-        let of = |volume: &Value| {
-            let source = &volume["persistentVolumeClaim"];
-            let claim = source["claimName"].as_str();
-            Some(Self {
-                claim: claim.or(volume["dataVolume"]["name"].as_str())?.into(),
-                kind,
-                name: object::name(user).into(),
-                node: Some(text(node)).filter(|n| !n.is_empty()).map(Into::into),
-                writes: source["readOnly"] != true,
-                terminating: object::is_deleted(user),
-            })
+    /// `claims` are the names of its PVCs, each with whether it may write.
+    fn all<'a>(
+        user: &dyn Object,
+        kind: UserKind,
+        node: &str,
+        claims: impl Iterator<Item = (&'a str, bool)>,
+    ) -> Vec<Self> {
+        let of = |(claim, writes): (&str, bool)| Self {
+            claim: claim.into(),
+            kind,
+            name: object::name(user).into(),
+            node: Some(node).filter(|n| !n.is_empty()).map(Into::into),
+            writes,
+            terminating: object::is_deleted(user),
         };
-        volumes.filter_map(of).collect()
+        claims
+            .filter(|_| !object::has_finished(user))
+            .map(of)
+            .collect()
     }
 
     pub(super) fn kind_name(&self) -> &'static str {

@@ -1,7 +1,6 @@
 //! The nodes of a workload cluster, as their agents report them.
 
-use farshore_common::object::{items, text};
-use serde_json::Value;
+use farshore_common::{object, projection};
 
 use crate::drbd::node_report::NodeReport;
 
@@ -20,14 +19,16 @@ pub struct Node {
 
 impl Node {
     /// A Node object, without the report.
-    pub fn of(node: &Value) -> Self {
-        let status = &node["status"];
-        let internal = items(&status["addresses"]).find(|a| a["type"] == "InternalIP");
+    pub fn of(node: &projection::Node) -> Self {
+        let internal = node
+            .status
+            .addresses
+            .iter()
+            .find(|a| a.type_ == "InternalIP");
         Self {
-            name: text(&node["metadata"]["name"]).into(),
-            ready: items(&status["conditions"])
-                .any(|c| c["type"] == "Ready" && c["status"] == "True"),
-            internal_ip: internal.map(|a| text(&a["address"]).into()),
+            name: object::name(node).into(),
+            ready: node.is_ready(),
+            internal_ip: internal.map(|a| a.address.clone()),
             report: None,
         }
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::kind::POD;
+use farshore_common::projection::Pod;
 use farshore_runtime::frame::{Frame, Objects, lock};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::{DRBDResource, names};
@@ -85,11 +86,11 @@ fn claims(resource: &DRBDResource) -> Vec<String> {
 
 /// A pod, read for the PVCs that it uses.
 #[derive(Clone, Deserialize)]
-#[serde(from = "Value")]
+#[serde(from = "Pod")]
 struct PodUses(Vec<User>);
 
-impl From<Value> for PodUses {
-    fn from(pod: Value) -> Self {
+impl From<Pod> for PodUses {
+    fn from(pod: Pod) -> Self {
         Self(User::of_pod(&pod))
     }
 }

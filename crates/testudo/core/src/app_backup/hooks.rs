@@ -2,11 +2,11 @@
 //! has timed out, or after a pre hook has failed with `onError: Fail`. It reports only how many hooks it ran.
 
 use farshore_common::object::{self, annotation, items, name, namespace, path, phase, text};
+use farshore_common::projection::Pod;
 use farshore_common::text::shell;
 use farshore_common::words;
 use farshore_testudo_api::app_backup::{AppBackupStatus, BackupRecord, BackupState};
 use farshore_testudo_api::velero::BackupSpec;
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
@@ -57,7 +57,7 @@ fn takes_pods(spec: &BackupSpec) -> bool {
 }
 
 /// Names those of `pods` whose post hooks this backup may have left out, with the commands that run them.
-pub(super) fn frozen(record: &BackupRecord, seen: &Observed, pods: &[Value]) -> Option<String> {
+pub(super) fn frozen(record: &BackupRecord, seen: &Observed, pods: &[Pod]) -> Option<String> {
     let template = &seen.app.spec.template;
     // The template may have been corrected since.
     let spec = match seen.backup(&record.name) {
@@ -65,7 +65,7 @@ pub(super) fn frozen(record: &BackupRecord, seen: &Observed, pods: &[Value]) -> 
         None => template.hooks.as_ref(),
     };
     let spec = spec.unwrap_or(&Value::Null);
-    let hooked: Vec<(&Value, usize, Vec<Hook>)> = pods
+    let hooked: Vec<(&Pod, usize, Vec<Hook>)> = pods
         .iter()
         .filter(|pod| phase(pod) == "Running" && selects(template, pod))
         .filter(|pod| existed_at(pod, record.completion_timestamp.as_ref()))
@@ -96,15 +96,13 @@ pub(super) fn frozen(record: &BackupRecord, seen: &Observed, pods: &[Value]) -> 
     })
 }
 
-fn existed_at(pod: &Value, at: Option<&Time>) -> bool {
-    let created = text(&pod["metadata"]["creationTimestamp"]).parse::<Timestamp>();
-    created
-        .ok()
+fn existed_at(pod: &Pod, at: Option<&Time>) -> bool {
+    object::creation_time(pod)
         .zip(at)
         .is_none_or(|(created, at)| created <= at.0)
 }
 
-fn selects(spec: &BackupSpec, pod: &Value) -> bool {
+fn selects(spec: &BackupSpec, pod: &Pod) -> bool {
     let mut selectors = (spec.label_selector.iter())
         .chain(&spec.or_label_selectors)
         .peekable();
@@ -115,7 +113,7 @@ fn selects(spec: &BackupSpec, pod: &Value) -> bool {
 }
 
 /// A pattern is taken by its beginning: a pod too many is named, never one too few.
-fn in_namespaces<S: AsRef<str>>(included: &[S], excluded: &[S], pod: &Value) -> bool {
+fn in_namespaces<S: AsRef<str>>(included: &[S], excluded: &[S], pod: &Pod) -> bool {
     let fits = |pattern: &S| match pattern.as_ref().split_once(['*', '?', '[']) {
         Some((head, _)) => namespace(pod).starts_with(head),
         None => namespace(pod) == pattern.as_ref(),
@@ -131,7 +129,7 @@ struct Hook {
 }
 
 /// The hooks of a stage. One in the pod's annotations replaces those of the spec.
-fn hooks(spec: &Value, pod: &Value, stage: &str) -> Vec<Hook> {
+fn hooks(spec: &Value, pod: &Pod, stage: &str) -> Vec<Hook> {
     let legacy = (stage == "pre").then(String::new);
     for prefix in [format!("{stage}.")].into_iter().chain(legacy) {
         let field = |key| annotation(pod, &format!("{prefix}hook.backup.velero.io/{key}"));
@@ -159,7 +157,7 @@ fn hooks(spec: &Value, pod: &Value, stage: &str) -> Vec<Hook> {
         .collect()
 }
 
-fn thaw_command(cluster: &str, pod: &Value, post: &[Hook]) -> String {
+fn thaw_command(cluster: &str, pod: &Pod, post: &[Hook]) -> String {
     let kubectl = format!(
         "kubectl --context {} -n {}",
         shell(cluster),
@@ -167,7 +165,7 @@ fn thaw_command(cluster: &str, pod: &Value, post: &[Hook]) -> String {
     );
     let exec = |hook: &Hook| {
         let container = match hook.container.as_str() {
-            "" => text(&pod["spec"]["containers"][0]["name"]),
+            "" => pod.spec.containers.first().map_or("", |first| &first.name),
             named => named,
         };
         let words: Vec<String> = hook.command.iter().map(|word| shell(word)).collect();

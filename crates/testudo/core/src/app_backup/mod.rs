@@ -11,6 +11,7 @@ pub mod volumes;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use farshore_common::projection::Pod;
 use farshore_common::{Cause, Note, Seen, meta, object};
 use farshore_testudo_api::app_backup::{
     AppBackup, AppBackupPhase, AppBackupStatus, BackupAction, BackupActionType, BackupRecord,
@@ -94,7 +95,7 @@ pub struct Observed {
     /// Whether Backups of other applications are queued. Read only if [`Decision::asks_for_queue`].
     pub others_wait: bool,
     /// The pods in its namespaces. Read only if [`Decision::asks_for_pods`].
-    pub pods: Option<Vec<Value>>,
+    pub pods: Option<Vec<Pod>>,
 }
 
 impl Observed {

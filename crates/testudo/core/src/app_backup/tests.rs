@@ -1,4 +1,5 @@
 use super::*;
+use crate::typed;
 
 fn minute(n: i64) -> Timestamp {
     Timestamp::from_second(n * 60).unwrap()
@@ -165,11 +166,11 @@ fn with_hooks() -> Observed {
         "post.hook.backup.velero.io/command": r#"["unlock", "-a"]"#,
         "post.hook.backup.velero.io/container": "side",
     });
-    seen.pods = Some(vec![
+    seen.pods = Some(typed([
         pod("db", json!({})),
         pod("kv", annotated),
         pod("web", json!({})),
-    ]);
+    ]));
     seen.at(0);
     seen.begun(json!({"phase": "InProgress"}));
     seen
@@ -231,7 +232,7 @@ fn each_frozen_pod_is_named_with_its_post_hook_until_it_is_replaced() {
     ));
     assert!(seen.message().ends_with(&frozen));
     for pod in seen.pods.iter_mut().flatten() {
-        pod["metadata"]["creationTimestamp"] = json!(minute(2));
+        pod.metadata.creation_timestamp = typed(minute(2));
     }
     assert_eq!(seen.frozen(3), None);
 }

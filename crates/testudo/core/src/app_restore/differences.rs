@@ -2,7 +2,8 @@
 //! PVC, and cannot restore kinds that the target lacks.
 
 use farshore_common::object::{
-    annotation, find, has_finished, is_deleted, items, label, name, namespace, path, text,
+    Object, annotation, find, has_finished, is_deleted, items, label, name, namespace, owners,
+    path, text,
 };
 use farshore_common::{quantity, words};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part};
@@ -125,12 +126,9 @@ impl Pass<'_> {
                         .get("emptyDir")
                         .is_some_and(|dir| dir["medium"] != "Memory");
                 if let Some(claim) = volume["persistentVolumeClaim"]["claimName"].as_str() {
-                    let found = find(plan.contents.of(CLAIM), namespace(pod), claim).or(find(
-                        &target.claims,
-                        there,
-                        claim,
-                    ));
-                    missing.extend(found.is_none().then(|| format!("{there}/{claim}")));
+                    let is_missing = find(plan.contents.of(CLAIM), namespace(pod), claim).is_none()
+                        && find(&target.claims, there, claim).is_none();
+                    missing.extend(is_missing.then(|| format!("{there}/{claim}")));
                 } else if !scratch && plan.contents.bytes(pod, volume) > 0 {
                     inline.push(format!("{} of pod {}", text(&volume["name"]), path(pod)));
                 }
@@ -144,26 +142,28 @@ impl Pass<'_> {
     /// They are not deleted: a deletion at the source may be the disaster.
     fn stale(&self, plan: &Plan, target: &Target) -> Vec<String> {
         let spec = &self.observed.restore.spec;
-        let there: Vec<(Kind, &Value)> = match spec.standby {
-            Some(Part::Data) => target.claims.iter().map(|claim| (CLAIM, claim)).collect(),
+        let there: Vec<(Kind, &dyn Object)> = match spec.standby {
+            Some(Part::Data) => target
+                .claims
+                .iter()
+                .map(|claim| (CLAIM, claim as _))
+                .collect(),
             Some(Part::Resources) => target
                 .workloads
                 .iter()
                 .chain(&target.routes)
-                .map(|(kind, object)| (*kind, object))
+                .map(|(kind, object)| (*kind, object as _))
                 .collect(),
             None => Vec::new(),
         };
-        let is_stale = |(kind, object): &(Kind, &Value)| {
+        let is_stale = |(kind, object): &(Kind, &dyn Object)| {
             let same = |saved: &Value| {
                 name(saved) == name(object)
                     && mapped(&spec.template, namespace(saved)) == namespace(object)
             };
             is_restored_by(spec, object)
                 && !is_deleted(object)
-                && items(&object["metadata"]["ownerReferences"])
-                    .next()
-                    .is_none()
+                && owners(object).is_empty()
                 && !(plan.contents.resource(&group_resource(*kind)).iter()).any(same)
         };
         there
@@ -192,8 +192,8 @@ impl Pass<'_> {
                 continue;
             };
             let (has, wanted) = (
-                text(&claim["status"]["capacity"]["storage"]),
-                request(saved),
+                claim.capacity(),
+                text(&saved["spec"]["resources"]["requests"]["storage"]),
             );
             let is_less = |size| {
                 quantity::bytes(size)
@@ -203,13 +203,9 @@ impl Pass<'_> {
             if !is_less(has) {
                 continue;
             }
-            let class = find(
-                &target.storage_classes,
-                "",
-                text(&claim["spec"]["storageClassName"]),
-            );
+            let class = find(&target.storage_classes, "", claim.class());
             if !chosen
-                && is_less(request(claim))
+                && is_less(claim.request())
                 && class.is_some_and(|class| class["allowVolumeExpansion"] == true)
             {
                 self.out.steps.push(Step::GrowClaim {
@@ -224,12 +220,8 @@ impl Pass<'_> {
     }
 }
 
-fn request(claim: &Value) -> &str {
-    text(&claim["spec"]["resources"]["requests"]["storage"])
-}
-
 /// Whether a restore of the same sync was the last to create or update an object.
-pub fn is_restored_by(restore: &AppRestoreSpec, object: &Value) -> bool {
+pub fn is_restored_by(restore: &AppRestoreSpec, object: &dyn Object) -> bool {
     series(label(object, velero::BACKUP_NAME)) == series(&restore.backup_source)
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{is_deleted, name, path, phase};
+use farshore_common::object::{is_deleted, name, path, phase, uid};
 use farshore_common::{Note, words};
 use farshore_testudo_api::app_restore::{RestorePhase, reason};
 use farshore_testudo_api::velero::{COMPLETED, has_ended};
@@ -107,9 +107,8 @@ impl Pass<'_> {
             if self.owns(pod) {
                 left.push(format!("trafficless pod {} still exists", path(pod)));
                 // Without the pod's mount, a copy that goes on would fill the node's own disk.
-                let copies_on = |copy: &Value| {
-                    is_active(copy) && copy["spec"]["pod"]["uid"] == pod["metadata"]["uid"]
-                };
+                let copies_on =
+                    |copy: &Value| is_active(copy) && copy["spec"]["pod"]["uid"] == uid(pod);
                 if !(target.lacks_cancel && target.volume_restores.iter().any(copies_on)) {
                     self.delete_pod(pod);
                 }

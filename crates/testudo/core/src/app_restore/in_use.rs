@@ -1,6 +1,6 @@
 //! Checks that a restore overwrites no running application and no storage of the source.
 
-use farshore_common::object::{find, has_finished, label, name, namespace, path, text, volumes_of};
+use farshore_common::object::{find, has_finished, label, name, namespace, path};
 use farshore_common::words;
 use farshore_testudo_api::app_restore::{Volume, reason};
 use farshore_testudo_api::{names, velero};
@@ -50,7 +50,7 @@ impl Pass<'_> {
                 self.carried()
                     .filter(|v| v.namespace == namespace(pod))
                     .find_map(|v| {
-                        if !has_finished(pod) && volumes_of(pod, &v.pvc).next().is_some() {
+                        if !has_finished(pod) && pod.uses(&v.pvc) {
                             return Some(format!("pod {} uses PVC {}", path(pod), v.pvc));
                         }
                         // Velero leaves a pod that exists alone, and its volumes too.
@@ -81,7 +81,7 @@ impl Pass<'_> {
     pub(super) fn shared_storage(&self, plan: &Plan, target: &Target) -> Option<Fault> {
         self.carried().filter(|_| self.is_data()).find_map(|volume| {
             let claim = find(&target.claims, &volume.namespace, &volume.pvc)?;
-            let bound = text(&claim["spec"]["volumeName"]);
+            let bound = &claim.spec.volume_name;
             let here = &find(&target.same_name_volumes, "", bound)?["spec"];
             let there = &find(plan.contents.of(kinds::PERSISTENT_VOLUME), "", bound)?["spec"];
             let mut backends = ["csi", "nfs", "iscsi", "fc", "rbd", "cephfs"].into_iter();

@@ -26,6 +26,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_common::meta;
+use farshore_common::projection::{Claim, Node, Pod};
 use farshore_common::text::shell;
 use farshore_velero::errors;
 
@@ -85,9 +86,9 @@ pub struct Target {
     /// Those of the namespaces that are restored into that exist.
     pub namespaces: Vec<Value>,
     /// Pods in the namespaces that are restored into.
-    pub pods: Vec<Value>,
+    pub pods: Vec<Pod>,
     /// PVCs there.
-    pub claims: Vec<Value>,
+    pub claims: Vec<Claim>,
     /// Workloads there.
     pub workloads: Vec<(Kind, Value)>,
     /// The kinds among them beyond the basic ones. Read for a standby.
@@ -101,7 +102,7 @@ pub struct Target {
     /// The PersistentVolumes of [`placement::volumes_to_read`].
     pub bound_volumes: Vec<Value>,
     /// The nodes. Read only with those.
-    pub nodes: Vec<Value>,
+    pub nodes: Vec<Node>,
     /// Those of [`Plan::extensions`] that the API server does not serve, as `<plural>.<group>`.
     pub unserved: Vec<String>,
     /// AppRestores that have trafficless pods there, and have ended or are gone.
@@ -288,7 +289,7 @@ impl<'a> Pass<'a> {
         restore.filter(|_| self.observed.restore.phase() != RestorePhase::Pending)
     }
 
-    fn owns(&self, pod: &Value) -> bool {
+    fn owns(&self, pod: &Pod) -> bool {
         object::label(pod, labels::TRAFFICLESS_RUN) == names::label(self.name())
     }
 
@@ -447,13 +448,13 @@ impl<'a> Pass<'a> {
         }
     }
 
-    fn delete_pod(&mut self, pod: &Value) {
+    fn delete_pod(&mut self, pod: &Pod) {
         self.poll_pods();
         if !object::is_deleted(pod) {
             self.out.steps.push(Step::DeletePod {
                 namespace: object::namespace(pod).into(),
                 name: object::name(pod).into(),
-                uid: object::text(&pod["metadata"]["uid"]).into(),
+                uid: object::uid(pod).into(),
             });
         }
     }

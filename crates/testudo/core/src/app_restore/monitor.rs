@@ -86,7 +86,7 @@ impl Pass<'_> {
         let prunes = target
             .pods
             .iter()
-            .any(|pod| self.owns(pod) && prune::state(pod)["running"].is_object());
+            .any(|pod| self.owns(pod) && prune::state(pod).is_some_and(|it| it.running.is_some()));
         if overdue && (prunes || (queues && target.busy)) {
             self.out.status.last_progress_time = Some(Time(self.now));
         }

@@ -2,12 +2,13 @@
 //! local or zonal volume stays there. So that pod is placed as the application's would be. Any other runs anywhere, so that
 //! a node which the standby lacks keeps no data away.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_common::object::{
     self, annotation, find, is_owned_by, items, label, name, namespace, phase, text,
 };
+use farshore_common::projection::{Node, PodSpec};
 use farshore_common::scheduling;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, reason};
 use serde::Deserialize;
@@ -36,7 +37,7 @@ pub(super) struct Carrier<'a> {
     /// Whether one of them binds where it runs.
     binds: bool,
     /// The nodes that reach its bound volumes, if those restrict it.
-    reach: Option<Vec<&'a Value>>,
+    reach: Option<Vec<&'a Node>>,
 }
 
 /// The pods of a plan that mount PVCs.
@@ -54,19 +55,18 @@ pub(super) fn carriers<'a>(
         let binds = claims.iter().any(|claim| {
             let class = match find(&target.claims, there, claim) {
                 Some(live) if phase(live) == "Bound" => return false,
-                Some(live) => live["spec"]["storageClassName"].as_str(),
+                Some(live) => live.spec.storage_class_name.as_deref(),
                 None => find(plan.contents.of(CLAIM), namespace(pod), claim)
                     .and_then(|saved| mapped_class(spec, saved)),
             };
             waits_for_consumer(target, class)
         });
-        let restrictions: Vec<&Value> = (claims.iter())
+        let restrictions: Vec<_> = (claims.iter())
             .filter_map(|claim| find(&target.claims, there, claim))
-            .filter_map(|live| find(&target.bound_volumes, "", text(&live["spec"]["volumeName"])))
-            .map(|volume| &volume["spec"]["nodeAffinity"]["required"])
-            .filter(|required| required.is_object())
+            .filter_map(|live| find(&target.bound_volumes, "", &live.spec.volume_name))
+            .filter_map(scheduling::volume_affinity)
             .collect();
-        let reaches = |node: &&Value| restrictions.iter().all(|required| admits(required, node));
+        let reaches = |node: &&Node| restrictions.iter().all(|terms| node.matches(terms));
         let workload = target.workloads.iter().find(|(kind, workload)| {
             let selector = &workload["spec"]["selector"];
             *kind != DAEMON_SET
@@ -102,7 +102,8 @@ pub fn volumes_to_read(spec: &AppRestoreSpec, plan: &Plan, target: &Target) -> V
         carrier.claims.iter().filter_map(live)
     });
     bound
-        .filter_map(|claim| claim["spec"]["volumeName"].as_str().map(Into::into))
+        .map(|claim| claim.spec.volume_name.clone())
+        .filter(|volume| !volume.is_empty())
         .collect()
 }
 
@@ -138,16 +139,6 @@ fn selects(selector: &Value, pod: &Value) -> bool {
     is_selector && Deserialize::deserialize(selector).is_ok_and(|s| object::matches(&s, pod))
 }
 
-/// Whether a node matches a NodeSelector, or there is none.
-fn admits(required: &Value, node: &Value) -> bool {
-    let labels = BTreeMap::deserialize(&node["metadata"]["labels"]).unwrap_or_default();
-    let fits = |term: &Value| {
-        Deserialize::deserialize(term)
-            .is_ok_and(|term| scheduling::matches(&term, &name(node).into(), &labels))
-    };
-    required.is_null() || items(&required["nodeSelectorTerms"]).any(fits)
-}
-
 /// The label that stands in for one of the application's, so that no Service or controller selects the pod.
 fn marker(key: &str) -> String {
     format!("{MARKER}-{}", digest(key))
@@ -178,7 +169,7 @@ impl<'a> Carrier<'a> {
 
     /// The one value of a node label wherever its volumes are reachable.
     fn domain(&self, key: &str) -> Option<&'a str> {
-        let mut values = self.reach.as_ref()?.iter().map(|node| label(node, key));
+        let mut values = self.reach.as_ref()?.iter().map(|node| label(*node, key));
         let first = values.next().filter(|value| !value.is_empty())?;
         values.all(|value| value == first).then_some(first)
     }
@@ -267,11 +258,11 @@ impl<'a> Carrier<'a> {
         placement
     }
 
-    fn fits(&self, node: &Value) -> bool {
-        let spec = self.spec();
-        let mut selector = spec["nodeSelector"].as_object().into_iter().flatten();
-        selector.all(|(key, value)| node["metadata"]["labels"][key] == *value)
-            && admits(&spec["affinity"]["nodeAffinity"][REQUIRED], node)
+    fn fits_any<'n>(&self, nodes: impl IntoIterator<Item = &'n Node>) -> bool {
+        let spec = PodSpec::deserialize(self.spec()).unwrap_or_default();
+        (nodes.into_iter()).any(|node| {
+            spec.missing_label(node).is_none() && spec.unmatched_affinity(node).is_none()
+        })
     }
 }
 
@@ -333,9 +324,7 @@ pub(super) fn misplaced(all: &[Carrier], target: &Target) -> Vec<String> {
                 "shares {key}={value} with pod {}, against its anti-affinity",
                 name(other.pod)
             )
-        } else if !reach.iter().any(|node| carrier.fits(node))
-            && target.nodes.iter().any(|node| carrier.fits(node))
-        {
+        } else if !carrier.fits_any(reach.iter().copied()) && carrier.fits_any(&target.nodes) {
             "is on no node that its node selector and affinity allow".into()
         } else {
             continue;

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::skeleton::{self, WORKLOADS};
+use crate::application::excludes;
 use crate::kinds::{self, Kind, group_resource};
 
 /// The parts of a stored backup that matter here.
@@ -343,11 +344,7 @@ pub(super) fn is_about(copy: &Value, namespace: &str, pod: &str, volume: &str) -
 }
 
 fn why_skipped(users: &[(&Value, &str)]) -> VolumeState {
-    let opts_out = |(pod, volume): &(&Value, &str)| {
-        let excluded =
-            text(&pod["metadata"]["annotations"]["backup.velero.io/backup-volumes-excludes"]);
-        excluded.split(',').any(|name| name.trim() == *volume)
-    };
+    let opts_out = |(pod, volume): &(&Value, &str)| excludes(pod, volume);
     let mounts = |(pod, volume): &(&Value, &str)| {
         items(&pod["spec"]["containers"])
             .flat_map(|c| items(&c["volumeMounts"]).chain(items(&c["volumeDevices"])))

@@ -1,7 +1,8 @@
 //! The container that removes stale files. Velero overwrites files and never deletes one, so a standby would collect every
 //! log segment that the source ever had. It rewrites each file of the backup: one with a ctime from before the pod is stale.
 
-use farshore_common::object::{find, items, phase, text};
+use farshore_common::object::{find, phase};
+use farshore_common::projection::{Claim, ContainerState, Pod};
 use farshore_testudo_api::app_restore::Volume;
 use serde_json::{Value, json};
 
@@ -31,7 +32,7 @@ pub(super) fn unlinker(volumes: &[&Volume]) -> Value {
 }
 
 /// Only an application makes hard links, and none has run on a PVC that is not bound yet.
-pub(super) fn may_have_links(volume: &Volume, claims: &[Value]) -> bool {
+pub(super) fn may_have_links(volume: &Volume, claims: &[Claim]) -> bool {
     find(claims, &volume.namespace, &volume.pvc).is_some_and(|claim| phase(claim) == "Bound")
 }
 
@@ -53,13 +54,11 @@ fn mounts(volumes: &[&Volume]) -> Value {
     volumes.iter().map(|volume| mount(name(volume))).collect()
 }
 
-/// The state of the [`unlinker`] while it runs, else that of the [`container`]; null if it has none yet.
-pub(super) fn state(pod: &Value) -> &Value {
-    let status = &pod["status"];
-    let found = items(&status["initContainerStatuses"])
-        .find(|c| text(&c["name"]) == UNLINKER && c["state"]["running"].is_object())
-        .or_else(|| items(&status["containerStatuses"]).find(|c| text(&c["name"]) == NAME));
-    found.map_or(&Value::Null, |status| &status["state"])
+/// The state of the [`unlinker`] while it runs, else that of the [`container`].
+pub(super) fn state(pod: &Pod) -> Option<&ContainerState> {
+    let found = (pod.container_statuses())
+        .find(|c| c.name == NAME || (c.name == UNLINKER && c.state.running.is_some()));
+    found.map(|status| &status.state)
 }
 
 /// What the container found in one volume.
@@ -126,6 +125,8 @@ impl Report {
 #[cfg(target_os = "linux")]
 mod tests {
     use std::process::Command;
+
+    use farshore_common::object::text;
 
     use super::*;
 

@@ -3,7 +3,10 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{annotation, find, is_deleted, items, name, phase, text};
+use farshore_common::object::{
+    Object, annotation, deletion_time, find, is_deleted, name, namespace, phase, text, uid,
+};
+use farshore_common::projection::Pod;
 use farshore_common::{Cause, ObjectRef, meta, words};
 use farshore_testudo_api::app_restore::{AppRestore, Part, reason};
 use farshore_testudo_api::instance::{DisasterInstance, FsmState};
@@ -58,12 +61,12 @@ pub fn waits_behind(other: &Value, own: &Value) -> bool {
 impl Pass<'_> {
     /// Velero would wait ten minutes for a namespace to go, and for ever for a pod whose PVC is being deleted.
     pub(super) fn terminating(&self, target: &Target) -> Option<Fault> {
-        let about = |reason, object: &Value, of: ObjectRef| {
-            let since = text(&object["metadata"]["deletionTimestamp"]);
+        let about = |reason, object: &dyn Object, of: ObjectRef| {
+            let since = deletion_time(object).unwrap_or_default();
             let state = format!("is terminating since {since}");
             Fault::new(reason, Cause::of(of.on(self.cluster()), state))
         };
-        if let Some(namespace) = target.namespaces.iter().find(|n| is_deleted(n)) {
+        if let Some(namespace) = target.namespaces.iter().find(is_deleted) {
             let of = ObjectRef::new("Namespace", "", name(namespace));
             return Some(about(reason::NAMESPACE_TERMINATING, namespace, of));
         }
@@ -105,8 +108,7 @@ impl Pass<'_> {
             false => PATIENT_LIMIT,
         };
         let fault = of_claim.unwrap_or_else(|| {
-            let namespace = text(&pod["metadata"]["namespace"]);
-            let pod = ObjectRef::new("Pod", namespace, name(pod)).on(self.cluster());
+            let pod = ObjectRef::new("Pod", namespace(pod), name(pod)).on(self.cluster());
             Fault::new(reason::POD_RUNTIME_FAILED, Cause::of(pod, state))
         });
         let stopped = format!(
@@ -123,7 +125,8 @@ impl Pass<'_> {
     pub(super) fn finalizes_too_long(&self, target: &Target) -> bool {
         let spec = &self.observed.restore.spec;
         let before = self.out.status.restore_status.as_ref();
-        let has_hook = |pod| !annotation(pod, "post.hook.restore.velero.io/command").is_empty();
+        let has_hook =
+            |pod: &Pod| !annotation(pod, "post.hook.restore.velero.io/command").is_empty();
         spec.standby.is_some()
             && spec.template.hooks.is_none()
             && !target.pods.iter().any(has_hook)
@@ -133,34 +136,22 @@ impl Pass<'_> {
 }
 
 /// The pod that a PodVolumeRestore writes through, unless it is gone.
-pub(super) fn pod_of<'a>(copy: &Value, target: &'a Target) -> Option<&'a Value> {
-    let uid = &copy["spec"]["pod"]["uid"];
-    target
-        .pods
-        .iter()
-        .find(|pod| pod["metadata"]["uid"] == *uid)
+pub(super) fn pod_of<'a>(copy: &Value, target: &'a Target) -> Option<&'a Pod> {
+    (target.pods.iter()).find(|pod| uid(pod) == copy["spec"]["pod"]["uid"])
 }
 
-fn has_started(pod: &Value) -> bool {
+fn has_started(pod: &Pod) -> bool {
     phase(pod) == "Running"
-        || items(&pod["status"]["initContainerStatuses"]).any(|c| {
-            matches!(text(&c["name"]), "restore-wait" | prune::UNLINKER)
-                && c["state"]["running"].is_object()
+        || pod.status.init_container_statuses.iter().any(|c| {
+            matches!(&*c.name, "restore-wait" | prune::UNLINKER) && c.state.running.is_some()
         })
 }
 
 /// The state of a pod that has not started, and whether that is an error.
-fn why_not_started(pod: &Value) -> (String, bool) {
-    let status = &pod["status"];
-    let unscheduled = items(&status["conditions"])
-        .find(|c| c["type"] == "PodScheduled" && c["status"] == "False")
-        .map(|c| text(&c["message"]));
-    let error = unscheduled.or_else(|| {
-        items(&status["initContainerStatuses"])
-            .map(|c| text(&c["state"]["waiting"]["reason"]))
-            .find(|why| !matches!(*why, "" | "PodInitializing" | "ContainerCreating"))
-    });
-    match error {
+fn why_not_started(pod: &Pod) -> (String, bool) {
+    let mut init = pod.status.init_container_statuses.iter();
+    let waiting = init.find_map(|c| Some(&c.obstacle()?.reason));
+    match pod.unscheduled().map(|c| &c.message).or(waiting) {
         Some(why) => (format!("cannot start ({why})"), true),
         None => ("has not started".into(), false),
     }

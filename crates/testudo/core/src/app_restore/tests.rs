@@ -2,7 +2,7 @@ use farshore_testudo_api::app_restore::VolumeState;
 use serde_json::{from_value, json};
 
 use super::*;
-use crate::kinds;
+use crate::{kinds, typed};
 
 fn pod(name: &str, claim: &str, phase: &str) -> Value {
     json!({
@@ -58,7 +58,7 @@ impl RestoreEnv {
             resource_modifier: None,
             target: Ok(Target {
                 volume_backups: vec![copy()],
-                claims: vec![claim("data-db-0")],
+                claims: typed([claim("data-db-0")]),
                 ..Target::default()
             }),
         })
@@ -81,7 +81,7 @@ impl RestoreEnv {
             json!({labels::TRAFFICLESS_RUN: "rec", velero::RESTORE_NAME: "res-rec"});
         let target = env.target();
         target.restore.as_mut().unwrap()["status"] = json!({"phase": phase});
-        (target.pods, target.volume_restores) = (vec![pod], vec![copy()]);
+        (target.pods, target.volume_restores) = (typed([pod]), vec![copy()]);
         report(target, "data 3 100 1 0 0 0");
         env
     }
@@ -117,8 +117,8 @@ impl RestoreEnv {
 }
 
 fn report(target: &mut Target, line: &str) {
-    target.pods[0]["status"]["containerStatuses"] =
-        json!([{"name": "testudo-prune", "state": {"terminated": {"message": line}}}]);
+    target.pods[0].status.container_statuses =
+        typed(json!([{"name": "testudo-prune", "state": {"terminated": {"message": line}}}]));
 }
 
 type Case = (&'static str, fn(&mut Target));
@@ -186,10 +186,10 @@ fn stale_files_that_stay_are_reported() {
 fn nothing_is_restored_into_what_is_in_use() {
     let cases: [Case; 4] = [
         ("uses PVC", |t| {
-            t.pods.push(pod("other", "data-db-0", "Pending"))
+            t.pods.push(typed(pod("other", "data-db-0", "Pending")))
         }),
         ("has the name", |t| {
-            t.pods.push(pod("db-0", "other", "Succeeded"))
+            t.pods.push(typed(pod("db-0", "other", "Succeeded")))
         }),
         ("source's own storage", |t| {
             t.same_name_volumes.push(share())
@@ -221,7 +221,9 @@ fn nothing_is_restored_into_what_is_in_use() {
 #[test]
 fn a_queued_restore_is_taken_back_when_the_application_starts() {
     let mut env = RestoreEnv::queued();
-    env.target().pods.push(pod("db-0", "data-db-0", "Running"));
+    env.target()
+        .pods
+        .push(typed(pod("db-0", "data-db-0", "Running")));
     assert_eq!(env.at(1), [Step::DeleteModifiers, Step::DeleteRestore]);
 }
 
@@ -230,7 +232,7 @@ fn a_trafficless_pod_is_deleted_only_when_its_restore_has_ended() {
     let mut env = RestoreEnv::pending();
     let mut left = pod("db-0", "data-db-0", "Running");
     left["metadata"]["labels"] = json!({labels::TRAFFICLESS_RUN: "older"});
-    env.target().pods.push(left);
+    env.target().pods.push(typed(left));
     assert_eq!(env.at(0), []);
     env.target().ended_runs.insert("older".into());
     assert!(matches!(env.at(1)[..], [Step::DeletePod { .. }]));
@@ -376,8 +378,8 @@ fn a_pvc_that_grew_at_the_source_is_named_and_grows_where_its_class_allows() {
         backup.objects.get_mut("persistentvolumeclaims").unwrap()[0]["spec"] = sized("2Gi");
         env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
         let target = env.target();
-        target.claims[0]["spec"] = sized("1Gi");
-        target.claims[0]["status"]["capacity"] = json!({"storage": has});
+        target.claims[0].spec = typed(sized("1Gi"));
+        target.claims[0].status.capacity = typed(json!({"storage": has}));
         target.storage_classes =
             vec![json!({"metadata": {"name": "ssd"}, "allowVolumeExpansion": expands})];
         assert_eq!(
@@ -407,6 +409,7 @@ fn only_what_the_same_sync_restored_is_named_as_stale() {
         ("local", ""),
     ]
     .map(restored)
+    .map(typed)
     .into();
     env.at(0);
     assert!(
@@ -502,15 +505,16 @@ fn an_import_is_completed_whoever_began_it() {
 fn no_restore_is_left_to_wait_for_what_is_being_deleted() {
     let cases: [Case; 2] = [
         (
-            "Namespace shop (cluster west) is terminating since then",
+            "Namespace shop (cluster west) is terminating since 2026-01-01T00:00:00Z",
             |t| {
-                t.namespaces =
-                    vec![json!({"metadata": {"name": "shop", "deletionTimestamp": "then"}})]
+                t.namespaces = vec![
+                    json!({"metadata": {"name": "shop", "deletionTimestamp": "2026-01-01T00:00:00Z"}}),
+                ]
             },
         ),
         (
-            "shop/data-db-0 (cluster west) is terminating since then",
-            |t| t.claims[0]["metadata"]["deletionTimestamp"] = json!("then"),
+            "shop/data-db-0 (cluster west) is terminating since 2026-01-01T00:00:00Z",
+            |t| t.claims[0].metadata.deletion_timestamp = typed("2026-01-01T00:00:00Z"),
         ),
     ];
     for (said, delete) in cases {
@@ -534,8 +538,8 @@ impl RestoreEnv {
         let mut env = Self::restored("InProgress");
         let target = env.target();
         target.volume_restores[0]["status"] = json!({});
-        target.pods[0]["status"] =
-            json!({"conditions": [{"type": "PodScheduled", "status": "False"}]});
+        target.pods[0].status =
+            typed(json!({"conditions": [{"type": "PodScheduled", "status": "False"}]}));
         env.at(0);
         env
     }
@@ -632,8 +636,9 @@ fn given_modifiers_are_passed_on_and_never_dropped() {
 fn a_pod_that_separates_hard_links_is_not_stuck() {
     let mut env = RestoreEnv::unschedulable();
     env.target().waiting = 1;
-    env.target().pods[0]["status"] =
-        json!({"initContainerStatuses": [{"name": prune::UNLINKER, "state": {"running": {}}}]});
+    env.target().pods[0].status = typed(
+        json!({"initContainerStatuses": [{"name": prune::UNLINKER, "state": {"running": {}}}]}),
+    );
     assert_eq!((env.at(500), env.reason()), (vec![], ""));
 }
 

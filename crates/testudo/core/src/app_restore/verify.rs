@@ -1,6 +1,7 @@
 //! Whether one volume on the target holds what the backup holds.
 
-use farshore_common::object::{find, is_deleted, items, name, phase, text};
+use farshore_common::object::{find, is_deleted, name, phase, text, uid};
+use farshore_common::projection::{ContainerStatus, Pod};
 use farshore_common::{Cause, ObjectRef};
 use farshore_testudo_api::app_restore::{Volume, VolumeState, reason};
 use farshore_testudo_api::velero::{COMPLETED, has_ended};
@@ -88,12 +89,12 @@ impl Pass<'_> {
                 "trafficless pod {pod_name} is missing, so the files cannot be counted"
             ))
         })?;
-        let Some(ended) = prune::state(pod).get("terminated") else {
+        let Some(ended) = prune::state(pod).and_then(|it| it.terminated.as_ref()) else {
             // restore-wait ends only when all volumes of the pod have arrived.
             let mut siblings = target
                 .volume_restores
                 .iter()
-                .filter(|c| c["spec"]["pod"]["uid"] == pod["metadata"]["uid"]);
+                .filter(|c| c["spec"]["pod"]["uid"] == uid(pod));
             let stuck = phase(pod) == "Failed" || siblings.any(|copy| phase(copy) != COMPLETED);
             return Err(if stuck {
                 lacks(format!(
@@ -103,11 +104,11 @@ impl Pass<'_> {
                 Unverified::NotYet
             });
         };
-        let report = Report::parse(text(&ended["message"]), &mount).ok_or_else(|| {
+        let report = Report::parse(&ended.message, &mount).ok_or_else(|| {
             Unverified::Never(format!(
                 "container testudo-prune exited with code {} ({}) and no report; trafficlessConfig.image must contain the BusyBox tools",
-                ended["exitCode"],
-                text(&ended["reason"])
+                ended.exit_code,
+                ended.reason
             ))
         })?;
         compare(volume, report)
@@ -157,15 +158,15 @@ pub(super) fn obstacle(volume: &Volume, target: &Target, cluster: &str) -> Optio
         let pod = ObjectRef::new("Pod", &volume.namespace, name(pod)).on(cluster);
         Some(Fault::new(reason, Cause::of(pod, what)))
     };
-    let status = &pod["status"];
-    let unscheduled = items(&status["conditions"])
-        .find(|c| c["type"] == "PodScheduled" && c["status"] == "False");
-    let scheduler = unscheduled.map(|c| format!(" ({})", text(&c["message"])));
+    let scheduler = pod.unscheduled().map(|c| format!(" ({})", c.message));
     let claim = find(&target.claims, &volume.namespace, &volume.pvc)?;
     if phase(claim) != "Bound" {
-        let class = &claim["spec"]["storageClassName"];
+        let class = match &claim.spec.storage_class_name {
+            Some(class) => format!("StorageClass {class:?}"),
+            None => "the default StorageClass".into(),
+        };
         let what = format!(
-            "waits for PVC {} of StorageClass {class}, which is not Bound{}",
+            "waits for PVC {} of {class}, which is not Bound{}",
             volume.pvc,
             scheduler.unwrap_or_default()
         );
@@ -184,40 +185,39 @@ pub(super) fn obstacle(volume: &Volume, target: &Target, cluster: &str) -> Optio
             format!("cannot be scheduled{why}"),
         );
     }
-    items(&status["initContainerStatuses"])
-        .chain(items(&status["containerStatuses"]))
-        .find_map(|container| {
-            let (name, state) = (text(&container["name"]), &container["state"]);
-            let is_init = items(&status["initContainerStatuses"]).any(|c| c["name"] == name);
+    let (reason, what) = (pod.container_statuses()).find_map(|it| of_container(it, pod, target))?;
+    about(reason, what)
+}
+
+/// The reason and the clause, if this container keeps its pod from finishing.
+fn of_container(
+    container: &ContainerStatus,
+    pod: &Pod,
+    target: &Target,
+) -> Option<(&'static str, String)> {
+    let ContainerStatus { name, image, state } = container;
+    let what = match container.obstacle() {
+        Some(why) if container.cannot_pull() => {
+            let what = format!("cannot pull {image} ({})", why.reason);
+            return Some((reason::POD_IMAGE_PULL_FAILED, what));
+        }
+        Some(why) => format!(
+            "cannot start container {name} ({}: {})",
+            why.reason, why.message
+        ),
+        None if name == prune::UNLINKER => match state.terminated.as_ref()?.exit_code {
+            0 => return None,
+            code => format!(
+                "has init container {name}, which exited with code {code}; trafficlessConfig.image must contain the BusyBox tools"
+            ),
+        },
+        None => {
+            let is_init = pod.status.init_container_statuses.contains(container);
             let copying = name == "restore-wait"
-                && target
-                    .volume_restores
-                    .iter()
-                    .any(|copy| !has_ended(phase(copy)));
-            match text(&state["waiting"]["reason"]) {
-                "" if name == prune::UNLINKER => {
-                    let code = state["terminated"]["exitCode"].as_i64().filter(|code| *code != 0)?;
-                    about(
-                        reason::POD_RUNTIME_FAILED,
-                        format!("has init container {name}, which exited with code {code}; trafficlessConfig.image must contain the BusyBox tools"),
-                    )
-                }
-                "" if is_init && state["running"].is_object() && !copying => about(
-                    reason::POD_RUNTIME_FAILED,
-                    format!("waits for its init container {name}"),
-                ),
-                "" | "PodInitializing" | "ContainerCreating" => None,
-                why if why.contains("Image") => about(
-                    reason::POD_IMAGE_PULL_FAILED,
-                    format!("cannot pull {} ({why})", text(&container["image"])),
-                ),
-                why => about(
-                    reason::POD_RUNTIME_FAILED,
-                    format!(
-                        "cannot start container {name} ({why}: {})",
-                        text(&state["waiting"]["message"])
-                    ),
-                ),
-            }
-        })
+                && (target.volume_restores.iter()).any(|copy| !has_ended(phase(copy)));
+            (is_init && state.running.is_some() && !copying)
+                .then(|| format!("waits for its init container {name}"))?
+        }
+    };
+    Some((reason::POD_RUNTIME_FAILED, what))
 }

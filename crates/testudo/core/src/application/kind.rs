@@ -1,7 +1,7 @@
 //! The kinds of workload that are held, and where each keeps its replicas.
 
 use farshore_common::kind::kind;
-use farshore_common::object::{items, text};
+use farshore_common::object::{controller, items, text};
 use farshore_common::text::shell;
 use farshore_testudo_api::instance_settings::HoldKind;
 use serde_json::Value;
@@ -111,11 +111,6 @@ pub fn is_derived(kind: Kind, object: &Value) -> bool {
         WorkloadKind::ReplicationController,
     ];
     sets.map(WorkloadKind::api).contains(&kind) && controller(object).is_some()
-}
-
-/// The owner reference of an object's controller.
-pub(super) fn controller(object: &Value) -> Option<&Value> {
-    items(&object["metadata"]["ownerReferences"]).find(|owner| owner["controller"] == true)
 }
 
 /// A kind's name in a record of replicas. A listed one has its group, since OpenKruise also has `statefulsets`.

@@ -11,14 +11,17 @@ mod tests;
 mod unheld;
 mod workload;
 
-use farshore_common::object::{has_finished, is_deleted, items, matches, namespace, path, text};
+use farshore_common::object::{
+    self, Object, controller, has_finished, is_deleted, matches, namespace, path, uid,
+};
+use farshore_common::projection::{Claim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::Value;
 
-use kind::controller;
 pub use kind::{FurtherKinds, ListedKind, Unusable, WorkloadKind, is_derived, resource};
 pub use pod::TrafficlessPod;
-use pod::{claims, is_ready, is_trafficless};
+pub(crate) use pod::{EXCLUDED_VOLUMES, excludes};
+use pod::{claims, is_trafficless};
 pub use unheld::{Restarter, UnheldPod};
 pub use workload::{NO_NODE, Workload, has_ended, mounts, names_claim, replicas};
 
@@ -60,12 +63,14 @@ impl Application {
         &mut self,
         selector: Option<&LabelSelector>,
         workloads: &[(WorkloadKind, Value)],
-        pods: &[Value],
+        pods: &[Pod],
     ) {
-        let selects = |object: &Value| selector.is_none_or(|selector| matches(selector, object));
+        let selects =
+            |object: &dyn Object| selector.is_none_or(|selector| matches(selector, object));
         // A CronJob's Jobs need not carry its labels, nor an operator's pods those of its resource.
-        let belongs =
-            |object: &Value| selects(object) || owners(workloads, object).into_iter().any(selects);
+        let belongs = |object: &dyn Object| {
+            selects(object) || owners(workloads, object).into_iter().any(|it| selects(it))
+        };
         let mut found = Vec::new();
         for (kind, object) in workloads.iter().filter(|(_, object)| belongs(object)) {
             if *kind == WorkloadKind::Job && has_ended(object) {
@@ -105,7 +110,7 @@ impl Application {
             for (workload, ready) in found.iter().zip(&mut ready) {
                 if stops(workload, pod, &owners) {
                     is_held = true;
-                    *ready += i64::from(is_ready(pod) && !is_deleted(pod));
+                    *ready += i64::from(pod.is_ready() && !is_deleted(pod));
                 }
             }
             let name = format!("Pod {}", path(pod));
@@ -137,10 +142,10 @@ impl Application {
     }
 
     /// Adds the PVCs of one namespace.
-    pub fn add_claims(&mut self, claims: &[Value]) {
+    pub fn add_claims(&mut self, claims: &[Claim]) {
         let bound = claims
             .iter()
-            .filter(|claim| claim["status"]["phase"] == "Bound" && !is_deleted(claim));
+            .filter(|claim| claim.status.phase == "Bound" && !is_deleted(claim));
         self.claims
             .extend(bound.map(|claim| format!("PVC {}", path(claim))));
     }
@@ -159,11 +164,11 @@ impl Application {
 }
 
 /// An object's owner among the workloads, that one's owner, and so on.
-fn owners<'w>(workloads: &'w [(WorkloadKind, Value)], object: &Value) -> Vec<&'w Value> {
-    let owner_of = |object: &Value| {
-        items(&object["metadata"]["ownerReferences"]).find_map(|owner| {
+fn owners<'w>(workloads: &'w [(WorkloadKind, Value)], object: &dyn Object) -> Vec<&'w Value> {
+    let owner_of = |object: &dyn Object| {
+        object::owners(object).into_iter().find_map(|owner| {
             let mut all = workloads.iter().map(|(_, workload)| workload);
-            all.find(|workload| workload["metadata"]["uid"] == owner["uid"])
+            all.find(|workload| uid(workload) == owner.uid)
         })
     };
     std::iter::successors(owner_of(object), |owner| owner_of(owner))
@@ -173,12 +178,12 @@ fn owners<'w>(workloads: &'w [(WorkloadKind, Value)], object: &Value) -> Vec<&'w
 
 /// Whether holding the workload ends this pod, whose known owners are given. Labels alone do not tell: a debug copy has
 /// those of a Deployment's pods.
-fn stops(workload: &Workload, pod: &Value, owners: &[&Value]) -> bool {
+fn stops(workload: &Workload, pod: &Pod, owners: &[&Value]) -> bool {
     let owns = |owner: &&Value| owner["metadata"]["uid"] == workload.object["metadata"]["uid"];
     if owners.iter().any(owns) {
         return true;
     }
-    let made_by = controller(pod).map(|owner| text(&owner["kind"]));
+    let made_by = controller(pod).map(|owner| owner.kind);
     let may_be_its = match workload.kind {
         // Its operator may have kinds of its own in between.
         WorkloadKind::Listed(_) => made_by.is_some(),

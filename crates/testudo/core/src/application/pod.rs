@@ -1,9 +1,9 @@
 //! What matters about a single pod.
 
-use farshore_common::object::{items, text};
+use farshore_common::object::{Object, annotation, deletion_time, label, name, namespace, uid};
+use farshore_common::projection::Pod;
 use farshore_testudo_api::meta::labels;
 use jiff::Timestamp;
-use serde_json::Value;
 
 /// A pod through which a restore writes.
 #[derive(Clone, Debug, PartialEq)]
@@ -20,17 +20,14 @@ pub struct TrafficlessPod {
 }
 
 impl TrafficlessPod {
-    pub(super) fn read(pod: &Value) -> Self {
-        let metadata = &pod["metadata"];
+    pub(super) fn read(pod: &Pod) -> Self {
         Self {
-            namespace: text(&metadata["namespace"]).into(),
-            name: text(&metadata["name"]).into(),
-            uid: text(&metadata["uid"]).into(),
-            restore: text(&metadata["labels"][labels::TRAFFICLESS_RUN]).into(),
-            claims: items(&pod["spec"]["volumes"])
-                .filter_map(|v| Some(v["persistentVolumeClaim"]["claimName"].as_str()?.into()))
-                .collect(),
-            deletion_time: text(&metadata["deletionTimestamp"]).parse().ok(),
+            namespace: namespace(pod).into(),
+            name: name(pod).into(),
+            uid: uid(pod).into(),
+            restore: label(pod, labels::TRAFFICLESS_RUN).into(),
+            claims: pod.claims().map(|(_, it)| it.claim_name.clone()).collect(),
+            deletion_time: deletion_time(pod),
         }
     }
 }
@@ -43,32 +40,28 @@ pub(super) struct Claim<'p> {
     pub is_excluded: bool,
 }
 
-pub(super) fn claims(pod: &Value) -> impl Iterator<Item = Claim<'_>> {
-    let spec = &pod["spec"];
-    let excluded =
-        text(&pod["metadata"]["annotations"]["backup.velero.io/backup-volumes-excludes"]);
-    items(&spec["volumes"]).filter_map(move |volume| {
-        let claim = &volume["persistentVolumeClaim"];
-        let containers = items(&spec["containers"]).chain(items(&spec["initContainers"]));
-        let mounts: Vec<_> = containers
-            .flat_map(|c| items(&c["volumeMounts"]))
-            .filter(|m| m["name"] == volume["name"])
-            .collect();
-        let only_reads = claim["readOnly"] == true
-            || (!mounts.is_empty() && mounts.iter().all(|m| m["readOnly"] == true));
-        Some(Claim {
-            name: claim["claimName"].as_str()?,
+pub(super) fn claims(pod: &Pod) -> impl Iterator<Item = Claim<'_>> {
+    pod.claims().map(|(volume, claim)| {
+        let mounts = pod.spec.all_containers().flat_map(|c| &c.volume_mounts);
+        let mounts = Vec::from_iter(mounts.filter(|m| m.name == volume));
+        let only_reads = claim.read_only == Some(true)
+            || (!mounts.is_empty() && mounts.iter().all(|m| m.read_only));
+        Claim {
+            name: &claim.claim_name,
             is_written: !only_reads,
-            is_excluded: excluded.split(',').any(|name| volume["name"] == name),
-        })
+            is_excluded: excludes(pod, volume),
+        }
     })
 }
 
-pub(super) fn is_trafficless(pod: &Value) -> bool {
-    let own = &pod["metadata"]["labels"];
-    own[labels::TRAFFICLESS] == "true" && own[labels::TRAFFICLESS_RUN].is_string()
+/// Annotation of a pod: the volumes that Velero shall not copy.
+pub(crate) const EXCLUDED_VOLUMES: &str = "backup.velero.io/backup-volumes-excludes";
+
+/// Whether a pod keeps a volume out of backups. Velero trims no spaces, so with `a, b` it still copies `b`.
+pub(crate) fn excludes(pod: &dyn Object, volume: &str) -> bool {
+    (annotation(pod, EXCLUDED_VOLUMES).split(',')).any(|listed| listed == volume)
 }
 
-pub(super) fn is_ready(pod: &Value) -> bool {
-    items(&pod["status"]["conditions"]).any(|c| c["type"] == "Ready" && c["status"] == "True")
+pub(super) fn is_trafficless(pod: &Pod) -> bool {
+    label(pod, labels::TRAFFICLESS) == "true" && !label(pod, labels::TRAFFICLESS_RUN).is_empty()
 }

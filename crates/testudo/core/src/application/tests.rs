@@ -3,6 +3,7 @@ use serde_json::{Value, from_value, json};
 
 use super::WorkloadKind::*;
 use super::*;
+use crate::typed;
 
 /// An object whose UID is its name, with the label `app`, and a controller given as kind and name.
 fn object(name: &str, app: &str, owner: Option<(&str, &str)>, spec: Value) -> Value {
@@ -23,7 +24,7 @@ fn pod(name: &str, app: &str, owner: Option<(&str, &str)>) -> Value {
 
 fn read(workloads: &[(WorkloadKind, Value)], pods: &[Value]) -> Application {
     let mut application = Application::default();
-    application.add(None, workloads, pods);
+    application.add(None, workloads, &typed::<Vec<_>>(pods));
     application
 }
 
@@ -182,7 +183,8 @@ fn a_selector_takes_in_the_pods_of_what_it_selects_and_no_others() {
         &[
             pod("a", "", Some(("StatefulSet", "db-set"))),
             pod("other", "blog", None),
-        ],
+        ]
+        .map(typed),
     );
     assert_eq!(application.pods, ["Pod n/a"]);
     assert_eq!(application.unheld("east"), [""; 0]);
@@ -201,4 +203,11 @@ fn a_pod_that_excludes_a_pvc_from_backups_writes_to_it_if_another_has_it_backed_
     ];
     assert!(read(&web, &pods[..1]).unmanaged_pods.is_empty());
     assert_eq!(read(&web, &pods).unmanaged_pods, ["Pod n/import"]);
+}
+
+#[test]
+fn a_volume_after_a_space_is_not_excluded_because_velero_copies_it() {
+    let pod = json!({"metadata": {"annotations": {EXCLUDED_VOLUMES: "cache,tmp, data"}}});
+    let excluded = ["cache", "tmp", "data"].map(|volume| excludes(&pod, volume));
+    assert_eq!(excluded, [true, true, false]);
 }

@@ -1,11 +1,12 @@
 //! What a failover cannot stop or keep stopped: pods without a held workload, autoscalers and operators.
 
-use farshore_common::object::{is_deleted, name, namespace, path, text};
+use farshore_common::object::{controller, is_deleted, name, namespace, path};
+use farshore_common::projection::Pod;
 use farshore_common::words;
 use serde_json::Value;
 
 use super::Application;
-use super::kind::{Unusable, WorkloadKind, controller};
+use super::kind::{Unusable, WorkloadKind};
 use crate::kinds::group_resource;
 
 const REMEDY: &str = "Give a bare pod a workload; list an operator's kind in spec.holdKinds.";
@@ -22,11 +23,11 @@ pub struct UnheldPod {
 }
 
 impl UnheldPod {
-    pub(super) fn read(pod: &Value, owners: &[&Value]) -> Self {
-        let mut from_top = owners.iter().copied().rev().chain([pod]);
-        let controller = from_top.find_map(controller).map(|owner| {
-            let path = format!("{}/{}", namespace(pod), text(&owner["name"]));
-            (text(&owner["kind"]).into(), path)
+    pub(super) fn read(pod: &Pod, owners: &[&Value]) -> Self {
+        let topmost = owners.iter().rev().find_map(|owner| controller(*owner));
+        let controller = topmost.or_else(|| controller(pod)).map(|owner| {
+            let path = format!("{}/{}", namespace(pod), owner.name);
+            (owner.kind.into(), path)
         });
         Self {
             name: format!("Pod {}", path(pod)),
@@ -61,7 +62,7 @@ pub enum Restarter {
 impl Application {
     pub(super) fn add_operator(&mut self, object: &Value) {
         let operator = controller(object).map(|owner| {
-            let (kind, name) = (text(&owner["kind"]), text(&owner["name"]));
+            let (kind, name) = (owner.kind, owner.name);
             Restarter::Operator(format!("{kind} {}/{name}", namespace(object)))
         });
         let new = operator.filter(|new| !self.restarters.contains(new));
@@ -74,9 +75,7 @@ impl Application {
         for autoscaler in autoscalers {
             let (spec, there) = (&autoscaler["spec"], namespace(autoscaler));
             let (kind, named) = match controller(autoscaler) {
-                Some(owner) if owner["kind"] == "ScaledObject" => {
-                    ("ScaledObject", text(&owner["name"]))
-                }
+                Some(owner) if owner.kind == "ScaledObject" => ("ScaledObject", owner.name),
                 _ if spec["minReplicas"] == 0 => ("HorizontalPodAutoscaler", name(autoscaler)),
                 _ => continue,
             };

@@ -1,11 +1,11 @@
 //! One workload: what it asks for, and the patches that stop and release it.
 
-use farshore_common::object::{items, name, text, volumes_of};
+use farshore_common::object::{controller, items, name, text, volumes_of};
 use farshore_testudo_api::meta::annotations::{ORIGINAL_REPLICAS, ORIGINAL_WHEN_SCALED};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
 
-use super::kind::{WorkloadKind, controller, resource};
+use super::kind::{WorkloadKind, resource};
 use crate::kinds::Kind;
 
 /// The node label that a held DaemonSet asks for.

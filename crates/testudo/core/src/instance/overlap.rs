@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::meta;
-use farshore_common::object::{label, matches, name, namespace, path, text, volumes_of};
+use farshore_common::object::{Object, WithJson, label, matches, name, namespace, path, text};
+use farshore_common::projection::{Claim, Pod};
 use farshore_common::{Seen, words};
 use farshore_testudo_api::config::DisasterConfig;
 use farshore_testudo_api::instance::{DisasterInstance, DisasterInstanceStatus, condition, reason};
@@ -33,8 +34,8 @@ pub struct EarlierInstances {
 #[derive(Clone, Debug, Default)]
 pub struct Contents {
     pub workloads: Vec<Value>,
-    pub pods: Vec<Value>,
-    pub claims: Vec<Value>,
+    pub pods: Vec<WithJson<Pod>>,
+    pub claims: Vec<Claim>,
 }
 
 /// Whether its present namespaces and selector were found free.
@@ -103,25 +104,25 @@ fn selectors<'a>(
 
 impl Contents {
     /// A PVC comes along with what mounts it.
-    fn takes_claim(&self, selector: &LabelSelector, claim: &Value) -> bool {
-        let near = |o: &&Value| namespace(o) == namespace(claim) && matches(selector, o);
-        let mut workloads = self.workloads.iter().filter(near);
-        let mut pods = self.pods.iter().filter(near);
+    fn takes_claim(&self, selector: &LabelSelector, claim: &Claim) -> bool {
+        let near = |o: &dyn Object| namespace(o) == namespace(claim) && matches(selector, o);
+        let mut workloads = self.workloads.iter().filter(|it| near(it));
+        let mut pods = self.pods.iter().filter(|it| near(it));
         matches(selector, claim)
             || workloads.any(|workload| skeleton::mounts(workload, name(claim)))
-            || pods.any(|pod| volumes_of(pod, name(claim)).next().is_some())
+            || pods.any(|pod| pod.uses(name(claim)))
     }
 
     /// The PVCs and workloads in these namespaces that both selectors take.
     fn shared(&self, selectors: [&LabelSelector; 2], namespaces: &[&String]) -> Vec<String> {
-        let counts = |object: &&Value| {
+        let counts = |object: &dyn Object| {
             namespaces.iter().any(|name| *name == namespace(object))
                 && label(object, "velero.io/exclude-from-backup") != "true"
         };
-        let claims = (self.claims.iter().filter(counts))
+        let claims = (self.claims.iter().filter(|it| counts(it)))
             .filter(|claim| selectors.iter().all(|s| self.takes_claim(s, claim)))
             .map(|claim| format!("PVC {}", path(claim)));
-        let workloads = (self.workloads.iter().filter(counts))
+        let workloads = (self.workloads.iter().filter(|it| counts(it)))
             .filter(|workload| selectors.iter().all(|s| matches(s, workload)))
             .map(|workload| format!("{} {}", text(&workload["kind"]), path(workload)));
         claims.chain(workloads).collect()

@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::object::{
-    find, has_finished, is_deleted, items, label, name, namespace, path, phase, text,
+    Object, find, has_finished, is_deleted, label, name, namespace, path, phase, text, uid,
 };
+use farshore_common::projection::Pod;
 use farshore_common::text::shell;
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, meta, words};
 use farshore_testudo_api::app_restore::{Part, VolumeState};
@@ -278,7 +279,7 @@ impl<'a> Step<'a> {
             match found {
                 Some(pod) if matches!(phase(pod), "Running" | "Succeeded") => {}
                 Some(pod) if self.age >= PULL_LIMIT && cannot_pull(pod) => {
-                    return self.cannot_start(pod);
+                    return self.cannot_start(pod, Some(pod));
                 }
                 _ if self.age >= PROBE_LIMIT.min(self.timeout / 2) => unchecked = Some(probe),
                 None if self.seen.lossless.refusals.contains_key(&path(probe)) => {
@@ -306,7 +307,7 @@ impl<'a> Step<'a> {
         }))
     }
 
-    fn on_source(&self, pod: &Value) -> ObjectRef {
+    fn on_source(&self, pod: &dyn Object) -> ObjectRef {
         ObjectRef::new("Pod", namespace(pod), name(pod)).on(self.source.cluster)
     }
 
@@ -318,12 +319,12 @@ impl<'a> Step<'a> {
     }
 
     /// The pod is deleted when the operation ends, so the message has all that it reported.
-    fn cannot_start<T>(&self, pod: &Value) -> Outcome<T> {
+    fn cannot_start<T>(&self, pod: &dyn Object, found: Option<&Pod>) -> Outcome<T> {
         let problem = Problem::new(
             format!("{} cannot start", self.on_source(pod)),
-            obstacle(pod),
+            found.map_or("the API server does not create it".into(), obstacle),
         );
-        let advice = match cannot_pull(pod) {
+        let advice = match found.is_some_and(cannot_pull) {
             true => {
                 "Set spec.trafficlessConfig.image of the DataSync to an image that both clusters can pull"
             }
@@ -540,13 +541,14 @@ impl<'a> Step<'a> {
             .contents
             .pods
             .iter()
+            .map(|pod| &**pod)
             .filter(|pod| last::is_source_pod(pod, instance));
-        let (usable, others): (Vec<&Value>, Vec<&Value>) = existing.partition(|pod| {
+        let (usable, others): (Vec<&Pod>, Vec<&Pod>) = existing.partition(|pod| {
             label(pod, OPERATION) == planner.operation
                 && !(has_finished(pod) || is_deleted(pod))
                 && find(&plan.pods, namespace(pod), name(pod)).is_some()
         });
-        let is_other = |uid: &str| others.iter().any(|pod| pod["metadata"]["uid"] == uid);
+        let is_other = |of: &str| others.iter().any(|pod| uid(pod) == of);
         let trafficless = self.source.application()?.trafficless_pods.iter();
         for pod in trafficless.filter(|pod| pod.deletion_time.is_none() && is_other(&pod.uid)) {
             self.out.actions.push(Action::DeletePod {
@@ -557,7 +559,7 @@ impl<'a> Step<'a> {
         }
         // In the backup, a pod that was left out would fail the run.
         let mut outcome = match others.iter().find(|pod| source_pods::is_additional(pod)) {
-            Some(pod) if self.age >= START_LIMIT => return self.cannot_start(pod),
+            Some(pod) if self.age >= START_LIMIT => return self.cannot_start(pod, Some(pod)),
             Some(pod) => wait_on(self.on_source(pod), "is being deleted"),
             None => Ok(()),
         };
@@ -565,7 +567,7 @@ impl<'a> Step<'a> {
             let found = usable.iter().copied().find(|pod| path(pod) == path(wanted));
             match found {
                 Some(pod) if phase(pod) == "Running" => continue,
-                _ if self.age >= START_LIMIT => return self.cannot_start(found.unwrap_or(wanted)),
+                _ if self.age >= START_LIMIT => return self.cannot_start(wanted, found),
                 Some(_) => {}
                 None => self.create(wanted),
             }
@@ -612,26 +614,26 @@ impl<'a> Step<'a> {
     }
 }
 
-fn waiting(pod: &Value) -> &Value {
-    &pod["status"]["containerStatuses"][0]["state"]["waiting"]
-}
-
-fn cannot_pull(pod: &Value) -> bool {
-    matches!(
-        text(&waiting(pod)["reason"]),
-        "ErrImagePull" | "ImagePullBackOff" | "InvalidImageName" | "ErrImageNeverPull"
-    )
+/// Whether our own image is at fault, and not that of an injected init container.
+fn cannot_pull(pod: &Pod) -> bool {
+    (pod.status.container_statuses.first()).is_some_and(|it| it.cannot_pull())
 }
 
 /// Why a pod does not run.
-fn obstacle(pod: &Value) -> String {
-    let unscheduled = items(&pod["status"]["conditions"])
-        .find(|c| c["type"] == "PodScheduled" && c["status"] == "False");
-    let state = unscheduled.unwrap_or(waiting(pod));
-    match (text(&state["reason"]), text(&state["message"]), phase(pod)) {
-        (_, _, "") => "the API server does not create it".into(),
-        ("", _, phase) => format!("it is {phase}"),
-        (reason, "", _) => reason.into(),
-        (reason, message, _) => format!("{reason} ({message})"),
+fn obstacle(pod: &Pod) -> String {
+    let waiting = (pod.container_statuses().find_map(|it| it.obstacle())).or_else(|| {
+        pod.status
+            .container_statuses
+            .first()?
+            .state
+            .waiting
+            .as_ref()
+    });
+    let waiting = waiting.map(|it| (&*it.reason, &*it.message));
+    let unscheduled = pod.unscheduled().map(|it| (&*it.reason, &*it.message));
+    match unscheduled.or(waiting).unwrap_or_default() {
+        ("", _) => format!("it is {}", phase(pod)),
+        (reason, "") => reason.into(),
+        (reason, message) => format!("{reason} ({message})"),
     }
 }

@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::object::{
-    annotation, find, has_finished, is_deleted, is_owned_by, items, label, matches, name,
-    namespace, path, phase, text,
+    Object, find, has_finished, is_deleted, is_owned_by, items, label, matches, name, namespace,
+    path, phase, text,
 };
+use farshore_common::projection::Claim;
 use farshore_common::{meta, quantity};
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::instance::DisasterInstance;
@@ -18,6 +19,7 @@ use farshore_testudo_api::names;
 use serde_json::{Map, Value, json};
 
 use crate::app_restore::skeleton;
+use crate::application::{EXCLUDED_VOLUMES, excludes};
 use crate::instance::Syncs;
 use crate::instance::overlap::Contents;
 use crate::sync::last;
@@ -26,7 +28,7 @@ use crate::sync::last;
 pub const OPERATION: &str = "testudo.softcdata.com/operation-uid";
 
 const EXCLUDED: &str = "velero.io/exclude-from-backup";
-const EXCLUDED_VOLUMES: &str = "backup.velero.io/backup-volumes-excludes";
+
 /// The user `nobody`.
 const NOBODY: i64 = 65534;
 
@@ -63,7 +65,7 @@ pub(super) fn copied_claims(pod: &Value) -> impl Iterator<Item = String> {
 }
 
 /// Whether a source pod replaces no running pod, and so needs room of its own in a quota.
-pub(super) fn is_additional(pod: &Value) -> bool {
+pub(super) fn is_additional(pod: &dyn Object) -> bool {
     name(pod).starts_with(last::IDLE)
 }
 
@@ -92,11 +94,6 @@ fn claims_of(pod: &Value) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-fn excludes(pod: &Value, volume: &str) -> bool {
-    let mut listed = annotation(pod, EXCLUDED_VOLUMES).split(',');
-    listed.any(|name| name.trim() == volume)
-}
-
 impl<'a> Planner<'a> {
     /// One pod for each of the application's that has a PVC. The original is the pod itself while it `runs`; then what was
     /// `recorded` of it; and for a PVC without a pod, the template of its workload.
@@ -113,7 +110,7 @@ impl<'a> Planner<'a> {
             .collect();
         let mut open: BTreeSet<String> = (claims.iter())
             .filter(|claim| self.can_copy(claim, &source.volumes))
-            .map(|claim| path(claim))
+            .map(path)
             .collect();
         let mut plan = Plan::default();
         let running = pods.iter().filter(|pod| {
@@ -122,7 +119,7 @@ impl<'a> Planner<'a> {
                 && self.selects(pod)
         });
         for pod in running {
-            plan.pods.extend(self.replace(pod, true, &mut open));
+            plan.pods.extend(self.replace(&pod.json(), true, &mut open));
         }
         for pod in recorded {
             let own: BTreeSet<_> = claims_of(pod)
@@ -144,7 +141,7 @@ impl<'a> Planner<'a> {
             .filter(|claim| {
                 self.state(namespace(claim), name(claim)) != Some(VolumeState::Excluded)
             })
-            .map(|claim| path(claim))
+            .map(path)
             .filter(|claim| !copied.contains(claim))
             .collect();
         plan
@@ -192,12 +189,12 @@ impl<'a> Planner<'a> {
         self.volume(namespace, claim).map(|volume| volume.state)
     }
 
-    fn selects(self, object: &Value) -> bool {
+    fn selects(self, object: &dyn Object) -> bool {
         let selector = self.instance.spec.label_selector.as_ref();
         label(object, EXCLUDED) != "true" && selector.is_none_or(|own| matches(own, object))
     }
 
-    fn protects(self, claim: &Value, workloads: &[&Value]) -> bool {
+    fn protects(self, claim: &Claim, workloads: &[&Value]) -> bool {
         let is_needed = |w: &&Value| template(w, claim).is_some();
         phase(claim) == "Bound"
             && !is_deleted(claim)
@@ -208,7 +205,7 @@ impl<'a> Planner<'a> {
                 || workloads.iter().any(is_needed))
     }
 
-    fn can_copy(self, claim: &Value, volumes: &[Value]) -> bool {
+    fn can_copy(self, claim: &Claim, volumes: &[Value]) -> bool {
         let known = self.volume(namespace(claim), name(claim));
         if known.is_some_and(|v| v.state.is_carried() || v.state == VolumeState::Excluded) {
             return true;
@@ -216,7 +213,7 @@ impl<'a> Planner<'a> {
         // Velero has restored a retained PV without data as it is, so the standby's PVC points at the source's storage.
         let never_copied =
             known.is_some_and(|v| v.state == VolumeState::NotMounted && v.backup_time.is_none());
-        find(volumes, "", text(&claim["spec"]["volumeName"])).is_some_and(|volume| {
+        find(volumes, "", &claim.spec.volume_name).is_some_and(|volume| {
             let spec = &volume["spec"];
             spec["volumeMode"] != "Block"
                 && spec["hostPath"].is_null()
@@ -316,7 +313,7 @@ impl<'a> Planner<'a> {
 }
 
 /// The pod that a workload would create for a PVC, if it mounts that.
-fn template(workload: &Value, claim: &Value) -> Option<Value> {
+fn template(workload: &Value, claim: &Claim) -> Option<Value> {
     if namespace(workload) != namespace(claim) || !skeleton::mounts(workload, name(claim)) {
         return None;
     }

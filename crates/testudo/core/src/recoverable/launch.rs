@@ -6,9 +6,11 @@ use std::ops::Range;
 use farshore_common::kind::Kind;
 use farshore_common::object::{items, name, namespace};
 use farshore_common::pod::{self, Dependency};
+use farshore_common::projection::Pod;
 use farshore_common::text::shell;
 use farshore_common::{Cause, ObjectRef, Problem};
 use farshore_velero::errors::quote;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::reference::kinds;
@@ -177,12 +179,15 @@ impl Launch {
 }
 
 impl Standby {
-    /// Each launch with its pod: as admitted, or else as submitted.
-    pub(super) fn pods_to_start(&self) -> impl Iterator<Item = (&Launch, Value)> {
+    /// Each launch with its pod: as admitted, or else as submitted. A template that is no pod fails its dry run instead.
+    pub(super) fn pods_to_start(&self) -> impl Iterator<Item = (&Launch, Pod)> {
         let launches = self.objects.launches.iter().zip(&self.trials);
-        launches.map(|(launch, trial)| match &trial.pod {
-            Admission::Admitted(pod) => (launch, pod.clone()),
-            _ => (launch, launch.pod()),
+        launches.filter_map(|(launch, trial)| {
+            let pod = match &trial.pod {
+                Admission::Admitted(pod) => Pod::deserialize(pod),
+                _ => Pod::deserialize(&launch.pod()),
+            };
+            Some((launch, pod.ok()?))
         })
     }
 }

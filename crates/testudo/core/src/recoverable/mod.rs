@@ -24,6 +24,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::object::{find, is_deleted, name, text};
+use farshore_common::projection::{Node, Pod};
 use farshore_common::{Cause, ObjectRef, Problem, meta, words};
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::instance::{DisasterInstance, NODES_ON_DEMAND};
@@ -56,10 +57,10 @@ pub struct Standby {
     /// The PersistentVolumes of [`Objects::claims`].
     pub volumes: Vec<Value>,
     /// None if they may not be read.
-    pub nodes: Option<Vec<Value>>,
+    pub nodes: Option<Vec<Node>>,
     pub quotas: Vec<Value>,
     /// The pods of the namespaces that have a quota.
-    pub pods: Vec<Value>,
+    pub pods: Vec<Pod>,
     /// The Services of the protected namespaces; of all namespaces if one of the backup's is missing.
     pub services: Vec<Value>,
     /// The bindings of each namespace in which the application needs one. None if they may not be read.
@@ -118,7 +119,7 @@ pub fn assess(seen: &Observed, standby: Result<&Standby, &Cause>) -> Report {
 
 fn examine(seen: &Observed, standby: &Standby, report: &mut Report) {
     denied(seen.target, &standby.denied, report);
-    let mut terminating = standby.namespaces.iter().filter(|n| is_deleted(n));
+    let mut terminating = standby.namespaces.iter().filter(is_deleted);
     if let Some(namespace) = terminating.next() {
         // All that is in it is going, and nothing new is admitted.
         for namespace in std::iter::once(namespace).chain(terminating) {

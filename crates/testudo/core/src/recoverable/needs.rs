@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::object::{
-    annotation, find, items, label, matches, name, namespace, path, text,
+    Object, annotation, find, items, label, matches, name, namespace, path, text,
 };
+use farshore_common::projection::Claim;
 use farshore_common::text::shell;
 use farshore_common::{Cause, ObjectRef, Problem, words};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Volume};
@@ -108,7 +109,7 @@ impl SourceNeeds {
     ) -> Self {
         let spec = &instance.spec;
         let selector = spec.label_selector.as_ref();
-        let is_synced = |object: &Value| {
+        let is_synced = |object: &dyn Object| {
             spec.namespaces.iter().any(|own| own == namespace(object))
                 && label(object, EXCLUDED) != "true"
                 && selector.is_none_or(|selector| matches(selector, object))
@@ -140,7 +141,7 @@ impl SourceNeeds {
             }),
         });
         // Velero takes a selected pod's PVCs whatever their labels are.
-        let was_copied = |claim: &Value| {
+        let was_copied = |claim: &Claim| {
             let is_it = |v: &Volume| v.namespace == namespace(claim) && v.pvc == name(claim);
             volumes.iter().any(|v| is_it(v) && v.state.is_carried())
         };

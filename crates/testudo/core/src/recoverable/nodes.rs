@@ -2,17 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::object::{find, items, label, matches, name, text};
-use farshore_common::quantity::millis;
+use farshore_common::object::{find, label, labels, matches, name, namespace};
+use farshore_common::projection::{Container, Node, Pod, Resources, millis};
 use farshore_common::{Problem, scheduling, words};
 use farshore_testudo_api::instance::NODES_ON_DEMAND;
-use k8s_openapi::api::core::v1::{NodeSelectorTerm, Taint, Toleration};
-use serde::de::DeserializeOwned;
-use serde_json::Value;
+use k8s_openapi::api::core::v1::{NodeSelectorTerm, Taint};
+use serde::Deserialize;
 
 use super::{Launch, Observed, Report, Severity, Standby};
-
-const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
 pub(super) fn judge(seen: &Observed, standby: &Standby, report: &mut Report) {
     let Some(nodes) = &standby.nodes else { return };
@@ -31,7 +28,7 @@ pub(super) fn judge(seen: &Observed, standby: &Standby, report: &mut Report) {
 }
 
 /// The number of pods that a launch creates at once.
-pub(super) fn pod_count(standby: &Standby, launch: &Launch, pod: &Value) -> i64 {
+pub(super) fn pod_count(standby: &Standby, launch: &Launch, pod: &Pod) -> i64 {
     if launch.kind() != "DaemonSet" {
         return launch.replicas();
     }
@@ -41,16 +38,15 @@ pub(super) fn pod_count(standby: &Standby, launch: &Launch, pod: &Value) -> i64 
 }
 
 /// An error says why not all replicas find a node.
-fn place(standby: &Standby, nodes: &[Value], launch: &Launch, pod: &Value) -> Result<(), String> {
+fn place(standby: &Standby, nodes: &[Node], launch: &Launch, pod: &Pod) -> Result<(), String> {
     let mut usable = BTreeMap::new();
     for ordinal in launch.ordinals() {
-        let volumes = topologies(standby, &launch.pod_at(ordinal));
+        let replica = Pod::deserialize(&launch.pod_at(ordinal)).unwrap_or_default();
+        let volumes = topologies(standby, &replica);
         let (mut causes, mut fits) = (BTreeMap::<_, Vec<_>>::new(), false);
         for node in nodes {
             let unreachable = || {
-                let (claim, _) = volumes
-                    .iter()
-                    .find(|(_, terms)| !matches_any(terms, node))?;
+                let (claim, _) = volumes.iter().find(|(_, terms)| !node.matches(terms))?;
                 Some(format!("cannot reach the volume of PVC {claim}"))
             };
             match misfit(launch, pod, node).or_else(unreachable) {
@@ -88,23 +84,25 @@ fn place(standby: &Standby, nodes: &[Value], launch: &Launch, pod: &Value) -> Re
 }
 
 /// How many such pods these nodes can hold at most, by each thing that limits it.
-fn limits(pod: &Value, nodes: &[&Value]) -> Vec<(i128, String)> {
+fn limits(pod: &Pod, nodes: &[&Node]) -> Vec<(i128, String)> {
     let mut all = Vec::new();
-    for term in items(&pod["spec"]["affinity"]["podAntiAffinity"][REQUIRED]) {
-        let key = text(&term["topologyKey"]);
+    let anti_affinity = pod.spec.affinity.pod_anti_affinity.iter();
+    let required =
+        anti_affinity.flat_map(|it| &it.required_during_scheduling_ignored_during_execution);
+    for term in required.flatten() {
+        let key = &term.topology_key;
         let domains: BTreeSet<_> = nodes.iter().map(|node| label(node, key)).collect();
-        let selector = parse::<Option<_>>(&term["labelSelector"]);
         // A node without the label is in no domain, and takes any number.
-        if term["namespaces"].is_null()
-            && term["namespaceSelector"].is_null()
-            && selector.is_some_and(|selector| matches(&selector, pod))
+        if term.namespaces.is_none()
+            && term.namespace_selector.is_none()
+            && (term.label_selector.as_ref()).is_some_and(|selector| matches(selector, pod))
             && !domains.contains("")
         {
             all.push((domains.len() as i128, format!("its anti-affinity by {key}")));
         }
     }
-    let mut ports = items(&pod["spec"]["containers"]).flat_map(|c| items(&c["ports"]));
-    if let Some(port) = ports.find_map(|port| port["hostPort"].as_i64().filter(|port| *port > 0)) {
+    let ports = pod.spec.containers.iter().flat_map(|c| &c.ports);
+    if let Some(port) = ports.map(|port| port.host_port).find(|port| *port > 0) {
         all.push((nodes.len() as i128, format!("its host port {port}")));
     }
     for (resource, request) in requests(pod) {
@@ -117,30 +115,23 @@ fn limits(pod: &Value, nodes: &[&Value]) -> Vec<(i128, String)> {
 }
 
 /// Why a pod cannot run on a node. A cause that lasts is named before one that passes.
-fn misfit(launch: &Launch, pod: &Value, node: &Value) -> Option<String> {
-    let spec = &pod["spec"];
-    let pinned = text(&spec["nodeName"]);
+fn misfit(launch: &Launch, pod: &Pod, node: &Node) -> Option<String> {
+    let (spec, pinned) = (&pod.spec, &pod.spec.node_name);
     if !pinned.is_empty() && pinned != name(node) {
         return Some(format!("is not the pod's nodeName {pinned}"));
     }
-    let labels = &node["metadata"]["labels"];
-    let mut selector = spec["nodeSelector"].as_object().into_iter().flatten();
-    if let Some((key, value)) = selector.find(|(key, value)| labels[key] != **value) {
-        return Some(format!("lacks the label {key}={}", text(value)));
+    if let Some((key, value)) = spec.missing_label(node) {
+        return Some(format!("lacks the label {key}={value}"));
     }
-    let terms: Vec<NodeSelectorTerm> =
-        parse(&spec["affinity"]["nodeAffinity"][REQUIRED]["nodeSelectorTerms"]);
-    if !terms.is_empty() && !matches_any(&terms, node) {
-        return Some(format!(
-            "does not match the node affinity {}",
-            scheduling::describe(&terms)
-        ));
+    if let Some(terms) = spec.unmatched_affinity(node) {
+        let terms = scheduling::describe(terms);
+        return Some(format!("does not match the node affinity {terms}"));
     }
-    let spread = items(&spec["topologySpreadConstraints"])
-        .filter(|c| c["whenUnsatisfiable"] == "DoNotSchedule");
+    let spread = (spec.topology_spread_constraints.iter())
+        .filter(|c| c.when_unsatisfiable == "DoNotSchedule");
     if let Some(key) = spread
-        .map(|c| text(&c["topologyKey"]))
-        .find(|key| labels[key].is_null())
+        .map(|c| &c.topology_key)
+        .find(|key| !labels(node).contains_key(*key))
     {
         return Some(format!(
             "lacks the label {key} of a topology spread constraint"
@@ -154,99 +145,78 @@ fn misfit(launch: &Launch, pod: &Value, node: &Value) -> Option<String> {
     }
     // A DaemonSet's controller adds tolerations for a node's states, and a pod with a nodeName is not scheduled.
     let is_daemon = launch.kind() == "DaemonSet";
-    if !items(&node["status"]["conditions"]).any(|c| c["type"] == "Ready" && c["status"] == "True")
-    {
+    if !node.is_ready() {
         return Some("is NotReady".into());
     }
-    if node["spec"]["unschedulable"] == true && !is_daemon && pinned.is_empty() {
+    if node.spec.unschedulable && !is_daemon && pinned.is_empty() {
         return Some("is cordoned".into());
     }
-    let tolerations: Vec<Toleration> = parse(&spec["tolerations"]);
-    let taints: Vec<Taint> = parse(&node["spec"]["taints"]);
+
     let repels = |taint: &&Taint| {
         let applies =
             taint.effect == "NoExecute" || (taint.effect == "NoSchedule" && pinned.is_empty());
-        let tolerated = tolerations.iter().any(|t| scheduling::tolerates(t, taint))
+        let tolerated = spec
+            .tolerations
+            .iter()
+            .any(|t| scheduling::tolerates(t, taint))
             || (is_daemon && taint.key.starts_with("node.kubernetes.io/"));
         applies && !tolerated
     };
-    let taint = taints.iter().find(repels)?;
+    let taint = node.spec.taints.iter().find(repels)?;
     Some(format!("has the taint {}", taint.key))
 }
 
 /// The PVCs of a pod whose volumes only some nodes reach, with the terms that select those.
-fn topologies(standby: &Standby, pod: &Value) -> Vec<(String, Vec<NodeSelectorTerm>)> {
-    let of_volume = |volume: &Value| {
-        let claim = text(&volume["persistentVolumeClaim"]["claimName"]);
-        let bound = find(
-            &standby.objects.claims,
-            text(&pod["metadata"]["namespace"]),
-            claim,
-        )?;
-        let volume = find(&standby.volumes, "", text(&bound["spec"]["volumeName"]))?;
-        let terms = volume.pointer("/spec/nodeAffinity/required/nodeSelectorTerms")?;
-        Some((claim.into(), parse(terms)))
-    };
-    items(&pod["spec"]["volumes"])
-        .filter_map(of_volume)
-        .collect()
+fn topologies(standby: &Standby, pod: &Pod) -> Vec<(String, Vec<NodeSelectorTerm>)> {
+    let restricted = pod.claims().filter_map(|(_, claim)| {
+        let bound = find(&standby.objects.claims, namespace(pod), &claim.claim_name)?;
+        let volume = find(&standby.volumes, "", &bound.spec.volume_name)?;
+        Some((name(bound).into(), scheduling::volume_affinity(volume)?))
+    });
+    restricted.collect()
 }
 
-fn matches_any(terms: &[NodeSelectorTerm], node: &Value) -> bool {
-    let (name, labels) = (name(node).to_owned(), parse(&node["metadata"]["labels"]));
-    terms
-        .iter()
-        .any(|term| scheduling::matches(term, &name, &labels))
-}
-
-fn allocatable(node: &Value, resource: &str) -> i128 {
-    millis(text(&node["status"]["allocatable"][resource])).unwrap_or(0)
-}
-
-fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
-    items(&pod["spec"]["containers"]).chain(items(&pod["spec"]["initContainers"]))
+fn allocatable(node: &Node, resource: &str) -> i128 {
+    millis(&node.status.allocatable, resource).unwrap_or(0)
 }
 
 /// All that a pod requests, in thousandths.
-fn requests(pod: &Value) -> BTreeMap<&str, i128> {
-    let holders = containers(pod).chain([&pod["spec"]]);
-    let lists =
-        holders.flat_map(|holder| ["requests", "limits"].map(|field| &holder["resources"][field]));
-    let names = lists
-        .filter_map(Value::as_object)
-        .flat_map(|list| list.keys());
-    let all = names.map(|resource| (resource.as_str(), requested(pod, "requests", resource)));
+fn requests(pod: &Pod) -> BTreeMap<&str, i128> {
+    let stated = (pod.spec.all_containers().map(|c| &c.resources)).chain([&pod.spec.resources]);
+    let names = stated.flat_map(|it| it.requests.keys().chain(it.limits.keys()));
+    let all = names.map(|resource| (resource.as_str(), requested(pod, Bound::Request, resource)));
     all.filter(|(_, request)| *request > 0).collect()
 }
 
-/// A pod's `requests` or `limits` of a resource, in thousandths. A limit stands for a request that is not stated.
-pub(super) fn requested(pod: &Value, field: &str, resource: &str) -> i128 {
-    let stated =
-        |holder: &Value, field: &str| millis(holder["resources"][field][resource].as_str()?);
-    let of = |container: &Value| {
-        stated(container, field)
-            .or(stated(container, "limits"))
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Bound {
+    Request,
+    Limit,
+}
+
+/// A pod's request or limit of a resource, in thousandths. A limit stands for a request that is not stated.
+pub(super) fn requested(pod: &Pod, bound: Bound, resource: &str) -> i128 {
+    let stated = |resources: &Resources, bound: Bound| match bound {
+        Bound::Request => millis(&resources.requests, resource),
+        Bound::Limit => millis(&resources.limits, resource),
+    };
+    let of = |container: &Container| {
+        stated(&container.resources, bound)
+            .or(stated(&container.resources, Bound::Limit))
             .unwrap_or(0)
     };
     // Sidecars keep running beside the later init containers and the main ones.
     let (mut sidecars, mut peak) = (0_i128, 0);
-    for init in items(&pod["spec"]["initContainers"]) {
+    for init in &pod.spec.init_containers {
         let with_it = sidecars.saturating_add(of(init));
         peak = with_it.max(peak);
-        if init["restartPolicy"] == "Always" {
+        if init.restart_policy == "Always" {
             sidecars = with_it;
         }
     }
-    let running = items(&pod["spec"]["containers"])
-        .map(of)
-        .fold(sidecars, i128::saturating_add);
-    let total = stated(&pod["spec"], field).unwrap_or(running.max(peak));
-    let overhead = millis(text(&pod["spec"]["overhead"][resource]))
-        .filter(|_| field == "requests" || total > 0);
+    let running = (pod.spec.containers.iter().map(of)).fold(sidecars, i128::saturating_add);
+    let total = stated(&pod.spec.resources, bound).unwrap_or(running.max(peak));
+    let overhead =
+        millis(&pod.spec.overhead, resource).filter(|_| bound == Bound::Request || total > 0);
     total.saturating_add(overhead.unwrap_or(0))
-}
-
-/// A field that the API server has validated, or that is absent.
-fn parse<T: DeserializeOwned + Default>(value: &Value) -> T {
-    T::deserialize(value).unwrap_or_default()
 }

@@ -4,12 +4,13 @@
 use std::collections::BTreeSet;
 
 use farshore_common::object::{has_finished, items, label, name, namespace, text};
+use farshore_common::projection::Pod;
 use farshore_common::quantity::{self, millis};
 use farshore_common::{Cause, ObjectRef, Problem};
 use farshore_testudo_api::meta::labels;
 use serde_json::{Value, json};
 
-use super::nodes::{self, requested};
+use super::nodes::{self, Bound, requested};
 use super::{Admission, Observed, Report, Severity, Standby, is_restoring};
 
 /// Returns the namespaces in which a quota's refusal of a dry run is reported here, or may be due to a restore.
@@ -31,7 +32,7 @@ pub(super) fn judge<'a>(
         let mut in_flux = is_restoring(seen.data) || !trafficless.is_empty();
         let mut exceeded = Vec::new();
         for (resource, hard) in quota["spec"]["hard"].as_object().into_iter().flatten() {
-            let of = |pod: &Value| usage(quota, resource, pod);
+            let of = |pod: &Pod| usage(quota, resource, pod);
             let needed = sum(to_start
                 .iter()
                 .map(|(count, pod)| of(pod).saturating_mul((*count).into())));
@@ -71,27 +72,28 @@ fn sum(numbers: impl Iterator<Item = i128>) -> i128 {
 }
 
 /// How much of one resource of a quota a pod uses, in thousandths.
-fn usage(quota: &Value, resource: &str, pod: &Value) -> i128 {
+fn usage(quota: &Value, resource: &str, pod: &Pod) -> i128 {
     match resource.split_once('.') {
         _ if !in_scope(quota, pod) => 0,
         _ if resource == "count/pods" => 1000,
         _ if has_finished(pod) => 0,
         _ if resource == "pods" => 1000,
-        Some((field @ ("requests" | "limits"), resource)) => requested(pod, field, resource),
-        _ => requested(pod, "requests", resource),
+        Some(("limits", resource)) => requested(pod, Bound::Limit, resource),
+        Some(("requests", resource)) => requested(pod, Bound::Request, resource),
+        _ => requested(pod, Bound::Request, resource),
     }
 }
 
-fn in_scope(quota: &Value, pod: &Value) -> bool {
+fn in_scope(quota: &Value, pod: &Pod) -> bool {
     let plain = items(&quota["spec"]["scopes"])
         .map(|name| json!({"scopeName": name, "operator": "Exists"}));
     let mut scopes =
         plain.chain(items(&quota["spec"]["scopeSelector"]["matchExpressions"]).cloned());
-    let ends = pod["spec"]["activeDeadlineSeconds"].is_number();
+    let ends = pod.spec.active_deadline_seconds.is_some();
     let best_effort = ["cpu", "memory"]
         .iter()
-        .all(|resource| requested(pod, "requests", resource) == 0);
-    let class = text(&pod["spec"]["priorityClassName"]);
+        .all(|resource| requested(pod, Bound::Request, resource) == 0);
+    let class = &pod.spec.priority_class_name;
     scopes.all(|scope| {
         let listed = items(&scope["values"]).any(|value| value == class);
         match (text(&scope["scopeName"]), text(&scope["operator"])) {

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::object::{annotation, find, is_deleted, items, namespace, path, phase, text};
+use farshore_common::projection::Claim;
 use farshore_common::text::shell;
 use farshore_common::{Problem, pod, words};
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::reference::{Need, Reference, kinds, role_of};
@@ -32,7 +34,7 @@ impl Observed<'_> {
 pub struct Objects {
     pub launches: Vec<Launch>,
     /// All PVCs of its namespaces.
-    pub claims: Vec<Value>,
+    pub claims: Vec<Claim>,
     pub ingresses: Vec<Value>,
     pub role_bindings: Vec<Value>,
 }
@@ -93,14 +95,16 @@ impl Objects {
                 || own.iter().all(|(_, claim)| *claim != r.name)
         });
         for (claim, need) in self.claims_of(launch) {
-            let class = text(&claim["spec"]["storageClassName"]);
-            all.push((Reference::new(kinds::STORAGE_CLASS, "", class), need));
+            all.push((
+                Reference::new(kinds::STORAGE_CLASS, "", claim.class()),
+                need,
+            ));
         }
         all
     }
 
     /// The PVCs of a launch, and the templates of those that do not exist, each with its need of a class.
-    fn claims_of(&self, launch: &Launch) -> Vec<(Value, Need)> {
+    fn claims_of(&self, launch: &Launch) -> Vec<(Claim, Need)> {
         let mut all = Vec::new();
         for ordinal in launch.ordinals() {
             for volume in items(&launch.pod_at(ordinal)["spec"]["volumes"]) {
@@ -117,7 +121,8 @@ impl Objects {
                     None => {
                         let template =
                             template.or(volume.pointer("/ephemeral/volumeClaimTemplate"));
-                        all.extend(template.map(|template| (template.clone(), Need::Start)));
+                        let claim = template.and_then(|it| Claim::deserialize(it).ok());
+                        all.extend(claim.map(|claim| (claim, Need::Start)));
                     }
                 }
             }
@@ -200,7 +205,7 @@ fn judge_claims(seen: &Observed, standby: &Standby, report: &mut Report) {
     });
     for launch in &standby.objects.launches {
         for (claim, need) in standby.objects.claims_of(launch) {
-            let is_classless = claim["spec"]["storageClassName"].is_null()
+            let is_classless = claim.spec.storage_class_name.is_none()
                 && annotation(&claim, "volume.beta.kubernetes.io/storage-class").is_empty();
             let fact = launch.cannot_start(seen.target);
             let problem = if phase(&claim) == "Lost" && !is_deleted(&claim) {

@@ -2,6 +2,7 @@ use serde_json::json;
 
 use super::*;
 use crate::application::{Application, WorkloadKind};
+use crate::typed;
 
 /// A synced standby with two nodes, each in a zone of its own.
 struct Case {
@@ -41,7 +42,7 @@ impl Case {
                 ..Needs::default()
             },
             standby: Standby {
-                nodes: Some(vec![node("a"), node("b")]),
+                nodes: Some(typed([node("a"), node("b")])),
                 ..Standby::default()
             },
         }
@@ -176,10 +177,10 @@ fn a_storage_class_keeps_only_a_pod_without_its_volume_from_starting() {
     let spec = json!({"volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": {"storageClassName": "fast"}}]});
     for (replicas, severity) in [(1, Severity::Differs), (2, Severity::Missing)] {
         let mut case = Case::with(WorkloadKind::StatefulSet, replicas, json!({}), spec.clone());
-        case.standby.objects.claims = vec![json!({
+        case.standby.objects.claims = typed([json!({
             "metadata": {"namespace": "shop", "name": "data-web-0"},
             "spec": {"storageClassName": "fast"}, "status": {"phase": "Bound"},
-        })];
+        })]);
         case.lacking_all()
             .finds(severity, "lacks StorageClass fast");
     }
@@ -222,14 +223,14 @@ fn all_replicas_must_fit_a_quota_beside_other_pods_but_not_beside_those_of_a_res
     case.passes();
 
     let mut pod = json!({"metadata": {"namespace": "shop"}, "spec": requesting("1")});
-    case.standby.pods = vec![pod.clone()];
+    case.standby.pods = typed([pod.clone()]);
     case.finds(
         Severity::Missing,
         "leaves them pods=2 of 3, requests.cpu=500m of 1500m",
     );
 
     pod["metadata"]["labels"]["testudo.softcdata.com/trafficless-run"] = json!("r");
-    case.standby.pods = vec![pod];
+    case.standby.pods = typed([pod]);
     case.standby.trials[0].pod = Admission::OverQuota("exceeded quota: team".into());
     case.passes();
     assert!(case.report().is_inconclusive());
@@ -296,12 +297,12 @@ fn a_taint_or_a_local_volume_can_rule_out_the_last_node() {
     tolerant["tolerations"] = json!([{"key": "team", "operator": "Exists"}]);
     for (pod, fits) in [(mounted, false), (tolerant, true)] {
         let mut case = Case::deployment(1, pod);
-        case.standby.nodes.as_mut().unwrap()[0]["spec"]["taints"] =
-            json!([{"key": "team", "effect": "NoSchedule"}]);
+        case.standby.nodes.as_mut().unwrap()[0].spec.taints =
+            typed(json!([{"key": "team", "effect": "NoSchedule"}]));
         case.passes();
-        case.standby.objects.claims = vec![json!({
+        case.standby.objects.claims = typed([json!({
             "metadata": {"namespace": "shop", "name": "data"}, "spec": {"volumeName": "v"}, "status": {"phase": "Bound"},
-        })];
+        })]);
         case.standby.volumes = vec![
             json!({"metadata": {"name": "v"}, "spec": {"nodeAffinity": {"required": {
                 "nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}],

@@ -7,11 +7,12 @@
 use std::collections::BTreeMap;
 
 use farshore_common::object::{items, label};
+use farshore_common::projection::Pod;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Volume};
 use farshore_testudo_api::names;
 use farshore_testudo_api::velero::BackupSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
-use serde_json::{Value, json};
+use serde_json::json;
 use sha2::{Digest, Sha256};
 
 /// Label of a source pod: the name of its instance.
@@ -26,7 +27,7 @@ pub fn run(instance: &str) -> String {
 }
 
 /// Whether it is a source pod of this instance.
-pub(crate) fn is_source_pod(pod: &Value, instance: &str) -> bool {
+pub(crate) fn is_source_pod(pod: &Pod, instance: &str) -> bool {
     label(pod, LABEL) == names::label(instance)
 }
 
@@ -129,7 +130,8 @@ mod tests {
             json!({"matchExpressions": [{"key": "app", "operator": "NotIn", "values": ["web"]}]}),
         ] {
             let halves = split(&serde_json::from_value(selector).unwrap());
-            let hits = |pod: Value| halves.iter().filter(|half| matches(half, &pod)).count();
+            let hits =
+                |pod: serde_json::Value| halves.iter().filter(|half| matches(half, &pod)).count();
             assert_eq!(pods("db").map(hits), [1, 1]);
             assert_eq!(pods("web").map(hits), [0, 0]);
         }

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{find, label, matches, name, namespace, path, text, volumes_of};
+use farshore_common::object::{
+    Object, annotation, creation_time, find, label, matches, name, namespace, owners, path, text,
+};
+use farshore_common::projection::{Claim, Pod};
 use farshore_common::{LABEL_LIMIT, conditions, meta, words};
 use farshore_testudo_api::app_restore::reason::BUILD_RESTORE_SPEC_FAILED;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume};
@@ -11,7 +14,6 @@ use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::instance::condition::OVERLAP;
 use farshore_testudo_api::names;
 use farshore_testudo_api::sync::{Cause, Run, SyncState, condition, reason};
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
@@ -29,10 +31,12 @@ const ACCEPT_RECREATED: &str = "testudo.softcdata.com/accept-recreated";
 pub struct Inventory {
     /// Protected namespaces that the source lacks or is deleting.
     pub lost_namespaces: Vec<String>,
-    /// In the protected namespaces of the source: the PVCs; for a ResourceSync that maps their classes, the Ingresses.
-    pub objects: Vec<Value>,
+    /// For a DataSync, the PVCs in the protected namespaces of the source.
+    pub claims: Vec<Claim>,
+    /// For a ResourceSync that maps their classes, the Ingresses there.
+    pub ingresses: Vec<Value>,
     /// The pods there, if the instance has a selector: they bring their PVCs along.
-    pub pods: Vec<Value>,
+    pub pods: Vec<Pod>,
     /// The workloads there, if the instance has a selector or a PVC is [`Self::gone`].
     pub workloads: Vec<Value>,
     /// The target's classes for such objects, if the policy maps them.
@@ -45,19 +49,17 @@ impl Inventory {
     /// Those of a DataSync's volumes that the standby has a copy of and the source no longer has.
     pub fn gone<'v>(&self, volumes: &'v [Volume]) -> impl Iterator<Item = &'v Volume> {
         volumes.iter().filter(|v| {
-            v.backup_time.is_some() && find(&self.objects, &v.namespace, &v.pvc).is_none()
+            v.backup_time.is_some() && find(&self.claims, &v.namespace, &v.pvc).is_none()
         })
     }
 
     /// Names a PVC that a workload of the instance needs and the backup would not have.
     fn missed_claim(&self, instance: &DisasterInstance, volumes: &[Volume]) -> Option<String> {
-        let (selector, selected) = (
-            instance.spec.label_selector.as_ref(),
-            self.selected(instance),
-        );
-        let mut own = self.workloads.iter().filter(|w| {
-            selector.is_none_or(|selector| matches(selector, w)) && !skeleton::has_ended(w)
-        });
+        let selected = self.selected(instance);
+        let mut own = self
+            .workloads
+            .iter()
+            .filter(|w| selects(instance, w) && !skeleton::has_ended(w));
         own.find_map(|workload| {
             let who = format!("{} {}", text(&workload["kind"]), path(workload));
             let is_needed = |v: &&Volume| {
@@ -69,7 +71,7 @@ impl Inventory {
                     lost.pvc
                 ));
             }
-            let claim = self.objects.iter().find(|claim| {
+            let claim = self.claims.iter().find(|claim| {
                 namespace(claim) == namespace(workload)
                     && skeleton::mounts(workload, name(claim))
                     && !selected.contains(claim)
@@ -86,7 +88,7 @@ impl Inventory {
     fn unmaintained(&self, run: &Run) -> Option<String> {
         location::version(self.velero_version.as_ref()?).filter(|v| *v < [1, 18, 0])?;
         let location = names::location(&run.storage_repository, &run.source_cluster);
-        let mut long: Vec<_> = (self.objects.iter())
+        let mut long: Vec<_> = (self.claims.iter())
             .map(|claim| format!("{}-{location}-kopia", namespace(claim)))
             .filter(|name| name.len() > LABEL_LIMIT)
             .collect();
@@ -98,27 +100,32 @@ impl Inventory {
         ))
     }
 
-    fn selected(&self, instance: &DisasterInstance) -> Vec<&Value> {
-        let selects = |object| {
-            instance
-                .spec
-                .label_selector
-                .as_ref()
-                .is_none_or(|selector| matches(selector, object))
-        };
-        let is_mounted = |claim| {
-            let uses = |pod| {
-                namespace(pod) == namespace(claim) && volumes_of(pod, name(claim)).next().is_some()
-            };
+    fn selected(&self, instance: &DisasterInstance) -> Vec<&Claim> {
+        let is_mounted = |claim: &Claim| {
+            let uses = |pod: &Pod| namespace(pod) == namespace(claim) && pod.uses(name(claim));
             let name = meta::name(&instance.metadata);
             (self.pods.iter())
-                .any(|pod| uses(pod) && (selects(pod) || last::is_source_pod(pod, name)))
+                .any(|pod| uses(pod) && (selects(instance, pod) || last::is_source_pod(pod, name)))
         };
-        self.objects
-            .iter()
-            .filter(|object| selects(object) || is_mounted(object))
+        (self.claims.iter())
+            .filter(|claim| selects(instance, claim) || is_mounted(claim))
             .collect()
     }
+
+    /// The classes that the instance's PVCs or Ingresses name, each with the object's namespace.
+    fn used_classes(&self, instance: &DisasterInstance) -> Vec<(String, String)> {
+        let claims = (self.selected(instance).into_iter())
+            .map(|it| (namespace(it), it.spec.storage_class_name.as_deref()));
+        let ingresses = (self.ingresses.iter().filter(|it| selects(instance, it)))
+            .map(|it| (namespace(it), it["spec"]["ingressClassName"].as_str()));
+        (claims.chain(ingresses))
+            .filter_map(|(namespace, class)| Some((namespace.into(), class?.into())))
+            .collect()
+    }
+}
+
+fn selects(instance: &DisasterInstance, object: &dyn Object) -> bool {
+    (instance.spec.label_selector.as_ref()).is_none_or(|selector| matches(selector, object))
 }
 
 impl<'a> Pass<'a> {
@@ -246,22 +253,16 @@ impl<'a> Pass<'a> {
         if let Some(why) = inventory.missed_claim(instance, &status.volumes) {
             return Err(Fault::new(reason::DEPENDENCY_FAILED, why));
         }
-        let (kind, field) = match self.observed.sync.part {
+        let kind = match self.observed.sync.part {
             Part::Data if selected.is_empty() && had_data => {
                 return lost("any PVC of the instance");
             }
             Part::Data if selected.is_empty() => return Ok(false),
-            Part::Data => (ClassKind::Storage, "storageClassName"),
-            Part::Resources => (ClassKind::Ingress, "ingressClassName"),
+            Part::Data => ClassKind::Storage,
+            Part::Resources => ClassKind::Ingress,
         };
         if let Some(policy) = &instance.spec.restore_policy {
-            let class = |object: &Value| {
-                Some((
-                    namespace(object).into(),
-                    object["spec"][field].as_str()?.into(),
-                ))
-            };
-            let used: Vec<(String, String)> = selected.into_iter().filter_map(class).collect();
+            let used = inventory.used_classes(instance);
             Direction::of(
                 &config.source_cluster,
                 &config.target_cluster,
@@ -274,8 +275,8 @@ impl<'a> Pass<'a> {
     }
 
     /// Whether a PVC is younger than the standby's copy of it. A StatefulSet replaces a lost one by an empty one at once.
-    fn is_recreated(&self, claim: &Value, run: &Run) -> bool {
-        let (status, metadata) = (&self.observed.sync.status, &claim["metadata"]);
+    fn is_recreated(&self, claim: &Claim, run: &Run) -> bool {
+        let status = &self.observed.sync.status;
         let restored = status
             .history
             .iter()
@@ -284,10 +285,8 @@ impl<'a> Pass<'a> {
         let copied = restored
             .filter(|last| last.source_cluster == run.source_cluster)
             .and_then(|last| last.completion_time.as_ref());
-        let created = metadata["creationTimestamp"]
-            .as_str()
-            .and_then(|at| at.parse::<Timestamp>().ok());
-        let is_ephemeral = metadata["ownerReferences"][0]["kind"] == "Pod";
+        let created = creation_time(claim);
+        let is_ephemeral = owners(claim).first().is_some_and(|it| it.kind == "Pod");
         let volume = status
             .volumes
             .iter()
@@ -304,7 +303,7 @@ impl<'a> Pass<'a> {
             .zip(copied)
             .is_some_and(|(created, copied)| created > copied.0)
             && !is_ephemeral
-            && metadata["annotations"][ACCEPT_RECREATED] != "true"
+            && annotation(claim, ACCEPT_RECREATED) != "true"
     }
 
     pub(super) fn parents(&self) -> Result<(&'a DisasterInstance, &'a DisasterConfigSpec), Fault> {

@@ -2,6 +2,7 @@ use farshore_testudo_api::sync::{RunResult, SyncState};
 use serde_json::{Value, from_value, json};
 
 use super::*;
+use crate::typed;
 
 struct SyncEnv(Observed);
 
@@ -29,7 +30,7 @@ impl SyncEnv {
             backup: None,
             restore: None,
             last_sync: None,
-            inventory: Some(Ok(Inventory { objects: vec![json!({})], ..Inventory::default() })),
+            inventory: Some(Ok(Inventory { claims: typed([json!({})]), ..Inventory::default() })),
         })
     }
 
@@ -358,7 +359,7 @@ fn a_pvc_that_was_created_anew_erases_the_standby_only_on_request() {
     let mut claim = json!({"metadata": {"namespace": "shop", "name": "v0", "creationTimestamp": "1970-01-01T00:01:00Z"}});
     let inventory = |claim: &Value| {
         Some(Ok(Inventory {
-            objects: vec![claim.clone()],
+            claims: typed([claim.clone()]),
             ..Inventory::default()
         }))
     };
@@ -417,7 +418,7 @@ fn a_pvc_that_is_replaced_lost_or_not_selected_fails_the_run_by_name() {
             from_value(json!({"matchLabels": labels})).unwrap();
         let claim = json!({"metadata": {"namespace": "shop", "name": name, "labels": own, "creationTimestamp": "1970-01-01T00:01:00Z"}});
         env.0.inventory = Some(Ok(Inventory {
-            objects: vec![claim],
+            claims: typed([claim]),
             workloads: vec![web.clone()],
             ..Inventory::default()
         }));
@@ -441,7 +442,7 @@ fn a_pvc_that_was_gone_for_some_runs_and_comes_back_erases_nothing() {
     }
     let claim = json!({"metadata": {"namespace": "shop", "name": "v1", "creationTimestamp": "1970-01-01T00:03:00Z"}});
     env.0.inventory = Some(Ok(Inventory {
-        objects: vec![claim],
+        claims: typed([claim]),
         ..Inventory::default()
     }));
     env.ask();
@@ -492,7 +493,7 @@ fn a_repository_that_velero_cannot_maintain_is_named_and_the_run_goes_on() {
     ] {
         let mut env = SyncEnv::new();
         env.0.inventory = Some(Ok(Inventory {
-            objects: vec![json!({"metadata": {"namespace": "n".repeat(length)}})],
+            claims: typed([json!({"metadata": {"namespace": "n".repeat(length)}})]),
             velero_version: Some(version.into()),
             ..Inventory::default()
         }));

@@ -9,6 +9,7 @@ mod tests;
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::object::{self, items, text};
+use farshore_common::projection::Pod;
 use farshore_common::text::shell;
 use farshore_common::{Cause, CauseKind, ObjectRef, Problem, Seen, meta, words};
 use farshore_testudo_api::cluster::{Cluster, INSTALL_VELERO, VELERO_MANAGED};
@@ -58,7 +59,7 @@ pub struct Parts {
     /// The Job that applies the CRDs.
     pub job: Value,
     /// The pods of that Job, while it runs.
-    pub job_pods: Vec<Value>,
+    pub job_pods: Vec<Pod>,
     /// The copy of the registry's credential.
     pub pull_secret: Value,
     /// That credential on the hub, in base64.
@@ -436,7 +437,7 @@ fn apply_crds(
             ..report(State::Failed, problem)
         });
     }
-    let Some(image) = parts.job_pods.iter().find_map(image_not_pulled) else {
+    let Some(image) = parts.job_pods.iter().find_map(Pod::unpulled_image) else {
         return Some(applying(None));
     };
     let cause = Cause::of(job, format!("cannot pull the image {image}"));
@@ -445,17 +446,4 @@ fn apply_crds(
         State::Failed,
         cannot_install(wanted, cause).advise(advice),
     ))
-}
-
-fn image_not_pulled(pod: &Value) -> Option<&str> {
-    let status = &pod["status"];
-    let mut containers =
-        items(&status["initContainerStatuses"]).chain(items(&status["containerStatuses"]));
-    let stuck = containers.find(|container| {
-        matches!(
-            text(&container["state"]["waiting"]["reason"]),
-            "ErrImagePull" | "ImagePullBackOff" | "InvalidImageName"
-        )
-    });
-    stuck.map(|container| text(&container["image"]))
 }

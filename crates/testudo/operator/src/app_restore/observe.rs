@@ -1,6 +1,7 @@
 //! Reads what the decision about an AppRestore needs.
 
-use farshore_common::object::{name as name_of, phase, text};
+use farshore_common::object::{label, name as name_of, phase, text};
+use farshore_common::projection::{Claim, Pod};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::upstream_fields::{RestoreSettings, RestoreTemplateFields};
@@ -260,11 +261,11 @@ async fn read_namespaces(
         target.namespaces.extend(found);
         target
             .pods
-            .extend(cluster.json(kinds::POD, namespace).list("").await?);
+            .extend(cluster.view::<Pod>(kinds::POD, namespace).list("").await?);
         if claims {
             target.claims.extend(
                 cluster
-                    .json(kinds::PERSISTENT_VOLUME_CLAIM, namespace)
+                    .view::<Claim>(kinds::PERSISTENT_VOLUME_CLAIM, namespace)
                     .list("")
                     .await?,
             );
@@ -287,7 +288,8 @@ async fn read_leftovers(
     target: &mut Target,
 ) -> Result<()> {
     for pod in &target.pods {
-        if let Some(run) = pod["metadata"]["labels"][labels::TRAFFICLESS_RUN].as_str()
+        let run = label(pod, labels::TRAFFICLESS_RUN);
+        if !run.is_empty()
             && cx
                 .hub::<AppRestore>()
                 .get(run)
@@ -302,7 +304,7 @@ async fn read_leftovers(
         if target
             .claims
             .iter()
-            .any(|claim| claim["spec"]["volumeName"] == name)
+            .any(|claim| claim.spec.volume_name == name)
         {
             target
                 .same_name_volumes
@@ -330,7 +332,7 @@ async fn read_differences(
                 target.bound_volumes.extend(volume);
             }
             if !target.bound_volumes.is_empty() {
-                target.nodes = cluster.json(kinds::NODE, "").list("").await?;
+                target.nodes = cluster.view(kinds::NODE, "").list("").await?;
             }
         }
         Some(Part::Resources) => {

@@ -96,7 +96,7 @@ async fn read_source(
     out.velero_namespace.clone_from(&remote.namespace);
     let mut volumes = Vec::new();
     for claim in &contents.claims {
-        let bound = text(&claim["spec"]["volumeName"]);
+        let bound = &claim.spec.volume_name;
         if !bound.is_empty() && !planner.was_copied(namespace(claim), name(claim)) {
             volumes.extend(remote.json(kinds::PERSISTENT_VOLUME, "").get(bound).await?);
         }

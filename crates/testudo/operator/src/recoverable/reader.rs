@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use farshore_common::kind::Kind;
 use farshore_common::object::{find, matches};
 use farshore_common::{Cause, CauseKind, Seen};
-use farshore_runtime::frame::lock;
+use farshore_runtime::frame::{Readable, lock};
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_core::recoverable::{Denied, Launch, Objects, Reference, kinds};
 use futures::future::BoxFuture;
@@ -51,14 +51,14 @@ impl Reader {
     }
 
     /// The objects of a kind in these namespaces, where "" stands for all. None without the permission.
-    pub fn list<'a>(
+    pub fn list<'a, T: Readable>(
         &'a self,
         kind: Kind,
         namespaces: &'a [&str],
-    ) -> BoxFuture<'a, Result<Option<Vec<Value>>, Cause>> {
+    ) -> BoxFuture<'a, Result<Option<Vec<T>>, Cause>> {
         let lists = all(namespaces, move |namespace| {
             Box::pin(async move {
-                match self.cluster.json(kind, namespace).look_all("").await {
+                match self.cluster.view::<T>(kind, namespace).look_all("").await {
                     Seen::Present(objects) => Ok(Some(objects)),
                     Seen::Absent => Ok(Some(Vec::new())),
                     Seen::Unknown(why) => self.excuse("list", kind, why).map(|()| None),
@@ -72,7 +72,7 @@ impl Reader {
     }
 
     /// As [`Self::list`], where no finding rests on an object's absence.
-    pub async fn any(&self, kind: Kind, namespaces: &[&str]) -> Result<Vec<Value>, Cause> {
+    pub async fn any<T: Readable>(&self, kind: Kind, namespaces: &[&str]) -> Result<Vec<T>, Cause> {
         Ok(self.list(kind, namespaces).await?.unwrap_or_default())
     }
 
@@ -85,8 +85,8 @@ impl Reader {
         let namespaces = namespaces(instance);
         let (claims, mut ingresses, mut role_bindings) = try_join!(
             self.any(kinds::PERSISTENT_VOLUME_CLAIM, &namespaces),
-            self.any(kinds::INGRESS, &namespaces),
-            self.any(kinds::ROLE_BINDING, &namespaces),
+            self.any::<Value>(kinds::INGRESS, &namespaces),
+            self.any::<Value>(kinds::ROLE_BINDING, &namespaces),
         )?;
         if let Some(selector) = &instance.spec.label_selector {
             ingresses.retain(|object| matches(selector, object));
@@ -129,7 +129,7 @@ impl Reader {
             kinds::PERSISTENT_VOLUME_CLAIM => Ok(find(&objects.claims, namespace, name).is_none()),
             // Every credential may list these.
             kinds::STORAGE_CLASS | kinds::INGRESS_CLASS => {
-                let classes = self.list(*kind, &[""]).await?;
+                let classes = self.list::<Value>(*kind, &[""]).await?;
                 Ok(classes.is_some_and(|classes| find(&classes, "", name).is_none()))
             }
             // A name becomes part of a URL, and Kubernetes does not validate all of these.

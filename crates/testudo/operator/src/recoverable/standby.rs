@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use farshore_common::kind::Kind;
-use farshore_common::object::{items, name, namespace, phase, text};
+use farshore_common::object::{items, name, namespace, phase};
 use farshore_common::{Cause, CauseKind};
 use farshore_testudo_core::application::Application;
 use farshore_testudo_core::recoverable::{
@@ -52,7 +52,7 @@ pub(super) async fn read(
         all(&bound, |claim| Box::pin(get(
             cluster,
             kinds::PERSISTENT_VOLUME,
-            text(&claim["spec"]["volumeName"])
+            &claim.spec.volume_name
         ))),
     )?;
     if trials.iter().any(|trial| trial.pod == Admission::Untried) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::projection::Claim;
 use farshore_common::{Cause, CauseKind, Note, Seen, conditions};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, RestorePhase};
 use farshore_testudo_api::instance_settings::InstanceSettings;
@@ -159,7 +160,7 @@ async fn read_standby(
             }
         }
         if seen.deletes {
-            let claims = standby.json(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
+            let claims = standby.view::<Claim>(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
             seen.claims.extend(claims.list("").await?);
         }
     }

@@ -1,6 +1,7 @@
 //! Reads what the decision about a sync needs.
 
 use farshore_common::Problem;
+use farshore_common::projection::{Claim, Pod};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
 use farshore_testudo_api::instance::StandbyLock;
@@ -113,14 +114,12 @@ async fn inventory(
 ) -> Result<Inventory> {
     let part = sync.part;
     let policy = instance.spec.restore_policy.as_ref();
-    let (objects, classes, mapped) = match part {
+    let (classes, mapped) = match part {
         Part::Data => (
-            kinds::PERSISTENT_VOLUME_CLAIM,
             kinds::STORAGE_CLASS,
             policy.is_some_and(|p| p.storage_class_mapping.is_some()),
         ),
         Part::Resources => (
-            kinds::INGRESS,
             kinds::INGRESS_CLASS,
             policy.is_some_and(|p| p.ingress_class_mapping.is_some()),
         ),
@@ -136,15 +135,17 @@ async fn inventory(
         if found.is_none_or(|found| found["metadata"]["deletionTimestamp"].is_string()) {
             inventory.lost_namespaces.push(namespace.clone());
         }
-        if part == Part::Data || mapped {
-            inventory
-                .objects
-                .extend(source.json(objects, namespace).list("").await?);
+        if part == Part::Data {
+            let claims = source.view::<Claim>(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
+            inventory.claims.extend(claims.list("").await?);
+        } else if mapped {
+            let ingresses = source.json(kinds::INGRESS, namespace);
+            inventory.ingresses.extend(ingresses.list("").await?);
         }
         if part == Part::Data && instance.spec.label_selector.is_some() {
             inventory
                 .pods
-                .extend(source.json(kinds::POD, namespace).list("").await?);
+                .extend(source.view::<Pod>(kinds::POD, namespace).list("").await?);
         }
     }
     if part == Part::Data

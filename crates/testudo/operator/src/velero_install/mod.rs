@@ -2,6 +2,8 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_common::kind::{Kind, kind};
+use farshore_common::object::{owners, uid};
+use farshore_common::projection::Pod;
 use farshore_common::{ObjectRef, Seen, object};
 use farshore_testudo_api::operation::OperationState;
 use farshore_testudo_api::{Cluster, DisasterOperation};
@@ -84,10 +86,9 @@ async fn parts(
         ..Parts::default()
     };
     if parts.job["status"]["active"].as_i64() > Some(0) {
-        let uid = &parts.job["metadata"]["uid"];
-        let own =
-            |pod: Value| (pod["metadata"]["ownerReferences"][0]["uid"] == *uid).then_some(pod);
-        parts.job_pods = objects(kinds::POD).filter_map("", own).await?;
+        let job = uid(&parts.job);
+        let own = |pod: Pod| owners(&pod).iter().any(|it| it.uid == job).then_some(pod);
+        parts.job_pods = remote.velero(kinds::POD).filter_map("", own).await?;
     }
     let install = cluster.spec.velero_install.as_ref();
     if let Some(secret) = install.and_then(|install| install.pull_secret()) {

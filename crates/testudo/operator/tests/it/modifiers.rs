@@ -600,7 +600,7 @@ fn a_pod_whose_claim_binds_late_is_placed_as_its_workload_on_the_standby_and_awa
     let in_zone = json!({"nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}]});
     let set = json!({"replicas": 0, "selector": term["labelSelector"], "template": {"spec": placed("standby")}});
     case.target = Target {
-        claims: vec![claim("db-0")],
+        claims: vec![serde_json::from_value(claim("db-0")).unwrap()],
         storage_classes: vec![
             json!({"metadata": {"name": "zonal"}, "volumeBindingMode": "WaitForFirstConsumer"}),
         ],
@@ -609,6 +609,7 @@ fn a_pod_whose_claim_binds_late_is_placed_as_its_workload_on_the_standby_and_awa
         ],
         nodes: ["a", "b"]
             .map(|zone| json!({"metadata": {"labels": {"zone": zone}}}))
+            .map(|node| serde_json::from_value(node).unwrap())
             .into(),
         workloads: vec![(
             farshore_testudo_core::kinds::STATEFUL_SET,

@@ -18,6 +18,7 @@ use super::super::{Observed, invalid_requirement};
 use super::{NOT_ENABLED, digest, velero};
 use crate::recipe::hook::is_name;
 use crate::recipe::{Plan, Recipe, Scope, VM_RECIPE, Volumes};
+use crate::stored::Pvc;
 
 /// Read only if [`Observed::uses_kube_objects`].
 #[derive(Clone, Debug)]
@@ -186,7 +187,7 @@ impl Observed {
     }
 
     /// Whether a PVC is among its volumes. While its Recipe cannot tell, no PVC joins and none leaves.
-    pub(in crate::vrg) fn has_volume(&self, claim: &Value) -> bool {
+    pub(in crate::vrg) fn has_volume(&self, claim: &Pvc) -> bool {
         match &self.kube_objects.volumes {
             Err(_) => self.owns(claim) && has_finalizer(claim, finalizers::PVC),
             Ok(Some(volumes))

@@ -9,6 +9,7 @@ use farshore_ramen_api::config::{RamenConfig, S3Profile};
 use super::super::{Observed, decide};
 use super::*;
 use crate::vrg;
+use crate::vrg::tests::typed;
 
 struct World {
     o: Observed,
@@ -287,7 +288,9 @@ fn a_selector_that_misses_every_pvc_is_reported() {
     missing["spec"]["volumes"] =
         json!({"name": "v", "type": "volume", "labelSelector": {"matchLabels": {"app": "typo"}}});
     let mut world = World::new(missing);
-    world.o.claims = vec![json!({"metadata": {"namespace": "shop", "name": "data"}})];
+    world.o.claims = vec![typed(
+        json!({"metadata": {"namespace": "shop", "name": "data"}}),
+    )];
     world.after(0);
     world.reports(KUBE_OBJECTS_PROTECTED, "False", "PVC shop/data");
 }

@@ -22,16 +22,20 @@ pub(super) fn running(grouped: bool) -> Observed {
     (o.classes.replication, o.classes.group_replication) =
         (vec![class("vrc")], vec![class("vgrc")]);
     let owner = pvc::owner_labels(&o);
-    o.claims[0]["metadata"]["labels"] = owner.clone();
+    edit(&mut o.claims[0], |claim| {
+        claim["metadata"]["labels"] = owner.clone()
+    });
     let mut replication = json!({
         "kind": kinds::VR.kind, "metadata": {"name": "data", "namespace": "ns", "generation": 3, "labels": owner},
         "spec": {"replicationState": "primary"},
         "status": {"state": "Primary", "observedGeneration": 3, "lastSyncTime": now(), "conditions": []},
     });
     if grouped {
-        let marks = &mut o.claims[0]["metadata"]["labels"];
-        marks[labels::CONSISTENCY_GROUP] = json!("g");
-        marks[labels::VGR_OWNER] = json!(VGR_NAME);
+        edit(&mut o.claims[0], |claim| {
+            let marks = &mut claim["metadata"]["labels"];
+            marks[labels::CONSISTENCY_GROUP] = json!("g");
+            marks[labels::VGR_OWNER] = json!(VGR_NAME);
+        });
         replication["kind"] = json!(kinds::VGR.kind);
         replication["metadata"]["name"] = json!(VGR_NAME);
         replication["spec"]["source"] =
@@ -247,7 +251,9 @@ fn a_group_is_stored_once_its_content_is_complete_and_restored_with_this_cluster
         let mut target = failed_over(&o, cluster);
         // A leftover, which csi-addons would not find.
         (target.claims, target.volumes) = (o.claims.clone(), o.volumes.clone());
-        target.claims[0]["metadata"] = json!({"namespace": "ns", "name": "data", "uid": "1"});
+        edit(&mut target.claims[0], |claim| {
+            claim["metadata"] = json!({"namespace": "ns", "name": "data", "uid": "1"})
+        });
         let class = &mut target.classes.group_replication[0];
         class["metadata"]["name"] = json!("local");
         class["spec"]["parameters"]["clusterID"] = json!("b");
@@ -271,7 +277,10 @@ fn a_group_is_stored_once_its_content_is_complete_and_restored_with_this_cluster
 #[test]
 fn a_restored_pvc_has_no_annotation_of_the_other_clusters_csi_addons() {
     let mut o = running(false);
-    o.claims[0]["metadata"]["annotations"] = json!({"replication.storage.openshift.io/volume-replication-name": "data", "mine": "stays"});
+    edit(
+        &mut o.claims[0],
+        |claim| claim["metadata"]["annotations"] = json!({"replication.storage.openshift.io/volume-replication-name": "data", "mine": "stays"}),
+    );
     let decision = decide(&failed_over(&o, "west"), now());
     assert_eq!(
         written(&decision, kinds::PERSISTENT_VOLUME_CLAIM).unwrap()["metadata"]["annotations"],
@@ -291,17 +300,19 @@ fn a_recreated_pvc_gets_the_finalizer_of_its_group_again() {
         json!([finalizers::PVC, member])
     );
     assert_says(&decision, DATA_READY, "False", &["PVC ns/data"]);
-    o.claims[0]["metadata"]["finalizers"] = patch["metadata"]["finalizers"].clone();
+    edit(&mut o.claims[0], |claim| {
+        claim["metadata"]["finalizers"] = patch["metadata"]["finalizers"].clone()
+    });
     assert_says(&decide(&o, now()), DATA_READY, "True", &[]);
 }
 
 #[test]
 fn a_pvc_that_stays_pending_does_not_keep_the_others_out_of_the_stores() {
     let mut o = running(false);
-    o.claims.push(json!({
+    o.claims.push(typed(json!({
         "metadata": {"name": "later", "namespace": "ns", "creationTimestamp": now()},
         "spec": {"storageClassName": "sc"}, "status": {"phase": "Pending"},
-    }));
+    })));
     let uploads = |decision: &Decision| {
         decision
             .steps
@@ -324,7 +335,9 @@ fn a_pvc_that_stays_pending_does_not_keep_the_others_out_of_the_stores() {
 fn demoted(action: Action) -> Observed {
     let mut o = running(false);
     (o.vrg.spec.replication_state, o.vrg.spec.action) = ("secondary".into(), Some(action));
-    o.claims[0]["metadata"]["deletionTimestamp"] = json!(now());
+    edit(&mut o.claims[0], |claim| {
+        claim["metadata"]["deletionTimestamp"] = json!(now())
+    });
     o.replications[0]["spec"] =
         json!({"replicationState": "secondary", "autoResync": action == Action::Failover});
     o.replications[0]["status"]["state"] = json!("Secondary");

@@ -13,6 +13,16 @@ mod ownership;
 
 const GROUP: &str = "global-g";
 
+pub(super) fn typed<T: serde::de::DeserializeOwned>(object: Value) -> T {
+    serde_json::from_value(object).unwrap()
+}
+
+fn edit(claim: &mut Pvc, change: impl FnOnce(&mut Value)) {
+    let mut json = claim.json();
+    change(&mut json);
+    *claim = typed(json);
+}
+
 fn now() -> Timestamp {
     "2026-01-01T00:00:00Z".parse().unwrap()
 }
@@ -37,10 +47,10 @@ fn member(role: Role, action: Option<Action>) -> Observed {
         json!({"metadata": {"name": "vgrc", "labels": ids}, "spec": {"provisioner": "csi", "parameters": {"schedulingInterval": "0m"}}}),
     ];
     let marks = json!({labels::OWNER_NAMESPACE: "ns", labels::OWNER_NAME: "app", labels::CONSISTENCY_GROUP: "g", labels::VGR_OWNER: GROUP});
-    o.claims = vec![json!({
+    o.claims = vec![typed(json!({
         "metadata": {"name": "data", "namespace": "ns", "uid": "1", "labels": marks, "finalizers": [finalizers::PVC]},
         "spec": {"storageClassName": "sc", "volumeName": "pv"}, "status": {"phase": "Bound"},
-    })];
+    }))];
     o.volumes = vec![json!({
         "metadata": {"name": "pv", "annotations": {annotations::RETAINED: "retained"}},
         "spec": {"storageClassName": "sc", "persistentVolumeReclaimPolicy": "Retain", "csi": {"driver": "csi", "volumeHandle": "here"}, "claimRef": {"namespace": "ns", "name": "data", "uid": "1"}},
@@ -72,7 +82,7 @@ fn stored(o: &Observed, epoch: i64) -> Stored {
         vrg: Some(vrg),
         objects: vec![
             portable(kinds::PERSISTENT_VOLUME, &o.volumes[0]),
-            portable(kinds::PERSISTENT_VOLUME_CLAIM, &o.claims[0]),
+            portable(kinds::PERSISTENT_VOLUME_CLAIM, &o.claims[0].json()),
         ],
     }
 }
@@ -115,9 +125,11 @@ fn the_shared_vgr_is_demoted_only_when_nothing_at_all_is_in_the_way() {
             }),
         );
         if !kept {
-            o.claims[0]["metadata"]["deletionTimestamp"] = json!(now());
+            edit(&mut o.claims[0], |claim| {
+                claim["metadata"]["deletionTimestamp"] = json!(now())
+            });
         }
-        o.pods.extend(pod.then(|| json!({"metadata": {"namespace": "ns"}, "spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}})));
+        o.pods.extend(pod.then(|| typed(json!({"metadata": {"namespace": "ns"}, "spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}}))));
         o.attachments
             .extend(attached.then(|| json!({"spec": {"source": {"persistentVolumeName": "pv"}}})));
         o.siblings = Arc::new(vec![Sibling {
@@ -255,7 +267,9 @@ fn a_restore_overwrites_nothing_and_stays_in_its_namespaces() {
     let mut o = member(Role::Primary, Some(Action::Failover));
     o.stores = vec![("west".into(), Seen::Present(stored(&o, 4)))];
     let mut other_volume = o.clone();
-    other_volume.claims[0]["spec"]["volumeName"] = json!("empty");
+    edit(&mut other_volume.claims[0], |claim| {
+        claim["spec"]["volumeName"] = json!("empty")
+    });
     let mut other_claim = o.clone();
     other_claim.volumes[0]["spec"]["claimRef"]["name"] = json!("foreign");
     for o in [other_volume, other_claim] {
@@ -263,10 +277,28 @@ fn a_restore_overwrites_nothing_and_stays_in_its_namespaces() {
         assert!(says(&decision, CLUSTER_DATA_READY).starts_with("False Error"));
         assert_eq!(decision.steps, [Step::AddFinalizer]);
     }
-    o.claims[0]["metadata"]["namespace"] = json!("kube-system");
+    edit(&mut o.claims[0], |claim| {
+        claim["metadata"]["namespace"] = json!("kube-system")
+    });
     o.stores[0].1 = Seen::Present(stored(&o, 4));
     (o.claims, o.volumes) = (Vec::new(), Vec::new());
     assert_eq!(written(&decide(&o, now()), kinds::PERSISTENT_VOLUME), None);
+}
+
+#[test]
+fn a_corrupt_stored_pvc_fails_the_restore_and_is_named() {
+    let mut o = member(Role::Primary, Some(Action::Failover));
+    let mut copy = stored(&o, 4);
+    copy.objects[1]["spec"]["accessModes"] = json!(1);
+    o.stores = vec![("west".into(), Seen::Present(copy))];
+    (o.claims, o.volumes) = (Vec::new(), Vec::new());
+    let decision = decide(&o, now());
+    let said = says(&decision, CLUSTER_DATA_READY);
+    assert!(
+        said.starts_with("False Error") && said.contains("ns/data"),
+        "{said}"
+    );
+    assert_eq!(decision.steps, [Step::AddFinalizer]);
 }
 
 #[test]
@@ -438,8 +470,12 @@ fn a_store_that_has_lost_one_object_is_written_again() {
 fn a_deleted_pvc_that_csi_addons_holds_makes_way_for_its_restore() {
     let mut o = awaiting();
     o.stores = vec![("west".into(), Seen::Present(stored(&o, 4)))];
-    o.claims[0]["metadata"]["deletionTimestamp"] = json!(now());
-    o.claims[0]["metadata"]["uid"] = json!("old");
+    edit(&mut o.claims[0], |claim| {
+        claim["metadata"]["deletionTimestamp"] = json!(now())
+    });
+    edit(&mut o.claims[0], |claim| {
+        claim["metadata"]["uid"] = json!("old")
+    });
     o.volumes[0]["spec"]["claimRef"]["uid"] = json!("old");
     let held = [
         finalizers::PVC,
@@ -447,12 +483,16 @@ fn a_deleted_pvc_that_csi_addons_holds_makes_way_for_its_restore() {
         "example.com/other",
         "kubernetes.io/pvc-protection",
     ];
-    o.claims[0]["metadata"]["finalizers"] = json!(held);
+    edit(&mut o.claims[0], |claim| {
+        claim["metadata"]["finalizers"] = json!(held)
+    });
     let in_use = decide(&o, now());
     assert_eq!(written(&in_use, kinds::PERSISTENT_VOLUME_CLAIM), None);
     assert_eq!(written(&in_use, kinds::PERSISTENT_VOLUME), None);
 
-    o.claims[0]["metadata"]["finalizers"] = json!(held[..3]);
+    edit(&mut o.claims[0], |claim| {
+        claim["metadata"]["finalizers"] = json!(held[..3])
+    });
     let unused = decide(&o, now());
     assert_eq!(
         written(&unused, kinds::PERSISTENT_VOLUME_CLAIM).unwrap()["metadata"]["finalizers"],
@@ -468,7 +508,9 @@ fn a_deleted_pvc_that_csi_addons_holds_makes_way_for_its_restore() {
 #[test]
 fn a_replication_that_vanishes_proves_no_relocation() {
     let mut o = member(Role::Secondary, Some(Action::Relocate));
-    o.claims[0]["metadata"]["deletionTimestamp"] = json!(now());
+    edit(&mut o.claims[0], |claim| {
+        claim["metadata"]["deletionTimestamp"] = json!(now())
+    });
     o.replications.clear();
     let decision = decide(&o, now());
     assert_eq!(
@@ -481,7 +523,8 @@ fn a_replication_that_vanishes_proves_no_relocation() {
 fn a_replication_without_a_pvc_is_demoted_before_it_is_deleted() {
     let mut o = member(Role::Secondary, Some(Action::Failover));
     o.vrg.metadata.labels = None;
-    o.replications[0]["metadata"]["labels"] = o.claims.remove(0)["metadata"]["labels"].take();
+    o.replications[0]["metadata"]["labels"] =
+        o.claims.remove(0).json()["metadata"]["labels"].take();
     let decision = decide(&o, now());
     assert_eq!(
         written(&decision, kinds::VGR).unwrap()["spec"]["replicationState"],

@@ -10,10 +10,10 @@ const CLAIM: Kind = kinds::PERSISTENT_VOLUME_CLAIM;
 /// Adds a bound PVC that no VRG has touched.
 fn add_claim(o: &mut Observed, name: &str, class: &str, created: Timestamp) {
     let volume = format!("pv-{name}");
-    o.claims.push(json!({
+    o.claims.push(typed(json!({
         "metadata": {"name": name, "namespace": "ns", "creationTimestamp": created},
         "spec": {"storageClassName": class, "volumeName": volume}, "status": {"phase": "Bound"},
-    }));
+    })));
     o.volumes.push(json!({"metadata": {"name": volume}, "spec": {"csi": {"driver": "csi"}, "persistentVolumeReclaimPolicy": "Delete"}}));
 }
 
@@ -41,7 +41,9 @@ fn only_a_pvc_that_the_store_has_is_called_left_over() {
     let same_name = decide(&o, now());
     assert_says(&same_name, FOREIGN_PVCS, "True", &["PVC ns/data"]);
 
-    o.claims[0]["spec"]["volumeName"] = json!("pv");
+    edit(&mut o.claims[0], |claim| {
+        claim["spec"]["volumeName"] = json!("pv")
+    });
     let leftover = decide(&o, now());
     assert_says(
         &leftover,
@@ -202,7 +204,9 @@ fn a_group_keeps_its_name_and_gets_another_only_if_the_usual_one_is_taken() {
     let unique = name(&o);
     assert!(unique != usual && unique.len() == 63, "{unique}");
     o.replications.clear();
-    o.claims[0]["metadata"]["labels"][labels::VGR_OWNER] = json!(unique);
+    edit(&mut o.claims[0], |claim| {
+        claim["metadata"]["labels"][labels::VGR_OWNER] = json!(unique)
+    });
     assert_eq!(name(&o), unique, "the other cluster arrives at the same");
 }
 
@@ -232,9 +236,13 @@ fn what_ramendr_has_marked_is_adopted_unchanged_and_released_completely() {
     let replication = &mut o.replications[0]["metadata"];
     replication["labels"] = json!({});
     replication["ownerReferences"] = json!([{"uid": "vrg", "controller": true}]);
-    o.claims[0]["metadata"]["annotations"] = json!({annotations::ARCHIVED: "1"});
-    o.claims[0]["metadata"]["finalizers"] =
-        json!([finalizers::PVC, finalizers::VOLSYNC_PVC, "theirs"]);
+    edit(&mut o.claims[0], |claim| {
+        claim["metadata"]["annotations"] = json!({annotations::ARCHIVED: "1"})
+    });
+    edit(&mut o.claims[0], |claim| {
+        claim["metadata"]["finalizers"] =
+            json!([finalizers::PVC, finalizers::VOLSYNC_PVC, "theirs"])
+    });
     let marks = [
         annotations::ARCHIVED,
         annotations::RESTORED,
@@ -255,7 +263,7 @@ fn what_ramendr_has_marked_is_adopted_unchanged_and_released_completely() {
     o.replications.clear();
     let decision = decide(&o, now());
     for (kind, before) in [
-        (CLAIM, &o.claims[0]),
+        (CLAIM, &o.claims[0].json()),
         (kinds::PERSISTENT_VOLUME, &o.volumes[0]),
     ] {
         let patch = &written(&decision, kind).unwrap()["metadata"];

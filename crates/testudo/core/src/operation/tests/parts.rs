@@ -8,6 +8,7 @@ use serde_json::{Value, from_value, json};
 use super::env::{OperationEnv, object};
 use crate::application::{Application, WorkloadKind};
 use crate::operation::{Action, drill_steps, levels};
+use crate::typed;
 
 #[test]
 fn an_application_is_what_the_selector_selects_and_what_that_makes() {
@@ -30,7 +31,7 @@ fn an_application_is_what_the_selector_selects_and_what_that_makes() {
             json!({"metadata": meta("migrate", "shop"), "status": done}),
         ),
     ];
-    let pod = |name, app, phase: &str| json!({"metadata": meta(name, app), "spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}, "status": {"phase": phase}});
+    let pod = |name, app, phase: &str| json!({"metadata": meta(name, app), "spec": {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}, "status": {"phase": phase}});
     let pods = [
         pod("a", "run", "Pending"),
         pod("b", "run", "Failed"),
@@ -42,7 +43,7 @@ fn an_application_is_what_the_selector_selects_and_what_that_makes() {
         json!({"matchExpressions": [{"key": "app", "operator": "In", "values": ["shop"]}]}),
     )
     .unwrap();
-    application.add(Some(&selector), &workloads, &pods);
+    application.add(Some(&selector), &workloads, &pods.map(typed));
     let names: Vec<_> = application.running().map(ToString::to_string).collect();
     assert_eq!(names, ["CronJob n/report", "Job n/report-1"]);
     assert_eq!(application.pods, ["Pod n/a"]);
@@ -186,9 +187,8 @@ fn a_stateful_set_keeps_its_pvcs_while_it_is_held() {
 
 #[test]
 fn a_pod_that_writes_to_a_protected_pvc_counts_whatever_its_labels() {
-    let pod = |read_only: bool| json!({"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "db", "readOnly": read_only}}]}});
+    let pod = |read_only: bool| json!({"spec": {"volumes": [{"name": "db", "persistentVolumeClaim": {"claimName": "db", "readOnly": read_only}}]}});
     let mut reader = pod(false);
-    reader["spec"]["volumes"][0]["name"] = json!("db");
     let mut sharer = reader.clone();
     reader["spec"]["containers"] = json!([{"volumeMounts": [{"name": "db", "readOnly": true}]}]);
     sharer["metadata"]["annotations"] = json!({"backup.velero.io/backup-volumes-excludes": "db"});
@@ -198,7 +198,7 @@ fn a_pod_that_writes_to_a_protected_pvc_counts_whatever_its_labels() {
     application.add(
         Some(&selector),
         &[(WorkloadKind::Deployment, web)],
-        &[pod(false), pod(true), reader, sharer],
+        &[pod(false), pod(true), reader, sharer].map(typed),
     );
     assert_eq!(application.unmanaged_pods.len(), 1);
 }

@@ -6,6 +6,7 @@ use serde_json::{from_value, json};
 use super::env::{OperationEnv, object, source_fenced};
 use crate::operation::{expiry, levels};
 use crate::settings::Settings;
+use crate::typed;
 
 #[test]
 fn a_failover_removes_its_own_trafficless_pods_and_passes_those_of_others() {
@@ -21,7 +22,7 @@ fn a_failover_removes_its_own_trafficless_pods_and_passes_those_of_others() {
         let labels = json!({labels::TRAFFICLESS: "true", labels::TRAFFICLESS_RUN: restore});
         let pod =
             json!({"metadata": {"labels": labels, "deletionTimestamp": stuck.then_some(env.now)}});
-        env.on("west").add(None, &[], &[pod]);
+        env.on("west").add(None, &[], &[typed(pod)]);
         env.run("failover", switches);
         assert_eq!(env.summary(), summary, "{restore} {stuck} {switches:?}");
         assert_eq!(env.on("west").trafficless_pods.len(), left);

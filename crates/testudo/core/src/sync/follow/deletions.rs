@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::object::{is_deleted, items, namespace, text};
+use farshore_common::object::{Owner, is_deleted, items, namespace, owners, text, uid};
 use farshore_common::{CauseKind, Note, Seen};
 use serde_json::Value;
 
@@ -15,13 +15,9 @@ const STATEFUL_SETS: &str = "statefulsets.apps";
 /// The workloads whose absence makes a backup an empty one.
 const LASTING: [&str; 3] = ["deployments.apps", STATEFUL_SETS, "daemonsets.apps"];
 
-fn owners(object: &Value) -> impl Iterator<Item = &Value> {
-    items(&object["metadata"]["ownerReferences"])
-}
-
 /// Whether a controller on the standby looks after an object, or it is on its way out.
 fn is_settled(live: &Value) -> bool {
-    is_deleted(live) || owners(live).next().is_some()
+    is_deleted(live) || !owners(live).is_empty()
 }
 
 /// What is or may be on the standby and is not in the backup, workloads first.
@@ -74,15 +70,14 @@ fn takes_a_claim(seen: &Observed, id: &Id, live: &Value) -> bool {
     let sets = (seen.standby.keys())
         .filter(|set| set.resource == STATEFUL_SETS && set.namespace == id.namespace)
         .filter_map(|set| seen.live(set));
-    let is_custom = |owner: &Value| !matches!(text(&owner["apiVersion"]), "v1" | "apps/v1");
-    let mut all_owners = claims().chain(sets).flat_map(owners);
+    let is_custom = |owner: Owner| !matches!(owner.api_version, "v1" | "apps/v1");
+    let mut all_owners = (claims().flat_map(|it| owners(it))).chain(sets.flat_map(|it| owners(it)));
     let has_finalizer = items(&live["metadata"]["finalizers"]).next().is_some();
     claims().next().is_some()
         && (live["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"] == "Delete"
             || (id.is_custom() && has_finalizer)
-            || all_owners.any(|owner| {
-                owner["uid"] == live["metadata"]["uid"] || (id.is_custom() && is_custom(owner))
-            }))
+            || all_owners
+                .any(|owner| owner.uid == uid(live) || (id.is_custom() && is_custom(owner))))
 }
 
 /// Why an object stays, whatever the source has.

@@ -11,6 +11,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use farshore_common::projection::Claim;
 use farshore_common::{Cause, Note, Seen};
 use farshore_testudo_api::app_restore::AppRestoreSpec;
 use farshore_testudo_api::sync::condition::{NAMESPACE_DIFFERS, OBJECTS_OUTDATED, STALE_OBJECTS};
@@ -41,7 +42,7 @@ pub struct Observed {
     /// The standby's workloads, Services and Ingresses, and the objects of [`Self::to_read`].
     pub standby: BTreeMap<Id, Seen<Value>>,
     /// The standby's PVCs. Read only if it [`Self::deletes`].
-    pub claims: Vec<Value>,
+    pub claims: Vec<Claim>,
     /// What the source has of [`Self::to_confirm`].
     pub source: BTreeMap<Id, Seen<()>>,
     /// Velero's namespace on both clusters, for the command that grants permissions.

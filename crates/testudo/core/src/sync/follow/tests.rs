@@ -2,6 +2,7 @@ use farshore_common::CauseKind;
 use serde_json::{from_value, json};
 
 use super::*;
+use crate::typed;
 
 const SETTINGS: &str = "configmaps/shop/settings";
 
@@ -205,7 +206,7 @@ fn nothing_is_deleted_in_doubt() {
     ];
     for (why, before, after) in cases {
         let mut pair = Pair::new();
-        pair.seen.claims = vec![json!({"metadata": {"namespace": "shop"}})];
+        pair.seen.claims = typed([json!({"metadata": {"namespace": "shop"}})]);
         before(&mut pair);
         pair.sync();
         after(&mut pair);
