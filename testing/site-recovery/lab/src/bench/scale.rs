@@ -181,9 +181,11 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     lost.set_latency(Duration::ZERO);
     lab.set_site("west", true).await?;
     floor::prepare(user, count, groups).await?;
+    // Not measured: it includes the backoff of the simulators whose site was down.
+    floor::run(user, "east", "west").await?;
     sleep(SETTLE).await;
-    let floor = floor::run(user, "east", "west").await?.as_secs_f64();
-    has_every_write(user, "west", vms).await?;
+    let floor = floor::run(user, "west", "east").await?.as_secs_f64();
+    has_every_write(user, "east", vms).await?;
     Ok(Report {
         vms: count,
         groups: scale.groups,
