@@ -2,23 +2,33 @@
 //! A patch whose name begins with `testudo-` or `ramen-` runs in that engine's simulation, and with `night-` in the
 //! worst night. One with a schedule beside it (`NAME.json`) is tried on that instead of seeds. One with
 //! `NAME.test` beside it must fail the scenario of Site Recovery that this file names.
+//!
+//! All patches are built together, once. In each, `mutated!()` is true only while that patch is being tried.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use crate::repo::{cargo, root, target};
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 
 /// Seeds within which each fault must show.
 const SEEDS: &str = "0..600";
 
-/// The profile of the root manifest in which the faulty simulations are built: they are built often and
-/// run shortly.
+/// The profile of the root manifest in which the faulty programs are built.
 const PROFILE: &str = "mutants";
 
+/// The package whose scenarios a `NAME.test` names.
+const SCENARIOS: &str = "farshore-site-recovery-lab";
+
+/// In a patch, the condition of its fault.
+const SWITCH: &str = "mutated!()";
+
+/// Names the one fault that is switched on.
+const VARIABLE: &str = "FARSHORE_MUTATION";
+
 /// The patches, in order.
-pub fn patches() -> anyhow::Result<Vec<PathBuf>> {
+fn patches() -> anyhow::Result<Vec<PathBuf>> {
     let folder = root().join("testing/mutations");
     let entries =
         std::fs::read_dir(&folder).with_context(|| format!("reading {}", folder.display()))?;
@@ -40,14 +50,25 @@ pub fn check(named: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The same for the faults whose names are `wanted`.
-pub fn check_those(wanted: fn(&str) -> bool) -> anyhow::Result<()> {
-    let all = patches()?.into_iter().map(|patch| name_of(&patch));
-    check(&Vec::from_iter(all.filter(|name| wanted(name))))
+/// Copies the repository into an empty folder, and applies every patch there.
+pub fn apply_all(folder: &Path) -> anyhow::Result<()> {
+    copy(root(), folder)?;
+    let switched = tempfile::NamedTempFile::new()?;
+    for patch in patches()? {
+        let (name, text) = (name_of(&patch), std::fs::read_to_string(&patch)?);
+        // Its fault would be taken for that of every other patch.
+        ensure!(text.contains(SWITCH), "{name} does not ask {SWITCH}");
+        let is_on = format!("std::env::var_os({VARIABLE:?}).is_some_and(|it| it == {name:?})");
+        std::fs::write(&switched, text.replace(SWITCH, &is_on))?;
+        // An earlier patch may have changed a line nearby.
+        git(folder, &["apply", "-C1"], Some(switched.path()))
+            .with_context(|| format!("{name} no longer applies. Update the patch"))?;
+    }
+    Ok(())
 }
 
 /// The simulation in which a fault must show.
-pub fn story(name: &str) -> &str {
+fn story(name: &str) -> &str {
     match name.split_once('-') {
         Some((story @ ("testudo" | "ramen"), _)) => story,
         Some(("night", _)) => "worst-night",
@@ -62,10 +83,6 @@ fn name_of(patch: &Path) -> String {
 
 /// The names of the faults that the simulation did not notice.
 fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
-    // One place for all copies, so that what a patch does not touch is built once, and built apart:
-    // cargo would take what was made from a copy for what is made from this tree.
-    let place = target()?.join("mutants");
-    let (tree, target) = (place.join("tree"), place.join("target"));
     let mut survivors = Vec::new();
     let mut all = patches()?;
     if let Some(unknown) = named
@@ -76,43 +93,12 @@ fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
         bail!("unknown mutation {unknown:?}. Known: {}", known.join(", "));
     }
     all.retain(|patch| named.is_empty() || named.contains(&name_of(patch)));
+    let programs = Programs::build()?;
     for patch in all {
         let name = name_of(&patch);
-        copy(&tree)?;
-        git(&tree, &["apply", "--unsafe-paths", "-p1"], Some(&patch))
-            .with_context(|| format!("{name} no longer applies. Update the patch"))?;
-        if let Ok(test) = std::fs::read_to_string(patch.with_extension("test")) {
-            if fails_scenario(test.trim(), &tree, &target)? {
-                println!("{name}: detected by {}", test.trim());
-            } else {
-                println!("{name}: NOT detected");
-                survivors.push(name);
-            }
-            continue;
-        }
-        let built = cargo(&format!(
-            "build --profile {PROFILE} --locked -p farshore-sim"
-        ))
-        .current_dir(&tree)
-        .env("CARGO_TARGET_DIR", &target)
-        .status()?;
-        if !built.success() {
-            bail!("the tree does not build with {name}. Update the patch");
-        }
-        let mut simulation = Command::new(target.join(PROFILE).join("farshore-sim"));
-        simulation.args(["--story", story(&name), "--once", "--no-shrink"]);
-        let schedule = patch.with_extension("json");
-        if schedule.exists() {
-            simulation.arg("--schedule").arg(schedule);
-        } else {
-            simulation.args(["--seeds", SEEDS, "--first"]);
-        }
-        let output = simulation.output().context("running farshore-sim")?;
-        let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        let is_violation = |line: &&str| line.starts_with("seed ") && !line.contains(" s, log ");
-        match said.lines().find(is_violation) {
-            Some(line) if !output.status.success() => println!("{name}: detected by {line}"),
-            _ => {
+        match programs.detect(&patch)? {
+            Some(by) => println!("{name}: detected by {by}"),
+            None => {
                 println!("{name}: NOT detected");
                 survivors.push(name);
             }
@@ -121,29 +107,116 @@ fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
     Ok(survivors)
 }
 
-fn fails_scenario(test: &str, tree: &Path, target: &Path) -> anyhow::Result<bool> {
-    let words =
-        format!("test --profile {PROFILE} --locked -p farshore-site-recovery-lab --test it");
-    let mut command = cargo(&words);
-    command.args(["--", "--exact", test]).current_dir(tree);
-    let output = command.env("CARGO_TARGET_DIR", target).output()?;
-    let said = String::from_utf8_lossy(&output.stdout);
-    if !said.contains("running 1 test") {
-        bail!(
-            "{test} did not run: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-    }
-    Ok(!output.status.success())
+/// The programs that have all faults in them.
+struct Programs {
+    simulation: PathBuf,
+    scenarios: PathBuf,
 }
 
-/// Brings the copy in step with the tree: every file that git knows, and no other. A file that is as it was keeps
+impl Programs {
+    fn build() -> anyhow::Result<Self> {
+        // In a target folder of their own: cargo would take what was made from the copy for what is made from this tree.
+        let place = target()?.join("mutants");
+        let (patched, tree) = (tempfile::tempdir()?, place.join("tree"));
+        apply_all(patched.path())?;
+        copy(patched.path(), &tree)?;
+        let built = cargo(&format!(
+            "build --profile {PROFILE} --locked -p farshore-sim -p {SCENARIOS} --bins --test it --message-format json-render-diagnostics"
+        ))
+        .current_dir(&tree)
+        .env("CARGO_TARGET_DIR", place.join("target"))
+        .stderr(Stdio::inherit())
+        .output()?;
+        ensure!(
+            built.status.success(),
+            "the tree does not build with the mutations. Update the patches"
+        );
+        let scenarios = String::from_utf8(built.stdout)?.lines().find_map(|line| {
+            let artifact: serde_json::Value = serde_json::from_str(line).ok()?;
+            let program = artifact["executable"].as_str()?;
+            artifact["package_id"]
+                .as_str()?
+                .contains(SCENARIOS)
+                .then(|| program.into())
+        });
+        Ok(Self {
+            simulation: place.join("target").join(PROFILE).join("farshore-sim"),
+            scenarios: scenarios.context("cargo has built no scenarios")?,
+        })
+    }
+
+    /// What fails with this fault, and passes without it.
+    fn detect(&self, patch: &Path) -> anyhow::Result<Option<String>> {
+        let name = name_of(patch);
+        let simulation = || {
+            let mut command = Command::new(&self.simulation);
+            command.args(["--story", story(&name), "--once", "--no-shrink"]);
+            command
+        };
+        let schedule = patch.with_extension("json");
+        let (by, mut control) =
+            if let Ok(test) = std::fs::read_to_string(patch.with_extension("test")) {
+                let mut scenario = Command::new(&self.scenarios);
+                scenario.args(["--exact", test.trim()]);
+                (
+                    failure(scenario.env(VARIABLE, &name))?.map(|_| test.trim().to_owned()),
+                    scenario,
+                )
+            } else if schedule.exists() {
+                let mut replay = simulation();
+                replay.arg("--schedule").arg(schedule);
+                (
+                    violation(replay.env(VARIABLE, &name))?.map(|(_, line)| line),
+                    replay,
+                )
+            } else {
+                let found = violation(
+                    simulation()
+                        .args(["--seeds", SEEDS, "--first"])
+                        .env(VARIABLE, &name),
+                )?;
+                let Some((seed, line)) = found else {
+                    return Ok(None);
+                };
+                let mut again = simulation();
+                again.arg("--seeds").arg(format!("{seed}..{}", seed + 1));
+                (Some(line), again)
+            };
+        if let Some(output) = failure(control.env_remove(VARIABLE))? {
+            bail!("what detects {name} also fails without it:\n{output}");
+        }
+        Ok(by)
+    }
+}
+
+/// The output of a command, if it fails.
+fn failure(command: &mut Command) -> anyhow::Result<Option<String>> {
+    let output = command
+        .output()
+        .with_context(|| format!("running {command:?}"))?;
+    Ok((!output.status.success()).then(|| String::from_utf8_lossy(&output.stdout).into()))
+}
+
+/// The seed of a simulation's first violation, and the line that reports it.
+fn violation(simulation: &mut Command) -> anyhow::Result<Option<(u64, String)>> {
+    let output = failure(simulation)?.unwrap_or_default();
+    let mut lines = output.lines().filter(|line| !line.contains(" s, log "));
+    Ok(lines.find_map(|line| {
+        let seed = line
+            .strip_prefix("seed ")?
+            .split(|c: char| !c.is_ascii_digit())
+            .next()?;
+        Some((seed.parse().ok()?, line.to_owned()))
+    }))
+}
+
+/// Brings `tree` in step with `source`: every file that git knows, and no other. A file that is as it was keeps
 /// its time, so that cargo does not build it again.
-fn copy(tree: &Path) -> anyhow::Result<()> {
+fn copy(source: &Path, tree: &Path) -> anyhow::Result<()> {
     let listed = git(root(), &["ls-files", "-z"], None)?;
     let listed: BTreeSet<&str> = listed.split('\0').filter(|n| !n.is_empty()).collect();
     for name in &listed {
-        let (from, to) = (root().join(name), tree.join(name));
+        let (from, to) = (source.join(name), tree.join(name));
         if let Ok(target) = from.read_link() {
             if to.read_link().ok().as_ref() != Some(&target) {
                 let _ = std::fs::remove_file(&to);
@@ -163,7 +236,7 @@ fn copy(tree: &Path) -> anyhow::Result<()> {
         if let Some(folder) = to.parent() {
             std::fs::create_dir_all(folder)?;
         }
-        std::fs::write(&to, new).with_context(|| format!("writing {}", to.display()))?;
+        std::fs::copy(&from, &to).with_context(|| format!("writing {}", to.display()))?;
     }
     remove_others(tree, tree, &listed)
 }

@@ -101,19 +101,9 @@ pub(super) const PARTS: &[Part] = &[
         |shell| shell.simulate("release", &OTHER_SEEDS),
     ),
     Part::new(
-        "mutations/site-recovery",
-        "the simulation detects each deliberate fault in Site Recovery",
-        |_| mutants::check_those(|name| !is_evidence(name) && !is_other(name)),
-    ),
-    Part::new(
-        "mutations/evidence",
-        "a scenario detects each live read that is taken away",
-        |_| mutants::check_those(is_evidence),
-    ),
-    Part::new(
-        "mutations/others",
-        "the simulation detects each deliberate fault in Testudo, Ramen and plans",
-        |_| mutants::check_those(is_other),
+        "mutations",
+        "the simulation or a scenario detects each deliberate fault",
+        |_| mutants::check(&[]),
     ),
     Part::new("demos", "every demo on real API servers", demos),
     Part::new(
@@ -169,14 +159,6 @@ const OTHER_SEEDS: [&str; 3] = [
     "--story ramen --seeds 0..150",
     "--story worst-night --seeds 0..64",
 ];
-
-fn is_evidence(mutation: &str) -> bool {
-    mutation.starts_with("unconfirmed-")
-}
-
-fn is_other(mutation: &str) -> bool {
-    mutants::story(mutation) != "site-recovery"
-}
 
 fn night(shell: &Shell, points: &str) -> Result<()> {
     let words = format!("--story worst-night --every-moment --once --seeds {points}");

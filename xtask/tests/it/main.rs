@@ -22,16 +22,5 @@ fn every_package_has_the_files_that_its_crate_includes() {
 
 #[test]
 fn every_deliberate_fault_still_applies() {
-    let patches = xtask::mutants::patches().unwrap();
-    assert!(patches.len() >= 5);
-    for patch in patches {
-        let output = std::process::Command::new("git")
-            .current_dir(xtask::repo::root())
-            .args(["apply", "--check"])
-            .arg(&patch)
-            .output()
-            .unwrap();
-        let why = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{}: {why}", patch.display());
-    }
+    xtask::mutants::apply_all(tempfile::tempdir().unwrap().path()).unwrap();
 }
