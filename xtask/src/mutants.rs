@@ -27,6 +27,9 @@ const SWITCH: &str = "mutated!()";
 /// Names the one fault that is switched on.
 const VARIABLE: &str = "FARSHORE_MUTATION";
 
+/// What the simulation reports of a run that did not reach a verdict.
+const BROKEN_RUN: [&str; 4] = ["dies", "hangs", "panics", "starts"];
+
 /// The patches, in order.
 fn patches() -> anyhow::Result<Vec<PathBuf>> {
     let folder = root().join("testing/mutations");
@@ -194,20 +197,26 @@ fn failure(command: &mut Command) -> anyhow::Result<Option<String>> {
     let output = command
         .output()
         .with_context(|| format!("running {command:?}"))?;
-    Ok((!output.status.success()).then(|| String::from_utf8_lossy(&output.stdout).into()))
+    ensure!(output.status.code().is_some(), "{command:?} was killed");
+    let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    Ok((!output.status.success()).then(|| text.into()))
 }
 
 /// The seed of a simulation's first violation, and the line that reports it.
 fn violation(simulation: &mut Command) -> anyhow::Result<Option<(u64, String)>> {
-    let output = failure(simulation)?.unwrap_or_default();
-    let mut lines = output.lines().filter(|line| !line.contains(" s, log "));
-    Ok(lines.find_map(|line| {
-        let seed = line
-            .strip_prefix("seed ")?
-            .split(|c: char| !c.is_ascii_digit())
-            .next()?;
-        Some((seed.parse().ok()?, line.to_owned()))
-    }))
+    let Some(output) = failure(simulation)? else {
+        return Ok(None);
+    };
+    let found = output.lines().find_map(|line| {
+        let (seed, rest) = line.strip_prefix("seed ")?.split_once(": ")?;
+        let (rule, _) = rest.split_once(": ")?;
+        (!BROKEN_RUN.contains(&rule)).then_some((seed.parse().ok()?, line.to_owned()))
+    });
+    ensure!(
+        found.is_some(),
+        "{simulation:?} failed without a violation:\n{output}"
+    );
+    Ok(found)
 }
 
 /// Brings `tree` in step with `source`: every file that git knows, and no other. A file that is as it was keeps
