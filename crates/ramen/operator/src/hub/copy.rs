@@ -43,11 +43,13 @@ pub(super) async fn read(cx: &Context, policies: &[DRPolicy]) -> Result<(Hub, Ob
     Ok((frame.hub_at_least(granted).await?, hub))
 }
 
+/// From the cache: what that lacks wakes the DRCluster when it arrives, and the next copy has it.
 async fn list(frame: &Frame, kind: Kind) -> Result<Vec<Value>> {
     let typed = |mut object: Value| {
         object["apiVersion"] = json!(kind.api_version);
         object["kind"] = json!(kind.kind);
         Some(object)
     };
-    frame.local(kind, "").filter_map_if_served("", typed).await
+    let objects = frame.cached().local(kind, "");
+    objects.filter_map_if_served("", typed).await
 }

@@ -430,7 +430,9 @@ pub(super) async fn retain(
         if carrier == kinds::MANIFEST_WORK && kind != kinds::MAINTENANCE_MODE {
             continue;
         }
-        let objects = link.frame.unwatched().local::<Value>(carrier, link.cluster);
+        // Only this process creates them, so the cache has all.
+        let cached = link.frame.unwatched().cached();
+        let objects = cached.local::<Value>(carrier, link.cluster);
         for old in objects.list(&label_of(kind)).await? {
             let object = RemoteObject::class(kind, old.pointer(pointer).map_or("", text));
             let is_ours = match carrier {

@@ -32,8 +32,13 @@ async fn a_failover_stays_within_its_reads_and_views_rest_afterwards_in_virtual_
     };
     let (cost, _) = Cost::of(&user.lab, failover).await?;
     println!("{:#?}", cost.by_kind);
-    // About eight for each are periodic lists, which do not grow with the applications.
     assert!(cost.reads_of("ramen") <= 80 * apps.len());
+    // With real peers a failover takes minutes, and each new copy of the hub would repeat these.
+    for resource in ["managedclusterviews", "manifestworks", "placements"] {
+        let list = format!(": list {resource}");
+        let is_it = |kind: &String| kind.starts_with("ramen") && kind.ends_with(&list);
+        assert!(!cost.by_kind.keys().any(is_it), "{resource}");
+    }
     pass(20).await;
     let views = user
         .objects("hub", "ManagedClusterView", "")
