@@ -106,7 +106,12 @@ async fn a_failover_confirms_its_evidence_in_virtual_time() {
 
 #[tokio::test(start_paused = true)]
 async fn a_protection_confirms_its_evidence_in_virtual_time() {
-    let (lab, vms) = with_one_vm().await;
+    let (lab, first) = with_one_vm().await;
+    // A zone's first protection starts the caches, and reads live until they are filled.
+    user(&lab).protect("east", &first, "Online").await.unwrap();
+    let vms = [Vm::new("shop", "web01", 1, 32)];
+    user(&lab).create_vm("east", &vms[0]).await.unwrap();
+    pass(20).await;
     let requests = record(&lab);
     user(&lab).protect("east", &vms, "Online").await.unwrap();
     let (vm, disks) = (
