@@ -329,9 +329,14 @@ impl Actor<'_> {
     async fn share_secret(&self) -> Result<(), ReconcileError> {
         let name = names::shared_secret(&self.resource);
         let (mut lacking, mut content) = (Vec::new(), None);
-        for cluster in self.seen.sides.keys() {
+        for (cluster, side) in &self.seen.sides {
             let secrets = self.json(cluster, SECRET)?;
-            match secrets.get(&name).await? {
+            // If it has appeared since, its creation fails.
+            let found = match side.secret.is_absent() {
+                true => None,
+                false => secrets.get(&name).await?,
+            };
+            match found {
                 Some(found) => {
                     content = content.or(found["data"][SECRET_KEY].as_str().map(str::to_owned))
                 }

@@ -35,10 +35,10 @@ use crate::hub::{Clusters, Hub};
 use crate::indexes::GROUP_BY_MEMBER;
 use crate::reads;
 
-/// How long it is believed that a Secret exists. No watch reports those.
-const SECRET_VALID: Duration = Duration::from_secs(30);
-/// The same in the phase Protected. DRBD needs the Secret only when a node configures it anew.
-const SECRET_OF_PROTECTED_VALID: Duration = Duration::from_mins(5);
+/// How long it is believed that a Secret exists. No watch reports those, and DRBD needs one only when a node configures it.
+const SECRET_VALID: Duration = Duration::from_mins(5);
+/// The same in the phase Degraded, of which a missing Secret may be the cause.
+const SECRET_OF_DEGRADED_VALID: Duration = Duration::from_secs(30);
 /// What matters of the VM of an established pair. Its conditions change many times with each stop and start.
 const OF_ESTABLISHED_VM: &[&str] = &[
     "/metadata/annotations",
@@ -87,7 +87,7 @@ impl Needs {
             secret_age: match hub.is_failing_over() || protection::is_moving(request) {
                 _ if deleting || hub.failed_steps().is_some() => Duration::ZERO,
                 true => LONGEST_MEMORY,
-                false if phase == Some(Protected) => SECRET_OF_PROTECTED_VALID,
+                false if phase == Some(Degraded) => SECRET_OF_DEGRADED_VALID,
                 false => SECRET_VALID,
             },
             added: settled && (added || joins) && !deleting,
