@@ -142,13 +142,13 @@ async fn own_replications(
     namespaces: &BTreeSet<String>,
 ) -> Result<()> {
     for namespace in namespaces {
-        for kind in [kinds::VR, kinds::VGR] {
-            o.replications.extend(
-                frame
-                    .local::<Value>(kind, namespace)
-                    .list_if_served("")
-                    .await?,
-            );
+        let volumes = frame.local::<Value>(kinds::VR, namespace);
+        o.replications.extend(volumes.list_if_served("").await?);
+        // Most namespaces have no VGR. Only this process creates those of a VRG, so its cache would have one.
+        let cached = frame.cached().local::<Value>(kinds::VGR, namespace);
+        if o.is_deleted() || !cached.is_cached() || !cached.list_if_served("").await?.is_empty() {
+            let groups = frame.local::<Value>(kinds::VGR, namespace);
+            o.replications.extend(groups.list_if_served("").await?);
         }
     }
     for replication in &o.replications {

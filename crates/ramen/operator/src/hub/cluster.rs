@@ -14,7 +14,7 @@ use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::cluster::{self, Observed, ObservedMode, decide};
 use farshore_ramen_core::cluster_config::{Config, detected, offered};
 use farshore_ramen_core::fence::State;
-use farshore_ramen_core::hub_copy::{self, Carrier};
+use farshore_ramen_core::hub_copy::{self, Carrier, Kept};
 use farshore_ramen_core::{cidrs, kinds};
 use farshore_runtime::frame::{Frame, Own};
 use farshore_runtime::metrics::{self, Figures};
@@ -65,6 +65,7 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
         .await?;
     let (leaving, required) = cluster::asked(&name, &policies, &drpcs);
     let keeps_modes = cluster::awaits_takeover(&name, &drpcs);
+    let copy_interval = copy::interval(drpcs.len());
     drop(drpcs);
     let mut modes = Vec::new();
     for required in required {
@@ -116,16 +117,29 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
         modes,
     };
     let spec = decide(&o, frame.now()).config;
+    let mut requeue = EVERY;
     if let Some(spec) = &spec {
         let config = Carrier {
             site: &name,
             shown: &shown.seen,
             sent: &sent,
         };
-        // A failover does not wait for a new copy.
-        let read = Box::pin(copy::read(cx, &o.policies)).await;
-        let read = (read.as_ref().map(|(hub, objects)| (hub, objects))).map_err(|it| it.0.clone());
-        let kept = hub_copy::keep(read, config, frame.now());
+        let is_sent = sent
+            .present()
+            .is_some_and(|sent| sent["spec"] == json!(spec));
+        let kept = match copy_interval {
+            Some(interval) if is_sent && !frame.is_due(interval) => {
+                requeue = interval;
+                Kept::default()
+            }
+            _ => {
+                // A failover does not wait for a new copy.
+                let read = Box::pin(copy::read(cx, &o.policies)).await;
+                let read =
+                    (read.as_ref().map(|(hub, objects)| (hub, objects))).map_err(|it| it.0.clone());
+                hub_copy::keep(read, config, frame.now())
+            }
+        };
         o.copied = kept.condition;
         failed = Box::pin(send(&link, &mut o, spec, kept.annotations))
             .await
@@ -149,7 +163,7 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
             }
         }
     }
-    failed.map_or(Ok(Requeue::After(EVERY)), |why| Err(why.into()))
+    failed.map_or(Ok(Requeue::After(requeue)), |why| Err(why.into()))
 }
 
 /// Whether the cluster or a peer is known to have a newer hub, which is then reported.

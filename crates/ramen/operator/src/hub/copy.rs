@@ -1,5 +1,7 @@
 //! Reads the hub's objects for the copy that a site keeps.
 
+use std::time::Duration;
+
 use farshore_common::hub::Hub;
 use farshore_ramen_api::added::{DrpcAdded, With};
 use farshore_ramen_api::config::HUB;
@@ -13,6 +15,13 @@ use serde_json::{Value, json};
 use super::Context;
 use super::transport::Transport;
 use crate::{Result, shared};
+
+/// Shortest time between two copies of so many DRPCs, if that is longer than between two reconciles. Each copy has them
+/// all, so at a fixed interval the work of failing them over would grow with the square of their number.
+pub(super) fn interval(drpcs: usize) -> Option<Duration> {
+    let interval = Duration::from_millis(100 * drpcs.min(300) as u64);
+    (interval > super::CLUSTER_PACE.interval).then_some(interval)
+}
 
 /// The hub, and its objects for a cluster with these policies.
 pub(super) async fn read(cx: &Context, policies: &[DRPolicy]) -> Result<(Hub, Objects)> {

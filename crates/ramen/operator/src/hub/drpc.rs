@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use farshore_common::meta::{self, path};
-use farshore_common::{CauseKind, Note};
+use farshore_common::{CauseKind, Note, conditions};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::added::DrpcAdded;
+use farshore_ramen_api::conditions::AVAILABLE;
 use farshore_ramen_api::hub_copy::RECOVERING;
 use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_core::drpc::{
     Observed, Step, decide, is_namespace, lacks_permission_to_label, unobserved,
 };
-use farshore_runtime::frame::Evidence;
+use farshore_runtime::frame::{Evidence, Pace};
 use farshore_runtime::reconcile::Requeue;
 use serde_json::json;
 
@@ -23,6 +24,16 @@ use crate::{Result, crds, shared};
 const RETRY: Duration = Duration::from_secs(3);
 /// Time between two looks at a DRPC that a newer hub has taken over.
 const SUPERSEDED: Duration = Duration::from_mins(10);
+
+/// An application that may be down goes before one that runs and only cleans up.
+pub(super) fn pace(drpc: &DRPlacementControl) -> Pace {
+    let status = drpc.status.as_ref();
+    let available = status.and_then(|status| conditions::get(&status.conditions, AVAILABLE));
+    let runs = available.is_some_and(|it| {
+        it.status == "True" && it.observed_generation == drpc.metadata.generation
+    });
+    Pace::default().first((!runs).into())
+}
 
 pub(super) async fn reconcile(
     cx: &Context,

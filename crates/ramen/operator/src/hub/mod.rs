@@ -122,7 +122,8 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
                 cx.guarded(object, |cx, With { object, added }| {
                     Box::pin(drpc::reconcile(cx, object, added))
                 })
-            }),
+            })
+            .paced_by(drpc::pace),
             Controller::new(&cx, |cx, object| Box::pin(group::reconcile(cx, object)))
                 .paced(CLUSTER_PACE),
         ];

@@ -1,12 +1,12 @@
-//! How often the view agent reads the objects of a DRPC. It sends at most 50 requests a second, so only what an action waits
-//! for is read often.
+//! How often the view agent reads the objects of a DRPC. It reads one view at a time, in the order in which they fall due,
+//! so only what an action waits for is read often.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use farshore_common::meta;
-use farshore_ramen_api::DRPlacementControl;
+use farshore_ramen_api::{Action, DRPlacementControl};
 use farshore_ramen_core::drpc::{Observed, is_at_rest};
 use farshore_ramen_core::kinds::{self, Kind};
 use farshore_runtime::frame::{Frame, lock};
@@ -24,6 +24,8 @@ const FORGOTTEN: Duration = Duration::from_hours(1);
 /// Reads a second for the VRGs in action, and for the namespaces, of one cluster.
 const VRG_RATE: u64 = 25;
 const NAMESPACE_RATE: u64 = 10;
+/// Views a second that the agent manages: it writes each result to the hub, with client-go's default limit.
+const AGENT_RATE: u64 = 5;
 
 /// A ManagedClusterView, read for its interval.
 #[derive(Clone, Deserialize)]
@@ -70,7 +72,12 @@ impl Polling {
         for site in &o.sites {
             let vrg = (kinds::VRG, namespace, meta::name(&o.drpc.metadata));
             if let Some([AT_REST, seconds]) = self.set(&site.name, vrg, of_vrg).await {
-                stale_for = stale_for.max(Some(Duration::from_secs(seconds)));
+                // Only a relocation has the time to wait for the agent's queue: its application still runs.
+                let queued = match o.drpc.spec.action {
+                    Some(Action::Relocate) => active as u64 / AGENT_RATE,
+                    _ => 0,
+                };
+                stale_for = stale_for.max(Some(Duration::from_secs(seconds.max(queued))));
             }
             for name in site.namespaces.keys() {
                 self.set(&site.name, (kinds::NAMESPACE, "", name), of_namespace)
