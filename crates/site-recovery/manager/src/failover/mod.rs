@@ -86,7 +86,8 @@ fn pace(request: &FailoverRequest) -> Pace {
         Some(_) => 1,
         None => 0,
     };
-    Pace::of_group(status.map_or(0, |s| s.vm_statuses.len())).first(priority)
+    // Each member is read on both sites.
+    Pace::of_group(2 * status.map_or(0, |s| s.vm_statuses.len())).first(priority)
 }
 
 /// What a request would do if it were made now, a sentence each.

@@ -43,7 +43,8 @@ pub fn controller(cx: &Context) -> Controller {
 /// A start ends a downtime, and a stop begins one.
 fn pace(group: &ProtectionGroup) -> Pace {
     let starts = group.spec.desired_state == DesiredState::Running;
-    Pace::of_group(group.spec.members.len()).first(starts.into())
+    // Each member has a VM and an instance.
+    Pace::of_group(2 * group.spec.members.len()).first(starts.into())
 }
 
 async fn reconcile(cx: &Context, group: ProtectionGroup) -> Result<Requeue, ReconcileError> {

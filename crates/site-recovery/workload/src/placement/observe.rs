@@ -356,11 +356,12 @@ async fn consumer_node(
 }
 
 async fn all_nodes(cx: &Context, zone: &str) -> Result<Vec<Node>, ReconcileError> {
+    // The cache looks the last label up, and every anchor pod has the zone's.
     let of_agents = format!(
-        "{}={},{}={zone}",
+        "{}={zone},{}={}",
+        labels::ZONE,
         labels::COMPONENT,
-        components::DRBD_NODE_AGENT,
-        labels::ZONE
+        components::DRBD_NODE_AGENT
     );
     let mut all = Node::all(
         &cx.own("").list("").await?,

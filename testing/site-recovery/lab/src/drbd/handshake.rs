@@ -21,9 +21,21 @@ impl State {
 
     fn notice_silence(&mut self, now: Instant) -> bool {
         let mut lost = Vec::new();
+        // Every command comes here, and looking each side up by its name would take most of an agent's time.
+        let sending = self
+            .resources
+            .values()
+            .filter(|r| self.passes(r.config.local.port));
+        let mut sending = Vec::from_iter(sending.filter_map(|r| r.connection));
+        sending.sort_unstable();
         let mut connections = std::mem::take(&mut self.connections);
         for (nth, (id, connection)) in (0..).zip(&mut connections) {
             connection.lag = self.stagger * nth;
+            let first = sending.partition_point(|other| other < id);
+            if sending.get(first + 1) == Some(id) {
+                connection.silent_since = None;
+                continue;
+            }
             let here = connection.sides.each_ref().map(|side| {
                 self.resources
                     .get(side)
@@ -34,10 +46,7 @@ impl State {
                 .iter()
                 .filter_map(|s| self.resources.get(s));
             let passes = self.link_up && sides.all(|r| self.passes(r.config.local.port));
-            if here == [true, true] && passes {
-                connection.silent_since = None;
-                continue;
-            }
+
             let since = *connection.silent_since.get_or_insert(now);
             // A node that is up again refuses the packets of the life before: noticed at once.
             let refused = passes
@@ -62,26 +71,21 @@ impl State {
 
     /// Sides that reach each other tell of their role and disk. Tells whether one has learned that its peer is UpToDate.
     fn hear(&mut self) -> bool {
-        let mut learned = false;
-        let mut connections = std::mem::take(&mut self.connections);
-        for connection in connections
-            .values_mut()
-            .filter(|c| c.silent_since.is_none())
-        {
-            for (side, heard) in connection.sides.iter().zip(&mut connection.heard) {
-                if let Some(resource) = self.resources.get(side) {
-                    *heard = (resource.role, resource.disk());
-                }
-            }
-            for (side, (_, disk)) in connection.sides.iter().rev().zip(connection.heard) {
-                if let Some(resource) = self.resources.get_mut(side) {
-                    let is = disk == DiskState::UpToDate;
-                    learned |= is && !resource.peer_up_to_date;
-                    resource.peer_up_to_date = is;
-                }
+        for (key, own) in &self.resources {
+            let connection = own.connection.and_then(|id| self.connections.get_mut(&id));
+            if let Some(connection) = connection.filter(|c| c.silent_since.is_none()) {
+                connection.heard[usize::from(connection.sides[0] != *key)] = (own.role, own.disk());
             }
         }
-        self.connections = connections;
+        let mut learned = false;
+        for (key, own) in &mut self.resources {
+            let connection = own.connection.and_then(|id| self.connections.get(&id));
+            if let Some(connection) = connection.filter(|c| c.silent_since.is_none()) {
+                let is = connection.heard_of_other(key).1 == DiskState::UpToDate;
+                learned |= is && !own.peer_up_to_date;
+                own.peer_up_to_date = is;
+            }
+        }
         learned
     }
 

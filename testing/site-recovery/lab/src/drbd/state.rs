@@ -129,7 +129,7 @@ impl Connection {
         }
     }
 
-    fn heard_of_other(&self, key: &Key) -> (Role, DiskState) {
+    pub(super) fn heard_of_other(&self, key: &Key) -> (Role, DiskState) {
         if self.sides[0] == *key {
             self.heard[1]
         } else {
