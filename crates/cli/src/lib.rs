@@ -10,6 +10,7 @@ mod install;
 mod output;
 pub mod pgctl;
 pub mod plan;
+mod resources;
 mod rest;
 pub mod setup;
 mod table;

@@ -10,7 +10,7 @@
 mod api;
 mod assets;
 mod audit;
-pub mod board;
+
 mod error;
 mod headers;
 mod hub;
@@ -20,7 +20,7 @@ mod login;
 mod metrics;
 mod rate_limit;
 mod request;
-mod schema;
+
 mod settings;
 
 use std::collections::BTreeMap;

@@ -36,7 +36,7 @@ fn engine(folder: &str) -> Option<&str> {
 fn knows_all_engines(folder: &str) -> bool {
     matches!(
         folder,
-        "crates/api" | "crates/cli" | "crates/console" | "crates/operator"
+        "crates/api" | "crates/cli" | "crates/console" | "crates/operator" | "crates/workloads"
     ) || folder.starts_with("testing/bin/")
         || folder.starts_with("testing/plan/")
         || folder.starts_with("xtask")
@@ -48,7 +48,7 @@ fn ships(folder: &str) -> bool {
 
 /// Types and decisions.
 pub fn is_pure(folder: &str) -> bool {
-    folder == "crates/velero"
+    matches!(folder, "crates/velero" | "crates/workloads")
         || matches!(folder.rsplit('/').next(), Some("api" | "core" | "common"))
 }
 
@@ -117,6 +117,11 @@ fn broken_rule(user: &str, used: &str, processes: &[&str]) -> Option<&'static st
             Some(_) => "an engine does not depend on another",
             None => "a shared crate does not depend on an engine",
         })
+    } else if matches!(used, "crates/cli" | "crates/console")
+        && ships(user)
+        && user != "crates/operator"
+    {
+        Some("what the front ends share belongs in crates/workloads")
     } else if processes.contains(&used) && ships(user) && user != "crates/operator" {
         Some("only crates/operator links an engine's processes")
     } else {
@@ -162,6 +167,9 @@ mod tests {
             ("crates/new -> crates/console", "a shared crate"),
             ("testing/lab tests crates/a/core", "a shared crate"),
             ("testing/sim -> testing/a/lab", "a shared crate"),
+            ("crates/cli -> crates/console", "front ends"),
+            ("crates/console tests crates/cli", "front ends"),
+            ("crates/workloads links tokio", "no async runtime"),
             ("crates/a/agent -> crates/a/manager", "processes"),
             ("crates/cli -> crates/a/manager", "processes"),
             ("testing/velero -> testing/apiserver", "nothing of Farshore"),

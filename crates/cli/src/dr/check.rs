@@ -1,9 +1,9 @@
 //! `kubectl dr check --workload`: whether a workload could be recovered now. Without that flag, `crate::check` does the work.
 
 use farshore_common::words;
-use farshore_console::board::rows::Exposure;
-use farshore_console::board::{Health, Verdict};
 use farshore_plan_api::plan::{self, CheckResult};
+use farshore_workloads::board::rows::Exposure;
+use farshore_workloads::board::{Health, Verdict};
 
 use super::context::Context;
 use super::inventory::Inventory;
@@ -133,7 +133,11 @@ impl Judge<'_> {
         let checks = Vec::from_iter(entries.iter().filter(is_own).flat_map(|it| &it.checks));
         findings.extend(checks.iter().map(|check| self.readiness(check)));
 
-        let state = self.verdict("state", "state", &object.verdict);
+        let mut verdict = object.verdict.clone();
+        if object.is_workload() && verdict.message.is_some() {
+            verdict.health = verdict.health.min(Health::Warning);
+        }
+        let state = self.verdict("state", "state", &verdict);
         let message = object.verdict.message.as_deref().unwrap_or_default();
         let (cause, _) = message.split_once(" Run: ").unwrap_or((message, ""));
         let cause = cause.trim_end_matches('.');

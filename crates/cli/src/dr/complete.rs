@@ -8,9 +8,9 @@ use clap::{Arg, Command};
 
 use super::inventory::Inventory;
 use super::object::{Kind, Object};
-use super::resources::Resources;
 use crate::cluster::{Access, host};
 use crate::output;
+use crate::resources::Resources;
 
 /// A shell must not hang on an unreachable hub.
 const TIMEOUT: Duration = Duration::from_secs(3);

@@ -5,7 +5,6 @@ use farshore_common::text::shell;
 use super::inventory::Inventory;
 use super::name::Name;
 use super::object::Object;
-use super::resources::Resources;
 use super::scope::{Scope, Selector};
 use crate::cluster::{Access, host};
 use crate::exit::{Exit, advise};
@@ -13,6 +12,7 @@ use crate::output;
 use crate::pgctl::options::GlobalOptions;
 use crate::pgctl::session::Hub;
 use crate::pgctl::{self, Command};
+use crate::resources::Resources;
 use crate::wait::bounded;
 
 /// The hub, and the part of it that a command is about.

@@ -1,8 +1,8 @@
 //! `kubectl dr explain`: the chain from an object down to the root cause of its problem.
 
-use farshore_console::board::rows::Engine;
-use farshore_console::board::{Health, Verdict};
 use farshore_site_recovery_core::explain::{Chain, Explanation, Link, ObjectKind};
+use farshore_workloads::board::rows::Engine;
+use farshore_workloads::board::{Health, Verdict};
 use serde_json::json;
 
 use super::context::Context;

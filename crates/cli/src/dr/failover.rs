@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use farshore_api::FailoverRequest;
 use farshore_common::words;
+use farshore_plan_api::plan::Mode;
+use farshore_workloads::board::outages::Recovery;
 use futures::{StreamExt, stream};
 use serde_json::json;
 
@@ -14,7 +16,7 @@ use super::object::{Kind, Object};
 use super::progress::CONCURRENCY;
 use super::proposal::{Proposal, Submission, Write, manifest, submit};
 use super::scope::{Scope, Selector};
-use super::{ramen, testudo};
+use super::{plans, ramen, testudo};
 use crate::cluster::Access;
 use crate::exit::Exit;
 use crate::output;
@@ -27,9 +29,12 @@ pub struct Failover {
     /// Groups, instances or applications; or one plan
     #[arg(value_name = "NAME")]
     names: Vec<Name>,
-    /// Fail over everything that is active on this cluster
+    /// Fail over everything that is active on this cluster: by its recovery plan if it has one
     #[arg(long, value_name = "CLUSTER", conflicts_with = "names")]
     from: Option<String>,
+    /// With --from, start all workloads at once, without the order, approvals and Jobs of their recovery plans
+    #[arg(long, requires = "from")]
+    ignore_recovery_plans: bool,
     #[command(flatten)]
     selector: Selector,
     /// Cluster to fail over to [default: the standby of each]
@@ -115,11 +120,7 @@ fn without_members<'a>(inventory: &'a Inventory, mut objects: Vec<&'a Object>) -
     objects.retain(|object| {
         let ids = match object.kind {
             _ if covered.contains(&object.id) => return false,
-            Kind::Drpc => Vec::from_iter(
-                ramen::members(inventory, object)
-                    .iter()
-                    .map(|m| m.0.id.clone()),
-            ),
+            Kind::Drpc => ramen::members(inventory, object),
             Kind::DisasterGroup => object.members.clone(),
             _ => Vec::new(),
         };
@@ -135,18 +136,34 @@ impl Failover {
     pub async fn run(self, access: &Access) -> anyhow::Result<()> {
         let cx = Context::new(access, &self.scope, &self.selector).await?;
         let inventory = cx.read_for(&self.names).await?;
-        let objects = match self.names.as_slice() {
+        let mut objects = match self.names.as_slice() {
             [] => self.selected(&inventory)?,
             names => inventory.find_all(names, fails_over)?,
         };
-        check(&inventory, &objects, &self.start)?;
+        let selected = objects.clone();
         let Self {
             from,
             to,
             start,
             dry_run,
+            ignore_recovery_plans,
             ..
         } = self;
+        let runs = match from.as_deref().filter(|_| !ignore_recovery_plans) {
+            Some(from) => plans::take(
+                &inventory,
+                &mut objects,
+                from,
+                to.as_deref(),
+                plans::mode(&start),
+            ),
+            None => Vec::new(),
+        };
+        // A run takes a reason, whatever its workloads are.
+        if runs.is_empty() || start.site_recovery_flag().is_some() {
+            check(&inventory, &selected, &start)?;
+        }
+        plans::warn_of_bypassed(&inventory, &objects, plans::mode(&start));
         match objects[..] {
             [plan] if plan.kind == Kind::RecoveryPlan => {
                 let mode = if start.is_planned() {
@@ -158,7 +175,7 @@ impl Failover {
                 cx.delegate(plan, start_run(plan, mode, to, start, dry_run))
                     .await
             }
-            [group] if group.kind == Kind::ProtectionGroup => {
+            [group] if group.kind == Kind::ProtectionGroup && runs.is_empty() => {
                 let (name, to) = (group.name.clone(), target_of(group, to.as_deref())?);
                 if !dry_run {
                     check_target(&inventory, group, &to, &start)?;
@@ -190,7 +207,16 @@ impl Failover {
                         "{name} shares a member with another group; fail them over one by one"
                     )));
                 }
-                fail_over(&cx, &inventory, &objects, to.as_deref(), &start, dry_run).await
+                fail_over(
+                    &cx,
+                    &inventory,
+                    &runs,
+                    &objects,
+                    to.as_deref(),
+                    &start,
+                    dry_run,
+                )
+                .await
             }
         }
     }
@@ -227,6 +253,7 @@ impl Failback {
         let (inventory, start) = (cx.read().await?, self.start);
         let object = inventory.find_among(&self.name, fails_over)?;
         check(&inventory, &[object], &start)?;
+        plans::warn_of_bypassed(&inventory, &[object], Mode::Failback);
         let name = &object.reference;
         let instead = cx.hub.command(&format!("failover {name} --to CLUSTER"));
         let home = match object.kind {
@@ -260,7 +287,8 @@ impl Failback {
         };
         let why = match home {
             Some(home) if object.active_cluster.as_ref() != Some(&home) => {
-                return fail_over(&cx, &inventory, &[object], Some(&home), &start, false).await;
+                return fail_over(&cx, &inventory, &[], &[object], Some(&home), &start, false)
+                    .await;
             }
             Some(home) => format!("{name} is on {home}, where it began"),
             None => format!("it is not known where {name} began"),
@@ -320,34 +348,48 @@ fn check_target(
 async fn fail_over(
     cx: &Context,
     inventory: &Inventory,
+    runs: &[Recovery],
     objects: &[&Object],
     to: Option<&str>,
     start: &StartOptions,
     dry_run: bool,
 ) -> anyhow::Result<()> {
-    let (planned, is_checked) = (start.is_planned(), !start.skip_plan);
-    let proposals = stream::iter(objects).map(|object| async move {
-        let proposal = match object.kind {
-            Kind::ProtectionGroup => of_group(cx, inventory, object, to, start).await,
-            Kind::Drpc => ramen::failover(inventory, object, to, planned, is_checked),
-            _ => Ok(testudo::failover(
-                inventory, object, to, planned, is_checked,
-            )),
+    let (planned, mut proposals) = (start.is_planned(), Vec::new());
+    let members =
+        |run: &Recovery| Vec::from_iter(run.workloads.iter().filter_map(|id| inventory.by_id(id)));
+    for run in runs {
+        // The checks of an unplanned run block nothing and mostly report the lost source, so the engines are asked.
+        let asked = if planned {
+            Vec::new()
+        } else {
+            without_members(inventory, members(run))
         };
-        let name = &object.reference;
-        proposal.unwrap_or_else(|error| {
-            Proposal::new(name, format!("Fail over {name}"))
-                .blocked(format!("{:#}", cx.hub.failed(error)))
-        })
-    });
-    let mut proposals: Vec<Proposal> = proposals.buffered(CONCURRENCY).collect().await;
+        let own = propose(cx, inventory, &asked, run.target_cluster.as_deref(), start).await;
+        proposals.push(plans::propose(&cx.hub, inventory, run, own, start).await?);
+    }
+    proposals.extend(propose(cx, inventory, objects, to, start).await);
+    for proposal in proposals
+        .iter_mut()
+        .filter(|it| start.skip_plan && !it.writes.is_empty())
+    {
+        proposal.warnings.append(&mut proposal.blockers);
+    }
     let ready = Vec::from_iter(proposals.iter().filter(|p| p.blockers.is_empty()));
     let names = words::list_by(&ready, |proposal| proposal.workload.clone());
-    let sources = objects
+    let all = runs.iter().flat_map(members).chain(objects.iter().copied());
+    let sources = BTreeSet::from_iter(all.filter_map(|object| object.active_cluster.as_deref()));
+    let lost = inventory.lost_sites();
+    if let Some(source) = sources.iter().find(|it| planned && lost.contains_key(**it)) {
+        output::note(&format!(
+            "warning: if {source} is lost, add --type unplanned."
+        ));
+    }
+    let sources = words::list(&Vec::from_iter(sources));
+    // A run that can start has this warning itself.
+    let is_warned = proposals[..runs.len()]
         .iter()
-        .filter_map(|object| object.active_cluster.as_ref());
-    let sources = words::list(&Vec::from_iter(BTreeSet::from_iter(sources)));
-    if let Some(last) = proposals.last_mut().filter(|_| !planned) {
+        .any(|it| !it.writes.is_empty());
+    if let Some(last) = proposals.last_mut().filter(|_| !planned && !is_warned) {
         last.warnings.push(format!(
             "If {sources} is only disconnected, the workloads keep running there, and both sites write. Make sure that it is down."
         ));
@@ -361,6 +403,28 @@ async fn fail_over(
         skips_blocked: !planned,
     };
     submit(&cx.hub, &proposals, how).await
+}
+
+async fn propose(
+    cx: &Context,
+    inventory: &Inventory,
+    objects: &[&Object],
+    to: Option<&str>,
+    start: &StartOptions,
+) -> Vec<Proposal> {
+    let proposals = stream::iter(objects).map(|object| async move {
+        let proposal = match object.kind {
+            Kind::ProtectionGroup => of_group(cx, inventory, object, to, start).await,
+            Kind::Drpc => ramen::failover(inventory, object, to, start.is_planned()),
+            _ => Ok(testudo::failover(inventory, object, to, start.is_planned())),
+        };
+        let name = &object.reference;
+        proposal.unwrap_or_else(|error| {
+            Proposal::new(name, format!("Fail over {name}"))
+                .blocked(format!("{:#}", cx.hub.failed(error)))
+        })
+    });
+    proposals.buffered(CONCURRENCY).collect().await
 }
 
 /// The zone manager's own plan.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::inventory::Inventory;
-use super::resources::Resources;
+use crate::resources::Resources;
 
 const TIME: &str = "2026-01-01T00:00:00Z";
 const TESTUDO: &str = "testudo.softcdata.com/v1";
@@ -43,7 +43,7 @@ pub fn config_without(cluster: &str) -> Value {
 pub fn instance(name: &str) -> Value {
     json!({
         "apiVersion": TESTUDO, "kind": "DisasterInstance", "metadata": { "name": name, "namespace": "disaster-system" },
-        "spec": { "config": "pair", "namespaces": [name] },
+        "spec": { "config": "pair", "namespaces": [name], "dataSyncPolicy": "data", "resourceSyncPolicy": "resources" },
         "status": { "fsmState": "Protected", "primaryCluster": "east", "secondaryCluster": "west", "rpo": { "recoveryPoint": TIME } },
     })
 }

@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_api::meta::MANAGER_LEASE;
 use farshore_api::ramen::DRPlacementControl;
 use farshore_common::words;
-use farshore_console::board::operations::Sort;
-use farshore_console::board::rows::{Component, Engine};
-use farshore_console::board::{Board, Health, Verdict};
+use farshore_workloads::board::operations::Sort;
+use farshore_workloads::board::rows::{Component, Engine};
+use farshore_workloads::board::{Board, Verdict};
 use jiff::Timestamp;
 use kube::Resource;
 
 use super::name::Name;
 use super::object::{self, Kind, Object};
-use super::resources::Resources;
 use crate::exit::Exit;
+use crate::resources::Resources;
 
 pub struct Inventory {
     pub resources: Resources,
@@ -29,7 +29,7 @@ pub struct Inventory {
 impl Inventory {
     /// `now` tells which operators are down.
     pub fn of(resources: Resources, now: Timestamp) -> Self {
-        let board = Board::of(&resources.for_board(), now);
+        let board = Board::of(&resources, now);
         let objects = object::all(&board, &resources);
         let ids = || objects.iter().map(|object| object.id.clone());
         let is_hidden = |id: &String| resources.selected.as_ref().is_some_and(|s| !s.contains(id));
@@ -71,6 +71,14 @@ impl Inventory {
         self.index.get(id).map(|at| &self.objects[*at])
     }
 
+    /// How commands name the object of an id, also one that does not exist.
+    pub fn reference(&self, id: &str) -> String {
+        let (plural, path) = id.split_once('/').unwrap_or_default();
+        let kind = Kind::parse(plural).map_or(plural, |kind| kind.short());
+        self.by_id(id)
+            .map_or_else(|| format!("{kind}/{path}"), |it| it.reference.clone())
+    }
+
     pub fn members<'a>(&'a self, of: &'a Object) -> impl Iterator<Item = &'a Object> {
         of.members.iter().filter_map(|id| self.by_id(id))
     }
@@ -92,7 +100,7 @@ impl Inventory {
     where
         K: Resource<DynamicType = ()> + 'static,
     {
-        let found = self.resources.get(&of.namespace, &of.name);
+        let found = self.resources.find(&of.namespace, &of.name);
         found.ok_or_else(|| anyhow::anyhow!("{} is no {}", of.reference, K::kind(&())))
     }
 
@@ -114,10 +122,7 @@ impl Inventory {
 
     /// The clusters that the object's own engine cannot reach.
     pub fn lost_sites_of(&self, object: &Object) -> Vec<&str> {
-        let pairs = self.board.pairs.iter().filter(|p| p.id == object.pair);
-        let sites = pairs.flat_map(|pair| &pair.sites);
-        let lost = sites.filter(|site| site.verdict.health == Health::Critical);
-        lost.map(|site| site.name.as_str()).collect()
+        self.board.unreachable(&object.pair)
     }
 
     /// The cluster to which a failover is taking the object, or `Some(None)` if the operator has not said yet.
@@ -208,16 +213,11 @@ impl Inventory {
     /// Fails if a kind could not be read. The user's permissions are a cause only if nothing was found.
     pub fn ensure_complete(&self) -> anyhow::Result<()> {
         let mut unread = self.resources.unread.iter();
-        let (exit, missing) = match unread.clone().find(|unread| !unread.forbidden) {
-            None if self.objects.is_empty() => (Exit::Refused, unread.next()),
-            broken => (Exit::Error, broken),
+        let missing = match unread.clone().find(|unread| !unread.forbidden) {
+            None if self.objects.is_empty() => unread.next(),
+            broken => broken,
         };
-        missing.map_or(Ok(()), |unread| {
-            Err(exit.because(format!(
-                "{} cannot be listed: {}",
-                unread.kind, unread.cause
-            )))
-        })
+        missing.map_or(Ok(()), |unread| Err(unread.error()))
     }
 
     /// A sentence for each cause for which some kinds were not read.
@@ -236,8 +236,8 @@ impl Inventory {
 #[cfg(test)]
 mod tests {
     use super::super::fixtures::*;
-    use super::super::resources::Unread;
     use super::*;
+    use crate::resources::Unread;
 
     fn found(inventory: &Inventory, name: &str) -> Result<String, Exit> {
         let found = inventory.find(&name.parse().unwrap());

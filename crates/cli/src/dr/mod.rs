@@ -1,6 +1,6 @@
 //! `kubectl dr`: one set of verbs for all engines and for plans.
 //!
-//! `inventory` reads the hub, and judges it with the console's board, so both report the same. `name` finds the objects that a
+//! `inventory` reads the hub, and judges it with `farshore_workloads`, as the console does. `name` finds the objects that a
 //! command is about. Site Recovery and plans are then operated by `pgctl`'s code; `testudo` and `ramen` make a `proposal`.
 
 mod check;
@@ -15,11 +15,11 @@ mod inventory;
 mod name;
 mod object;
 mod overlap;
+mod plans;
 mod progress;
 mod proposal;
 mod protect;
 mod ramen;
-mod resources;
 mod scope;
 mod sites;
 mod status;

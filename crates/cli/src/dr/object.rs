@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::DisasterGroup;
 use farshore_common::{meta, words};
-use farshore_console::board::rows::{Exposure, LastTest, Subject};
-use farshore_console::board::{Board, Health, Verdict};
+use farshore_workloads::board::rows::{Exposure, LastTest, Subject};
+use farshore_workloads::board::{Board, Health, Verdict};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
 
-use super::resources::Resources;
+use crate::resources::Resources;
 use crate::time;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -236,7 +236,7 @@ pub fn all(board: &Board, resources: &Resources) -> Vec<Object> {
     let groups = Vec::from_iter(resources.all().map(|group| disaster_group(group, &all)));
     all.extend(groups);
     all.extend(board.applications.iter().map(|row| {
-        let drpc = resources.get(&row.subject.namespace, &row.subject.name);
+        let drpc = resources.find(&row.subject.namespace, &row.subject.name);
         Object {
             protected_namespaces: drpc.map(namespaces_of).unwrap_or_default(),
             ..Object::of(Kind::Drpc, &row.subject)

@@ -13,6 +13,8 @@ use farshore_api::testudo::operation::OperationState;
 use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
 use farshore_common::object::{self, text};
 use farshore_common::{conditions, words};
+use farshore_plan_api::RecoveryRun;
+use farshore_plan_api::run::Phase;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
 
@@ -59,9 +61,18 @@ fn standing(manifest: &Value) -> anyhow::Result<Standing> {
         Some(Kind::DisasterOperation) => of_operation(rest::typed(own)?),
         Some(Kind::DisasterDrill) => of_drill(rest::typed(own)?),
         Some(Kind::DisasterInstance) => of_instance(rest::typed(own)?),
+        Some(Kind::RecoveryRun) => of_run(rest::typed(own)?),
         Some(Kind::Drpc) => of_drpc(rest::typed(own)?),
         _ => anyhow::bail!("cannot follow {}", reference(manifest)),
     })
+}
+
+fn of_run(run: RecoveryRun) -> Standing {
+    let end = run
+        .has_ended()
+        .then_some(run.phase() == Some(Phase::Completed));
+    let phase = run.phase().map_or("Pending", |phase| phase.as_str());
+    Standing::new(phase, run.status.and_then(|s| s.message), end)
 }
 
 fn of_request(request: FailoverRequest) -> Standing {

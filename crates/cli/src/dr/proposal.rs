@@ -2,6 +2,7 @@
 
 use farshore_common::object::{self, text};
 use farshore_common::words;
+use farshore_workloads::assess::Assessment;
 use futures::{StreamExt, TryStreamExt, stream};
 use kube::Resource;
 use serde::Serialize;
@@ -108,6 +109,25 @@ impl Proposal {
     pub fn blocked(mut self, why: impl Into<String>) -> Self {
         self.blockers.push(why.into());
         self
+    }
+
+    /// Adds what was found for one of its workloads, which is named unless it is the only one.
+    pub fn add(&mut self, name: &str, found: &Assessment) {
+        let prefix = match name == self.workload {
+            true => String::new(),
+            false => format!("{name}: "),
+        };
+        let named = |line: String| format!("{prefix}{line}");
+        let downtime = found.downtime.iter().map(|it| format!("Downtime: {it}"));
+        let at_risk = found
+            .data_at_risk
+            .iter()
+            .map(|it| format!("Data at risk: {it}"));
+        self.steps.extend(downtime.chain(at_risk).map(named));
+        self.blockers
+            .extend(found.blockers().into_iter().map(named));
+        self.warnings
+            .extend(found.warnings().into_iter().map(named));
     }
 
     fn text(&self) -> String {

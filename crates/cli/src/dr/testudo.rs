@@ -1,18 +1,16 @@
-//! The proposals for Testudo's instances and groups. They only warn early: the operator checks everything again.
+//! The proposals for Testudo's instances and groups.
 
 use std::collections::BTreeMap;
 
-use farshore_api::testudo::app_backup::PODS_MAY_BE_FROZEN;
 use farshore_api::testudo::drill::DrillState;
-use farshore_api::testudo::instance::{StandbyLock, condition, reason};
+use farshore_api::testudo::instance::StandbyLock;
 use farshore_api::testudo::operation::OperationType;
 use farshore_api::testudo::policy::PolicyType;
 use farshore_api::testudo::{
     DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation, DisasterPolicy,
 };
-use farshore_common::{conditions, meta, words};
-use farshore_testudo_core::queue;
-use farshore_testudo_core::sync::downtime::EXPECTED_DOWNTIME;
+use farshore_common::{meta, words};
+use farshore_workloads::assess::testudo::{Request, assess};
 use serde_json::{Value, json};
 
 use super::inventory::Inventory;
@@ -54,13 +52,11 @@ fn lacks_standby(instance: &DisasterInstance) -> bool {
     instance.standby_lock() == Some(StandbyLock::FormerPrimary)
 }
 
-/// A planned failover is lossless, and an unplanned one forced. `is_checked` is false with `--skip-plan`.
 pub fn failover(
     inventory: &Inventory,
     object: &Object,
     to: Option<&str>,
     planned: bool,
-    is_checked: bool,
 ) -> Proposal {
     let (name, all) = (&object.reference, instances(inventory, object));
     let proposal = Proposal::new(name, format!("Fail over {name}"));
@@ -104,11 +100,14 @@ pub fn failover(
         format!("Start them on {target}, and wait until their pods are ready."),
     ];
     for (member, instance) in all.iter().filter(|(_, instance)| !lacks_standby(instance)) {
-        add_findings(&mut proposal, inventory, member, instance, planned);
+        let found = assess(
+            instance,
+            Request::failover(planned),
+            &inventory.lost_sites_of(member),
+        );
+        proposal.add(&member.reference, &found);
     }
-    if !is_checked {
-        proposal.warnings.append(&mut proposal.blockers);
-    }
+
     let purpose = format!(
         "After the failover, {name} has no standby until you overwrite its data on {source}."
     );
@@ -116,78 +115,10 @@ pub fn failover(
     proposal
 }
 
-fn add_findings(
-    proposal: &mut Proposal,
-    inventory: &Inventory,
-    member: &Object,
-    instance: &DisasterInstance,
-    planned: bool,
-) {
-    let (name, status) = (
-        &member.reference,
-        instance.status.clone().unwrap_or_default(),
-    );
-    let get = |type_| conditions::get(&status.conditions, type_);
-    if planned {
-        let downtime = get(EXPECTED_DOWNTIME).map_or("unknown.", |c| &c.message);
-        proposal
-            .steps
-            .push(format!("Downtime of {name}: {downtime}"));
-    }
-    proposal.steps.push(match &status.rpo {
-        _ if planned => format!("Data at risk in {name}: none on the PVCs that the syncs copy."),
-        Some(rpo) => format!(
-            "Data at risk in {name}: all writes after {} ({} ago), unless the sync succeeds.",
-            words::moment(rpo.recovery_point.0),
-            member.rpo()
-        ),
-        None => {
-            format!("Data at risk in {name}: unknown, since the standby reports no recovery point.")
-        }
-    });
-    if !queue::allows(&status, OperationType::Failover) {
-        let (state, message) = (
-            instance.state(),
-            status.message.as_deref().unwrap_or_default(),
-        );
-        proposal.blockers.push(format!(
-            "{name} is {state}, which allows no failover. {message}"
-        ));
-    }
-    for lost in inventory.lost_sites_of(member) {
-        let why = match member.active_cluster.as_deref() == Some(lost) {
-            true if !planned => continue,
-            true => format!("Cluster {lost} is unreachable. If it is lost, add --type unplanned."),
-            false => format!("The target {lost} is unreachable."),
-        };
-        if !proposal.blockers.contains(&why) {
-            proposal.blockers.push(why);
-        }
-    }
-    if let Some(found) = get(condition::RECOVERABLE).filter(|c| c.status != "True") {
-        let lines = found.message.lines().map(|line| format!("{name}: {line}"));
-        match planned && found.reason == reason::STANDBY_INCOMPLETE {
-            true => proposal.blockers.extend(lines),
-            false => proposal.warnings.extend(lines),
-        }
-    }
-    proposal
-        .warnings
-        .extend(get(PODS_MAY_BE_FROZEN).map(|c| c.message.clone()));
-    proposal
-        .warnings
-        .extend(status.current_operation.iter().map(|other| {
-            format!(
-                "do/{} is running. This failover waits for it, replaces it or is refused.",
-                other.name
-            )
-        }));
-}
-
 /// The cluster that was the primary at first.
 pub fn home(inventory: &Inventory, object: &Object) -> Option<String> {
     let (_, instance) = *instances(inventory, object).first()?;
-    let config: &DisasterConfig = inventory.resources.get("", &instance.spec.config)?;
+    let config: &DisasterConfig = inventory.resources.find("", &instance.spec.config)?;
     Some(config.spec.source_cluster.clone())
 }
 
@@ -412,7 +343,7 @@ mod tests {
     fn proposed(manifests: &[Value], to: Option<&str>, planned: bool) -> Proposal {
         let inventory = inventory(manifests);
         let shop = inventory.find(&"shop".parse().unwrap()).unwrap();
-        failover(&inventory, shop, to, planned, true)
+        failover(&inventory, shop, to, planned)
     }
 
     fn spec(proposal: &Proposal) -> &Value {
@@ -431,7 +362,7 @@ mod tests {
         assert_eq!(*spec(&planned), expected);
 
         let lost = [config_without("east"), instance("shop")];
-        assert!(proposed(&lost, None, true).blockers[0].contains("--type unplanned"));
+        assert!(proposed(&lost, None, true).blockers[0].contains("unplanned"));
         assert_eq!(spec(&proposed(&lost, None, false))["force"], true);
         assert_eq!(
             proposed(&[config_without("west"), instance("shop")], None, false)

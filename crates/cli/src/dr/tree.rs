@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use farshore_common::{text, words};
-use farshore_console::board::rows::Disk;
-use farshore_console::board::{Health, Verdict};
+use farshore_workloads::board::rows::Disk;
+use farshore_workloads::board::{Health, Verdict};
 use serde::Serialize;
 
 use super::context::Context;

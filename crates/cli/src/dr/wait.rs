@@ -6,7 +6,7 @@ use farshore_api::FailoverRequest;
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::{DisasterDrill, DisasterOperation};
 use farshore_common::words;
-use farshore_console::board::Health;
+use farshore_workloads::board::Health;
 use serde_json::json;
 use tokio::time::Instant;
 

@@ -8,8 +8,10 @@ use farshore_api::failover_request::{FailoverRequestSpec, FailoverState, Failove
 use farshore_api::meta::annotations::FAILBACK;
 use farshore_api::{FailoverRequest, LocalRef, ProtectionGroup, ProtectionZone};
 use farshore_common::{CauseKind, conditions};
-use farshore_site_recovery_core::failover::plan::{ENDS, UNDECIDED, WAITS, WHOLE, for_display};
+use farshore_site_recovery_core::failover::plan::{WHOLE, for_display};
 use farshore_site_recovery_core::zone::access::only_kubeconfigs_fail;
+use farshore_workloads::assess::Severity;
+use farshore_workloads::assess::site_recovery::assess;
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -159,12 +161,15 @@ async fn planned(
 }
 
 /// The line that keeps a plan from being sure to complete, and what that means.
-fn obstacle(lines: &[String]) -> Option<(&String, &'static str)> {
-    let find = |start: &str| lines.iter().find(|line| line.starts_with(start));
+fn obstacle(lines: &[String]) -> Option<(String, &'static str)> {
+    let found = assess(lines);
+    let find = |severity| Some(found.first(severity)?.message.clone());
     let blocked = "the failover would not complete now; see the plan above";
     let undecided = "the outcome of the failover is not known yet; plan again in a few seconds";
-    let certain = find(ENDS).or_else(|| find(WAITS)).zip(Some(blocked));
-    certain.or_else(|| find(UNDECIDED).zip(Some(undecided)))
+    let certain = find(Severity::Refused)
+        .or_else(|| find(Severity::Stalls))
+        .zip(Some(blocked));
+    certain.or_else(|| find(Severity::Unknown).zip(Some(undecided)))
 }
 
 impl Plan {
@@ -283,7 +288,7 @@ fn check_plan(
             ));
         }
     };
-    let has_line = |words| lines.iter().any(|line| line.starts_with(words));
+    let found = assess(&lines);
     let advice = match zone_fault {
         Some(CauseKind::Unauthorized) => {
             " A cluster rejects the zone's credential, so it is up and its VMs still run. Renew the credential first with `tsrctl zone-credential rotate`."
@@ -294,12 +299,14 @@ fn check_plan(
         None if unplanned => "",
         None => " If the source site is lost, add --type unplanned.",
     };
-    if has_line(ENDS) {
+    if found.first(Severity::Refused).is_some() {
         return Err(Exit::Refused.because(format!(
             "the failover would not complete, so it was not requested; see the plan above.{advice} To request it anyway, add --skip-plan."
         )));
     }
-    Ok(has_line(WAITS).then(|| format!("the failover would not complete now.{advice}")))
+    Ok(found
+        .first(Severity::Stalls)
+        .map(|_| format!("the failover would not complete now.{advice}")))
 }
 
 impl StartOptions {
@@ -438,6 +445,8 @@ impl StartOptions {
 
 #[cfg(test)]
 mod tests {
+    use farshore_site_recovery_core::failover::plan::{ENDS, UNDECIDED, WAITS};
+
     use super::*;
 
     #[test]

@@ -6,11 +6,12 @@ use farshore_api::conditions::group::READY;
 use farshore_api::protection_group::{DesiredState, GroupMember};
 use farshore_api::{ProtectionGroup, ProtectionRequest};
 use farshore_common::conditions;
+use farshore_workloads::board::is_member;
 use kube::ResourceExt;
 use serde_json::json;
 
 use super::options::WaitOptions;
-use super::protect::{self, is_member};
+use super::protect;
 use super::session::{Session, age, title, unmet};
 use crate::cluster::name;
 use crate::exit::Exit;

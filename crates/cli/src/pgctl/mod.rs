@@ -10,7 +10,7 @@ pub(crate) mod failover_status;
 pub(crate) mod group;
 pub(crate) mod object;
 pub(crate) mod options;
-mod plans;
+pub(crate) mod plans;
 pub(crate) mod plugin;
 pub(crate) mod protect;
 mod protect_plan;

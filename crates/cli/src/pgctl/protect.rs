@@ -4,7 +4,6 @@ use farshore_api::conditions::request::{
     DEPENDENCIES_MISSING, NODE_LOST, PROTECTED, RECOVERABLE, SPLIT_BRAIN, UNPROTECTED, VALIDATED,
 };
 use farshore_api::meta::{ZONE_NAMESPACE_PREFIX, annotations};
-use farshore_api::protection_group::GroupMember;
 use farshore_api::protection_request::{ProtectionPhase, SyncMode};
 use farshore_api::zone_settings::annotations::VALIDATE;
 use farshore_api::{DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, VmRef, names};
@@ -12,6 +11,7 @@ use farshore_common::{conditions, words};
 use farshore_runtime::dry_run;
 use farshore_site_recovery_core::drbd::link_test;
 use farshore_site_recovery_core::protection::policy;
+use farshore_workloads::board::is_member;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde_json::json;
@@ -121,11 +121,6 @@ pub fn find<'a>(
             words::list_by(several, |r| format!("{} ({})", r.vm(), title(*r)))
         ))),
     }
-}
-
-pub fn is_member(member: &GroupMember, request: &ProtectionRequest) -> bool {
-    member.protection_request_ref == request.metadata.name
-        || member.vm_ref.as_ref().is_some_and(|vm| *vm == request.vm())
 }
 
 pub fn is_in(group: &ProtectionGroup, request: &ProtectionRequest) -> bool {

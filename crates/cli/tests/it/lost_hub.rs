@@ -28,6 +28,10 @@ fn the_hub_and_east_are_lost_and_west_alone_brings_the_vms_back() {
         &terminal.exits(3, "pgctl recover --from west"),
         &["--context"],
     );
+    says(
+        &terminal.does("kubectl dr status --context west"),
+        &["not a hub", "kubectl dr --context west recover --from west"],
+    );
     terminal.exits(3, "pgctl --context west recover --from east");
     says(
         &terminal.exits(2, "pgctl --context west recover --from west"),

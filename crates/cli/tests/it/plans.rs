@@ -82,6 +82,21 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
     terminal.does("kubectl -n dr-metro wait pg/database --for=condition=Ready=False --timeout=3m");
     terminal.exits(1, "pgctl readiness");
     terminal.exits(4, "pgctl run start shop --mode planned --dry-run");
+    let requests = |flags: &str| {
+        let from = format!("kubectl dr failover --from east --type unplanned --dry-run {flags}");
+        let all = parsed(&terminal, &from)["plans"].take();
+        Value::from_iter(
+            all.as_array()
+                .unwrap()
+                .iter()
+                .map(|it| it["workload"].clone()),
+        )
+    };
+    assert_eq!(requests(""), json!(["plan/shop"]));
+    assert_eq!(
+        requests("--ignore-recovery-plans"),
+        json!(["pg/database", "di/shop", "drpc/billing"])
+    );
     page.confirm("--to west", &["only disconnected", "created"]);
     until_it_asks(&terminal);
     says(&terminal.does("pgctl run list"), &["WaitingForApproval"]);

@@ -11,8 +11,8 @@ use http::request::Parts;
 use serde_json::{Value, json};
 
 use crate::Console;
-use crate::board::operations::REQUESTED_BY;
-use crate::board::rows::GapCause;
+use farshore_workloads::board::operations::REQUESTED_BY;
+use farshore_workloads::board::rows::GapCause;
 
 use crate::error::{ApiError, Result};
 use crate::hub::Hub;

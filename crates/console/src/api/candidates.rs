@@ -10,10 +10,10 @@ use serde_json::Value;
 
 use super::Call;
 use super::workload_cluster::{self, Listed};
-use crate::board::Health;
-use crate::board::rows::{Engine, Pair, Site};
 use crate::error::Result;
-use crate::schema::response_types;
+use farshore_workloads::board::Health;
+use farshore_workloads::board::rows::{Engine, Pair, Site};
+use farshore_workloads::response_types;
 
 response_types! {
     /// A VirtualMachine of a workload cluster.

@@ -5,9 +5,9 @@ use farshore_api::meta::annotations::FAILBACK;
 use farshore_api::test_failover::NetworkIsolation;
 use farshore_api::{FailoverRequest, ProtectionGroup, TestFailover, names};
 use farshore_runtime::dry_run;
-use farshore_site_recovery_core::failover::plan::{
-    DOWNTIME, ENDS, NO_RISK, RISKS, UNDECIDED, WAITS, WHOLE, for_display,
-};
+use farshore_site_recovery_core::failover::plan::for_display;
+use farshore_workloads::assess::Severity;
+use farshore_workloads::assess::site_recovery::assess;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -15,11 +15,11 @@ use serde_json::{Value, json};
 use super::Call;
 use super::endpoints::Written;
 use super::plan::{Plan, Planned, snapshot_if_ready};
-use crate::board::operations::TESTED_SPEC;
-use crate::board::rows::{Group, Member};
-use crate::board::{Board, tested_spec};
 use crate::error::{ApiError, Result};
 use crate::hub::{collection, typed};
+use farshore_workloads::board::operations::TESTED_SPEC;
+use farshore_workloads::board::rows::{Group, Member};
+use farshore_workloads::board::{Board, tested_spec};
 
 /// A failover of a ProtectionGroup.
 #[derive(Deserialize, JsonSchema)]
@@ -99,7 +99,16 @@ pub async fn plan(call: Call, asked: Failover) -> Result<Plan> {
         &typed::<FailoverRequest>(request),
     )
     .await?;
-    let mut plan = sorted(lines);
+    let mut found = assess(&lines);
+    for finding in found
+        .findings
+        .iter_mut()
+        .filter(|it| it.severity <= Severity::Stalls)
+    {
+        // A failover that waits holds the group's lock, so the dialog does not offer it.
+        (finding.severity, finding.message) = (Severity::Refused, for_display(&finding.message));
+    }
+    let mut plan = Plan::from(found);
     plan.destructive |= asked.force || asked.failover_type == FailoverType::Unplanned;
 
     if let Some(downtime) = plan
@@ -118,32 +127,6 @@ pub async fn plan(call: Call, asked: Failover) -> Result<Plan> {
         plan.workloads = each_vm(&snapshot.board, group, &asked);
     }
     Ok(plan)
-}
-
-fn sorted(lines: Vec<String>) -> Plan {
-    let mut plan = Plan::default();
-    if !lines.iter().any(|line| line == WHOLE) {
-        let lack = if lines.is_empty() {
-            "No plan is available: the zone manager is down, or its webhooks are disabled."
-        } else {
-            "The plan is incomplete."
-        };
-        plan.cautions.push(format!(
-            "{lack} You can still request the failover; the manager checks everything again when it starts."
-        ));
-    }
-    for line in lines.into_iter().filter(|line| line != WHOLE) {
-        let begins = |starts: &[&str]| starts.iter().any(|start| line.starts_with(start));
-        plan.destructive |= begins(&RISKS);
-        match line.strip_prefix(DOWNTIME) {
-            Some(downtime) => plan.downtime = Some(downtime.into()),
-            None if begins(&[ENDS, WAITS]) => plan.blockers.push(for_display(&line)),
-            None if begins(&[UNDECIDED]) => plan.cautions.push(line),
-            None if begins(&RISKS) || begins(&[NO_RISK]) => plan.data_at_risk.push(line),
-            None => plan.steps.push(line),
-        }
-    }
-    plan
 }
 
 /// In the order in which they are started.
@@ -245,27 +228,4 @@ pub async fn end_test(call: Call) -> Result<Written> {
             .patch::<TestFailover>(&namespace, name, &patch)
             .await?,
     ])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn of(lines: &[&str]) -> Plan {
-        sorted(lines.iter().map(|line| (*line).into()).collect())
-    }
-
-    #[test]
-    fn a_plan_that_is_missing_or_cut_says_so_and_blocks_nothing() {
-        for plan in [of(&[]), of(&["Lock the group."])] {
-            assert_eq!((plan.cautions.len(), plan.blockers.len()), (1, 0));
-        }
-        assert!(of(&["Lock the group.", WHOLE]).cautions.is_empty());
-    }
-
-    #[test]
-    fn only_a_plan_that_tells_of_lost_data_is_destructive() {
-        assert!(!of(&[NO_RISK, WHOLE]).destructive);
-        assert!(RISKS.iter().all(|risk| of(&[risk, WHOLE]).destructive));
-    }
 }

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::Call;
 use super::endpoints::{Written, distinct};
 use crate::error::{ApiError, Result};
-use crate::schema::response_types;
+use farshore_workloads::response_types;
 
 /// The longest name of a namespace.
 const LONGEST: usize = 63;

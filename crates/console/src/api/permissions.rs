@@ -7,7 +7,7 @@ use serde_json::json;
 use super::Call;
 use crate::error::Result;
 use crate::hub::Hub;
-use crate::schema::response_types;
+use farshore_workloads::response_types;
 
 response_types! {
     /// Your permissions in a namespace. Each is null if granted; otherwise it names the missing permission.

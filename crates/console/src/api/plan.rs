@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Call;
-use crate::board::operations::{Sort, last_good};
-use crate::board::{Board, Health};
 use crate::live::Snapshot;
-use crate::schema::response_types;
+use farshore_workloads::assess::Assessment;
+use farshore_workloads::board::Board;
+use farshore_workloads::board::operations::{Sort, last_good};
+use farshore_workloads::response_types;
 
 response_types! {
     /// What an operation would do if it started now. The operator checks everything again when it starts.
@@ -35,6 +36,20 @@ response_types! {
     }
 }
 
+impl From<Assessment> for Plan {
+    fn from(found: Assessment) -> Self {
+        Self {
+            blockers: found.blockers(),
+            cautions: found.warnings(),
+            downtime: found.downtime,
+            data_at_risk: found.data_at_risk,
+            destructive: found.destructive,
+            steps: found.steps,
+            workloads: Vec::new(),
+        }
+    }
+}
+
 impl Plan {
     pub(super) fn blocked(why: &str) -> Self {
         Self {
@@ -49,7 +64,7 @@ pub struct BoardSummary {
     /// Estimated from the subject's last failover.
     pub downtime: String,
     /// Its unreachable clusters.
-    pub lost: Vec<String>,
+    lost: Vec<String>,
 }
 
 /// The board if it can be had soon. No plan waits for it, or fails for want of it.
@@ -61,17 +76,15 @@ pub async fn snapshot_if_ready(call: &Call) -> Option<Arc<Snapshot>> {
 }
 
 impl BoardSummary {
+    pub fn unreachable(&self) -> Vec<&str> {
+        self.lost.iter().map(String::as_str).collect()
+    }
+
     pub async fn of(call: &Call, subject: &str) -> Self {
         let (snapshot, empty) = (snapshot_if_ready(call).await, Board::default());
         let board = snapshot.as_ref().map_or(&empty, |snapshot| &snapshot.board);
         let own = board.subjects().into_iter().find(|row| row.id == subject);
-        let pairs = board
-            .pairs
-            .iter()
-            .filter(|pair| own.is_some_and(|own| own.pair == pair.id));
-        let lost = pairs
-            .flat_map(|pair| &pair.sites)
-            .filter(|site| site.verdict.health == Health::Critical);
+        let lost = board.unreachable(own.map_or("", |own| &own.pair));
         Self {
             downtime: match last_good(&board.operations, subject, Sort::Failover)
                 .and_then(|last| last.seconds())
@@ -81,7 +94,7 @@ impl BoardSummary {
                 }
                 None => "Unknown: no completed failover is on record.".into(),
             },
-            lost: lost.map(|site| site.name.clone()).collect(),
+            lost: lost.into_iter().map(Into::into).collect(),
         }
     }
 }

@@ -11,16 +11,16 @@ use kube::ResourceExt;
 use super::Call;
 use super::plan::snapshot_if_ready;
 use super::report::evidence::find;
-use crate::board::Board;
-use crate::board::history::{self, Stretch};
-use crate::board::operations::{Details, Operation, Sort};
-use crate::board::rows::{
-    Application, Component, Event, GapCause, GlobalGroup, Group, Instance, Pair, Subject, Vm, Zone,
-};
 use crate::error::{ApiError, Result};
 use crate::headers::takes_gzip;
 use crate::live::stream;
 use crate::request::query;
+use farshore_workloads::board::Board;
+use farshore_workloads::board::history::{self, Stretch};
+use farshore_workloads::board::operations::{Details, Operation, Sort};
+use farshore_workloads::board::rows::{
+    Application, Component, Event, GapCause, GlobalGroup, Group, Instance, Pair, Subject, Vm, Zone,
+};
 
 /// The query parameters of a list of operations.
 pub const FILTERS: [(&str, [&str; 2]); 2] = [

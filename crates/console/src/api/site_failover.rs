@@ -21,12 +21,12 @@ use super::recovery::start::{self, NewRun};
 use super::testudo::{self, InstanceOperation};
 use super::unplanned::{self, place};
 use super::{Call, permissions};
-use crate::board::Board;
-use crate::board::outages::Recovery;
-use crate::board::plans::PlanRow;
-use crate::board::rows::{Engine, GapCause};
 use crate::error::{ApiError, Result};
-use crate::schema::response_types;
+use farshore_workloads::board::Board;
+use farshore_workloads::board::outages::Recovery;
+use farshore_workloads::board::plans::PlanRow;
+use farshore_workloads::board::rows::{Engine, GapCause};
+use farshore_workloads::response_types;
 
 /// Recoveries that are planned or requested at a time.
 const CONCURRENCY: usize = 16;

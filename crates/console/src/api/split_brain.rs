@@ -13,9 +13,9 @@ use serde_json::json;
 use super::Call;
 use super::endpoints::{Batch, Written, distinct};
 use super::workload_cluster::{self, Listed};
-use crate::board::split_brain;
 use crate::error::{ApiError, Result};
-use crate::schema::response_types;
+use farshore_workloads::board::split_brain;
+use farshore_workloads::response_types;
 
 /// The side to keep. What the other side wrote since the split is discarded.
 #[derive(Deserialize, JsonSchema)]

@@ -5,8 +5,8 @@ use super::failover::{self, Failover};
 use super::plan::Plan;
 use super::ramen::{self, Move};
 use super::testudo::{self, InstanceOperation};
-use crate::board::rows::Engine;
 use crate::error::{ApiError, Result};
+use farshore_workloads::board::rows::Engine;
 
 /// The namespace and the name in an id.
 pub(super) fn place(id: &str) -> (&str, &str) {

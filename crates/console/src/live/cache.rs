@@ -10,9 +10,9 @@ use kube::api::DynamicObject;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, ResourceExt};
 
-use super::sources::Source;
-use crate::board::objects::Object;
 use crate::error::ApiError;
+use farshore_workloads::board::objects::Object;
+use farshore_workloads::sources::Source;
 
 /// A watch is reopened after so many seconds, which also detects a revoked permission.
 const WATCH_SECONDS: u32 = 50;

@@ -2,7 +2,6 @@
 //! nobody is shown what another may see.
 
 mod cache;
-mod sources;
 pub mod stream;
 mod watch_set;
 
@@ -21,10 +20,10 @@ use tokio::time::{Instant, sleep, sleep_until};
 use watch_set::WatchSet;
 
 use crate::Console;
-use crate::board::rows::Engine;
-use crate::board::{self, Board};
 use crate::error::{ApiError, Result};
 use crate::hub::Hub;
+use farshore_workloads::board::rows::Engine;
+use farshore_workloads::board::{self, Board};
 
 /// Interval of the check whether the hub is reachable, still accepts the token, and which engines it has.
 const HEARTBEAT: Duration = Duration::from_secs(4);
@@ -156,15 +155,7 @@ async fn heartbeat(hub: &Hub) -> Result<Vec<Engine>> {
     let served = || items(&groups["groups"]).flat_map(|group| items(&group["versions"]));
     let is_served =
         |engine: &Engine| served().any(|version| version["groupVersion"] == engine.api_version());
-    Ok([
-        Engine::SiteRecovery,
-        Engine::Testudo,
-        Engine::Ramen,
-        Engine::Plans,
-    ]
-    .into_iter()
-    .filter(is_served)
-    .collect())
+    Ok(Engine::ALL.into_iter().filter(is_served).collect())
 }
 
 /// Publishes boards until the hub refuses the token.

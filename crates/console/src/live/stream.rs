@@ -16,8 +16,8 @@ use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use serde_json::{Value, json};
 
 use super::{Snapshot, View};
-use crate::board::Board;
 use crate::login::Caller;
+use farshore_workloads::board::Board;
 
 /// A quiet stream says this often that it is there: for proxies, and for the page to notice a dead connection.
 const ALIVE: Duration = Duration::from_secs(15);

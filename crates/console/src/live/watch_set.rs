@@ -10,9 +10,9 @@ use jiff::Timestamp;
 use kube::Client;
 
 use super::cache::{Access, Cache, WatchEvent, follow};
-use super::sources::Source;
-use crate::board::HubObjects;
-use crate::board::rows::{Engine, Gap, GapCause};
+use farshore_workloads::board::HubObjects;
+use farshore_workloads::board::rows::{Engine, Gap, GapCause};
+use farshore_workloads::sources::Source;
 
 /// A source by its index, in a namespace or in all.
 type WatchKey = (usize, Option<String>);

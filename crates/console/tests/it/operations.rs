@@ -248,7 +248,7 @@ async fn a_ramen_group_is_asked_as_a_whole_or_not_at_all() {
         )
         .await;
     assert!(
-        metro.text.contains("until east is fenced") && !metro.text.contains("is not fenced"),
+        metro.text.contains("patch drcluster east") && !metro.text.contains("is discarded"),
         "{}",
         metro.text
     );

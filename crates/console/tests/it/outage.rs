@@ -331,3 +331,26 @@ async fn a_step_that_its_engine_would_refuse_is_named_with_the_steps_that_will_n
         assert_eq!(dry_run.json["cautions"][1], expected);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_application_without_pvcs_is_down_with_its_site_and_fails_over_with_its_resources() {
+    let setting = Setting::new().await;
+    let conditions =
+        ["Available", "PeerReady", "Protected"].map(|it| crate::support::condition(it, "True"));
+    let drpc = json!({
+        "apiVersion": "ramendr.openshift.io/v1alpha1", "kind": "DRPlacementControl", "metadata": {"name": "app"},
+        "spec": {
+            "placementRef": {"name": "p"}, "drPolicyRef": {"name": "policy"}, "pvcSelector": {}, "kubeObjectProtection": {},
+            "preferredCluster": "east", "failoverCluster": "west",
+        },
+        "status": {"phase": "Deployed", "preferredDecision": {"clusterName": "east"}, "conditions": conditions},
+    });
+    let drpcs = "/apis/ramendr.openshift.io/v1alpha1/namespaces/dr-metro/drplacementcontrols";
+    setting.put(drpcs, drpc).await;
+    lose(&setting, &["east"]).await;
+    let olga = setting.user("olga", OPERATOR).await;
+    let board = setting.get(&olga, "/api/v1/board").await.json;
+    assert_eq!(board["applications"][0]["verdict"]["health"], "critical");
+    let plan = setting.get(&olga, PLAN).await;
+    assert_eq!(blockers(&plan), json!([["app", null], ["shop", null]]));
+}

@@ -5,7 +5,7 @@ use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::DisasterInstance;
 use farshore_api::{ProtectionRequest, ReplicationGroupStatus};
 use farshore_common::conditions;
-use farshore_console::board::{Health, Verdict};
+use farshore_workloads::board::{Health, Verdict};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde::Serialize;
 
@@ -238,6 +238,10 @@ fn next(inventory: &Inventory, object: &Object, is_lost: bool) -> Option<(&'stat
                 "group create {vm} --vm {namespace}/{vm} -n {}",
                 object.namespace
             ),
+        ),
+        (Health::Ok, _) if object.verdict.message.is_some() => (
+            "fix the warning below. To check it",
+            format!("check --workload {own}"),
         ),
         (Health::Ok, _) if whole.kind == Kind::Drpc || is_tested(whole) => (
             "nothing is needed. To preview a failover",

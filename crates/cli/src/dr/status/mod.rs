@@ -12,7 +12,9 @@ use super::name::Name;
 use super::scope::{Scope, Selector};
 use super::sites::{self, BySite, Contents};
 use crate::cluster::Access;
+use crate::exit::Exit;
 use crate::output::{self, Format};
+use crate::pgctl::recover;
 use crate::wait;
 
 #[derive(clap::Args)]
@@ -35,7 +37,17 @@ pub struct Status {
 impl Status {
     pub async fn run(self, access: &Access) -> anyhow::Result<()> {
         let cx = Context::new(access, &self.scope, &self.selector).await?;
-        let (hub, inventory) = (&cx.hub, cx.read().await?);
+        let (hub, read) = (&cx.hub, cx.read().await);
+        let may_be_site = match &read {
+            Ok(inventory) => inventory.board.pairs.is_empty() && inventory.all().is_empty(),
+            Err(error) => Exit::of(error) == Exit::Error,
+        };
+        let advice = match may_be_site && !self.watch {
+            true => recover::advice_for_site(hub).await,
+            false => None,
+        };
+        let inventory =
+            read.map_err(|error| advice.clone().map_or(error, |it| Exit::Error.because(it)))?;
         // What is not protected has no name, zone or labels on the hub.
         let is_overview = self.names.is_empty() && cx.selector.is_none() && cx.scope.zone.is_none();
         let sites = match is_overview {
@@ -48,6 +60,9 @@ impl Status {
         }
         let (report, text) = self.render(&cx, &inventory, &sites)?;
         let for_people = matches!(hub.format, Format::Table | Format::Wide);
+        let text = advice
+            .filter(|_| for_people)
+            .map_or(Ok(text), |it| hub.format.render(&report, &it))?;
         output::print_colored(&text, |line| {
             text::color(&report, line).filter(|_| for_people)
         })?;

@@ -2,17 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use farshore_console::board::outages::Outage;
-use farshore_console::board::rows::Engine;
-use farshore_console::board::{Health, Verdict};
+use farshore_common::words;
+use farshore_plan_api::plan::Mode;
+use farshore_workloads::board::outages::Outage;
+use farshore_workloads::board::rows::Engine;
+use farshore_workloads::board::{Health, Verdict};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
 
 use super::detail::Detail;
 use crate::dr::inventory::Inventory;
 use crate::dr::object::{Kind, Object};
-use crate::dr::resources::Unread;
 use crate::dr::sites::Unprotected;
+use crate::resources::Unread;
 
 /// Makes a command of ours out of its words.
 pub type Command<'a> = &'a dyn Fn(&str) -> String;
@@ -93,7 +95,7 @@ impl Report {
         let lost_sites =
             Vec::from_iter(outages.map(|outage| lost_site(inventory, outage, &ids, rest, command)));
         let sorted = |objects: Vec<&Object>| {
-            let mut all = Vec::from_iter(objects.into_iter().map(|o| with_loss(inventory, o)));
+            let mut all = Vec::from_iter(objects.into_iter().cloned());
             all.sort_by_key(|object| {
                 (object.verdict.health, object.kind, object.reference.clone())
             });
@@ -127,28 +129,6 @@ impl Report {
     }
 }
 
-/// Good news is out of date if another engine has already lost the cluster.
-fn with_loss(inventory: &Inventory, object: &Object) -> Object {
-    let mut object = object.clone();
-    let mut outages = inventory.board.outages.iter();
-    let outage = outages.find(|outage| {
-        outage
-            .recoveries
-            .iter()
-            .any(|r| r.workloads.contains(&object.id))
-    });
-    if let Some(outage) = outage
-        && object.verdict.health > Health::Critical
-        && inventory.failover_target(&object).is_none()
-    {
-        object.verdict = Verdict {
-            state: "Site unreachable".into(),
-            ..outage.verdict.clone()
-        };
-    }
-    object
-}
-
 /// Only for the workloads that are `shown`. With `rest`, `--from` and those flags may stand for their names.
 fn lost_site(
     inventory: &Inventory,
@@ -180,7 +160,8 @@ fn lost_site(
             (Some(_), ..) => {}
             (_, Some(why), _) => blocked.push(format!("{name}: {why}")),
             (.., Some(target)) if recovery.engine == Engine::Plans => {
-                commands.push(format!("failover {name} --to {target}"))
+                commands.push(format!("failover {name} --to {target}"));
+                waiting.extend(own);
             }
             _ => {
                 names.push(name);
@@ -188,15 +169,20 @@ fn lost_site(
             }
         }
     }
-    // `--from` would also take what a plan recovers, what is under way, and another zone's cluster of the same name.
+    // `--from` would also take what is under way, and another zone's cluster of the same name.
     let mut there = inventory
         .workloads()
         .filter(|o| o.vm.is_none() && o.active_cluster.as_ref() == Some(cluster));
     match rest {
-        _ if names.is_empty() => {}
-        Some(flags) if there.all(|object| waiting.contains(&object.id)) => {
-            commands.push(format!("failover --from {cluster}{flags}"))
+        _ if waiting.is_empty() => {}
+        // With flags it may select only a part of a plan, which it then does not run.
+        Some(flags)
+            if (flags.is_empty() || commands.is_empty())
+                && there.all(|object| waiting.contains(&object.id)) =>
+        {
+            commands = vec![format!("failover --from {cluster}{flags}")]
         }
+        _ if names.is_empty() => {}
         _ => commands.push(format!("failover {}", names.join(" "))),
     }
     let unplanned = |words: &String| command(&format!("{words} --type unplanned --wait"));
@@ -265,8 +251,48 @@ fn problems(
             add(&mut all, &plan.reference, &plan.verdict);
         }
     }
+    for plan in plans {
+        left_behind(&mut all, inventory, plan);
+    }
+    // Such as a missing schedule. Scripts that wait for it to be protected do not wait for that.
+    for object in workloads
+        .iter()
+        .filter(|it| it.is_healthy() && it.verdict.message.is_some())
+    {
+        let warning = Verdict {
+            health: Health::Warning,
+            ..object.verdict.clone()
+        };
+        add(&mut all, &object.reference, &warning);
+    }
     all.sort_by_key(|problem| problem.health);
     all
+}
+
+/// What no workload's row shows: a member that the hub lacks, and a run that has failed or waits for the user.
+fn left_behind(all: &mut Vec<Problem>, inventory: &Inventory, plan: &Object) {
+    let unread = &inventory.resources.unread;
+    let is_missing = |id: &&String| {
+        inventory.by_id(id).is_none() && !unread.iter().any(|it| id.starts_with(&it.kind))
+    };
+    let missing = Vec::from_iter(plan.members.iter().filter(is_missing));
+    if !missing.is_empty() {
+        let names = words::list_by(&missing, |id| inventory.reference(id));
+        all.push(Problem {
+            health: Health::Critical,
+            objects: vec![plan.reference.clone()],
+            message: format!("This hub does not have {names}, which may run nowhere."),
+            since: None,
+        });
+    }
+    let mut runs = inventory.board.runs.iter();
+    let last = runs.find(|run| run.plan == plan.id && run.mode != Mode::Test);
+    if let Some(run) = last.filter(|run| {
+        !run.ended
+            || (run.verdict.health == Health::Critical && plan.verdict.health == Health::Critical)
+    }) {
+        add(all, &inventory.reference(&run.id), &run.verdict);
+    }
 }
 
 /// Adds a bad verdict, or its object to a problem that has the same message.
@@ -340,7 +366,7 @@ pub mod tests {
     }
 
     #[test]
-    fn a_plan_recovers_its_workloads_and_a_second_command_the_rest() {
+    fn one_command_runs_the_plan_and_fails_over_the_rest() {
         let all = [
             config_without("east"),
             instance("shop"),
@@ -349,11 +375,41 @@ pub mod tests {
         ];
         assert_eq!(
             report(&all).lost_sites[0].commands,
-            [
-                "failover plan/site --to west --type unplanned --wait",
-                "failover di/wiki --type unplanned --wait"
-            ]
+            ["failover --from east --type unplanned --wait"]
         );
+    }
+
+    #[test]
+    fn a_member_that_the_hub_lacks_is_named_also_while_a_site_is_lost() {
+        let report = report(&[config_without("east"), plan("site", "shop")]);
+        assert!(
+            report.problems[0]
+                .message
+                .contains("di/disaster-system/shop")
+        );
+    }
+
+    #[test]
+    fn an_instance_without_a_schedule_is_protected_with_a_warning() {
+        let mut shop = instance("shop");
+        shop["spec"]["dataSyncPolicy"].take();
+        let report = report(&[config(), shop]);
+        assert!(report.healthy && report.problems[0].message.contains("spec.dataSyncPolicy"));
+    }
+
+    #[test]
+    fn a_hub_that_was_taken_over_reports_that_once_and_no_lost_site() {
+        let (mut all, mut config) = (group("db", 1), config_without("east"));
+        all[0]["status"]["conditions"] =
+            json!([condition("Ready", "False", "ClusterAlreadyClaimed", "")]);
+        all[0]["status"]["clusters"][0]["reachable"] = json!(false);
+        config["status"]["conditions"][1] =
+            condition("ClusterReady.west", "False", "HubSuperseded", "");
+        all.extend([config, instance("shop")]);
+        let report = report(&all);
+        assert!(report.lost_sites.is_empty() && !report.healthy);
+        let objects = Vec::from_iter(report.problems.iter().map(|it| it.objects.clone()));
+        assert_eq!(objects, [["pg/db", "di/shop"]]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use console::Color;
 use farshore_common::{text, words};
-use farshore_console::board::Health;
+use farshore_workloads::board::Health;
 
 use super::report::{Command, LostSite, Problem, Report};
 use crate::dr::object::{Kind, Object, age};
@@ -105,7 +105,7 @@ pub fn lost_site(site: &LostSite) -> String {
     let all = words::count(site.workloads.len() + site.others, "active workload");
     text += &match (site.workloads.len(), site.others) {
         (0, 0) => {
-            "No workload is active there, and none is replicated to it until it is back.".into()
+            "No workload of this hub is active there, and none is replicated to it until it is back.".into()
         }
         (_, 0) => format!("It has {all}."),
         (shown, _) => format!("It has {all}; {shown} shown."),

@@ -13,6 +13,8 @@ use farshore_chart::Chart;
 use farshore_common::hub::Record;
 use farshore_common::hub::rebuild::{self, Rebuild, Situation, Step};
 use farshore_common::object::{items, text};
+use farshore_common::text::shell;
+use farshore_common::words;
 use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::json;
 
@@ -154,6 +156,45 @@ impl Recover {
             "What was created is kept. Run this command again to continue.",
         ))
     }
+}
+
+/// What to tell a user who has taken a site for the hub. None if the cluster is not known to be one.
+pub async fn advice_for_site(hub: &Hub) -> Option<String> {
+    let (cluster, uid) = (&hub.cluster, identity(&hub.cluster).await.ok()?);
+    let site = rebuild::Site {
+        name: cluster.name.clone(),
+        uid: uid.clone(),
+        has_zone_credential: false,
+    };
+    let situation = Situation {
+        hub: uid.clone(),
+        record: Record::default(),
+        sites: vec![site],
+        now: host::clock().now(),
+    };
+    let sites = &[Site {
+        cluster: cluster.clone(),
+        uid,
+        file: None,
+    }];
+    let all = Clusters {
+        hub: cluster,
+        sites,
+    }
+    .decide(|facts| plan::ENGINES.map(|it| it(facts, &situation)));
+    let all = wait::bounded(cluster, all)
+        .await
+        .ok()?
+        .into_iter()
+        .flatten();
+    let engines = Vec::from_iter(all.filter(|it| !it.sites.is_empty()));
+    let (_, name) = engines.first()?.sites.first()?;
+    let from = shell(hub.access().context.as_ref().unwrap_or(name));
+    Some(format!(
+        "Cluster {name} is not a hub, but a site of {}. Select the hub with --context.\nIf the hub is lost, rebuild it here. Run:\n  {}",
+        words::list_by(&engines, |it| it.name.clone()),
+        hub.command(&format!("recover --from {from}"))
+    ))
 }
 
 /// All messages, with the exit code of the last.

@@ -4,7 +4,7 @@ use farshore_common::hub::Record;
 use farshore_common::hub::rebuild::{Facts, PAGE, Planner, Rebuild, Situation};
 
 /// Plans come last: their checks read the engines' objects.
-const ENGINES: [Planner; 4] = [
+pub const ENGINES: [Planner; 4] = [
     farshore_site_recovery_core::rebuild::plan,
     farshore_testudo_core::rebuild::plan,
     farshore_ramen_core::rebuild::plan,

@@ -155,23 +155,7 @@ impl Start {
             return Err(Exit::Refused.because(format!("the run would not start. {why}")));
         }
         let target = &preview.target_cluster;
-        let prefix: String = self.plan.chars().take(40).collect();
-        let prefix = format!(
-            "{}-{}-",
-            prefix.trim_end_matches(['-', '.']),
-            mode.as_str().to_lowercase()
-        );
-        let spec = json!({
-            "planRef": { "name": self.plan }, "planGeneration": plan.metadata.generation,
-            "planUid": plan.metadata.uid, "mode": mode,
-            "targetCluster": target, "reason": self.reason,
-        });
-        let namespace = meta::namespace(&plan.metadata);
-        let metadata = json!({ "generateName": prefix });
-        // The hub's webhook checks the user's permissions for every step.
-        let trial: RecoveryRun = rest::typed(json!({ "metadata": metadata, "spec": spec }))?;
-        let path = rest::collection::<RecoveryRun>(namespace);
-        dry_run::warnings(&hub.cluster.client, &path, &json!(trial)).await?;
+        let run = admitted(hub, &plan, &preview, self.reason.as_deref()).await?;
         match mode {
             _ if self.dry_run => return Ok(()),
             Mode::Test => {}
@@ -182,9 +166,37 @@ impl Start {
                 .confirmation
                 .ask(&format!("Stop the workloads, and start them on {target}?"))?,
         }
-        let run = hub.create(namespace, metadata, spec).await?;
+        let namespace = meta::namespace(&plan.metadata);
+        let run = hub
+            .create(namespace, json!(run.metadata), json!(run.spec))
+            .await?;
         changed(hub, run, self.waiting, "created").await
     }
+}
+
+/// The run of a preview, if the hub would accept it. Its webhook checks the user's permissions for every step.
+pub async fn admitted(
+    hub: &Hub,
+    plan: &RecoveryPlan,
+    preview: &preview::Preview,
+    reason: Option<&str>,
+) -> kube::Result<RecoveryRun> {
+    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
+    let prefix: String = name.chars().take(40).collect();
+    let prefix = format!(
+        "{}-{}-",
+        prefix.trim_end_matches(['-', '.']),
+        preview.mode.as_str().to_lowercase()
+    );
+    let spec = json!({
+        "planRef": { "name": name }, "planGeneration": plan.metadata.generation, "planUid": plan.metadata.uid,
+        "mode": preview.mode, "targetCluster": preview.target_cluster, "reason": reason,
+    });
+    let metadata = json!({ "namespace": namespace, "generateName": prefix });
+    let run = rest::typed(json!({ "metadata": metadata, "spec": spec }))?;
+    let path = rest::collection::<RecoveryRun>(namespace);
+    dry_run::warnings(&hub.cluster.client, &path, &json!(run)).await?;
+    Ok(run)
 }
 
 async fn list(hub: &Hub) -> anyhow::Result<()> {

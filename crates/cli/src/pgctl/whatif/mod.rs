@@ -1,28 +1,22 @@
 //! `pgctl whatif`: what a loss would do to everything that the hub protects. It only reads, and only the hub.
 //!
-//! `read` lists the objects, each engine's module judges them as a pure function, and `report` prints the result.
+//! `read` lists the objects, `farshore_workloads` judges them, and `report` prints the result.
 
-#[cfg(test)]
-mod fixtures;
-mod loss;
-mod outcome;
+mod commands;
 mod plans;
-mod ramen;
 mod read;
 mod report;
-mod site_recovery;
-mod testudo;
 
 use farshore_common::words;
+use farshore_workloads::whatif;
+use farshore_workloads::whatif::loss::{self, Lost};
+use farshore_workloads::whatif::outcome::Verdict;
 
-use self::loss::Lost;
-use self::outcome::Verdict;
-use self::report::Report;
+use self::report::{Report, Workload};
 use super::options::GlobalOptions;
 use super::session::Hub;
 use crate::cluster::host;
 use crate::exit::Exit;
-use crate::output;
 
 #[derive(clap::Args)]
 pub struct WhatIf {
@@ -39,39 +33,36 @@ impl WhatIf {
         let losses = loss::parse(&self.lose).map_err(|why| Exit::Usage.because(why))?;
         let hub = Hub::connect(globals).await?;
         let now = host::clock().now();
-        let seen = read::all(&hub.cluster, now).await?;
-        let lost = Lost::of(&losses, &seen.places()).map_err(|why| Exit::Usage.because(why))?;
-
-        let mut outcomes = site_recovery::judge(&seen.site_recovery, &lost, now);
-        outcomes.extend(testudo::judge(&seen.testudo, &lost, now));
-        outcomes.extend(ramen::judge(&seen.ramen, &lost, now));
-        // The commands for a lost hub name their own context.
-        if !lost.hub {
-            for command in outcomes.iter_mut().flat_map(|one| &mut one.commands) {
-                *command = match command.strip_prefix("pgctl ") {
-                    Some(words) => hub.command(words),
-                    None => hub.in_context(command),
-                };
-            }
-        }
-        // Plans are optional, and so is the permission to read them.
-        let runs = plans::runs(&hub, &lost, now).await.unwrap_or_else(|error| {
-            output::note(&format!(
-                "warning: cannot read the recovery plans: {:#}",
-                hub.failed(error)
-            ));
-            Vec::new()
+        let (resources, unknown_engines) = read::all(&hub.cluster).await?;
+        let mut places = whatif::places(
+            &resources,
+            read::hub_uid(&hub.cluster, &resources).await.as_deref(),
+        );
+        places.is_partial = !unknown_engines.is_empty();
+        let lost = Lost::of(&losses, &places).map_err(|why| Exit::Usage.because(why))?;
+        let mut outcomes = whatif::judge(&resources, &lost, now);
+        outcomes.retain(|one| unknown_engines.iter().all(|it| it.engine != one.engine));
+        let plans = plans::runs(&hub, &resources, &lost, now).await;
+        let next = commands::in_order(&hub, &outcomes, &plans);
+        let workloads = outcomes.into_iter().map(|outcome| Workload {
+            fails_over: outcome.failover.is_some(),
+            commands: commands::of(&hub, &outcome),
+            outcome,
         });
-        let mut report = Report::new(lost, outcomes, seen.unread);
-        report.plans = runs;
-        hub.print(&report, &report.text())?;
+        let report = Report {
+            lost,
+            unknown_engines,
+            workloads: workloads.collect(),
+            plans,
+        };
+        hub.print(&report, &report.text(&next))?;
         exit(&report)
     }
 }
 
 /// As with `pgctl plan`, what is not known to work counts as refused.
 fn exit(report: &Report) -> anyhow::Result<()> {
-    let verdicts = report.workloads.iter().map(|one| one.verdict);
+    let verdicts = report.workloads.iter().map(|one| one.outcome.verdict);
     let bad = verdicts.filter(|v| *v < Verdict::Recoverable).count();
     if bad > 0 {
         let bad = words::count(bad, "workload");

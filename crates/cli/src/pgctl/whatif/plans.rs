@@ -5,10 +5,13 @@ use farshore_common::text::shell;
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{Mode, Prediction};
 use farshore_plan_core::preview::preview;
+use farshore_workloads::board::objects::id_of;
+use farshore_workloads::board::outages::runs_from;
+use farshore_workloads::board::{Board, HubObjects};
+use farshore_workloads::whatif::loss::Lost;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::loss::Lost;
 use crate::pgctl::plans;
 use crate::pgctl::session::Hub;
 
@@ -20,18 +23,23 @@ pub struct Run {
     pub steps: Vec<String>,
     pub prediction: Prediction,
     pub command: String,
+    /// The ids of its workloads; none if it would not start.
+    #[serde(skip)]
+    pub covered: Vec<String>,
 }
 
-pub async fn runs(hub: &Hub, lost: &Lost, now: Timestamp) -> anyhow::Result<Vec<Run>> {
-    let mut all = Vec::new();
-    for plan in plans::list_if_served::<RecoveryPlan>(hub)
-        .await?
-        .unwrap_or_default()
-    {
+pub async fn runs(hub: &Hub, objects: &HubObjects, lost: &Lost, now: Timestamp) -> Vec<Run> {
+    let (mut all, board) = (Vec::new(), Board::of(objects, now));
+    let chosen = lost
+        .sites
+        .iter()
+        .flat_map(|site| runs_from(objects, &board, site, Mode::Unplanned));
+    let chosen = Vec::from_iter(chosen.filter(|run| run.blocker.is_none()));
+    for plan in objects.all::<RecoveryPlan>() {
         let sites = [&plan.spec.primary.name, &plan.spec.recovery.name];
         let left = Vec::from_iter(sites.into_iter().filter(|site| !lost.has_site(site)));
         let [to] = left[..] else { continue };
-        let decide = |facts: &_| preview(&plan, Mode::Unplanned, Some(to), facts, now);
+        let decide = |facts: &_| preview(plan, Mode::Unplanned, Some(to), facts, now);
         // A plan that is invalid would not run; `pgctl readiness` reports it.
         let Ok(found) = plans::decide(hub, decide).await else {
             continue;
@@ -41,10 +49,14 @@ pub async fn runs(hub: &Hub, lost: &Lost, now: Timestamp) -> anyhow::Result<Vec<
             "run start {name} --namespace {namespace} --mode unplanned --to {} --wait",
             shell(to)
         );
+        let own = chosen
+            .iter()
+            .filter(|run| run.id == id_of(plan) && found.blockers.is_empty());
         all.push(Run {
             plan: meta::path(&plan.metadata),
             steps: found.data_at_risk.into_keys().collect(),
             prediction: found.prediction,
+            covered: own.flat_map(|run| run.workloads.clone()).collect(),
             command: match lost.hub {
                 true => format!("pgctl --context {} {words}", shell(to)),
                 false => hub.command(&words),
@@ -52,5 +64,5 @@ pub async fn runs(hub: &Hub, lost: &Lost, now: Timestamp) -> anyhow::Result<Vec<
         });
     }
     all.retain(|run| !run.steps.is_empty());
-    Ok(all)
+    all
 }

@@ -1,12 +1,10 @@
 //! The result, as data and as text. The worst comes first, and what several workloads share is printed once.
 
-use std::collections::BTreeSet;
-
 use farshore_common::words;
+use farshore_workloads::whatif::loss::Lost;
+use farshore_workloads::whatif::outcome::{Cause, DataLoss, Outcome, merge};
 use serde::Serialize;
 
-use super::loss::Lost;
-use super::outcome::{Cause, DataLoss, Outcome, merge};
 use super::plans::Run;
 use crate::exit::Exit;
 use crate::table::table;
@@ -23,26 +21,27 @@ pub struct Unread {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
+pub struct Workload {
+    #[serde(flatten)]
+    pub outcome: Outcome,
+    /// Whether `commands` fail it over.
+    pub fails_over: bool,
+    /// What recovers it by itself, in order.
+    pub commands: Vec<String>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Report {
-    lost: Lost,
+    pub lost: Lost,
     pub unknown_engines: Vec<Unread>,
-    pub workloads: Vec<Outcome>,
+    pub workloads: Vec<Workload>,
     pub plans: Vec<Run>,
 }
 
 impl Report {
-    pub fn new(lost: Lost, mut workloads: Vec<Outcome>, unknown_engines: Vec<Unread>) -> Self {
-        workloads.sort_by(|a, b| (a.verdict, &a.workload).cmp(&(b.verdict, &b.workload)));
-        Self {
-            lost,
-            unknown_engines,
-            workloads,
-            plans: Vec::new(),
-        }
-    }
-
-    pub fn text(&self) -> String {
-        let all = || self.workloads.iter();
+    pub fn text(&self, commands: &[String]) -> String {
+        let all = || self.workloads.iter().map(|one| &one.outcome);
         let mut parts = vec![self.heading()];
         let unread = self.unknown_engines.iter();
         let unread = unread.map(|one| shared(one.engine, &one.message));
@@ -64,8 +63,8 @@ impl Report {
             causes.into_iter().partition(|c| c.verdict.is_none());
         parts.extend(section("What is in the way:", causes));
         parts.extend(section("Warnings:", warnings));
-        parts.extend(self.commands());
         parts.extend(self.plans.iter().map(of_plan));
+        parts.extend(self.commands(commands));
         parts.join("\n\n")
     }
 
@@ -87,11 +86,7 @@ impl Report {
         lines.join("\n")
     }
 
-    /// They are not indented, so that a here-document can be pasted.
-    fn commands(&self) -> Option<String> {
-        let mut seen = BTreeSet::new();
-        let commands = self.workloads.iter().flat_map(|one| &one.commands);
-        let commands = Vec::from_iter(commands.map(String::as_str).filter(|c| seen.insert(*c)));
+    fn commands(&self, commands: &[String]) -> Option<String> {
         let heading = match self.workloads.iter().any(|one| one.fails_over) {
             true => {
                 "After the loss, make sure that what you fail over has really stopped. Then run:"
@@ -104,14 +99,16 @@ impl Report {
 
 fn of_plan(run: &Run) -> String {
     let time = match run.prediction.rto_seconds {
+        _ if run.covered.is_empty() => {
+            "It would not start, so the commands below bypass it.".into()
+        }
         Some(seconds) => format!("It is predicted to take {seconds} s."),
         None => "Its time is unknown.".into(),
     };
     format!(
-        "Plan {} covers the steps {}. {time} To keep its order, run this instead of their failovers above:\n{}",
+        "Plan {} covers the steps {}. {time}",
         run.plan,
-        words::list(&run.steps),
-        run.command
+        words::list(&run.steps)
     )
 }
 
@@ -128,7 +125,7 @@ fn row(one: &Outcome) -> Vec<String> {
             time::short(time.seconds),
             words::count(time.samples, time.basis)
         ),
-        None if one.fails_over => "unknown (no earlier failover)".into(),
+        None if one.failover.is_some() => "unknown (no earlier failover)".into(),
         None => "-".into(),
     };
     vec![
@@ -169,37 +166,45 @@ fn section(heading: &str, all: impl IntoIterator<Item = Cause>) -> Option<String
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pgctl::whatif::fixtures::lost;
-    use crate::pgctl::whatif::outcome::Verdict;
+    use farshore_workloads::board::rows::Engine;
+    use farshore_workloads::whatif::outcome::Verdict;
 
     #[test]
-    fn the_worst_comes_first_and_what_is_shared_is_printed_once() {
-        let lost = lost("hub");
+    fn what_is_shared_is_printed_once() {
+        let lost = Lost {
+            hub: true,
+            ..Lost::default()
+        };
         let outcomes = [
             ("a", None),
             ("b", Some(Verdict::Blocked)),
             ("c", Some(Verdict::Blocked)),
         ]
         .map(|(name, verdict)| {
-            let mut out = Outcome::new("Ramen", name.into());
+            let mut out = Outcome::new(Engine::Ramen, String::new(), name.into());
             if verdict.is_some() {
                 out.cause(verdict, name, "No store.");
             }
             out.rebuild_hub(&lost, ["west", "east"], "No hub.");
-            out
+            Workload {
+                outcome: out,
+                fails_over: false,
+                commands: Vec::new(),
+            }
         });
         let unread = Unread {
             engine: "Testudo",
             message: "forbidden".into(),
             exit: Exit::Refused,
         };
-        let text = Report::new(lost, outcomes.into(), vec![unread]).text();
-        for once in [
-            "Testudo: forbidden",
-            "b, c, a: No hub.",
-            "b, c: No store.",
-            "pgctl --context west recover --from east west",
-        ] {
+        let text = Report {
+            lost,
+            workloads: outcomes.into(),
+            unknown_engines: vec![unread],
+            plans: Vec::new(),
+        }
+        .text(&[]);
+        for once in ["Testudo: forbidden", "a, b, c: No hub.", "b, c: No store."] {
             assert_eq!(text.matches(once).count(), 1, "{once}\n{text}");
         }
     }

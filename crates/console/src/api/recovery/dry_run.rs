@@ -14,10 +14,10 @@ use super::start::NewRun;
 use super::{engine_checks, facts};
 use crate::api::Call;
 use crate::api::plan::Plan;
-use crate::board::runs::RunStep;
 use crate::error::{ApiError, Result};
 use crate::hub;
-use crate::schema::response_types;
+use farshore_workloads::board::runs::RunStep;
+use farshore_workloads::response_types;
 
 /// The check of a workload whose volumes on the target a failback overwrites.
 const RESYNC: &str = "Resync";

@@ -13,9 +13,9 @@ use tokio::time::{Instant, timeout_at};
 use super::facts;
 use crate::api::plan::Plan;
 use crate::api::{Call, unplanned};
-use crate::board::rows::{Engine, Subject};
-use crate::board::{Board, plans};
 use crate::error::Result;
+use farshore_workloads::board::rows::{Engine, Subject};
+use farshore_workloads::board::{Board, plans};
 
 /// Workloads that are planned at a time.
 const CONCURRENCY: usize = 16;

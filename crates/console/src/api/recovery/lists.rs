@@ -1,11 +1,11 @@
 //! The lists of plans and runs, from the board.
 
 use crate::api::Call;
-use crate::board::Board;
-use crate::board::plans::PlanRow;
-use crate::board::rows::GapCause;
-use crate::board::runs::Run;
 use crate::error::{ApiError, Result};
+use farshore_workloads::board::Board;
+use farshore_workloads::board::plans::PlanRow;
+use farshore_workloads::board::rows::GapCause;
+use farshore_workloads::board::runs::Run;
 
 /// A list cannot show gaps, so one that is stale, or empty for lack of a permission, is an error.
 async fn rows<T: Clone>(call: &Call, pick: fn(&Board) -> &[T]) -> Result<Vec<T>> {

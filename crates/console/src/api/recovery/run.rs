@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 use super::refusal::sentence;
 use crate::api::Call;
 use crate::api::endpoints::Written;
-use crate::board::runs::{RunDetails, can_proceed};
 use crate::error::Result;
 use crate::hub;
-use crate::schema::response_types;
+use farshore_workloads::board::runs::{RunDetails, can_proceed};
+use farshore_workloads::response_types;
 
 /// The approval of a step.
 #[derive(Deserialize, JsonSchema)]

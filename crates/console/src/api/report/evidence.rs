@@ -11,10 +11,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
 use crate::api::Call;
-use crate::board::operations::{Details, Operation, OperationRecord};
 use crate::error::{ApiError, Result};
 use crate::hub::{self, Kind, sha256};
-use crate::schema::response_types;
+use farshore_workloads::board::operations::{Details, Operation, OperationRecord};
+use farshore_workloads::response_types;
 
 /// The parts of a spec that may hold a credential: hooks carry commands and environments, and rules rewrite Secrets.
 const PRIVATE: [&str; 4] = ["hooks", "veleroHooks", "restorePolicy", "drillConfig"];

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 
 use super::Report;
 use super::page::{columns, evidence, measured, respond, row, when};
-use crate::board::operations::{Details, Sort, seconds};
+use farshore_workloads::board::operations::{Details, Sort, seconds};
 
 pub fn page(report: &Report) -> Response {
     let operation = &report.details.operation;

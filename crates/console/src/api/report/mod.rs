@@ -9,10 +9,10 @@ pub mod run;
 use axum::response::Response;
 
 use crate::api::Call;
-use crate::board::operations::Details;
 use crate::error::Result;
-use crate::schema::response_types;
 use evidence::Proof;
+use farshore_workloads::board::operations::Details;
+use farshore_workloads::response_types;
 
 response_types! {
     /// The audit report of an operation: what was done, by whom, when, and with what result.

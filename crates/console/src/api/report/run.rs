@@ -8,11 +8,11 @@ use maud::{Markup, html};
 use super::evidence::Proof;
 use super::page::{self, columns, measured, row, when};
 use crate::api::Call;
-use crate::board::operations::seconds;
-use crate::board::runs::RunDetails;
 use crate::error::Result;
 use crate::hub;
-use crate::schema::response_types;
+use farshore_workloads::board::operations::seconds;
+use farshore_workloads::board::runs::RunDetails;
+use farshore_workloads::response_types;
 
 response_types! {
     /// The audit report of a run: what was done, by whom, when, and with what result.

@@ -1,0 +1,227 @@
+//! The recovery plans among the workloads of a failover.
+
+use std::collections::BTreeSet;
+
+use farshore_common::words;
+use farshore_plan_api::RecoveryPlan;
+use farshore_plan_api::plan::{CheckResult, Mode};
+use farshore_plan_core::preview::{Preview, preview};
+use farshore_workloads::board::objects::id_of;
+use farshore_workloads::board::outages::{Recovery, runs_from};
+use farshore_workloads::board::plans::{covered, named};
+use serde_json::json;
+
+use super::inventory::Inventory;
+use super::object::{Kind, Object};
+use super::proposal::{Proposal, Write};
+use crate::cluster::host;
+use crate::output;
+use crate::pgctl::failover::StartOptions;
+use crate::pgctl::session::Hub;
+use crate::pgctl::{self, readiness};
+
+pub fn mode(start: &StartOptions) -> Mode {
+    match start.is_planned() {
+        true => Mode::Planned,
+        false => Mode::Unplanned,
+    }
+}
+
+/// Replaces the workloads that leave a cluster by the runs of their plans. A run must not move more than was selected.
+pub fn take<'a>(
+    inventory: &'a Inventory,
+    objects: &mut Vec<&'a Object>,
+    from: &str,
+    to: Option<&str>,
+    mode: Mode,
+) -> Vec<Recovery> {
+    let mut runs = runs_from(&inventory.resources, &inventory.board, from, mode);
+    runs.retain(|run| {
+        let is_selected = |id: &String| objects.iter().any(|object| object.id == *id);
+        run.workloads.iter().all(is_selected)
+            && (to.is_none() || to == run.target_cluster.as_deref())
+    });
+    let is_taken = |id: &String| runs.iter().any(|run| run.workloads.contains(id));
+    let groups = Vec::from_iter(objects.extract_if(.., |it| it.members.iter().any(is_taken)));
+    for group in groups {
+        let is_left =
+            |it: &&Object| !is_taken(&it.id) && it.active_cluster.as_deref() == Some(from);
+        for member in inventory.members(group).filter(is_left) {
+            output::note(&format!(
+                "warning: a plan has only a part of {}, so {} fails over without that group's order.",
+                group.reference, member.reference
+            ));
+            objects.retain(|it| it.id != member.id);
+            objects.push(member);
+        }
+    }
+    objects.retain(|object| !is_taken(&object.id));
+    runs
+}
+
+pub fn warn_of_bypassed(inventory: &Inventory, objects: &[&Object], mode: Mode) {
+    let workloads = objects.iter().filter(|it| it.kind != Kind::RecoveryPlan);
+    let moved = |it: &Object| match it.kind {
+        Kind::Drpc => super::ramen::members(inventory, it),
+        _ => vec![it.id.clone()],
+    };
+    let workloads = BTreeSet::from_iter(
+        workloads
+            .flat_map(|it| inventory.family(it))
+            .flat_map(moved),
+    );
+    for plan in inventory.resources.all::<RecoveryPlan>() {
+        let mut ids = covered(&inventory.resources, plan, mode);
+        ids.retain(|id| workloads.contains(id));
+        if !ids.is_empty() {
+            output::note(&format!(
+                "warning: this fails over {} without the order, approvals and Jobs of {}.",
+                words::list_by(&ids, |id| inventory.reference(id)),
+                inventory.reference(&id_of(plan))
+            ));
+        }
+    }
+}
+
+/// `workloads` are the engines' own proposals, if they were asked.
+pub async fn propose(
+    hub: &Hub,
+    inventory: &Inventory,
+    run: &Recovery,
+    workloads: Vec<Proposal>,
+    start: &StartOptions,
+) -> anyhow::Result<Proposal> {
+    let (name, target) = (inventory.reference(&run.id), run.target_cluster.as_deref());
+    let mut plans = inventory.resources.all::<RecoveryPlan>();
+    let plan = plans.find(|plan| id_of(*plan) == run.id);
+    let plan = plan.ok_or_else(|| anyhow::anyhow!("{name} was not found"))?;
+    let names = words::list_by(&run.workloads, |id| inventory.reference(id));
+    let title = format!(
+        "Run {name}, which fails over {names} to {}",
+        target.unwrap_or_default()
+    );
+    let mut proposal = Proposal::new(&name, title);
+    if let Some(id) = &run.running {
+        return Ok(proposal.blocked(format!(
+            "It is already failing over: {}.",
+            inventory.reference(id)
+        )));
+    }
+    proposal.blockers.extend(run.blocker.clone());
+    let (mode, now) = (mode(start), host::clock().now());
+    match pgctl::plans::decide(hub, |facts| preview(plan, mode, target, facts, now)).await {
+        Ok(found) => {
+            match pgctl::run::admitted(hub, plan, &found, start.options.reason.as_deref()).await {
+                Ok(run) => proposal.writes.push(Write::Create(json!(run))),
+                Err(error) => proposal
+                    .blockers
+                    .push(format!("{:#}", hub.failed(error.into()))),
+            }
+            describe(&mut proposal, inventory, plan, found);
+        }
+        Err(why) => proposal.blockers.push(why),
+    }
+    for own in workloads {
+        let fails = own
+            .blockers
+            .iter()
+            .map(|why| format!("{} will not fail over: {why}", own.workload));
+        let warnings = own
+            .warnings
+            .iter()
+            .map(|why| format!("{}: {why}", own.workload));
+        proposal.warnings.extend(fails.chain(warnings));
+    }
+    let flag = start.site_recovery_flag();
+    proposal
+        .warnings
+        .extend(flag.map(|flag| format!("{flag} does not apply to a plan's workloads.")));
+    if !proposal.blockers.is_empty() {
+        proposal
+            .blockers
+            .push("To fail over without the plan, add --ignore-recovery-plans.".into());
+    }
+    Ok(proposal)
+}
+
+fn describe(proposal: &mut Proposal, inventory: &Inventory, plan: &RecoveryPlan, found: Preview) {
+    let steps = Vec::from_iter(found.steps.iter().map(|task| task.name.as_str()));
+    proposal.steps.push(format!("Steps: {}.", steps.join(", ")));
+    let time = found.prediction.rto_seconds;
+    proposal
+        .steps
+        .extend(time.map(|seconds| format!("Predicted time: {seconds} s.")));
+    let at_risk = found.data_at_risk.iter();
+    proposal
+        .steps
+        .extend(at_risk.map(|(step, loss)| format!("Data at risk in {step}: {}", loss.message)));
+    // The engines speak for the workloads that exist, and the sites' checks would repeat that one is lost.
+    let is_news = |name: &str| {
+        let mut steps = plan
+            .spec
+            .steps
+            .iter()
+            .filter(|step| step.name == name)
+            .map(named);
+        found.mode != Mode::Unplanned
+            || steps.any(|ids| ids.is_empty() || ids.iter().any(|id| inventory.by_id(id).is_none()))
+    };
+    let open = found.checks.iter().filter(|it| {
+        it.result != CheckResult::Passed && (is_news(&it.step) || it.name == "GlobalGroup")
+    });
+    proposal
+        .warnings
+        .extend(open.map(readiness::line).chain(found.cautions));
+    proposal.blockers.extend(found.blockers);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fixtures::*;
+    use super::*;
+
+    #[test]
+    fn a_plan_whose_group_is_missing_takes_no_instance() {
+        let mut plan = plan("night", "a");
+        plan["spec"]["steps"] = json!([{ "name": "it", "disasterGroup": { "namespace": "disaster-system", "name": "gone" } }]);
+        let inventory = inventory(&[config(), instance("a"), plan]);
+        let mut objects = Vec::from_iter(inventory.workloads());
+        assert_eq!(
+            take(&inventory, &mut objects, "east", None, Mode::Unplanned),
+            []
+        );
+        assert_eq!(objects.len(), 1);
+    }
+
+    #[test]
+    fn a_plan_replaces_its_workloads_if_all_are_selected_and_go_to_its_site() {
+        let mut plan = plan("night", "a");
+        plan["spec"]["steps"] = json!([{ "name": "it", "disasterGroup": { "namespace": "disaster-system", "name": "both" } }]);
+        let both = disaster_group("both", &["a", "b"]);
+        let inventory = inventory(&[
+            config(),
+            instance("a"),
+            instance("b"),
+            instance("c"),
+            both,
+            disaster_group("other", &["b", "c"]),
+            plan,
+        ]);
+        for (selected, to, requests) in [
+            ("both a b c", None, "night c"),
+            ("a b", Some("west"), "night"),
+            ("a c", None, "a c"),
+            ("other a b", None, "night c"),
+            ("a b", Some("north"), "a b"),
+        ] {
+            let find = |name: &str| inventory.find(&name.parse().unwrap()).unwrap();
+            let mut objects = Vec::from_iter(selected.split(' ').map(find));
+            let runs = take(&inventory, &mut objects, "east", to, Mode::Unplanned);
+            let names = runs
+                .iter()
+                .map(|it| &*it.name)
+                .chain(objects.iter().map(|it| &*it.name));
+            assert_eq!(Vec::from_iter(names).join(" "), requests);
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! The failover or relocation of a DRPC. A global group acts only when all members ask for the same.
+
+use farshore_api::ramen::conditions::{PEER_READY, PROTECTED, ROLLED_BACK};
+use farshore_api::ramen::meta::annotations::ACCEPT_DATA_LOSS;
+use farshore_api::ramen::policy::DrType;
+use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
+use farshore_common::conditions::{get, is_true};
+use farshore_common::meta::{annotation, path};
+use farshore_common::words;
+use farshore_ramen_core::fence;
+use serde_json::{Value, json};
+
+use super::Severity::{Refused, Stalls, Unknown, Warning};
+use super::{Assessment, Finding};
+use crate::board::HubObjects;
+use crate::board::operations::{RECOVERY_POINT, REQUESTED_BY, REQUESTED_GENERATION};
+use crate::board::ramen::group_of;
+
+#[derive(Clone, Copy)]
+pub struct Request<'a> {
+    pub action: Action,
+    pub target: &'a str,
+}
+
+/// A DRPC, and then the others of its global group.
+pub fn members<'a>(
+    objects: &'a HubObjects,
+    drpc: &'a DRPlacementControl,
+) -> Vec<&'a DRPlacementControl> {
+    let group = group_of(drpc);
+    let others = objects.all().filter(|other: &&DRPlacementControl| {
+        group.is_some()
+            && group_of(other) == group
+            && other.metadata.deletion_timestamp.is_none()
+            && path(&other.metadata) != path(&drpc.metadata)
+    });
+    std::iter::once(drpc).chain(others).collect()
+}
+
+pub fn policy<'a>(objects: &'a HubObjects, drpc: &DRPlacementControl) -> Option<&'a DRPolicy> {
+    objects.find("", drpc.spec.dr_policy_ref.name.as_deref()?)
+}
+
+pub(crate) fn shares_storage(policy: &DRPolicy) -> bool {
+    policy.status.as_ref().and_then(|status| status.dr_type) == Some(DrType::Metro)
+}
+
+impl Request<'_> {
+    /// Whether the application was last placed on the target.
+    pub fn keeps(self, drpc: &DRPlacementControl) -> bool {
+        let mut placed = drpc.status.iter().flat_map(|it| &it.preferred_decision);
+        placed.any(|placed| placed.cluster_name == self.target)
+    }
+
+    /// The merge patch that asks for it.
+    pub fn patch(self, drpc: &DRPlacementControl, user: Option<&str>) -> Value {
+        let (Self { action, target }, status) = (self, drpc.status.as_ref());
+        let field = match action {
+            Action::Failover => "failoverCluster",
+            Action::Relocate => "preferredCluster",
+        };
+        let own = &drpc.metadata;
+        let mut patch = json!({
+            "apiVersion": farshore_api::ramen::API_VERSION, "kind": "DRPlacementControl",
+            "metadata": { "namespace": own.namespace, "name": own.name, "uid": own.uid },
+            "spec": { "action": action, field: target },
+        });
+        // Where nothing new begins, the record must not get another's name.
+        let primary = status.and_then(|status| status.primary.as_ref());
+        let is_new = (drpc.spec.action, drpc.spec.target()) != (Some(action), target);
+        if is_new && primary.is_none_or(|primary| primary.cluster != target) {
+            patch["metadata"]["annotations"] = json!({
+                REQUESTED_BY: user,
+                REQUESTED_GENERATION: own.generation.map(|now| (now + 1).to_string()),
+                RECOVERY_POINT: status.and_then(|status| status.last_group_sync_time.as_ref()),
+            });
+        }
+        patch
+    }
+}
+
+/// For a DRPC with its [`members`]. An error means that there is nothing to request.
+pub fn assess(
+    objects: &HubObjects,
+    drpc: &DRPlacementControl,
+    asked: Request,
+    unreachable: &[&str],
+) -> Result<Assessment, String> {
+    let (target, policy, all) = (asked.target, policy(objects, drpc), members(objects, drpc));
+    let clusters = policy.map_or(&[][..], |policy| &policy.spec.dr_clusters);
+    if policy.is_some() && clusters.iter().all(|cluster| cluster != target) {
+        let available = words::list(clusters);
+        return Err(format!(
+            "Its DRPolicy has no cluster {target} (available: {available})."
+        ));
+    }
+    if all
+        .iter()
+        .all(|it| asked.keeps(it) && it.spec.target() == target)
+    {
+        return Err(format!("It is already placed on {target}."));
+    }
+    let planned = asked.action == Action::Relocate;
+    let mut out = Assessment {
+        steps: steps(asked),
+        destructive: !planned,
+        ..Assessment::default()
+    };
+    let source = clusters.iter().map(String::as_str).find(|it| *it != target);
+    out.check_reachable(
+        unreachable,
+        unreachable.iter().copied().find(|it| *it != target),
+        planned,
+    );
+    // What a lost site does to the conditions adds nothing.
+    if out.findings.is_empty() {
+        out.findings.extend(
+            all.iter()
+                .flat_map(|it| check_member(objects, it, asked, !unreachable.is_empty())),
+        );
+    }
+    let leaving = Vec::from_iter(all.into_iter().filter(|it| !asked.keeps(it)));
+    let at_risk = match source.filter(|_| policy.is_some_and(shares_storage)) {
+        _ if planned => "None: the last writes are sent before the target is promoted.".into(),
+        _ if leaving.is_empty() => format!("None: it last ran on {target}."),
+        Some(source) => {
+            if let Err(problem) = fence::source_is_fenced(source, objects.find("", source)) {
+                out.add(Refused, format!("A fence cuts all applications of {source} off from the shared storage. {problem}"));
+            }
+            "None: both clusters use the same storage.".into()
+        }
+        None => {
+            out.add(
+                Warning,
+                "The old site is not fenced. What its applications still write is discarded later.",
+            );
+            let synced = leaving
+                .iter()
+                .map(|it| Some(it.status.as_ref()?.last_group_sync_time.as_ref()?.0));
+            match synced.min().flatten() {
+                Some(time) => format!("All writes after {}.", words::moment(time)),
+                None => "Unknown. Ask the storage system how far its replica is behind.".into(),
+            }
+        }
+    };
+    out.data_at_risk.push(at_risk);
+    Ok(out)
+}
+
+/// What is in the way of one DRPC, apart from its source. Without its source, no application is Protected.
+pub(crate) fn check_member(
+    objects: &HubObjects,
+    drpc: &DRPlacementControl,
+    asked: Request,
+    is_source_lost: bool,
+) -> Vec<Finding> {
+    let (own, mut found) = (format!("drpc/{}", path(&drpc.metadata)), Vec::new());
+    let all = drpc.status.as_ref().map_or(&[][..], |it| &it.conditions);
+    let planned = asked.action == Action::Relocate;
+    let mut refuse = |why: &str| found.push(Finding::new(Refused, &own, why));
+    if drpc.spec.dry_run {
+        refuse("No action runs while spec.dryRun is set.");
+    }
+    if policy(objects, drpc).is_some_and(shares_storage)
+        && let Err(problem) =
+            fence::target_is_unfenced("It cannot start", objects.find("", asked.target))
+    {
+        refuse(&problem.to_string());
+    }
+    if asked.keeps(drpc) {
+        return found;
+    }
+    let accepts_loss = annotation(&drpc.metadata, ACCEPT_DATA_LOSS) == asked.target;
+    let mut vrg = drpc.status.iter().flat_map(|it| &it.resource_conditions);
+    let has_pvcs = vrg.any(|vrg| !vrg.resource_meta.protectedpvcs.is_empty());
+    if !has_pvcs && drpc.spec.kube_object_protection.is_none() && !accepts_loss {
+        refuse("It would start with empty volumes: none of its PVCs is known to be protected.");
+    }
+    if let Some(back) = get(all, ROLLED_BACK).filter(|it| planned && it.status == "True") {
+        refuse(&format!(
+            "{} Fix the cause, and remove spec.action from all members.",
+            back.message
+        ));
+    }
+    let unmet = [PEER_READY, PROTECTED]
+        .into_iter()
+        .find(|it| !is_true(all, it));
+    let Some(type_) = unmet.filter(|it| *it == PEER_READY || !is_source_lost) else {
+        return found;
+    };
+    let severity = match (type_, get(all, type_).map(|it| &*it.status)) {
+        // A relocation that waits would stop the application at an unpredictable time.
+        _ if planned => Refused,
+        (PEER_READY, Some("False")) if !accepts_loss => Stalls,
+        // One reason covers a late replica, which fails over, and an unusable standby, which does not.
+        _ => Unknown,
+    };
+    found.push(Finding::quoting(severity, &own, all, type_));
+    found
+}
+
+fn steps(asked: Request) -> Vec<String> {
+    let start = format!(
+        "Promote its volumes on {}, and start it there.",
+        asked.target
+    );
+    match asked.action {
+        Action::Failover => vec![
+            start,
+            "Remove it from the old site once that is reachable.".into(),
+        ],
+        Action::Relocate => vec!["Stop it, and send its last writes.".into(), start],
+    }
+}

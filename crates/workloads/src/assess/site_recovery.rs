@@ -1,0 +1,58 @@
+//! The failover of a ProtectionGroup. The zone manager assesses it, and answers a dry run with labelled lines, which
+//! released tools read too.
+
+use farshore_site_recovery_core::failover::plan::{
+    DOWNTIME, ENDS, NO_RISK, RISKS, UNDECIDED, WAITS, WHOLE,
+};
+
+use super::Assessment;
+use super::Severity::{Refused, Stalls, Unknown, Warning};
+
+pub fn assess(lines: &[String]) -> Assessment {
+    let mut out = Assessment::default();
+    if !lines.iter().any(|line| line == WHOLE) {
+        let lack = match lines {
+            [] => "No plan is available: the zone manager is down, or its webhooks are disabled.",
+            _ => "The plan is incomplete.",
+        };
+        out.add(Warning, format!(
+            "{lack} You can still request the failover; the manager checks everything again when it starts."
+        ));
+    }
+    for line in lines.iter().filter(|line| *line != WHOLE) {
+        let is_risk = RISKS.iter().any(|label| line.starts_with(label));
+        out.destructive |= is_risk;
+        match line.strip_prefix(DOWNTIME) {
+            Some(downtime) => out.downtime = Some(downtime.into()),
+            None if line.starts_with(ENDS) => out.add(Refused, line),
+            None if line.starts_with(WAITS) => out.add(Stalls, line),
+            None if line.starts_with(UNDECIDED) => out.add(Unknown, line),
+            None if is_risk || line.starts_with(NO_RISK) => out.data_at_risk.push(line.clone()),
+            None => out.steps.push(line.clone()),
+        }
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(lines: &[&str]) -> Assessment {
+        assess(&Vec::from_iter(lines.iter().map(|line| (*line).into())))
+    }
+
+    #[test]
+    fn a_plan_that_is_missing_or_cut_says_so_and_blocks_nothing() {
+        for plan in [of(&[]), of(&["Lock the group."])] {
+            assert_eq!((plan.warnings().len(), plan.blockers().len()), (1, 0));
+        }
+        assert!(of(&["Lock the group.", WHOLE]).findings.is_empty());
+    }
+
+    #[test]
+    fn only_a_plan_that_tells_of_lost_data_is_destructive() {
+        assert!(!of(&[NO_RISK, WHOLE]).destructive);
+        assert!(RISKS.iter().all(|risk| of(&[risk, WHOLE]).destructive));
+    }
+}

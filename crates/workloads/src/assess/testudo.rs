@@ -1,0 +1,188 @@
+//! An operation on a DisasterInstance.
+
+use farshore_api::testudo::DisasterInstance;
+use farshore_api::testudo::app_backup::PODS_MAY_BE_FROZEN;
+use farshore_api::testudo::instance::condition::RECOVERABLE;
+use farshore_api::testudo::instance::{DisasterInstanceStatus, FsmState, reason};
+use farshore_api::testudo::operation::OperationType::{
+    self, Cancel, Failover, Reprotect, Reset, Undo,
+};
+use farshore_api::testudo::operation::StepName;
+use farshore_common::conditions;
+use farshore_common::words::moment;
+use farshore_testudo_core::sync::downtime::EXPECTED_DOWNTIME;
+use farshore_testudo_core::{operation, queue};
+
+use super::Severity::{Incomplete, Refused, Stalls, Unknown, Warning};
+use super::{Assessment, Finding};
+
+/// The fields of a DisasterOperation that decide what it does.
+#[derive(Clone, Copy)]
+pub struct Request {
+    pub what: OperationType,
+    pub force: bool,
+    pub lossless: bool,
+}
+
+impl Request {
+    /// A planned failover is lossless, and an unplanned one forced.
+    pub fn failover(planned: bool) -> Self {
+        Self {
+            what: Failover,
+            force: !planned,
+            lossless: planned,
+        }
+    }
+}
+
+pub fn assess(instance: &DisasterInstance, asked: Request, unreachable: &[&str]) -> Assessment {
+    let (status, what) = (instance.status.clone().unwrap_or_default(), asked.what);
+    let (primary, secondary) = instance.roles().unwrap_or_default();
+    let mut out = Assessment {
+        steps: steps(asked, primary, secondary),
+        data_at_risk: Vec::from_iter(data_at_risk(instance, asked)),
+        destructive: asked.force
+            || matches!(what, Undo | Reprotect | Reset | Cancel)
+            || (what == Failover && status.rpo.is_none()),
+        ..Assessment::default()
+    };
+    if !queue::allows(&status, what) {
+        let (state, why) = (
+            instance.state(),
+            status.message.as_deref().unwrap_or_default(),
+        );
+        out.add(
+            Refused,
+            format!("The instance is {state}, which does not allow {what}. {why}"),
+        );
+    }
+    if let Some(other) = &status.current_operation {
+        out.add(Warning, format!(
+            "Another operation is running ({} {}). This one will wait for it, replace it or be refused.",
+            other.operation_type, other.name
+        ));
+    }
+    match what {
+        Failover | Undo => out.check_reachable(unreachable, Some(primary), !asked.force),
+        Cancel => out.check_reachable(unreachable, Some(secondary), !asked.force),
+        Reprotect => out.check_reachable(unreachable, None, true),
+        _ => {}
+    }
+    if what == Failover {
+        check_standby(&mut out, &status, asked);
+        // The loss of a site is its own finding, or expected.
+        let is_explained = out.first(Refused).is_some() || !unreachable.is_empty();
+        if let Some(why) = status
+            .message
+            .filter(|_| instance.state() != FsmState::Protected && !is_explained)
+        {
+            out.add(Warning, why);
+        }
+    }
+    out
+}
+
+fn check_standby(out: &mut Assessment, status: &DisasterInstanceStatus, asked: Request) {
+    let all = &status.conditions;
+    if asked.lossless {
+        let estimate = conditions::get(all, EXPECTED_DOWNTIME);
+        out.downtime = Some(
+            estimate.map_or("Unknown: no sync has completed.".into(), |it| {
+                it.message.clone()
+            }),
+        );
+        if !asked.force && status.standby_lock.is_some() {
+            out.add(Refused, "An earlier failover may have started the application on the standby, so this one cannot be lossless.");
+        }
+    }
+    let recoverable = conditions::get(all, RECOVERABLE);
+    let severity = match recoverable.map(|it| (&*it.status, &*it.reason)) {
+        Some(("True", _)) => None,
+        Some((_, reason::STANDBY_INCOMPLETE)) if !asked.force => {
+            out.add(Refused, "A planned failover is refused while the standby is incomplete. A forced one continues with a warning.");
+            Some(Refused)
+        }
+        Some((_, reason::NO_STANDBY | reason::NOT_SYNCED)) => Some(Stalls),
+        Some(("False", _)) => Some(Incomplete),
+        _ => Some(Unknown),
+    };
+    out.findings
+        .extend(severity.map(|it| Finding::quoting(it, "", all, RECOVERABLE)));
+    if let Some(frozen) = conditions::get(all, PODS_MAY_BE_FROZEN) {
+        out.add(Warning, &frozen.message);
+    }
+}
+
+fn data_at_risk(instance: &DisasterInstance, asked: Request) -> Option<String> {
+    let (source, target) = instance.roles()?;
+    let point = instance.status.as_ref()?.rpo.as_ref();
+    Some(
+        match (asked.what, point.map(|rpo| moment(rpo.recovery_point.0))) {
+            (Failover, None) if instance.standby_locked() => format!(
+                "This resumes an earlier failover. The application starts on {target} with the data that is already there."
+            ),
+            (Failover, None) => format!(
+                "Cluster {target} is not known to hold a complete backup, so it may have no data to start from."
+            ),
+            (Failover, Some(point)) if asked.force => {
+                format!("If the final sync from {source} fails, all writes after {point} are lost.")
+            }
+            (Failover, _) if asked.lossless => format!(
+                "None on the PVCs that the syncs copy. The last sync runs after the application has stopped on {source}."
+            ),
+            (Failover, _) => format!(
+                "Writes between the final backup and the shutdown of the pods stay on {source}. Stop the application's writers first, or fail over losslessly."
+            ),
+            (Undo, _) => format!("All writes on {source} since the failover are lost."),
+            (Reprotect | Reset, _) => {
+                "The data on the cluster that becomes the standby is overwritten.".into()
+            }
+            (Cancel, _) => format!("All writes on {target} are discarded."),
+            _ => return None,
+        },
+    )
+}
+
+fn steps(asked: Request, primary: &str, secondary: &str) -> Vec<String> {
+    let (source, target) = match asked.what {
+        // An undo calls the former primary its source.
+        Undo => (secondary, primary),
+        _ => (primary, secondary),
+    };
+    let steps = match asked.lossless {
+        true => operation::lossless_plan(),
+        false => operation::plan(asked.what).into(),
+    };
+    Vec::from_iter(
+        steps
+            .into_iter()
+            .map(|step| sentence(step, source, target, asked)),
+    )
+}
+
+fn sentence(step: StepName, source: &str, target: &str, asked: Request) -> String {
+    let unless = if asked.force { ", if reachable" } else { "" };
+    match step {
+        StepName::PreCheck => format!("Check that the standby on {target} is ready."),
+        StepName::PauseSchedules => "Pause both syncs.".into(),
+        StepName::ResumeSchedules => "Resume both syncs.".into(),
+        StepName::FinalSync => format!("Sync from {source} to {target}{unless}."),
+        StepName::Sync if asked.lossless => {
+            format!("Sync the stopped application from {source} to {target}{unless}.")
+        }
+        StepName::Sync => format!("Sync from {source} to {target}."),
+        StepName::ScaleDownSource => format!("Stop the workloads on {source}{unless}."),
+        StepName::ScaleDownTarget => format!("Stop the workloads on {target}{unless}."),
+        StepName::ScaleUpSource => format!("Start the workloads on {source}."),
+        StepName::ScaleUpTarget => format!("Start the workloads on {target}."),
+        StepName::CheckReplicas => "Wait until their pods are ready.".into(),
+        StepName::SwitchRoles => "Make that cluster the primary.".into(),
+        StepName::ObserveRoles => {
+            "Find the one cluster that runs the application, and make it the primary.".into()
+        }
+        StepName::RestoreResource
+        | StepName::RestoreData
+        | StepName::ScaleUp
+        | StepName::Cleanup => step.to_string(),
+    }
+}

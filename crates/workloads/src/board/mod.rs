@@ -1,0 +1,223 @@
+//! The board: the rows that the console and `kubectl dr` show, computed from the hub's objects without I/O.
+
+pub mod history;
+pub mod objects;
+pub mod operations;
+mod outage_progress;
+pub mod outages;
+pub mod plans;
+mod processes;
+pub mod ramen;
+pub mod rows;
+pub mod runs;
+mod site_recovery;
+pub mod split_brain;
+mod superseded;
+mod testudo;
+mod verdict;
+mod verification;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_api::meta::CONTROLLER_LEASE;
+use jiff::Timestamp;
+
+pub use objects::HubObjects;
+use operations::Operation;
+use outages::Outage;
+use plans::PlanRow;
+use processes::writer;
+pub use processes::{LEASES, components};
+use rows::{
+    Application, Component, Engine, Event, Exposure, Gap, GapCause, GlobalGroup, Group, Instance,
+    Pair, Subject, Vm, Zone,
+};
+use runs::Run;
+pub use site_recovery::is_member;
+pub use verdict::{Health, Verdict};
+pub(crate) use verdict::{met, unmet};
+pub use verification::tested_spec;
+
+use crate::response_types;
+
+/// How many of the newest Events are shown.
+const EVENTS: usize = 300;
+
+response_types! {
+    /// Everything that one user can see. Each row has an `id`.
+    #[derive(Default)]
+    pub struct Board {
+        pub pairs: Vec<Pair>,
+        pub zones: Vec<Zone>,
+        pub vms: Vec<Vm>,
+        pub groups: Vec<Group>,
+        pub instances: Vec<Instance>,
+        pub applications: Vec<Application>,
+        pub global_groups: Vec<GlobalGroup>,
+        pub operations: Vec<Operation>,
+        pub components: Vec<Component>,
+        pub events: Vec<Event>,
+        pub gaps: Vec<Gap>,
+        pub plans: Vec<PlanRow>,
+        pub runs: Vec<Run>,
+        /// What is missing of `plans` and `runs`. It does not concern the other collections.
+        pub plan_gaps: Vec<Gap>,
+        pub outages: Vec<Outage>,
+        /// The ids of the pairs that another hub manages.
+        #[serde(skip)]
+        superseded: BTreeSet<String>,
+    }
+}
+
+impl Board {
+    /// `now` tells which Leases have run out.
+    pub fn of(objects: &HubObjects, now: Timestamp) -> Self {
+        let mut board = Self {
+            operations: operations::all(objects),
+            components: components(objects, now),
+            events: events(objects),
+            gaps: objects.gaps.clone(),
+            plans: objects.all().map(plans::row).collect(),
+            runs: runs::all(objects),
+            plan_gaps: objects.plan_gaps.clone(),
+            ..Self::default()
+        };
+        site_recovery::show(objects, &mut board);
+        testudo::show(objects, &mut board);
+        ramen::show(objects, &mut board);
+        board.mark_stale();
+        superseded::show(objects, &mut board);
+        board.outages = outages::all(objects, &board);
+        board.mark_lost();
+        verification::show(objects, &mut board);
+        board
+    }
+
+    /// Everything that is protected, the worst first. A VM stands for itself only outside of a group.
+    pub fn subjects(&self) -> Vec<&Subject> {
+        let alone = self.vms.iter().filter(|vm| vm.group.is_none());
+        let mut all: Vec<&Subject> = (self.groups.iter().map(|row| &row.subject))
+            .chain(alone.map(|row| &row.subject))
+            .chain(self.instances.iter().map(|row| &row.subject))
+            .chain(self.applications.iter().map(|row| &row.subject))
+            .collect();
+        all.sort_by_key(|subject| (subject.verdict.health, &subject.name));
+        all
+    }
+
+    /// The report that the operator of an engine's objects in a namespace is down, if it is.
+    pub fn operator_down(&self, engine: Engine, namespace: &str) -> Option<&String> {
+        processes::down(&self.components, writer(engine, namespace))
+    }
+
+    /// Why nothing on this hub updates a workload's status, or acts on a request.
+    pub fn stale(&self, subject: &Subject) -> Option<&str> {
+        let down = self.operator_down(subject.engine, &subject.namespace);
+        let superseded = self
+            .superseded
+            .contains(&subject.pair)
+            .then_some(superseded::MESSAGE);
+        superseded.or(down.map(String::as_str))
+    }
+
+    /// The clusters of a pair that its own engine cannot reach.
+    pub fn unreachable(&self, pair: &str) -> Vec<&str> {
+        let sites = self
+            .pairs
+            .iter()
+            .filter(|it| it.id == pair)
+            .flat_map(|it| &it.sites);
+        let lost = sites.filter(|site| site.verdict.health == Health::Critical);
+        lost.map(|site| site.name.as_str()).collect()
+    }
+
+    fn subjects_mut(&mut self) -> impl Iterator<Item = &mut Subject> {
+        (self.groups.iter_mut().map(|row| &mut row.subject))
+            .chain(self.vms.iter_mut().map(|row| &mut row.subject))
+            .chain(self.instances.iter_mut().map(|row| &mut row.subject))
+            .chain(self.applications.iter_mut().map(|row| &mut row.subject))
+    }
+
+    /// Good news is out of date if another engine has already lost the workload's cluster.
+    fn mark_lost(&mut self) {
+        let mut lost = BTreeMap::new();
+        for outage in &self.outages {
+            let workloads = outage.recoveries.iter().flat_map(|it| &it.workloads);
+            lost.extend(
+                workloads.map(|id| (id.clone(), (outage.id.clone(), outage.verdict.clone()))),
+            );
+        }
+        for failover in self
+            .operations
+            .iter()
+            .filter(|it| it.sort == operations::Sort::Failover && !it.ended)
+        {
+            lost.remove(&failover.subject);
+        }
+        for subject in self.subjects_mut() {
+            if let Some((cluster, verdict)) = lost.remove(&subject.id)
+                && subject.active_cluster == Some(cluster)
+                && subject.verdict.health > Health::Critical
+            {
+                subject.verdict = Verdict {
+                    state: "Site unreachable".into(),
+                    ..verdict
+                };
+            }
+        }
+    }
+
+    /// Replaces good news by Unknown where it is stale: its operator is down, or the hub is unreachable.
+    fn mark_stale(&mut self) {
+        let hub = self
+            .gaps
+            .iter()
+            .find(|gap| gap.cause == GapCause::Unreachable);
+        let (hub, components) = (hub.map(|gap| gap.message.clone()), &self.components.clone());
+        let mark_stale = |verdict: &mut Verdict, process: (&str, Option<&str>)| {
+            let why = processes::down(components, process);
+            let Some(why) = hub.as_ref().or(why) else {
+                return false;
+            };
+            if verdict.health > Health::Unknown {
+                let message = format!("Last known state: {}. {why}", verdict.state);
+                *verdict = Health::Unknown.is("Unknown").because(message);
+            }
+            true
+        };
+        for subject in self.subjects_mut() {
+            let old = mark_stale(
+                &mut subject.verdict,
+                writer(subject.engine, &subject.namespace),
+            );
+            if old && matches!(subject.exposure, Exposure::Nothing | Exposure::Moments) {
+                subject.exposure = Exposure::Unknown;
+            }
+        }
+        for pair in &mut self.pairs {
+            let namespace = pair.id.split('/').nth(1).unwrap_or_default();
+            let sites = pair.sites.iter_mut().map(|site| &mut site.verdict);
+            for verdict in sites.chain([&mut pair.link]) {
+                mark_stale(verdict, writer(pair.engine, namespace));
+            }
+        }
+        for zone in &mut self.zones {
+            mark_stale(&mut zone.verdict, (CONTROLLER_LEASE, None));
+        }
+        for group in &mut self.global_groups {
+            mark_stale(&mut group.verdict, writer(Engine::Ramen, ""));
+        }
+        let plans = self.plans.iter_mut();
+        let running = self.runs.iter_mut().filter(|run| !run.ended);
+        let verdicts = plans.flat_map(|plan| [&mut plan.verdict, &mut plan.verification]);
+        for verdict in verdicts.chain(running.map(|run| &mut run.verdict)) {
+            mark_stale(verdict, writer(Engine::Plans, ""));
+        }
+    }
+}
+
+fn events(objects: &HubObjects) -> Vec<Event> {
+    let mut all: Vec<&Event> = objects.all().collect();
+    all.sort_by_key(|event| std::cmp::Reverse(&event.time));
+    all.into_iter().take(EVENTS).cloned().collect()
+}

@@ -1,0 +1,257 @@
+//! The rows of recovery plans.
+
+use farshore_api::ProtectionGroup;
+use farshore_api::ramen::DRPlacementControl;
+use farshore_api::testudo::{DisasterGroup, DisasterInstance};
+use farshore_common::conditions;
+use farshore_plan_api::RecoveryPlan;
+use farshore_plan_api::plan::{
+    Change, Check, CheckResult, Mode, ObjectRef, Prediction, RecoveryPlanStatus, Step, condition,
+    reason,
+};
+use farshore_plan_core::graph::is_in;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::{Resource, ResourceExt};
+
+use super::objects::{id, id_of, namespace_of};
+use super::{Health, HubObjects, Verdict, unmet};
+use crate::response_types;
+
+/// The check that a workload gets when it runs on the recovery site and others do not.
+const LOCATION: &str = "Location";
+
+response_types! {
+    /// A recovery plan, and whether it would work now.
+    #[schemars(rename = "RecoveryPlan")]
+    pub struct PlanRow {
+        /// `recoveryplans/<namespace>/<name>`.
+        pub id: String,
+        pub namespace: String,
+        pub name: String,
+        pub primary_cluster: String,
+        pub recovery_cluster: String,
+        /// The site that the checks are for.
+        pub target_cluster: Option<String>,
+        /// Its readiness.
+        pub verdict: Verdict,
+        /// The result of its last test, and whether that still applies.
+        pub verification: Verdict,
+        pub last_verified: Option<PassedTest>,
+        /// The steps that were added, changed or removed since that test, or whose workload has changed.
+        pub changed_since_verified: Vec<String>,
+        /// What differs in each of them.
+        pub changes: Vec<Change>,
+        pub next_test_time: Option<Time>,
+        /// For an unplanned run.
+        pub prediction: Option<Prediction>,
+        pub steps: Vec<PlanStep>,
+        /// The worst first.
+        pub checks: Vec<Check>,
+        /// The runs that make sense where the workloads are now. A dry run shows whether one can start.
+        pub choices: Vec<RunChoice>,
+    }
+
+    /// The last test of a plan that passed.
+    pub struct PassedTest {
+        /// The id of its run, which may have been deleted since.
+        pub run: String,
+        pub time: Time,
+    }
+
+    /// A step of a recovery plan.
+    pub struct PlanStep {
+        pub name: String,
+        pub depends_on: Vec<String>,
+        /// What it is, such as `Protection group` or `TCP probe of db01:5432`.
+        pub description: String,
+        /// The ids of the workloads that it fails over.
+        pub workloads: Vec<String>,
+        /// The runs that have this step; empty for the default.
+        pub modes: Vec<Mode>,
+        /// Null unless it is an approval.
+        pub approval: Option<ApprovalTerms>,
+    }
+
+    /// Who has to approve a step, and how soon.
+    pub struct ApprovalTerms {
+        /// Empty before a run if the step names none: the run's requester then owns it.
+        pub owners: Vec<String>,
+        pub timeout_seconds: i32,
+        /// Set once it waits.
+        pub deadline: Option<Time>,
+    }
+
+    /// A kind of run, and its target.
+    pub struct RunChoice {
+        pub mode: Mode,
+        pub target_cluster: String,
+    }
+}
+
+pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
+    let (namespace, status) = (namespace_of(plan), plan.status.clone().unwrap_or_default());
+    let is_current = status.observed_generation == plan.metadata.generation;
+    let verdict = |type_| {
+        let Some(found) = conditions::get(&status.conditions, type_).filter(|_| is_current) else {
+            let why = "The plan operator has not checked this spec yet.";
+            return Health::Unknown.is("Not checked").because(why.to_owned());
+        };
+        of_reason(&found.reason).because(found.message.clone())
+    };
+    let changed = status.changed_since_verified.iter();
+    PlanRow {
+        id: id_of(plan),
+        namespace: namespace.into(),
+        name: plan.name_any(),
+        primary_cluster: plan.spec.primary.name.clone(),
+        recovery_cluster: plan.spec.recovery.name.clone(),
+        verdict: verdict(condition::READY),
+        verification: verdict(condition::VERIFIED),
+        steps: plan.spec.steps.iter().map(step).collect(),
+        checks: checks(&status),
+        choices: choices(plan, &status),
+        last_verified: status.last_verified.map(|last| PassedTest {
+            run: id::<farshore_plan_api::RecoveryRun>(namespace, &last.run),
+            time: last.time,
+        }),
+        target_cluster: status.target_cluster,
+        changed_since_verified: changed.map(|change| change.step.clone()).collect(),
+        changes: status.changed_since_verified,
+        next_test_time: status.next_schedule_time,
+        prediction: status.prediction,
+    }
+}
+
+fn of_reason(given: &str) -> Verdict {
+    match given {
+        reason::CHECKS_PASSED => Health::Ok.is("Ready"),
+        reason::WARNINGS => Health::Warning.is("Warnings"),
+        reason::CHECKS_FAILED => Health::Critical.is("Not ready"),
+        reason::INVALID_SPEC => Health::Critical.is("Invalid"),
+        reason::PASSED => Health::Ok.is("Verified"),
+        reason::PARTLY_TESTED => Health::Warning.is("Partly tested"),
+        reason::CHANGED => Health::Warning.is("Changed"),
+        reason::NEVER_TESTED => Health::Warning.is("Never tested"),
+        reason::TEST_FAILED => Health::Critical.is("Test failed"),
+        other => Health::Unknown.is(other),
+    }
+}
+
+/// Without its copies on the sites, a plan is lost with the hub. So that is in the list too.
+fn checks(status: &RecoveryPlanStatus) -> Vec<Check> {
+    let copied = unmet(&status.conditions, &[condition::COPIED]).map(|found| Check {
+        step: String::new(),
+        name: condition::COPIED.into(),
+        result: CheckResult::Warning,
+        message: found.message.clone(),
+    });
+    let mut all = Vec::from_iter(status.checks.iter().cloned().chain(copied));
+    all.sort_by_key(|check| check.result);
+    all
+}
+
+fn choices(plan: &RecoveryPlan, status: &RecoveryPlanStatus) -> Vec<RunChoice> {
+    use Mode::{Failback, Planned, Test, Unplanned};
+    let (primary, recovery) = (&plan.spec.primary.name, &plan.spec.recovery.name);
+    let ready = conditions::get(&status.conditions, condition::READY);
+    let all = if ready.is_some_and(|ready| ready.reason == reason::INVALID_SPEC) {
+        Vec::new()
+    } else if status.target_cluster.as_ref() == Some(primary) {
+        vec![(Failback, primary), (Unplanned, primary), (Test, primary)]
+    } else if status.checks.iter().any(|check| check.name == LOCATION) {
+        // Both sites run workloads, so neither is free for a test.
+        vec![
+            (Planned, recovery),
+            (Unplanned, recovery),
+            (Failback, primary),
+            (Unplanned, primary),
+        ]
+    } else {
+        vec![(Planned, recovery), (Unplanned, recovery), (Test, recovery)]
+    };
+    let choice = |(mode, target): (Mode, &String)| RunChoice {
+        mode,
+        target_cluster: target.clone(),
+    };
+    all.into_iter().map(choice).collect()
+}
+
+fn ids<'a, K: Resource<DynamicType = ()>>(
+    all: impl IntoIterator<Item = &'a ObjectRef>,
+) -> Vec<String> {
+    let all = all.into_iter();
+    all.map(|at| id::<K>(&at.namespace, &at.name)).collect()
+}
+
+/// The ids of the objects that a step names.
+pub fn named(step: &Step) -> Vec<String> {
+    let all = [
+        ids::<ProtectionGroup>(&step.protection_group),
+        ids::<DisasterInstance>(&step.disaster_instance),
+        ids::<DisasterGroup>(&step.disaster_group),
+        ids::<DRPlacementControl>(&step.dr_placement_controls),
+    ];
+    all.concat()
+}
+
+pub(super) fn steps_in(plan: &RecoveryPlan, mode: Mode) -> impl Iterator<Item = &Step> {
+    plan.spec.steps.iter().filter(move |step| is_in(step, mode))
+}
+
+/// The ids of what a run of this mode fails over.
+pub fn covered(objects: &HubObjects, plan: &RecoveryPlan, mode: Mode) -> Vec<String> {
+    steps_in(plan, mode)
+        .flat_map(|step| workloads(objects, step))
+        .collect()
+}
+
+/// The ids of what a step fails over, with the members of its DisasterGroup if that can be read.
+pub(super) fn workloads(objects: &HubObjects, step: &Step) -> Vec<String> {
+    let mut all = named(step);
+    if let Some(at) = &step.disaster_group
+        && let Some(group) = objects.find::<DisasterGroup>(&at.namespace, &at.name)
+    {
+        let members = group.spec.levels.iter().flatten();
+        all.extend(members.map(|name| id::<DisasterInstance>(&at.namespace, name)));
+    }
+    all
+}
+
+/// A Job's template is left out: it may hold a credential.
+fn step(step: &Step) -> PlanStep {
+    let description = if let Some(probe) = &step.probe {
+        let host = probe.host.as_ref().or(probe.vm.as_ref());
+        let address = format!("{}:{}", host.map_or("", String::as_str), probe.port);
+        match probe.http {
+            Some(_) => format!("HTTP probe of {address}"),
+            None => format!("TCP probe of {address}"),
+        }
+    } else if let Some(job) = &step.job {
+        match &job.namespace {
+            Some(namespace) => format!("Job on the target, in {namespace}"),
+            None => "Job on the hub".into(),
+        }
+    } else if step.approval.is_some() {
+        "Approval".into()
+    } else if step.protection_group.is_some() {
+        "Protection group".into()
+    } else if step.disaster_instance.is_some() {
+        "Testudo instance".into()
+    } else if step.disaster_group.is_some() {
+        "Testudo group".into()
+    } else {
+        "Ramen".into()
+    };
+    PlanStep {
+        name: step.name.clone(),
+        depends_on: step.depends_on.clone(),
+        description,
+        workloads: named(step),
+        modes: step.modes.clone(),
+        approval: step.approval.as_ref().map(|approval| ApprovalTerms {
+            owners: approval.owners(),
+            timeout_seconds: step.timeout_seconds,
+            deadline: None,
+        }),
+    }
+}

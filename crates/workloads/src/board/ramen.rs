@@ -1,0 +1,241 @@
+//! The rows of Ramen: applications, global groups and their clusters.
+
+use std::collections::BTreeMap;
+
+use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, PROTECTED, STALLED, VALIDATED};
+use farshore_api::ramen::drpc::{Phase, Progression};
+use farshore_api::ramen::meta::{UNSCHEDULED, labels};
+use farshore_api::ramen::{DRCluster, DRPlacementControl, DRPolicy};
+use farshore_common::meta::{label, path};
+use farshore_common::{conditions, words};
+use farshore_ramen_core::cluster::certificate_fault;
+use farshore_ramen_core::drpc::describe_action;
+use kube::ResourceExt;
+
+use super::objects::{id, id_of, namespace_of};
+use super::rows::{
+    Application, Camp, Category, Engine, Exposure, GlobalGroup, Pair, Site, Subject,
+};
+use super::{Board, Health, HubObjects, Verdict, met, unmet};
+
+pub(super) fn show(objects: &HubObjects, board: &mut Board) {
+    board
+        .pairs
+        .extend(objects.all().map(|policy| pair(objects, policy)));
+    let mut groups = BTreeMap::<&str, Vec<(&DRPlacementControl, Verdict)>>::new();
+    for drpc in objects.all::<DRPlacementControl>() {
+        let row = application(objects, drpc);
+        if let Some(group) = group_of(drpc) {
+            groups
+                .entry(group)
+                .or_default()
+                .push((drpc, row.subject.verdict.clone()));
+        }
+        board.applications.push(row);
+    }
+    board.global_groups.extend(
+        groups
+            .iter()
+            .map(|(name, members)| global_group(name, members)),
+    );
+}
+
+pub fn group_of(drpc: &DRPlacementControl) -> Option<&str> {
+    Some(label(&drpc.metadata, labels::GLOBAL_VGR)).filter(|name| !name.is_empty())
+}
+
+fn application(objects: &HubObjects, drpc: &DRPlacementControl) -> Application {
+    let status = drpc.status.clone().unwrap_or_default();
+    let policy_name = drpc.spec.dr_policy_ref.name.as_deref().unwrap_or_default();
+    let policy = objects.find::<DRPolicy>("", policy_name);
+    let active = status
+        .preferred_decision
+        .map(|decision| decision.cluster_name);
+    // Not everybody may read the policy.
+    let named = [&drpc.spec.preferred_cluster, &drpc.spec.failover_cluster]
+        .into_iter()
+        .filter(|name| policy.is_none() && !name.is_empty());
+    let clusters = policy
+        .iter()
+        .flat_map(|policy| &policy.spec.dr_clusters)
+        .chain(named);
+    let standby = clusters
+        .into_iter()
+        .find(|name| active.as_ref().is_some_and(|active| active != *name));
+    let claims = status
+        .resource_conditions
+        .map_or(0, |vrg| vrg.resource_meta.protectedpvcs.len());
+    let unscheduled = policy.is_some_and(|policy| policy.spec.scheduling_interval == UNSCHEDULED);
+    let shared = policy.is_some_and(|policy| policy.spec.scheduling_interval.is_empty());
+    let protected = conditions::is_true(&status.conditions, PROTECTED);
+    Application {
+        subject: Subject {
+            id: id_of(drpc),
+            engine: Engine::Ramen,
+            namespace: namespace_of(drpc).into(),
+            name: drpc.name_any(),
+            verdict: verdict(objects, drpc, active.as_deref()),
+            exposure: match status.last_group_sync_time {
+                _ if claims == 0 && drpc.spec.kube_object_protection.is_none() => {
+                    Exposure::Everything
+                }
+                Some(time) => Exposure::Since { time },
+                None if protected && shared => Exposure::Nothing,
+                None if protected && unscheduled => Exposure::Untold,
+                None => Exposure::Unknown,
+            },
+            pair: id::<DRPolicy>("", policy_name),
+            standby_cluster: standby.cloned(),
+            active_cluster: active,
+            contents: words::count(claims, "PVC"),
+            category: Category::NotVerified,
+            last_test: None,
+        },
+        group: group_of(drpc).map(Into::into),
+        refused_by: Some(status.refused_by_group).filter(|name| !name.is_empty()),
+        action: drpc.spec.action,
+        target: drpc.spec.target().into(),
+        progression: status.progression.map(|step| step.to_string()),
+        conditions: status.conditions,
+    }
+}
+
+fn verdict(objects: &HubObjects, drpc: &DRPlacementControl, active: Option<&str>) -> Verdict {
+    let Some((status, phase)) = drpc
+        .status
+        .as_ref()
+        .and_then(|status| Some((status, status.phase?)))
+    else {
+        return Health::Busy.is(Phase::Initiating);
+    };
+    let all = &status.conditions;
+    let lost = active
+        .map(|name| site(objects, name).verdict)
+        .filter(|site| site.health == Health::Critical);
+    if let Some(unavailable) = unmet(all, &[AVAILABLE]) {
+        let untrusted =
+            active.and_then(|name| certificate_fault(objects.find::<DRCluster>("", name)?));
+        let waits = status.progression == Some(Progression::WaitOnGlobalAction);
+        let state = if waits {
+            "Waiting for its group"
+        } else {
+            phase.as_str()
+        };
+        let verdict = match phase {
+            _ if unavailable.status == "Unknown" && untrusted.is_some() => {
+                Health::Warning.is("Site not usable")
+            }
+            _ if unavailable.status == "Unknown" => Health::Critical.is("Site unreachable"),
+            Phase::WaitForUser => Health::Critical.is(phase),
+            Phase::FailingOver | Phase::Relocating if met(all, &[STALLED]).is_some() => {
+                Health::Critical.is(STALLED)
+            }
+            Phase::Initiating if lost.is_some() => Health::Critical.is(state),
+            Phase::Initiating if unavailable.reason == "Initiating" => Health::Busy.is(state),
+            Phase::Initiating if !waits => Health::Warning.is(&unavailable.reason),
+            _ if waits || met(all, &[STALLED]).is_some() => Health::Warning.is(state),
+            _ => Health::Busy.is(state),
+        };
+        return verdict.by(unavailable);
+    }
+    if let Some(lost) = lost {
+        return Verdict {
+            state: "Site unreachable".into(),
+            ..lost
+        };
+    }
+    match (unmet(all, &[PEER_READY]), unmet(all, &[PROTECTED])) {
+        (Some(lacks), _) => Health::Warning.is("Not protected").by(lacks),
+        (_, Some(lacks)) => Health::Warning.is("Not fully protected").by(lacks),
+        (None, None) => Health::Ok.is(PROTECTED),
+    }
+}
+
+fn global_group(name: &str, members: &[(&DRPlacementControl, Verdict)]) -> GlobalGroup {
+    let mut camps = BTreeMap::<(bool, String), Vec<String>>::new();
+    // Who is being deleted has no vote.
+    for (drpc, _) in members
+        .iter()
+        .filter(|(drpc, _)| drpc.metadata.deletion_timestamp.is_none())
+    {
+        let progression = drpc.status.as_ref().and_then(|status| status.progression);
+        let waiting = progression == Some(Progression::WaitOnGlobalAction);
+        let wish = describe_action(drpc.spec.action, drpc.spec.target());
+        camps
+            .entry((waiting, wish))
+            .or_default()
+            .push(path(&drpc.metadata));
+    }
+    let worst = members
+        .iter()
+        .map(|(_, verdict)| verdict)
+        .min_by_key(|verdict| verdict.health);
+    GlobalGroup {
+        id: name.into(),
+        verdict: worst.cloned().unwrap_or(Health::Ok.is(PROTECTED)),
+        camps: (camps.into_iter().rev())
+            .map(|((waiting, wish), members)| Camp {
+                wish,
+                waiting,
+                members,
+            })
+            .collect(),
+    }
+}
+
+fn pair(objects: &HubObjects, policy: &DRPolicy) -> Pair {
+    let sites: Vec<Site> = policy
+        .spec
+        .dr_clusters
+        .iter()
+        .map(|name| site(objects, name))
+        .collect();
+    let conditions = policy
+        .status
+        .as_ref()
+        .map_or(&[][..], |status| &status.conditions);
+    let link = match (
+        conditions::get(conditions, VALIDATED),
+        &*policy.spec.scheduling_interval,
+    ) {
+        (None, _) => Health::Busy.is("Validating"),
+        _ if sites
+            .iter()
+            .any(|site| site.verdict.health <= Health::Unknown) =>
+        {
+            Health::Unknown.is("Unknown")
+        }
+        (Some(validated), _) if validated.status != "True" => {
+            Health::Warning.is("Not validated").by(validated)
+        }
+        (_, "") => Health::Ok.is("Shared storage"),
+        (_, UNSCHEDULED) => Health::Ok.is("Scheduled by the storage"),
+        (_, interval) => Health::Ok.is(format!("Every {interval}")),
+    };
+    Pair {
+        id: id_of(policy),
+        engine: Engine::Ramen,
+        name: policy.name_any(),
+        sites,
+        link,
+    }
+}
+
+fn site(objects: &HubObjects, name: &str) -> Site {
+    let cluster = objects.find::<DRCluster>("", name);
+    let status = cluster.and_then(|cluster| cluster.status.as_ref());
+    let verdict = match status.and_then(|status| conditions::get(&status.conditions, VALIDATED)) {
+        None => Health::Unknown.is("Unknown"),
+        Some(c) if c.status == "True" => Health::Ok.is("Reachable"),
+        Some(c) if c.status == "Unknown" && cluster.and_then(certificate_fault).is_none() => {
+            Health::Critical.is("Unreachable").by(c)
+        }
+        Some(c) => Health::Warning.is("Not usable").by(c),
+    };
+    let fence = cluster.and_then(|cluster| cluster.spec.cluster_fence);
+    Site {
+        name: name.into(),
+        verdict,
+        facts: Vec::from_iter(fence.map(|fence| fence.to_string())),
+    }
+}

@@ -1,0 +1,180 @@
+//! The runs of recovery plans: a row for each, and its details.
+
+use farshore_plan_api::plan::{Check, Mode, Prediction};
+use farshore_plan_api::run::{DataLoss, Phase, Stage, State, Task};
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
+use kube::ResourceExt;
+
+use super::objects::{id, id_of, namespace_of};
+use super::plans::ApprovalTerms;
+use super::{Health, HubObjects, Verdict};
+use crate::response_types;
+
+response_types! {
+    /// A run of a recovery plan.
+    pub struct Run {
+        /// `recoveryruns/<namespace>/<name>`.
+        pub id: String,
+        /// Changes whenever its details do.
+        pub version: String,
+        pub namespace: String,
+        pub name: String,
+        /// The id of its plan.
+        pub plan: String,
+        pub mode: Mode,
+        /// `Planned failover`, `Test`.
+        pub title: String,
+        pub target_cluster: Option<String>,
+        pub verdict: Verdict,
+        /// Whether it has ended.
+        pub ended: bool,
+        /// What you can do to it now.
+        pub controls: Vec<RunControl>,
+        /// The user, as the hub has authenticated it.
+        pub requested_by: Option<String>,
+        pub creation_time: Option<Time>,
+        pub start_time: Option<Time>,
+        pub end_time: Option<Time>,
+        /// Seconds from the first request to an engine until the last step of the recovery; null unless all recovered.
+        pub rto_seconds: Option<i64>,
+        /// Seconds of lost writes, of the workload that lost the most; null if that is unknown for one.
+        pub rpo_seconds: Option<i64>,
+    }
+
+    /// A change to a run that has not ended.
+    #[derive(Copy)]
+    pub enum RunControl { Pause, Resume, Abort }
+
+    /// A run with its steps.
+    pub struct RunDetails {
+        #[serde(flatten)]
+        pub run: Run,
+        pub reason: Option<String>,
+        /// The prediction when it began.
+        pub prediction: Option<Prediction>,
+        /// Each is after those that it depends on.
+        pub steps: Vec<RunStep>,
+        /// The checks that did not pass.
+        pub checks: Vec<Check>,
+    }
+
+    /// One action of a run. A step of the plan may have several.
+    pub struct RunStep {
+        /// Such as `check` or `stop/db`.
+        pub name: String,
+        /// The stage Finish also waits for the other stages, except for a rollback.
+        pub stage: Stage,
+        pub depends_on: Vec<String>,
+        pub state: State,
+        pub message: Option<String>,
+        pub start_time: Option<Time>,
+        pub end_time: Option<Time>,
+        pub milliseconds: Option<i64>,
+        pub predicted_milliseconds: Option<i64>,
+        /// Null unless it is an approval.
+        pub approval: Option<ApprovalTerms>,
+        /// The writes that the target lacks.
+        pub data_loss: Option<DataLoss>,
+    }
+}
+
+/// All runs, the newest first.
+pub(super) fn all(objects: &HubObjects) -> Vec<Run> {
+    let mut all = Vec::from_iter(objects.all().map(Run::of));
+    all.sort_by(|one, other| other.creation_time.cmp(&one.creation_time));
+    all
+}
+
+fn time(exact: Option<&MicroTime>) -> Option<Time> {
+    exact.map(|exact| Time(exact.0))
+}
+
+/// Whether further steps may still begin.
+pub fn can_proceed(run: &RecoveryRun) -> bool {
+    let is_aborting = run.spec.abort
+        || run.metadata.deletion_timestamp.is_some()
+        || run.phase() == Some(Phase::Aborting);
+    !run.has_ended() && !is_aborting
+}
+
+impl Run {
+    fn of(run: &RecoveryRun) -> Self {
+        let (spec, status) = (&run.spec, run.status.as_ref());
+        let verdict = match run.phase() {
+            None => Health::Busy.is("Pending"),
+            Some(Phase::Running) => Health::Busy.is("Running"),
+            Some(Phase::Aborting) => Health::Busy.is("Aborting"),
+            Some(Phase::Paused) => Health::Warning.is("Paused"),
+            Some(Phase::WaitingForApproval) => Health::Warning.is("Waiting for approval"),
+            Some(Phase::Completed) => Health::Ok.is("Completed"),
+            Some(Phase::Aborted) => Health::Warning.is("Aborted"),
+            Some(Phase::Failed) => Health::Critical.is("Failed"),
+        };
+        let title = match spec.mode {
+            Mode::Planned => "Planned failover",
+            Mode::Unplanned => "Unplanned failover",
+            Mode::Failback => "Failback",
+            Mode::Test => "Test",
+        };
+        let target = status.and_then(|s| s.target_cluster.as_ref());
+        Self {
+            id: id_of(run),
+            version: run.resource_version().unwrap_or_default(),
+            namespace: namespace_of(run).into(),
+            name: run.name_any(),
+            plan: id::<RecoveryPlan>(namespace_of(run), &spec.plan_ref.name),
+            mode: spec.mode,
+            title: title.into(),
+            target_cluster: target.or(spec.target_cluster.as_ref()).cloned(),
+            verdict: verdict.because(status.and_then(|s| s.message.clone())),
+            ended: run.has_ended(),
+            controls: match (can_proceed(run), spec.paused) {
+                (false, _) => Vec::new(),
+                (true, false) => vec![RunControl::Pause, RunControl::Abort],
+                (true, true) => vec![RunControl::Resume, RunControl::Abort],
+            },
+            requested_by: spec.requested_by.as_ref().map(|user| user.username.clone()),
+            creation_time: run.creation_timestamp(),
+            start_time: time(status.and_then(|s| s.start_time.as_ref())),
+            end_time: time(status.and_then(|s| s.completion_time.as_ref())),
+            rto_seconds: status.and_then(|s| s.rto_seconds),
+            rpo_seconds: status.and_then(|s| s.rpo_seconds),
+        }
+    }
+}
+
+impl RunDetails {
+    pub fn of(run: &RecoveryRun) -> Self {
+        let status = run.status.as_ref();
+        Self {
+            run: Run::of(run),
+            reason: run.spec.reason.clone(),
+            prediction: status.and_then(|s| s.prediction.clone()),
+            steps: run.tasks().iter().map(RunStep::of).collect(),
+            checks: status.and_then(|s| s.checks.clone()).unwrap_or_default(),
+        }
+    }
+}
+
+impl RunStep {
+    pub fn of(task: &Task) -> Self {
+        Self {
+            name: task.name.clone(),
+            stage: task.stage,
+            depends_on: task.depends_on.clone(),
+            state: task.state,
+            message: task.message.clone(),
+            start_time: time(task.start_time.as_ref()),
+            end_time: time(task.end_time.as_ref()),
+            milliseconds: task.milliseconds,
+            predicted_milliseconds: task.predicted_milliseconds,
+            approval: task.timeout_seconds.map(|timeout_seconds| ApprovalTerms {
+                owners: task.owners.clone(),
+                timeout_seconds,
+                deadline: task.deadline(),
+            }),
+            data_loss: task.data_loss.clone(),
+        }
+    }
+}

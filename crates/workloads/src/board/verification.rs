@@ -1,0 +1,246 @@
+//! When each workload was last tested, whether that test still applies, and so where the overview counts it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_api::ramen::conditions::PEER_READY;
+use farshore_api::testudo::{DisasterDrill, DisasterInstance};
+use farshore_api::{ProtectionGroup, TestFailover};
+use farshore_common::{meta, words};
+use farshore_plan_api::plan::{Fingerprint, Mode};
+use farshore_plan_api::run::{Action, Phase, State};
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_plan_core::changes;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use serde::Serialize;
+use serde_json::json;
+
+use super::objects::{id, id_of, namespace_of};
+use super::operations::{Operation, Sort, TESTED_SPEC};
+use super::rows::{Category, Engine, Exposure, LastTest, Subject};
+use super::{Board, Health, HubObjects, plans, unmet};
+
+/// The newest finished test of each workload, by the workload's id.
+struct Tests {
+    own: BTreeMap<String, Operation>,
+    of_plans: BTreeMap<String, LastTest>,
+    /// The VMs or namespaces that each test started, by the test's id.
+    covered: BTreeMap<String, Vec<String>>,
+    /// How the workload differs from the one that each test saw, by the test's id.
+    edits: BTreeMap<String, Vec<String>>,
+}
+
+/// The value of [`TESTED_SPEC`] for a workload's spec.
+pub fn tested_spec(spec: &impl Serialize) -> String {
+    json!(changes::of_specs(&[json!(spec)])).to_string()
+}
+
+pub(super) fn show(objects: &HubObjects, board: &mut Board) {
+    let tests = Tests {
+        own: own_tests(&board.operations),
+        of_plans: tests_of_plans(objects),
+        covered: covered(objects),
+        edits: edits(objects),
+    };
+    let operations = board.operations.iter();
+    let failovers = operations.filter(|one| one.sort == Sort::Failover && !one.ended);
+    let failing_over = BTreeSet::from_iter(failovers.map(|one| &one.subject));
+    let count = |subject: &mut Subject, has_standby: bool| {
+        subject.category = category(subject, has_standby, failing_over.contains(&subject.id));
+    };
+    for group in &mut board.groups {
+        let vms = Vec::from_iter(group.members.iter().map(|member| member.vm.clone()));
+        tests.judge(&mut group.subject, &vms);
+        count(&mut group.subject, true);
+    }
+    for instance in &mut board.instances {
+        tests.judge(&mut instance.subject, &instance.namespaces);
+        count(&mut instance.subject, true);
+    }
+    for application in &mut board.applications {
+        tests.judge(&mut application.subject, &[]);
+        // Its last sync time outlasts a failover, although the former primary is no replica until it is demoted.
+        let has_standby = unmet(&application.conditions, &[PEER_READY]).is_none();
+        count(&mut application.subject, has_standby);
+    }
+    let groups = board.groups.iter().map(|group| &group.subject);
+    let of_groups: BTreeMap<_, _> = groups
+        .map(|group| ((&group.namespace, &group.name), group))
+        .collect();
+    for vm in &mut board.vms {
+        let name = vm.group.as_ref();
+        let group = name.and_then(|name| of_groups.get(&(&vm.subject.namespace, name)).copied());
+        vm.subject.last_test = group.and_then(|group| group.last_test.clone());
+        vm.subject.category = match group {
+            Some(group) => category(&vm.subject, true, failing_over.contains(&group.id)),
+            None => Category::NotProtected,
+        };
+    }
+}
+
+impl Tests {
+    fn judge(&self, subject: &mut Subject, contents: &[String]) {
+        let own = self.own.get(&subject.id).and_then(|test| {
+            let mut changes = Vec::new();
+            if let Some(covered) = self.covered.get(&test.id).filter(|all| !all.is_empty()) {
+                let new = Vec::from_iter(contents.iter().filter(|one| !covered.contains(one)));
+                changes.extend(
+                    (!new.is_empty())
+                        .then(|| format!("The test did not include {}.", words::list(&new))),
+                );
+            }
+            changes.extend(self.edits.get(&test.id).into_iter().flatten().cloned());
+            let site = test.target_cluster.as_ref();
+            changes.extend(site.and_then(|site| moved(subject, site)));
+            Some(LastTest {
+                id: test.id.clone(),
+                time: test.start_time.clone().or(test.creation_time.clone())?,
+                passed: test.verdict.health == Health::Ok,
+                changes,
+            })
+        });
+        let all = own
+            .into_iter()
+            .chain(self.of_plans.get(&subject.id).cloned());
+        subject.last_test = all.max_by_key(|test| test.time.0);
+    }
+}
+
+/// A test on the site that has since become the primary proves nothing about the standby.
+fn moved(subject: &Subject, tested_on: &String) -> Option<String> {
+    let is_primary = subject.active_cluster.as_ref() == Some(tested_on);
+    (is_primary && subject.engine != Engine::Ramen)
+        .then(|| format!("It was tested on {tested_on}, which is now the primary."))
+}
+
+/// The lack of a replica outranks any health, so that the number never falls as things get worse. That includes a first
+/// sync, which can be blocked for ever.
+fn category(subject: &Subject, has_standby: bool, is_failing_over: bool) -> Category {
+    let mut test = subject.last_test.iter();
+    match subject.verdict.health {
+        Health::Busy if is_failing_over => Category::InOperation,
+        _ if !has_standby || subject.exposure == Exposure::Everything => Category::NotProtected,
+        Health::Ok if test.any(|test| test.passed && test.changes.is_empty()) => Category::Verified,
+        Health::Ok => Category::NotVerified,
+        Health::Busy => Category::InOperation,
+        Health::Warning | Health::Unknown | Health::Critical => Category::AtRisk,
+    }
+}
+
+/// Ramen has no test failover, so its last completed failover or relocation counts as one.
+fn own_tests(newest_first: &[Operation]) -> BTreeMap<String, Operation> {
+    let counts = |operation: &&Operation| match operation.engine {
+        Engine::Ramen => operation.verdict.health == Health::Ok,
+        _ => operation.sort == Sort::Test && operation.verdict.health != Health::Busy,
+    };
+    let oldest_first = newest_first.iter().rev().filter(counts);
+    oldest_first
+        .map(|operation| (operation.subject.clone(), operation.clone()))
+        .collect()
+}
+
+fn covered(objects: &HubObjects) -> BTreeMap<String, Vec<String>> {
+    let of_vms = objects.all::<TestFailover>().map(|test| {
+        let vms = test.status.iter().flat_map(|status| &status.vm_statuses);
+        let vms = vms.map(|vm| format!("{}/{}", vm.vm_namespace, vm.vm_name));
+        (id_of(test), vms.collect())
+    });
+    let of_namespaces = objects.all::<DisasterDrill>().map(|drill| {
+        let namespaces = drill.spec.namespace_mapping.keys().cloned();
+        (id_of(drill), namespaces.collect())
+    });
+    of_vms.chain(of_namespaces).collect()
+}
+
+fn edits(objects: &HubObjects) -> BTreeMap<String, Vec<String>> {
+    let of_groups = objects.all::<TestFailover>().filter_map(|test| {
+        let name = &test.spec.protection_group_ref.name;
+        let group = objects.find::<ProtectionGroup>(namespace_of(test), name)?;
+        let edits = edited(&test.metadata, &group.metadata, &group.spec);
+        Some((id_of(test), edits))
+    });
+    let of_instances = objects.all::<DisasterDrill>().filter_map(|drill| {
+        let name = drill.spec.instance_name.as_ref()?;
+        let instance = objects.find::<DisasterInstance>(namespace_of(drill), name)?;
+        let edits = edited(&drill.metadata, &instance.metadata, &instance.spec);
+        Some((id_of(drill), edits))
+    });
+    of_groups.chain(of_instances).collect()
+}
+
+fn edited(test: &ObjectMeta, workload: &ObjectMeta, spec: &impl Serialize) -> Vec<String> {
+    if workload.creation_timestamp > test.creation_timestamp {
+        return vec!["It was recreated.".into()];
+    }
+    let Ok(then) = serde_json::from_str::<Fingerprint>(meta::annotation(test, TESTED_SPEC)) else {
+        return Vec::new();
+    };
+    let phrases = changes::between(&then, &changes::of_specs(&[json!(spec)]));
+    phrases.into_iter().map(|phrase| phrase + ".").collect()
+}
+
+/// A plan deletes the TestFailovers and drills of its tests, so only its own status and its runs record them.
+fn tests_of_plans(objects: &HubObjects) -> BTreeMap<String, LastTest> {
+    let passed = objects.all().flat_map(|plan| passed_in(objects, plan));
+    let failed = objects.all().flat_map(|run| failed_in(objects, run));
+    let mut all = Vec::from_iter(passed.chain(failed));
+    all.sort_by_key(|(_, test)| test.time.0);
+    all.into_iter().collect()
+}
+
+fn passed_in(objects: &HubObjects, plan: &RecoveryPlan) -> Vec<(String, LastTest)> {
+    let status = plan.status.as_ref();
+    let Some((status, last)) = status.and_then(|s| Some((s, s.last_verified.as_ref()?))) else {
+        return Vec::new();
+    };
+    let site = &last.target_cluster;
+    let moved = (status.target_cluster.as_ref() != Some(site))
+        .then(|| format!("It was tested on {site}, which is no longer the plan's target."));
+    let mut all = Vec::new();
+    for step in plans::steps_in(plan, Mode::Test) {
+        for workload in plans::workloads(objects, step) {
+            // Each member of a DisasterGroup is a step of the run.
+            let name = match (&step.disaster_group, workload.rsplit_once('/')) {
+                (Some(_), Some((_, member))) => format!("{}.{member}", step.name),
+                _ => step.name.clone(),
+            };
+            if !last.fingerprints.contains_key(&name) || last.not_tested.contains(&name) {
+                continue;
+            }
+            let changed = status.changed_since_verified.iter();
+            let changed = changed.filter(|change| change.step == name);
+            let changed = changed.map(|change| format!("Step {name}: {}", change.message));
+            let test = LastTest {
+                id: id::<RecoveryRun>(namespace_of(plan), &last.run),
+                time: last.time.clone(),
+                passed: true,
+                changes: changed.chain(moved.clone()).collect(),
+            };
+            all.push((workload, test));
+        }
+    }
+    all
+}
+
+/// A test that failed, by a probe too, counts against each workload that it has tried to start.
+fn failed_in(objects: &HubObjects, run: &RecoveryRun) -> Vec<(String, LastTest)> {
+    let has_failed = run.spec.mode == Mode::Test && run.phase() == Some(Phase::Failed);
+    let status = run.status.as_ref().filter(|_| has_failed);
+    let Some((plan, end)) = status.and_then(|s| s.plan.as_ref().zip(s.completion_time.as_ref()))
+    else {
+        return Vec::new();
+    };
+    let tried = plan.steps.iter().filter(|step| {
+        run.tasks().iter().any(|task| {
+            (&task.step, task.action) == (&step.name, Action::Test)
+                && matches!(task.state, State::Completed | State::Failed)
+        })
+    });
+    let test = LastTest {
+        id: id_of(run),
+        time: Time(end.0),
+        passed: false,
+        changes: Vec::new(),
+    };
+    let workloads = tried.flat_map(|step| plans::workloads(objects, step));
+    workloads.map(|id| (id, test.clone())).collect()
+}

@@ -1,0 +1,602 @@
+//! What a loss does to Site Recovery's groups, and to its protected VMs that are in no group.
+
+use std::collections::BTreeSet;
+
+use farshore_api::conditions::{group as of_group, request as of_request, zone as of_zone};
+use farshore_api::drbd::{DiskState, Protocol};
+use farshore_api::failover_request::{FailoverState, FailoverType};
+use farshore_api::meta::annotations::ALLOW_SINGLE_SITE;
+use farshore_api::protection_group::DesiredState;
+use farshore_api::protection_request::ProtectionPhase;
+use farshore_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone};
+use farshore_common::conditions::is_true;
+use farshore_common::hub::rebuild::Command;
+use farshore_common::meta::{name, namespace, path};
+use farshore_common::text::shell;
+use farshore_common::words::list_by;
+use farshore_site_recovery_core::drbd::skew::{self, Skew};
+use farshore_site_recovery_core::group::is_mirror;
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use super::loss::{Lost, Node, Places};
+use super::outcome::Verdict::{self, Blocked, Degraded, Frozen, Incomplete, Recoverable, Unknown};
+use super::outcome::{DataLoss, Estimate, Measured, Outcome, is_false, reason};
+use crate::board::HubObjects;
+use crate::board::is_member;
+use crate::board::objects::id_of;
+use crate::board::rows::Engine;
+
+pub fn add_places(objects: &HubObjects, hub_uid: Option<&str>, places: &mut Places) {
+    for zone in objects.all::<ProtectionZone>() {
+        for site in &zone.spec.clusters {
+            let mut probes = zone.status.iter().flat_map(|status| &status.clusters);
+            let uid = probes.find(|probe| probe.name == site.name);
+            let uid = uid.and_then(|probe| probe.cluster_uid.as_deref());
+            // The condition tells that a site hosts the hub, and only the identities tell which.
+            if is_false(zone_conditions(zone), of_zone::HUB_INDEPENDENT) {
+                places.add_site(&site.name, uid, hub_uid);
+            } else {
+                places.sites.insert(site.name.clone());
+            }
+        }
+    }
+    let statuses = objects
+        .all::<ProtectionRequest>()
+        .flat_map(|request| &request.status);
+    let nodes = statuses.flat_map(|status| status.nodes.clone());
+    places
+        .nodes
+        .extend(nodes.map(|(site, name)| Node { site, name }));
+}
+
+pub fn judge(objects: &HubObjects, lost: &Lost, now: Timestamp) -> Vec<Outcome> {
+    let (mut outcomes, mut grouped) = (Vec::new(), BTreeSet::new());
+    // A site that hosts the hub has mirrors too.
+    for group in objects.all().filter(|group| !is_mirror(group)) {
+        let requests = objects.all::<ProtectionRequest>().filter(|request| {
+            request.metadata.namespace == group.metadata.namespace
+                && group.spec.members.iter().any(|m| is_member(m, request))
+        });
+        let vms = Vec::from_iter(requests);
+        grouped.extend(vms.iter().map(|vm| title(vm)));
+        outcomes.push(workload(objects, Some(group), &vms, lost, now));
+    }
+    let alone = objects
+        .all::<ProtectionRequest>()
+        .filter(|vm| !grouped.contains(&title(vm)));
+    outcomes.extend(alone.map(|vm| workload(objects, None, &[vm], lost, now)));
+    outcomes
+}
+
+fn title(vm: &ProtectionRequest) -> String {
+    format!("pr/{}", path(&vm.metadata))
+}
+
+fn conditions(vm: &ProtectionRequest) -> &[Condition] {
+    vm.status.as_ref().map_or(&[], |status| &status.conditions)
+}
+
+fn zone_conditions(zone: &ProtectionZone) -> &[Condition] {
+    zone.status
+        .as_ref()
+        .map_or(&[], |status| &status.conditions)
+}
+
+fn node<'a>(vm: &'a ProtectionRequest, site: &str) -> Option<&'a String> {
+    vm.status.as_ref()?.nodes.get(site)
+}
+
+fn names(vms: &[&ProtectionRequest]) -> String {
+    list_by(vms, |vm| vm.vm().to_string())
+}
+
+/// A group or a single VM, with its sites.
+struct Workload<'a> {
+    zone: &'a ProtectionZone,
+    group: Option<&'a ProtectionGroup>,
+    vms: &'a [&'a ProtectionRequest],
+    primary: &'a str,
+    standby: &'a str,
+    lost: &'a Lost,
+}
+
+fn workload(
+    objects: &HubObjects,
+    group: Option<&ProtectionGroup>,
+    vms: &[&ProtectionRequest],
+    lost: &Lost,
+    now: Timestamp,
+) -> Outcome {
+    let (id, own) = match group {
+        Some(group) => (id_of(group), format!("pg/{}", path(&group.metadata))),
+        None => (id_of(vms[0]), title(vms[0])),
+    };
+    let mut out = Outcome::new(Engine::SiteRecovery, id, own);
+    let Some(first) = vms.first() else {
+        return out.unknown("The group has no protected VM.");
+    };
+    let (place, primary) = (namespace(&first.metadata), &*first.spec.source_cluster);
+    let zone = objects
+        .all::<ProtectionZone>()
+        .find(|z| namespace(&z.metadata) == place);
+    let standby = zone.and_then(|zone| match &zone.spec.clusters[..] {
+        [one, other] | [other, one] if one.name == primary => Some(&*other.name),
+        _ => None,
+    });
+    let Some((zone, standby)) = zone.zip(standby) else {
+        return out.unknown(format!(
+            "Namespace {place} has no zone with cluster {primary}."
+        ));
+    };
+    let status = group.and_then(|group| group.status.as_ref());
+    if status.is_some_and(|status| is_true(&status.conditions, of_group::FAILOVER_IN_PROGRESS))
+        || vms.iter().any(|vm| vm.spec.source_cluster != primary)
+    {
+        return out.unknown("A failover is running, or has ended halfway.");
+    }
+    let it = Workload {
+        zone,
+        group,
+        vms,
+        primary,
+        standby,
+        lost,
+    };
+
+    let may_host = |site| lost.possible_hub_sites.contains(site);
+    if may_host(primary) || may_host(standby) {
+        out.quote(
+            Some(Unknown),
+            &it.zone_title(),
+            zone_conditions(zone),
+            of_zone::HUB_INDEPENDENT,
+        );
+    }
+    for vm in vms
+        .iter()
+        .filter(|vm| node(vm, primary).is_none() && lost.has_a_node_of(primary))
+    {
+        out.cause(
+            Some(Unknown),
+            &title(vm),
+            "The VM's node is not reported yet.",
+        );
+    }
+    match &it.lost_on(primary)[..] {
+        [] => it.keeps_running(&mut out),
+        stopped => it.stops(stopped, objects, now, &mut out),
+    }
+    let meanwhile = "Nothing fails over until the hub is rebuilt. DRBD does not need the hub.";
+    out.rebuild_hub(lost, [primary, standby], meanwhile);
+    out
+}
+
+impl<'a> Workload<'a> {
+    fn zone_title(&self) -> String {
+        format!("pz/{}", path(&self.zone.metadata))
+    }
+
+    fn in_zone(&self, words: &str) -> String {
+        format!("{words} --zone {}", shell(name(&self.zone.metadata)))
+    }
+
+    /// The VMs that lose their disks on a site. A VM is pinned to one node of each.
+    fn lost_on(&self, site: &str) -> Vec<&'a ProtectionRequest> {
+        let vms = self.vms.iter().copied();
+        vms.filter(|vm| self.lost.has_node(site, node(vm, site)))
+            .collect()
+    }
+
+    /// Reports a site that the zone's last probe did not reach.
+    fn check_reachable(&self, site: &str, verdict: Verdict, out: &mut Outcome) {
+        let mut probes = self.zone.status.iter().flat_map(|status| &status.clusters);
+        if let Some(probe) = probes.find(|probe| probe.name == site && !probe.reachable) {
+            let why = probe.message.as_deref().unwrap_or_default();
+            let message = format!("Cluster {site} is unreachable already. {why}");
+            out.cause(Some(verdict), &self.zone_title(), message.trim_end());
+        }
+    }
+
+    fn keeps_running(&self, out: &mut Outcome) {
+        let (primary, standby) = (self.primary, self.standby);
+        self.check_reachable(primary, Unknown, out);
+        for vm in self.vms {
+            let all = conditions(vm);
+            if is_true(all, of_request::NODE_LOST) {
+                out.quote(Some(Unknown), &title(vm), all, of_request::NODE_LOST);
+            } else if !is_true(all, of_request::PROTECTED) {
+                out.quote(None, &title(vm), all, of_request::PROTECTED);
+            }
+        }
+        let without_standby = self.lost_on(standby);
+        let cut_off = if self.lost.link {
+            self.vms
+        } else {
+            &without_standby[..]
+        };
+        let is_off = self
+            .group
+            .is_some_and(|g| g.spec.desired_state == DesiredState::Stopped);
+        let (strict, others): (Vec<&ProtectionRequest>, Vec<&ProtectionRequest>) = cut_off
+            .iter()
+            .copied()
+            .partition(|vm| is_true(conditions(vm), of_request::STRICT) && !is_off);
+        if !strict.is_empty() {
+            out.effect(Frozen, format!(
+                "Strict mode freezes the disk I/O of VM {} until you allow writes on {primary} alone, or until a cut link is back.",
+                names(&strict)
+            ));
+        }
+        out.preparations.extend(strict.iter().map(|vm| {
+            let (place, name) = (shell(namespace(&vm.metadata)), shell(name(&vm.metadata)));
+            Command::Kubectl(format!(
+                "-n {place} annotate --overwrite protectionrequest {name} {ALLOW_SINGLE_SITE}=true"
+            ))
+        }));
+        if is_off && !others.is_empty() {
+            out.effect(
+                Degraded,
+                "The group is stopped, and stays so. Replication stops.",
+            );
+        } else if !others.is_empty() {
+            out.effect(Degraded, format!(
+                "VM {} keeps running on {primary} after a pause of some seconds. Its writes are no longer replicated.",
+                names(&others)
+            ));
+        }
+        if !self.lost.has_site(standby) && !self.lost.link {
+            let replace = |vm: &&ProtectionRequest| {
+                self.in_zone(&format!(
+                    "vm replace-node {} --wait",
+                    shell(&vm.vm().to_string())
+                ))
+            };
+            out.preparations
+                .extend(without_standby.iter().map(replace).map(Command::Pgctl));
+        }
+    }
+
+    fn stops(
+        &self,
+        stopped: &[&ProtectionRequest],
+        objects: &HubObjects,
+        now: Timestamp,
+        out: &mut Outcome,
+    ) {
+        let (primary, standby) = (self.primary, self.standby);
+        let without_standby = self.lost_on(standby);
+        let is_stopped = |vm: &&ProtectionRequest| self.lost.has_node(primary, node(vm, primary));
+        let gone = Vec::from_iter(without_standby.iter().copied().filter(is_stopped));
+        if !gone.is_empty() {
+            out.data_loss = DataLoss::All;
+            return out.effect(
+                Verdict::Lost,
+                format!("VM {} loses its disks on both sites.", names(&gone)),
+            );
+        }
+        if self.lost.has_site(primary) {
+            out.effect(Recoverable, format!("The VMs stop with {primary}."));
+        } else {
+            out.effect(Recoverable, format!(
+                "VM {} stops, and is pinned to its node. A failover restarts its whole group on {standby}.",
+                names(stopped)
+            ));
+        }
+        out.data_loss = self.data_loss(now);
+        if self.lost.link && stopped.len() < self.vms.len() {
+            out.data_loss = DataLoss::Unknown;
+            out.effect(
+                Recoverable,
+                "What its other VMs write without the link does not reach the standby.",
+            );
+        }
+        self.check_reachable(standby, Blocked, out);
+        for vm in without_standby {
+            out.cause(Some(Blocked), &title(vm), "The VM's standby is lost too. Remove the VM from its group to fail over the others.");
+        }
+        for vm in self.vms {
+            check_replica(vm, self.lost.link || is_stopped(vm), out);
+        }
+        let Some(group) = self.group else {
+            for vm in self.vms {
+                let (group, member) = (shell(name(&vm.metadata)), shell(&vm.vm().to_string()));
+                let create = self.in_zone(&format!("group create {group} --vm {member}"));
+                out.cause(
+                    Some(Blocked),
+                    &title(vm),
+                    format!(
+                        "The VM is in no group, and only a group can fail over. Run: pgctl {create}"
+                    ),
+                );
+            }
+            return;
+        };
+        let own = out.workload.clone();
+        let all = group
+            .status
+            .as_ref()
+            .map_or(&[][..], |status| &status.conditions);
+        if self.vms.len() < group.spec.members.len() {
+            out.quote(Some(Blocked), &own, all, of_group::MEMBERS_PROTECTED);
+        }
+        if reason(all, of_group::ADOPTED) == of_group::SPEC_DIFFERS {
+            out.quote(Some(Blocked), &own, all, of_group::ADOPTED);
+        }
+        if group.spec.desired_state == DesiredState::Stopped {
+            out.cause(
+                None,
+                &own,
+                "The group is stopped, and stays so after a failover.",
+            );
+        }
+        let (name, to) = (shell(name(&group.metadata)), shell(standby));
+        let command = self.in_zone(&format!(
+            "failover {name} --to {to} --type unplanned --wait"
+        ));
+        out.fail_over(standby, Command::Pgctl(command), estimate(group, objects));
+    }
+
+    /// That of the VM that is furthest behind.
+    fn data_loss(&self, now: Timestamp) -> DataLoss {
+        let behind = self
+            .vms
+            .iter()
+            .filter(|vm| !is_true(conditions(vm), of_request::SYNCED));
+        let times = behind.map(|vm| Some(vm.status.as_ref()?.last_in_sync_time.as_ref()?.0));
+        match times.min() {
+            Some(time) => DataLoss::since(time, now),
+            None if self
+                .vms
+                .iter()
+                .all(|vm| vm.spec.replication_protocol == Protocol::C) =>
+            {
+                DataLoss::None
+            }
+            None => DataLoss::Unknown,
+        }
+    }
+}
+
+/// What an unplanned failover needs of one VM. It accepts a replica that is behind, but not an inconsistent one.
+/// `is_cut_off`: the VM's primary can send nothing more.
+fn check_replica(vm: &ProtectionRequest, is_cut_off: bool, out: &mut Outcome) {
+    use of_request::{
+        DEPENDENCIES_MISSING, DISKS_SKEWED, HELD_FOR_SNAPSHOTS, HUB_BEHIND, PEER_DISCONNECTED,
+        PROTECTED, RECOVERABLE, SPLIT_BRAIN, SYNCED, UNREPLICATED_VOLUME,
+    };
+    let (all, own) = (conditions(vm), title(vm));
+    let phase = vm.status.as_ref().and_then(|status| status.phase);
+    let has_replica = matches!(
+        phase,
+        Some(ProtectionPhase::Protected | ProtectionPhase::Degraded | ProtectionPhase::FailingOver)
+    );
+    let volumes = vm.status.iter().flat_map(|status| &status.volumes);
+    let mut disks = volumes.filter_map(|volume| volume.disk_state.as_ref()?.target);
+    let is_usable = |disk| disk == DiskState::DUnknown || skew::is_usable(disk, false);
+    let is_skewed = Skew::reported(vm).is_some_and(|skew| is_cut_off || skew != Skew::ProtocolA);
+    let why = reason(all, PROTECTED);
+    let (verdict, type_) = if !has_replica || why == HUB_BEHIND {
+        (Some(Blocked), PROTECTED)
+    } else if is_true(all, SPLIT_BRAIN) {
+        (Some(Blocked), SPLIT_BRAIN)
+    } else if !disks.all(is_usable) {
+        (Some(Blocked), SYNCED)
+    } else if is_skewed {
+        (Some(Blocked), DISKS_SKEWED)
+    } else if is_true(all, RECOVERABLE) {
+        return;
+    } else if is_true(all, PROTECTED) {
+        let verdict = if is_false(all, RECOVERABLE) {
+            Incomplete
+        } else {
+            Unknown
+        };
+        (Some(verdict), RECOVERABLE)
+    } else if is_true(all, DEPENDENCIES_MISSING) {
+        (Some(Incomplete), DEPENDENCIES_MISSING)
+    } else if why == UNREPLICATED_VOLUME {
+        (Some(Incomplete), PROTECTED)
+    } else if [PEER_DISCONNECTED, HELD_FOR_SNAPSHOTS].contains(&why) {
+        (None, PROTECTED)
+    } else {
+        // The other reasons do not tell which side is at fault.
+        (Some(Unknown), PROTECTED)
+    };
+    out.quote(verdict, &own, all, type_);
+}
+
+fn estimate(group: &ProtectionGroup, objects: &HubObjects) -> Option<Estimate> {
+    let measured = objects.all::<FailoverRequest>().filter_map(|request| {
+        let status = request.status.as_ref()?;
+        let counts = request.metadata.namespace == group.metadata.namespace
+            && request.spec.protection_group_ref.name == name(&group.metadata)
+            && status.state == Some(FailoverState::Completed);
+        counts.then_some(Measured {
+            ended: status.completion_time.as_ref()?.0,
+            seconds: status.duration_seconds?,
+            unplanned: request.spec.failover_type == FailoverType::Unplanned,
+        })
+    });
+    Estimate::of(measured.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::whatif::fixtures::{self, EARLIER, add, lost, now, object};
+
+    #[derive(Default)]
+    struct Objects {
+        zones: Vec<ProtectionZone>,
+        groups: Vec<ProtectionGroup>,
+        requests: Vec<ProtectionRequest>,
+        failovers: Vec<FailoverRequest>,
+    }
+
+    impl Objects {
+        fn hub(&self) -> HubObjects {
+            let mut hub = HubObjects::default();
+            add(&mut hub, &self.zones);
+            add(&mut hub, &self.groups);
+            add(&mut hub, &self.requests);
+            add(&mut hub, &self.failovers);
+            hub
+        }
+    }
+
+    const HEALTHY: &str = "Protected=True Synced=True Recoverable=True";
+
+    /// The group shop on east: db on the nodes 1, and web on the nodes 2.
+    fn shop(conditions: &str, standby_disk: &str) -> Objects {
+        let site = |name| json!({ "name": name, "kubeconfigSecretRef": { "name": name } });
+        let probe = |name| json!({ "name": name, "reachable": true, "leaseHeld": true, "clusterUID": name });
+        let vm = |(name, node): (&str, u8)| {
+            let spec = json!({ "vmName": name, "vmNamespace": "shop", "sourceCluster": "east" });
+            let status = json!({
+                "phase": "Protected",
+                "lastInSyncTime": EARLIER,
+                "nodes": { "east": format!("e{node}"), "west": format!("w{node}") },
+                "volumes": [{ "name": "root", "pvc": name, "sizeBytes": 1, "port": 7000, "diskState": { "target": standby_disk } }],
+                "conditions": fixtures::conditions::<Value>(conditions),
+            });
+            object("dr-metro", name, spec, status)
+        };
+        let sites = json!({ "clusters": [site("east"), site("west")] });
+        let probes = json!({ "clusters": [probe("east"), probe("west")] });
+        let members = json!({ "members": [{ "protectionRequestRef": "db" }, { "protectionRequestRef": "web" }] });
+        Objects {
+            zones: vec![object("dr-metro", "metro", sites, probes)],
+            groups: vec![object("dr-metro", "shop", members, Value::Null)],
+            requests: [("db", 1), ("web", 2)].map(vm).into(),
+            ..Objects::default()
+        }
+    }
+
+    fn after(words: &str, objects: &Objects) -> Outcome {
+        judge(&objects.hub(), &lost(words), now()).remove(0)
+    }
+
+    #[test]
+    fn each_loss_has_its_verdict_with_and_without_strict_mode() {
+        let strict = shop(&format!("{HEALTHY} Strict=True"), "UpToDate");
+        for (words, verdict, if_strict) in [
+            ("site east", Recoverable, Recoverable),
+            ("site west", Degraded, Frozen),
+            ("site east site west", Verdict::Lost, Verdict::Lost),
+            ("node east/e1", Recoverable, Recoverable),
+            ("node west/w1", Degraded, Frozen),
+            ("node east/e1 node west/w1", Verdict::Lost, Verdict::Lost),
+            ("node east/e1 node west/w2", Blocked, Blocked),
+            ("node east/e3", Verdict::Unaffected, Verdict::Unaffected),
+            ("link", Degraded, Frozen),
+            ("hub", Degraded, Degraded),
+            ("store s3", Verdict::Unaffected, Verdict::Unaffected),
+        ] {
+            assert_eq!(
+                after(words, &shop(HEALTHY, "UpToDate")).verdict,
+                verdict,
+                "{words}"
+            );
+            assert_eq!(after(words, &strict).verdict, if_strict, "{words}");
+        }
+    }
+
+    #[test]
+    fn a_lost_hub_is_rebuilt_before_the_failover() {
+        let out = after("hub site east", &shop(HEALTHY, "UpToDate"));
+        let failover = "failover shop --to west --type unplanned --wait --zone metro";
+        assert_eq!(out.new_hub.unwrap(), "west");
+        assert_eq!(
+            out.preparations,
+            [Command::Pgctl("recover --from west".into())]
+        );
+        assert_eq!(out.failover.unwrap().1, Command::Pgctl(failover.into()));
+        assert_eq!((out.data_loss, out.time), (DataLoss::None, None));
+    }
+
+    #[test]
+    fn the_conditions_of_the_vms_decide_and_are_quoted_once() {
+        for (conditions, disk, verdict) in [
+            ("Recoverable=False Protected=True", "UpToDate", Incomplete),
+            ("SplitBrain=True Protected=False", "UpToDate", Blocked),
+            ("Synced=False Protected=False", "Inconsistent", Blocked),
+            (
+                "DisksSkewed=True/ReplicatedSeparately Protected=False/PeerDisconnected",
+                "Consistent",
+                Blocked,
+            ),
+            ("Protected=False/HubBehind", "UpToDate", Blocked),
+            ("Protected=False/AgentNotReady", "UpToDate", Unknown),
+            ("Protected=False/PeerDisconnected", "UpToDate", Recoverable),
+        ] {
+            let out = after("site east", &shop(conditions, disk));
+            assert_eq!(
+                (out.verdict, out.causes.len()),
+                (verdict, 1),
+                "{conditions}"
+            );
+            assert!(conditions.starts_with(&out.causes[0].message));
+            assert_eq!(out.causes[0].objects, ["pr/dr-metro/db", "pr/dr-metro/web"]);
+            assert_eq!(out.failover.is_none(), verdict == Blocked);
+            assert!(matches!(
+                out.data_loss,
+                DataLoss::Since { seconds: 300, .. }
+            ));
+        }
+    }
+
+    #[test]
+    fn a_vm_in_no_group_is_blocked_and_stale_statuses_are_unknown() {
+        let mut objects = shop(HEALTHY, "UpToDate");
+        objects.groups[0].spec.members.pop();
+        let all = judge(&objects.hub(), &lost("site east"), now());
+        assert_eq!([all[0].verdict, all[1].verdict], [Recoverable, Blocked]);
+        assert!(
+            all[1].causes[0]
+                .message
+                .contains("group create web --vm shop/web")
+        );
+        let expired =
+            json!({ "renewTime": "2025-12-31T23:00:00.000000Z", "leaseDurationSeconds": 15 });
+        let lease: k8s_openapi::api::coordination::v1::Lease =
+            object("dr-metro", "tsr-manager", expired, Value::Null);
+        let mut hub = objects.hub();
+        add(&mut hub, &[lease]);
+        let all = crate::whatif::judge(&hub, &lost("site east"), now());
+        assert_eq!([all[0].verdict, all[1].verdict], [Blocked, Unknown]);
+    }
+
+    #[test]
+    fn only_the_groups_own_completed_failovers_are_measured() {
+        let mut objects = shop(HEALTHY, "UpToDate");
+        for (group, state, seconds) in [
+            ("shop", "Completed", 12),
+            ("shop", "Failed", 300),
+            ("mail", "Completed", 99),
+        ] {
+            let spec = json!({ "protectionGroupRef": { "name": group }, "targetCluster": "west", "failoverType": "planned" });
+            let status =
+                json!({ "state": state, "completionTime": EARLIER, "durationSeconds": seconds });
+            objects
+                .failovers
+                .push(object("dr-metro", "f", spec, status));
+        }
+        assert_eq!(after("site east", &objects).time.unwrap().seconds, 12);
+    }
+
+    #[test]
+    fn the_site_that_hosts_the_hub_is_found_by_its_identity() {
+        let mut objects = shop(HEALTHY, "UpToDate");
+        objects.zones[0].status.as_mut().unwrap().conditions =
+            fixtures::conditions("HubIndependent=False");
+        let mut places = Places::default();
+        add_places(&objects.hub(), Some("west"), &mut places);
+        assert_eq!(Vec::from_iter(places.hub_sites), ["west"]);
+        let mut lost = lost("site east");
+        lost.possible_hub_sites.insert("east".into());
+        assert_eq!(judge(&objects.hub(), &lost, now())[0].verdict, Unknown);
+    }
+}

@@ -1,0 +1,635 @@
+//! What the hub's objects look like on the board.
+
+use std::sync::Arc;
+
+use farshore_api::ramen::{DRCluster, DRPlacementControl};
+use farshore_api::testudo::{DisasterConfig, DisasterInstance};
+use farshore_api::{
+    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
+};
+use farshore_workloads::board::rows::{Category, Exposure};
+use farshore_workloads::board::{Board, Health, HubObjects, history};
+use k8s_openapi::api::coordination::v1::Lease;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+pub fn condition(type_: &str, status: &str) -> Value {
+    json!({"type": type_, "status": status, "reason": type_, "message": format!("{type_} is {status}."), "lastTransitionTime": THEN})
+}
+
+const THEN: &str = "2026-01-01T00:00:00Z";
+
+fn add<K: DeserializeOwned + Send + Sync + 'static>(
+    objects: &mut HubObjects,
+    path: &str,
+    spec: Value,
+    status: Value,
+) {
+    let (namespace, name) = path.split_once('/').unwrap();
+    let metadata = json!({"namespace": namespace, "name": name, "labels": {"ramendr.openshift.io/global-vgr": "global-g"}});
+    objects.add(Arc::new(
+        serde_json::from_value::<K>(json!({"metadata": metadata, "spec": spec, "status": status}))
+            .unwrap(),
+    ));
+}
+
+fn board(objects: &HubObjects) -> Board {
+    Board::of(objects, "2026-01-01T00:10:00Z".parse().unwrap())
+}
+
+/// A group of one VM that is well, but for what `change` does to the statuses.
+fn zone(change: impl Fn(&mut Value)) -> HubObjects {
+    let probe = |name: &str| json!({"name": name, "reachable": true, "leaseHeld": true, "nodesReady": 2, "nodesTotal": 2, "lastProbeTime": THEN});
+    let mut of = json!({
+        "zone": {"phase": "Ready", "clusters": [probe("east"), probe("west")], "conditions": [condition("Ready", "True")]},
+        "vm": {"phase": "Protected", "lastInSyncTime": THEN, "conditions": [condition("Protected", "True")]},
+        "group": {"currentState": "running", "activeCluster": "east", "conditions": [condition("Ready", "True")]},
+        "monitor": {"rpoStatus": "Compliant", "conditions": [condition("Healthy", "True")]},
+        "protocol": "C",
+        "renewed": "2026-01-01T00:09:58.000000Z",
+    });
+    change(&mut of);
+    let (mut objects, cluster) = (
+        HubObjects::default(),
+        |name: &str| json!({"name": name, "kubeconfigSecretRef": {"name": name}}),
+    );
+    add::<ProtectionZone>(
+        &mut objects,
+        "dr-m/m",
+        json!({"clusters": [cluster("east"), cluster("west")]}),
+        of["zone"].take(),
+    );
+    add::<ProtectionRequest>(
+        &mut objects,
+        "dr-m/db",
+        json!({"vmName": "db", "vmNamespace": "shop", "sourceCluster": "east", "replicationProtocol": of["protocol"]}),
+        of["vm"].take(),
+    );
+    add::<ProtectionGroup>(
+        &mut objects,
+        "dr-m/shop",
+        json!({"members": [{"vmRef": {"namespace": "shop", "name": "db"}}]}),
+        of["group"].take(),
+    );
+    add::<ReplicationGroupStatus>(
+        &mut objects,
+        "dr-m/shop-rgs",
+        json!({"protectionGroupRef": {"name": "shop"}}),
+        of["monitor"].take(),
+    );
+    add::<FailoverRequest>(
+        &mut objects,
+        "dr-m/move",
+        json!({"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "planned"}),
+        of["failover"].take(),
+    );
+    add::<Lease>(
+        &mut objects,
+        "dr-m/tsr-manager",
+        json!({"renewTime": of["renewed"], "leaseDurationSeconds": 15}),
+        Value::Null,
+    );
+    objects
+}
+
+fn degraded(standby: &str) -> Value {
+    let volume = json!({"name": "root", "pvc": "root", "sizeBytes": 1, "port": 7000, "diskState": {"target": standby}});
+    json!({"phase": "Degraded", "lastInSyncTime": THEN, "volumes": [volume], "conditions": [condition("Protected", "False")]})
+}
+
+#[test]
+fn a_lease_that_another_installation_left_behind_casts_no_doubt() {
+    let mut objects = HubObjects::default();
+    application(
+        &mut objects,
+        "a/wiki",
+        Value::Null,
+        json!({"phase": "Deployed"}),
+    );
+    for (path, minute, health) in [
+        ("old/ramen-hub", "00:00", Health::Unknown),
+        ("new/ramen-hub", "09:58", Health::Ok),
+    ] {
+        add::<Lease>(
+            &mut objects,
+            path,
+            json!({"renewTime": format!("2026-01-01T00:{minute}.000000Z"), "leaseDurationSeconds": 15}),
+            Value::Null,
+        );
+        assert_eq!(
+            board(&objects).applications[0].subject.verdict.health,
+            health
+        );
+    }
+}
+
+#[test]
+fn a_group_is_as_bad_as_the_worst_that_is_known_of_it() {
+    type Change = fn(&mut Value);
+    let cases: [(Change, Health, &str, &str); 17] = [
+        (|_| {}, Health::Ok, "Protected", "nothing"),
+        (
+            |of| {
+                of["vm"]["conditions"] = json!([
+                    condition("Protected", "True"),
+                    condition("Recoverable", "False")
+                ])
+            },
+            Health::Warning,
+            "Not recoverable",
+            "nothing",
+        ),
+        (
+            |of| {
+                of["monitor"]["conditions"] =
+                    json!([condition("Healthy", "True"), condition("Stale", "True")])
+            },
+            Health::Unknown,
+            "Stale",
+            "nothing",
+        ),
+        (
+            |of| of["protocol"] = json!("A"),
+            Health::Ok,
+            "Protected",
+            "moments",
+        ),
+        (
+            |of| of["vm"] = degraded("Outdated"),
+            Health::Warning,
+            "Degraded",
+            "since",
+        ),
+        (
+            |of| of["vm"] = degraded("Inconsistent"),
+            Health::Warning,
+            "Degraded",
+            "everything",
+        ),
+        (
+            |of| of["vm"]["conditions"] = json!([condition("UnreplicatedVolume", "True")]),
+            Health::Warning,
+            "Incomplete replica",
+            "everything",
+        ),
+        (
+            |of| {
+                (of["group"]["conditions"], of["vm"]["conditions"]) = (
+                    json!([condition("FailoverInProgress", "True")]),
+                    json!([condition("SplitBrain", "True")]),
+                )
+            },
+            Health::Critical,
+            "SplitBrain",
+            "unknown",
+        ),
+        (
+            |of| {
+                (
+                    of["group"]["conditions"],
+                    of["zone"]["clusters"][1]["reachable"],
+                ) = (
+                    json!([condition("FailoverInProgress", "True")]),
+                    json!(false),
+                )
+            },
+            Health::Critical,
+            "Target unreachable",
+            "unknown",
+        ),
+        (
+            |of| of["zone"]["clusters"][0]["reachable"] = json!(false),
+            Health::Critical,
+            "Site unreachable",
+            "unknown",
+        ),
+        (
+            |of| of["zone"]["clusters"][1]["reachable"] = json!(false),
+            Health::Warning,
+            "Standby unreachable",
+            "unknown",
+        ),
+        (
+            |of| of["vm"]["phase"] = json!("Degraded"),
+            Health::Warning,
+            "Degraded",
+            "since",
+        ),
+        (
+            |of| of["vm"]["phase"] = json!("Syncing"),
+            Health::Busy,
+            "Syncing",
+            "everything",
+        ),
+        (
+            |of| of["vm"]["conditions"] = json!([condition("SplitBrain", "True")]),
+            Health::Critical,
+            "SplitBrain",
+            "unknown",
+        ),
+        (
+            |of| of["group"]["currentState"] = json!("stopped"),
+            Health::Critical,
+            "Not all running",
+            "nothing",
+        ),
+        (
+            |of| of["group"]["conditions"] = json!([condition("FailoverInProgress", "True")]),
+            Health::Busy,
+            "Failing over",
+            "nothing",
+        ),
+        (
+            |of| of["renewed"] = json!("2026-01-01T00:05:00.000000Z"),
+            Health::Unknown,
+            "Unknown",
+            "unknown",
+        ),
+    ];
+    for (change, health, state, lost) in cases {
+        let group = board(&zone(change)).groups.remove(0).subject;
+        assert_eq!(
+            (
+                group.verdict.health,
+                &*group.verdict.state,
+                &json!(group.exposure)["lost"]
+            ),
+            (health, state, &json!(lost))
+        );
+    }
+}
+
+#[test]
+fn an_abort_that_worked_is_not_shown_as_a_failure() {
+    for (rolled_back, state) in [(true, "Aborted"), (false, "Failed")] {
+        let mut objects = HubObjects::default();
+        add::<FailoverRequest>(
+            &mut objects,
+            "dr-m/f",
+            json!({"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "planned"}),
+            json!({"state": "Failed", "rolledBack": rolled_back, "conditions": [condition("Aborted", "True")]}),
+        );
+        assert_eq!(board(&objects).operations[0].verdict.state, state);
+    }
+}
+
+#[test]
+fn a_kubeconfig_that_does_not_work_is_no_lost_site() {
+    for (reason, reachable, east) in [
+        ("CertificateInvalid", true, Health::Warning),
+        ("KubeconfigInvalid", false, Health::Warning),
+        ("ClusterUnreachable", false, Health::Critical),
+    ] {
+        let board = board(&zone(|of| {
+            let ready = &mut of["zone"]["conditions"][0];
+            (ready["status"], ready["reason"]) = (json!("False"), json!(reason));
+            let mut usable = ready.clone();
+            usable["type"] = json!("ClusterUsable.east");
+            of["zone"]["conditions"]
+                .as_array_mut()
+                .unwrap()
+                .push(usable);
+            let probe = &mut of["zone"]["clusters"][0];
+            (probe["reachable"], probe["message"]) = (json!(reachable), json!("why"));
+            let unread = ["Reachable", "Reachable.east"].map(|type_| condition(type_, "False"));
+            of["monitor"]["conditions"] = json!(unread);
+        }));
+        let sites = &board.pairs[0].sites;
+        assert_eq!(
+            [sites[0].verdict.health, sites[1].verdict.health],
+            [east, Health::Ok],
+            "{reason}"
+        );
+        let group = board.groups[0].subject.verdict.health;
+        assert_eq!(
+            group == Health::Critical,
+            east == Health::Critical,
+            "{reason}"
+        );
+    }
+}
+
+#[test]
+fn a_certificate_error_of_a_drcluster_is_no_lost_site() {
+    for (reason, health) in [
+        ("CertificateInvalid", Health::Warning),
+        ("DrClustersDeployStatusCheckFailed", Health::Critical),
+    ] {
+        let (mut objects, mut validated) =
+            (HubObjects::default(), condition("Validated", "Unknown"));
+        validated["reason"] = json!(reason);
+        add::<DRCluster>(
+            &mut objects,
+            "/east",
+            json!({"s3ProfileName": "s"}),
+            json!({"conditions": [validated]}),
+        );
+        let status = json!({
+            "phase": "Deployed", "conditions": [condition("Available", "Unknown")],
+            "preferredDecision": {"clusterName": "east"},
+        });
+        application(&mut objects, "a/wiki", Value::Null, status);
+        assert_eq!(
+            board(&objects).applications[0].subject.verdict.health,
+            health,
+            "{reason}"
+        );
+    }
+}
+
+#[test]
+fn a_config_shows_its_clusters_to_a_user_who_may_not_read_them() {
+    for (reason, health) in [
+        ("ClientError", Health::Critical),
+        ("CertificateInvalid", Health::Warning),
+    ] {
+        let (mut objects, mut east) = (
+            HubObjects::default(),
+            condition("ClusterReady.east", "False"),
+        );
+        east["reason"] = json!(reason);
+        add::<DisasterConfig>(
+            &mut objects,
+            "/c",
+            json!({"sourceCluster": "east", "targetCluster": "west"}),
+            json!({"conditions": [east, condition("ClusterReady.west", "True")]}),
+        );
+        let sites = board(&objects).pairs.remove(0).sites;
+        assert_eq!(
+            [sites[0].verdict.health, sites[1].verdict.health],
+            [health, Health::Ok]
+        );
+    }
+}
+
+fn application(objects: &mut HubObjects, path: &str, action: Value, status: Value) {
+    let spec = json!({"placementRef": {}, "drPolicyRef": {"name": "p"}, "pvcSelector": {}, "preferredCluster": "east", "failoverCluster": "west", "action": action});
+    add::<DRPlacementControl>(objects, path, spec, status);
+}
+
+#[test]
+fn the_overview_has_all_engines_with_the_worst_first() {
+    let mut objects = zone(|_| {});
+    add::<ProtectionRequest>(
+        &mut objects,
+        "dr-m/alone",
+        json!({"vmName": "alone", "vmNamespace": "shop", "sourceCluster": "east"}),
+        json!({"phase": "Protected", "conditions": [condition("Protected", "True")]}),
+    );
+    add::<DisasterInstance>(
+        &mut objects,
+        "disaster-system/blog",
+        json!({"config": "c", "namespaces": ["blog"]}),
+        json!({"fsmState": "Initializing"}),
+    );
+    application(
+        &mut objects,
+        "a/wiki",
+        Value::Null,
+        json!({"phase": "Deployed", "conditions": [condition("Available", "Unknown")]}),
+    );
+    let board = board(&objects);
+    let told = Vec::from_iter(
+        board
+            .subjects()
+            .into_iter()
+            .map(|subject| (&*subject.name, &*subject.verdict.state)),
+    );
+    assert_eq!(
+        told,
+        [
+            ("wiki", "Site unreachable"),
+            ("alone", "No group"),
+            ("blog", "Initializing"),
+            ("shop", "Protected")
+        ]
+    );
+    assert_eq!(board.instances[0].subject.exposure, Exposure::Everything);
+}
+
+#[test]
+fn a_global_group_tells_who_waits_for_whom() {
+    let mut objects = HubObjects::default();
+    application(
+        &mut objects,
+        "a/eager",
+        json!("Failover"),
+        json!({"phase": "Initiating", "progression": "WaitOnGlobalAction", "conditions": [condition("Available", "False")]}),
+    );
+    application(
+        &mut objects,
+        "b/idle",
+        Value::Null,
+        json!({"phase": "Deployed"}),
+    );
+    assert_eq!(
+        json!(board(&objects).global_groups[0].camps),
+        json!([{"wish": "Failover to west", "waiting": true, "members": ["a/eager"]}, {"wish": "no action", "waiting": false, "members": ["b/idle"]}])
+    );
+}
+
+#[test]
+fn the_rpo_rises_from_a_loss_until_the_recovery_and_has_a_hole_where_nothing_was_known() {
+    let event = |minute: u8, from: &str, to: &str, seconds: i64| {
+        let spec = json!({
+            "protectionGroup": "g", "replicationGroupStatus": "g", "previousStatus": from, "newStatus": to, "eventType": "RPOViolated",
+            "timestamp": format!("2026-01-01T00:0{minute}:00Z"), "currentRPOSeconds": seconds, "rpoObjectiveSeconds": 0, "message": "",
+        });
+        serde_json::from_value(spec).unwrap()
+    };
+    let events = vec![
+        event(3, "Unknown", "Compliant", 0),
+        event(1, "Compliant", "Violated", 7),
+        event(2, "Violated", "Unknown", 67),
+    ];
+    let curve = history::of_group(events, serde_json::from_value(json!(THEN)).unwrap());
+    assert_eq!(
+        Vec::from_iter(
+            curve
+                .iter()
+                .map(|stretch| (stretch.seconds, stretch.rising))
+        ),
+        [
+            (Some(0), false),
+            (Some(7), true),
+            (None, true),
+            (Some(0), false)
+        ]
+    );
+}
+
+#[test]
+fn a_group_is_verified_only_while_its_last_test_has_passed_and_still_applies() {
+    let category = |tests: &[(&str, &str, &str)]| {
+        let mut objects = zone(|_| {});
+        for (n, (vm, target, phase)) in tests.iter().enumerate() {
+            let time = format!("2026-01-01T00:0{n}:00Z");
+            let started =
+                json!({"vmNamespace": "shop", "vmName": vm, "phase": "Running", "endTime": time});
+            let test = json!({
+                "metadata": {"namespace": "dr-m", "name": format!("test-{n}"), "creationTimestamp": time},
+                "spec": {"protectionGroupRef": {"name": "shop"}},
+                "status": {"phase": phase, "targetCluster": target, "startTime": time, "vmStatuses": [started]},
+            });
+            objects.add(Arc::new(
+                serde_json::from_value::<farshore_api::TestFailover>(test).unwrap(),
+            ));
+        }
+        board(&objects).groups[0].subject.category
+    };
+    let passed = ("db", "west", "Completed");
+    assert_eq!(category(&[passed]), Category::Verified);
+    assert_eq!(
+        category(&[passed, ("db", "west", "Starting")]),
+        Category::Verified
+    );
+    for tests in [
+        &[][..],
+        &[passed, ("db", "west", "Failed")],
+        &[("other", "west", "Completed")],
+        &[("db", "east", "Completed")],
+    ] {
+        assert_eq!(category(tests), Category::NotVerified, "{tests:?}");
+    }
+}
+
+#[test]
+fn the_test_of_a_plan_counts_for_each_member_with_its_changes_until_a_later_one_fails() {
+    use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+    let mut objects = HubObjects::default();
+    let instance = json!({"config": "c", "namespaces": ["n"]});
+    for path in ["t/cart", "t/web"] {
+        let status = json!({"fsmState": "Protected"});
+        add::<DisasterInstance>(&mut objects, path, instance.clone(), status);
+    }
+    let levels = json!({"levels": [["cart"], ["web"]]});
+    add::<farshore_api::testudo::DisasterGroup>(&mut objects, "t/store", levels, Value::Null);
+    let plan = |step: Value| json!({"primary": {"name": "east"}, "recovery": {"name": "west"}, "steps": [step]});
+    let store = json!({"name": "store", "disasterGroup": {"namespace": "t", "name": "store"}});
+    let status = json!({
+        "targetCluster": "west", "changedSinceVerified": [{"step": "store.web", "message": "spec.config changed."}],
+        "lastVerified": {"run": "good", "time": THEN, "targetCluster": "west", "probes": 0, "fingerprints": {"store.cart": {}, "store.web": {}}},
+    });
+    add::<RecoveryPlan>(&mut objects, "p/shop", plan(store), status);
+    let tests = |objects: &HubObjects| {
+        let all = board(objects).instances.into_iter();
+        let all = all.filter_map(|row| row.subject.last_test);
+        Vec::from_iter(all.map(|test| (test.passed, test.changes.concat())))
+    };
+    let changed = (true, "Step store.web: spec.config changed.".to_owned());
+    assert_eq!(tests(&objects), [(true, String::new()), changed.clone()]);
+
+    let cart =
+        json!({"name": "store.cart", "disasterInstance": {"namespace": "t", "name": "cart"}});
+    let task = json!({"name": "test/store.cart", "step": "store.cart", "action": "Test", "stage": "Recover", "state": "Failed"});
+    let failed = json!({"phase": "Failed", "plan": plan(cart), "steps": [task], "completionTime": "2026-01-01T00:05:00.000000Z"});
+    let spec = json!({"planRef": {"name": "shop"}, "mode": "Test"});
+    add::<RecoveryRun>(&mut objects, "p/bad", spec, failed);
+    assert_eq!(tests(&objects), [(false, String::new()), changed]);
+}
+
+#[test]
+fn a_group_without_a_replica_is_not_protected_whatever_its_health() {
+    type Change = fn(&mut Value);
+    let cases: [(Change, Health); 4] = [
+        (|of| of["vm"] = json!({"phase": "Validating"}), Health::Busy),
+        (|_| {}, Health::Warning),
+        (
+            |of| of["renewed"] = json!("2026-01-01T00:05:00.000000Z"),
+            Health::Unknown,
+        ),
+        (
+            |of| of["zone"]["clusters"][0]["reachable"] = json!(false),
+            Health::Critical,
+        ),
+    ];
+    for (change, health) in cases {
+        let objects = zone(|of| {
+            of["vm"]["conditions"] = json!([condition("UnreplicatedVolume", "True")]);
+            of["failover"] = json!({"state": "Failed", "completionTime": THEN});
+            change(of);
+        });
+        let group = board(&objects).groups.remove(0).subject;
+        assert_eq!(
+            (group.verdict.health, group.category),
+            (health, Category::NotProtected)
+        );
+    }
+    let failing_over = zone(|of| {
+        of["vm"] = degraded("Inconsistent");
+        of["group"]["conditions"] = json!([condition("FailoverInProgress", "True")]);
+    });
+    assert_eq!(
+        board(&failing_over).groups[0].subject.category,
+        Category::InOperation
+    );
+}
+
+#[test]
+fn an_instance_without_a_standby_stays_not_protected_when_it_becomes_critical() {
+    for (drift, health) in [("False", Health::Warning), ("True", Health::Critical)] {
+        let mut objects = HubObjects::default();
+        let status = json!({"fsmState": "Active", "standbyLock": "FormerPrimary", "conditions": [condition("RoleDrift", drift)]});
+        let spec = json!({"config": "c", "namespaces": ["n"]});
+        add::<DisasterInstance>(&mut objects, "t/shop", spec, status);
+        let shop = board(&objects).instances.remove(0).subject;
+        assert_eq!(
+            (shop.verdict.health, shop.category),
+            (health, Category::NotProtected)
+        );
+    }
+}
+
+#[test]
+fn an_application_is_not_protected_until_its_peer_is_ready() {
+    use Category::{AtRisk, NotProtected};
+    for (truths, state, category) in [
+        (["True", "Unknown", "False"], "Not protected", NotProtected),
+        (["True", "False", "True"], "Not protected", NotProtected),
+        (
+            ["Unknown", "False", "Unknown"],
+            "Site unreachable",
+            NotProtected,
+        ),
+        (["Unknown", "True", "Unknown"], "Site unreachable", AtRisk),
+        (["True", "True", "False"], "Not fully protected", AtRisk),
+    ] {
+        let types = ["Available", "PeerReady", "Protected"].into_iter();
+        let conditions = types
+            .zip(truths)
+            .map(|(type_, truth)| condition(type_, truth));
+        let status = json!({
+            "phase": "FailedOver", "conditions": Value::from_iter(conditions), "lastGroupSyncTime": THEN,
+            "resourceConditions": {"resourceMeta": {"namespace": "a", "protectedpvcs": ["data"]}},
+        });
+        let mut objects = HubObjects::default();
+        application(&mut objects, "a/wiki", json!("Failover"), status);
+        let wiki = board(&objects).applications.remove(0).subject;
+        assert_eq!((&*wiki.verdict.state, wiki.category), (state, category));
+    }
+}
+
+#[test]
+fn an_instance_without_a_schedule_is_healthy_and_says_that_its_standby_ages() {
+    for (data, resources, lacks) in [
+        (None, None, Some("data and resources")),
+        (None, Some("p"), Some("data")),
+        (Some("p"), None, Some("resources")),
+        (Some("p"), Some("p"), None),
+    ] {
+        let mut objects = HubObjects::default();
+        let config = json!({"sourceCluster": "east", "targetCluster": "west", "resourceSyncPolicy": resources});
+        add::<DisasterConfig>(&mut objects, "/c", config, Value::Null);
+        let spec = json!({"config": "c", "namespaces": ["n"], "dataSyncPolicy": data});
+        let status = json!({"fsmState": "Protected", "rpo": {"recoveryPoint": THEN}});
+        add::<DisasterInstance>(&mut objects, "t/shop", spec, status);
+        let verdict = board(&objects).instances.remove(0).subject.verdict;
+        assert_eq!((verdict.health, &*verdict.state), (Health::Ok, "Protected"));
+        let fact = verdict
+            .message
+            .as_deref()
+            .and_then(|text| text.split('.').next());
+        let expected = lacks.map(|what| format!("No schedule syncs its {what}"));
+        assert_eq!(fact, expected.as_deref());
+    }
+}

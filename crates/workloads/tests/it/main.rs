@@ -1,0 +1,6 @@
+//! The states of workloads and their assessments, from the hub's objects.
+
+#![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
+
+mod assess;
+mod board;
