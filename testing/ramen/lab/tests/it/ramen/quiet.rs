@@ -8,6 +8,7 @@ use anyhow::Result;
 use farshore_lab::bench::cost::Cost;
 use farshore_lab::objects::{condition, items, text};
 use farshore_lab::topology::CLUSTERS;
+use farshore_ramen_api::hub_copy::{HubCopy, SLOT};
 use farshore_ramen_lab::classes::{GROUP, VOLUME};
 use farshore_ramen_lab::{App, NAMESPACE, SITES, Transport};
 use serde_json::{Value, json};
@@ -23,7 +24,7 @@ on_both_transports!(
 async fn a_failover_stays_within_its_reads_and_views_rest_afterwards_in_virtual_time() -> Result<()>
 {
     let user = registered(Transport::Ocm).await?;
-    let apps = Vec::from_iter((0..20).map(|n| App::global(&format!("app{n}"))));
+    let apps = Vec::from_iter((0..25).map(|n| App::global(&format!("app{n}"))));
     user.protect(&apps).await?;
     pass(20).await;
     let failover = async {
@@ -47,7 +48,15 @@ async fn a_failover_stays_within_its_reads_and_views_rest_afterwards_in_virtual_
     let scopes = views.iter().map(|view| &view["spec"]["scope"]);
     let of_vrgs = scopes.filter(|scope| scope["kind"] == "VolumeReplicationGroup");
     let intervals = Vec::from_iter(of_vrgs.map(|scope| &scope["updateIntervalSeconds"]));
-    assert_eq!(intervals, [30; 40]);
+    assert_eq!(intervals, [30; 50]);
+    // With so many, not every change is copied at once. The last one must be.
+    let configs = user.objects("west", "DRClusterConfig", "").list("").await?;
+    let copy: HubCopy = SLOT.read(&configs[0]).unwrap().decode().unwrap();
+    let phases = copy
+        .applications
+        .iter()
+        .map(|it| &it.drpc["status"]["phase"]);
+    assert_eq!(Vec::from_iter(phases), ["FailedOver"; 25]);
     Ok(())
 }
 
