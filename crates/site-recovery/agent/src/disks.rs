@@ -16,6 +16,7 @@ use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt;
 use serde_json::Value;
 
+use crate::claims;
 use crate::context::Agent;
 use crate::kernel::{Attachment, KernelError, Owner};
 use crate::memory::key;
@@ -164,8 +165,7 @@ impl Search<'_> {
         uid: Option<&String>,
     ) -> Result<Option<(String, Disk)>, ReconcileError> {
         let (agent, (namespace, name)) = (self.agent, key(self.resource));
-        let claims = agent.own::<PersistentVolumeClaim>(&namespace);
-        let found = agent.recent.of(claims).get(claim).await?;
+        let found = claims::get(agent, self.resource, claim).await?;
         let ours = found.filter(|c| uid.is_none() || c.metadata.uid.as_ref() == uid);
         let Some(mut attachment) = ours.and_then(|c| attachment(c, &self.anchor.uid)) else {
             return Ok(None);

@@ -13,6 +13,7 @@ use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
+use crate::claims::{self, owned};
 use crate::context::Agent;
 
 /// Storage class of frontend volumes; a name that keeps provisioners away, no object.
@@ -37,7 +38,7 @@ fn names_of(resource: &DRBDResource, pvc: &str, index: i32) -> Names {
 pub(crate) enum Frontend {
     /// The PVC and PV, as they shall be.
     Ready,
-    /// One of them is missing, being deleted, or has lost the label by which it is watched.
+    /// One of them is missing, being deleted, or has lost the label of its zone.
     Incomplete,
     /// A PVC that does not lead to the DRBD device.
     Replaced,
@@ -49,8 +50,7 @@ pub(crate) async fn look(
     volume: &DRBDVolumeSpec,
 ) -> Result<Frontend, ReconcileError> {
     let names = names_of(resource, &volume.pvc_name, volume.index);
-    let claims = agent.own::<PersistentVolumeClaim>(&names.namespace);
-    let Some(claim) = agent.recent.of(claims).get(&names.claim).await? else {
+    let Some(claim) = claims::get(agent, resource, &names.claim).await? else {
         return Ok(Frontend::Incomplete);
     };
     let bound = claim.spec.as_ref().and_then(|s| s.volume_name.as_ref());
@@ -71,15 +71,6 @@ pub(crate) async fn look(
         true if is_complete => Frontend::Ready,
         true => Frontend::Incomplete,
     })
-}
-
-fn owned(claim: &PersistentVolumeClaim, resource: &DRBDResource) -> bool {
-    claim
-        .metadata
-        .owner_references
-        .iter()
-        .flatten()
-        .any(|o| Some(&o.uid) == resource.metadata.uid.as_ref())
 }
 
 fn device(volume: &DRBDVolumeSpec) -> String {

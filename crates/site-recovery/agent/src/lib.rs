@@ -3,6 +3,7 @@
 //! there.
 
 mod act;
+mod claims;
 mod context;
 mod disks;
 mod frontend;
@@ -27,6 +28,7 @@ use farshore_runtime::metrics::Metrics;
 use farshore_runtime::{Process, ProcessError, beside, serve};
 use farshore_site_recovery_api::GROUP;
 use farshore_site_recovery_api::meta::{components, labels, managers};
+use farshore_site_recovery_core::placement::{NODE_LABEL, node_label};
 use farshore_site_recovery_core::zone::READ_TIMEOUT;
 use futures::future::BoxFuture;
 use kernel::SharedKernel;
@@ -147,9 +149,10 @@ fn watch(node: &str, read: &Collection) -> Option<Watch> {
         "Pod" => Watch::cache(read.everywhere())
             .without(UNUSED_OF_POD)
             .labels(format!("{}={}", labels::COMPONENT, components::DRBD_ANCHOR)),
-        // Frontends, and the claims that we create. A claim has no field for its node, and a credential of release 0.1.0 cannot grant a watch of PVs.
+        // Frontends, and the claims that we create. A credential of release 0.1.0 cannot grant a watch of PVs.
         "PersistentVolumeClaim" => {
-            let claims = Watch::cache(read.everywhere()).labels(labels::ZONE);
+            let claims = Watch::cache(read.everywhere())
+                .labels(format!("{NODE_LABEL}={}", node_label(node)));
             return Some(claims.without(UNUSED_OF_CLAIM).text_only());
         }
         _ => return None,

@@ -26,6 +26,8 @@ struct Inner {
     states: Vec<ResourceState>,
     without_roles: String,
     is_role_change: bool,
+    /// PVCs of ours that lack the label of this node.
+    unlabelled: Vec<String>,
 }
 
 impl Recent {
@@ -36,6 +38,15 @@ impl Recent {
         inner.is_role_change = (inner.version != version || inner.states != states)
             && inner.without_roles == without_roles;
         (inner.version, inner.states, inner.without_roles) = (version, states, without_roles);
+        inner.unlabelled.clear();
+    }
+
+    pub fn note_unlabelled(&self, claim: &str) {
+        lock(&self.0).unlabelled.push(claim.into());
+    }
+
+    pub fn unlabelled(&self) -> Vec<String> {
+        lock(&self.0).unlabelled.clone()
     }
 
     /// Whether the last look has seen a resource of the kernel in this state.

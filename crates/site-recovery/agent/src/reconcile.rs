@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::act::{self, Stopped};
 use crate::context::Agent;
 use crate::memory::{Key, key};
-use crate::observe;
+use crate::{claims, observe};
 
 /// Rounds in a row while each has steps; the next one follows after a pause.
 const ROUNDS: usize = 8;
@@ -134,5 +134,6 @@ async fn report(
         agent.memory.wrote(&key(&seen.resource), agent.now());
         agent.publish(&seen.resource, &decision.notes).await;
     }
+    claims::label(agent, &seen.resource).await;
     Ok(decision.requeue.into())
 }

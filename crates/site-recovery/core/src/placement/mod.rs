@@ -408,7 +408,18 @@ fn vm(seen: &Observed) -> String {
     format!("{}/{}", namespace(seen), seen.resource.spec.vm_ref.name)
 }
 
-/// Labels of what placement creates: those of the resource that say whose it is.
+/// On what is created for a DRBDResource: its node, so that an agent can watch the PVCs of its own.
+pub const NODE_LABEL: &str = "siterecovery.trilio.io/node";
+
+/// The value of [`NODE_LABEL`]. A node's name may be longer than a label.
+pub fn node_label(node: &str) -> String {
+    match node.len() {
+        ..=63 => node.into(),
+        _ => crate::digest::of(&node.into()),
+    }
+}
+
+/// Labels of what is created for a resource: whose it is, and its node.
 pub fn inherited_labels(resource: &DRBDResource) -> BTreeMap<String, String> {
     const INHERITED: [&str; 3] = [
         labels::ZONE,
@@ -421,6 +432,8 @@ pub fn inherited_labels(resource: &DRBDResource) -> BTreeMap<String, String> {
         .map(|(k, v)| (k.clone(), v.clone()))
         .collect();
     all.insert(labels::ZONE.into(), resource.spec.zone.clone());
+    let node = resource.spec.node_name.as_deref();
+    all.extend(node.map(|node| (NODE_LABEL.into(), node_label(node))));
     all
 }
 

@@ -140,6 +140,47 @@ async fn nothing_is_attached_for_an_anchor_whose_container_has_not_started_again
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_frontend_without_the_label_of_its_node_gets_it_and_nothing_else_is_written() {
+    const NODE: &str = "siterecovery.trilio.io/node";
+    let pair = Pair::ready().await;
+    sleep(Duration::from_secs(60)).await;
+    let (claims, name) = (
+        pair.namespaced::<PersistentVolumeClaim>(EAST),
+        "db01-root-drbd",
+    );
+    let version = async || {
+        pair.resources(EAST)
+            .get(&pair.name)
+            .await
+            .unwrap()
+            .metadata
+            .resource_version
+    };
+    let before = version().await;
+    let patch = Patch::Merge(json!({"metadata": {"labels": {NODE: null}}}));
+    claims
+        .patch(name, &PatchParams::default(), &patch)
+        .await
+        .unwrap();
+    sleep(PROMPTLY).await;
+    let labels = async |name| {
+        claims
+            .get(name)
+            .await
+            .unwrap()
+            .metadata
+            .labels
+            .unwrap_or_default()
+    };
+    assert_eq!(labels(name).await[NODE], "east-1");
+    assert!(
+        !labels("db01-root").await.contains_key(NODE),
+        "it is the user's"
+    );
+    assert_eq!(version().await, before);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_frontend_that_is_deleted_or_replaced_shows_at_once_and_comes_back() {
     let pair = Pair::ready().await;
     sleep(Duration::from_secs(60)).await;
