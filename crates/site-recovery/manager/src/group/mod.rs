@@ -50,8 +50,10 @@ async fn reconcile(hub: &Hub, group: ProtectionGroup) -> Result<Requeue, Reconci
     }
     let (seen, clusters) = observe::observe(hub, group).await?;
     let decision = decide(&seen, hub.now());
-    // The status only informs. A mirror's patch carries its resourceVersion, and must not undo what a failover has told it.
+    // The status only informs. A mirror's patch carries its resourceVersion, and one of its spec must not undo what a
+    // failover has told it.
     let of_step = |step: &Step| match step {
+        Step::PatchMirror { patch, .. } if patch.get("spec").is_none() => Evidence::NONE,
         Step::PatchMirror { .. } => Evidence::OWN | observe::MIRRORS_AND_LOCK,
         _ => Evidence::ALL,
     };
