@@ -1,5 +1,6 @@
 //! Whether a node can hold a VM and its disks: the scheduler's filters, applied before there is a pod to schedule.
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -83,12 +84,15 @@ impl Node {
     }
 
     /// The nodes of a cluster, given the pods of its node agents.
-    pub fn all(nodes: &[core::Node], agents: &[Pod]) -> Vec<Self> {
-        let ready = agents.iter().filter(|p| pod::is_ready(p));
+    pub fn all(nodes: &[impl Borrow<core::Node>], agents: &[impl Borrow<Pod>]) -> Vec<Self> {
+        let ready = agents
+            .iter()
+            .map(Borrow::<Pod>::borrow)
+            .filter(|p| pod::is_ready(p));
         let agents: BTreeSet<&String> = ready
             .filter_map(|p| p.spec.as_ref()?.node_name.as_ref())
             .collect();
-        let mut all: Vec<Self> = nodes.iter().map(Self::of).collect();
+        let mut all: Vec<Self> = nodes.iter().map(|node| Self::of(node.borrow())).collect();
         let mut hostnames: BTreeMap<String, usize> = BTreeMap::new();
         for hostname in all.iter().filter_map(Self::hostname) {
             *hostnames.entry(hostname.into()).or_default() += 1;

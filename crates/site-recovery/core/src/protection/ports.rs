@@ -45,10 +45,10 @@ pub fn users(assigned: &[(String, i32)], clusters: &[OnCluster]) -> BTreeMap<i32
             };
             note(held.port, found);
         }
-        let held = BTreeSet::from_iter(cluster.held.iter().map(|held| (&held.by, held.port)));
+        let held = BTreeSet::from_iter(cluster.held.iter().map(|held| (held.port, &held.by)));
         for (_, port) in assigned
             .iter()
-            .filter(|(by, port)| !held.contains(&(by, *port)))
+            .filter(|(by, port)| !held.contains(&(*port, by)))
         {
             note(*port, Use::Pending);
         }

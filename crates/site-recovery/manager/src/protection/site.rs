@@ -1,7 +1,6 @@
 //! Reads what decides whether a cluster has a node for a VM.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::{Cause, Seen};
@@ -14,6 +13,7 @@ use farshore_site_recovery_core::placement::{Binding, Node, Topology};
 use farshore_site_recovery_core::protection::{Side, Site};
 use futures::future::join_all;
 use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::ResourceExt;
 
@@ -37,7 +37,7 @@ pub async fn observe(
     let limited = |class: StorageClass| Some((class.name_any(), Topology::of_class(&class)?));
     let (resources, nodes, classes) = (
         cluster.cached().view(DRBD_RESOURCE, "").unwatched(),
-        cluster.objects(""),
+        cluster.objects::<core::Node>("").shared(),
         cluster.objects("").max_age(CLASSES_VALID),
     );
     let (placed, nodes, agents, classes) = futures::join!(
@@ -46,17 +46,20 @@ pub async fn observe(
         reads::agents(hub, cluster),
         classes.look_some("", limited)
     );
-    let agents = known(agents)?.into_iter().flatten();
-    let agents = Vec::from_iter(agents.map(Arc::unwrap_or_clone));
+    let agents = known(agents)?.unwrap_or_default();
     let mut nodes = Node::all(&known(nodes)?.unwrap_or_default(), &agents);
     let leases = cluster.unwatched().objects::<Lease>(WORKLOAD_NAMESPACE);
+    let leases = leases.shared();
     let reports = nodes
         .iter()
         .map(|node| async { leases.look(&names::agent_lease(&node.name)).await });
     let reports = join_all(reports).await;
     for (node, lease) in nodes.iter_mut().zip(reports) {
         // Without a report, the node is checked when its DRBDResource is staged.
-        node.inform(lease.present().and_then(NodeReport::of).as_ref(), None);
+        node.inform(
+            lease.present().and_then(|it| NodeReport::of(it)).as_ref(),
+            None,
+        );
     }
     let mut claims = BTreeMap::new();
     for claim in side.pvcs.values().filter_map(Seen::present) {

@@ -14,7 +14,9 @@ use farshore_site_recovery_core::placement::{
     Anchor, Binding, Claim, Node, Observed, Placed, Topology, VolumeClaims, Warning, is_outgrown,
     is_stuck, origin_claim,
 };
-use k8s_openapi::api::core::v1::{Event, PersistentVolume, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{
+    self as core, Event, PersistentVolume, PersistentVolumeClaim, Pod,
+};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
@@ -27,7 +29,7 @@ use crate::context::Context;
 pub const VM_NODE: Evidence = Evidence::numbered(0);
 /// How long the storage classes serve the resources of a batch.
 const CLASSES_VALID: Duration = Duration::from_secs(10);
-/// The same for a node, while they are staged.
+/// The same for the nodes, while they are placed or staged.
 const NODE_VALID: Duration = Duration::from_secs(2);
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -363,10 +365,9 @@ async fn all_nodes(cx: &Context, zone: &str) -> Result<Vec<Node>, ReconcileError
         labels::COMPONENT,
         components::DRBD_NODE_AGENT
     );
-    let mut all = Node::all(
-        &cx.own("").list("").await?,
-        &cx.own("").unwatched().list(&of_agents).await?,
-    );
+    let nodes = cx.own::<core::Node>("").max_age(NODE_VALID).shared();
+    let agents = cx.own::<Pod>("").unwatched().shared();
+    let mut all = Node::all(&nodes.list("").await?, &agents.list(&of_agents).await?);
     for node in &mut all {
         // The binding is permanent, so it is not made without knowing.
         match nodes::report(cx, &node.name).await {
