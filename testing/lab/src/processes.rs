@@ -1,6 +1,7 @@
 //! Processes of ours inside the lab: a container with one of our images is that process, run as a
 //! task with the pod's arguments, environment and ServiceAccount token.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -75,20 +76,39 @@ impl Program {
         if is_virtual {
             return main;
         }
-        let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
         Box::pin(std::future::poll_fn(move |cx| {
-            let (before, polled) = (now(), main.as_mut().poll(cx));
-            let took = now().saturating_sub(before).as_nanos();
-            spent.fetch_add(took as u64, Ordering::Relaxed);
+            SIMULATING.set(Some(Duration::ZERO));
+            let (before, polled) = (thread_time(), main.as_mut().poll(cx));
+            let took = thread_time().saturating_sub(before + SIMULATING.take().unwrap_or_default());
+            spent.fetch_add(took.as_nanos() as u64, Ordering::Relaxed);
             polled
         }))
     }
 
-    /// The processor time of its instances inside the lab, in real time. It includes the simulators that they call, and lacks
+    /// The processor time of its instances inside the lab, in real time. It lacks what is run by [`simulating`], and
     /// the tasks of their connections.
     pub(crate) fn processor_time(&self) -> Duration {
         Duration::from_nanos(self.spent.load(Ordering::Relaxed))
     }
+}
+
+thread_local! {
+    /// The time in simulators, while a program is polled and timed.
+    static SIMULATING: Cell<Option<Duration>> = const { Cell::new(None) };
+}
+
+fn thread_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
+}
+
+/// Runs a simulator that a program may have called. Its processor time is the lab's.
+pub fn simulating<T>(work: impl FnOnce() -> T) -> T {
+    let Some(so_far) = SIMULATING.get() else {
+        return work();
+    };
+    let (before, done) = (thread_time(), work());
+    SIMULATING.set(Some(so_far + thread_time().saturating_sub(before)));
+    done
 }
 
 /// The node that a pod runs on.

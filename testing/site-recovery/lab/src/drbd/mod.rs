@@ -204,12 +204,12 @@ impl Shared {
 
     /// Changes the world and lets everything follow that follows at once.
     pub(crate) fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
-        let result = {
+        let result = farshore_lab::processes::simulating(|| {
             let mut state = self.lock();
             let result = change(&mut state);
             state.settle(Instant::now());
             result
-        };
+        });
         self.changes.notify();
         self.moved.notify_one();
         result
