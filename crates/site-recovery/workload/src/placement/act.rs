@@ -1,5 +1,7 @@
 //! Carries placement's steps out.
 
+use std::borrow::Cow;
+
 use farshore_common::kind::{PERSISTENT_VOLUME_CLAIM, POD};
 use farshore_common::{CauseKind, Note, quantity};
 use farshore_runtime::frame::Requests;
@@ -22,10 +24,15 @@ pub async fn act<'a>(
     steps: &'a [Step],
 ) -> Result<(), (&'a Step, ReconcileError)> {
     let mut metadata = resource.metadata.clone();
+    let mut resource = Cow::Borrowed(resource);
     for step in steps {
-        run(cx, resource, &mut metadata, step)
+        run(cx, &resource, &mut metadata, step)
             .await
             .map_err(|error| (step, error))?;
+        // What is created next gets the label of this node.
+        if let Step::Bind { node, .. } = step {
+            resource.to_mut().spec.node_name = Some(node.clone());
+        }
     }
     Ok(())
 }

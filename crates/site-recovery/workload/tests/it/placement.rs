@@ -200,6 +200,10 @@ async fn a_standby_is_placed_and_then_left_alone() {
     );
     assert_eq!(metadata.owner_references()[0].uid, bound.uid().unwrap());
     assert_eq!(
+        metadata.labels().get("siterecovery.trilio.io/node"),
+        bound.spec.node_name.as_ref()
+    );
+    assert_eq!(
         support::labels(&backing)["siterecovery.trilio.io/protection-request"],
         "db01"
     );
