@@ -1,17 +1,21 @@
 //! What each decision about a protection rests on. That is read live before the decision is written; the rest may be cached.
 
 use farshore_runtime::frame::Evidence;
-use farshore_site_recovery_api::meta::annotations::{SOURCE_HASH, STANDBY_HASH};
+use farshore_site_recovery_api::meta::annotations::{
+    CONSISTENT_ONLY, FORCE_PRIMARY, SOURCE_HASH, STANDBY_HASH,
+};
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
-use farshore_site_recovery_core::protection::{self, Decision, Observed, Step, roles};
+use farshore_site_recovery_core::protection::{self, Decision, Observed, Step};
 use serde_json::Value;
 
 /// The VM on the source, and after it its instance.
 pub const SOURCE_VM: Evidence = Evidence::numbered(0);
 /// The DRBDResources of both sides.
 pub const RESOURCES: Evidence = Evidence::numbered(1);
+/// The rest of the side that is not the source: whether it answers, its VM and its node.
+pub const OTHER_SIDE: Evidence = Evidence::numbered(2);
 
-/// Everything that deletes, resyncs, forces, adopts, refuses or rolls back rests on all reads.
+/// Everything that deletes, resyncs, adopts, refuses or rolls back rests on all reads.
 pub fn of(seen: &Observed, decision: &Decision) -> Evidence {
     let request = &seen.request;
     if request.metadata.deletion_timestamp.is_some() {
@@ -74,17 +78,24 @@ fn only(part: &Value, fields: &[&str]) -> bool {
         .is_some_and(|part| part.keys().all(|key| fields.contains(&key.as_str())))
 }
 
+fn changes_only_the_role(patch: &Value) -> bool {
+    let annotations = patch["metadata"].get("annotations");
+    only(&patch["spec"], &["role", "roleEpoch"])
+        && only(&patch["metadata"], &["annotations", "resourceVersion"])
+        && annotations.is_none_or(|all| only(all, &[FORCE_PRIMARY, CONSISTENT_ONLY]))
+}
+
 /// A role change that is not forced needs none: the old side's role carries the epoch that it answers, and the writes carry
-/// the resourceVersion.
+/// the resourceVersion. A forced one rests on the request that forces it, and on the old side being out of the way.
 fn of_established(seen: &Observed, step: &Step) -> Evidence {
     let request = &seen.request;
-    let epoch = roles::epoch_with(request, &request.spec.source_cluster);
     let is_routine = match step {
         Step::ReportDrbdVolume { .. } => true,
-        Step::PatchResource { patch, .. } => {
-            !roles::declared(request, epoch)
-                && only(&patch["spec"], &["role", "roleEpoch"])
-                && only(&patch["metadata"], &["resourceVersion"])
+        Step::PatchResource { patch, .. } if changes_only_the_role(patch) => {
+            if super::is_forced(request) {
+                return Evidence::OWN | RESOURCES | OTHER_SIDE;
+            }
+            only(&patch["metadata"], &["resourceVersion"])
         }
         // It only records what the standby's cluster has made of our last write.
         Step::PatchVm { patch, .. }

@@ -58,43 +58,56 @@ pub fn controller(hub: &Hub) -> Controller {
 
 /// A role change that has begun ends before the next begins, and a VM that is down for its protection comes before those that run.
 fn pace(hub: &Hub, request: &ProtectionRequest) -> Pace {
-    use ProtectionPhase::{CreatingDRBD, FailingOver, Protected, Syncing};
+    use ProtectionPhase::{CreatingDRBD, Degraded, FailingOver, Protected, Syncing};
+    let is_moved = || hub.is_moved(meta::name(&request.metadata));
     match request.status.as_ref().and_then(|status| status.phase) {
         Some(FailingOver) => Pace::default().first(3),
         _ if protection::is_moving(request) => Pace::default().first(2),
         Some(CreatingDRBD | Syncing) => PACE.first(1),
-        Some(Protected) if hub.is_moved(meta::name(&request.metadata)) => DURING_FAILOVER,
+        Some(Protected) if is_moved() => DURING_FAILOVER,
+        Some(Degraded) if is_forced(request) && is_moved() => DURING_FAILOVER,
         _ => PACE,
     }
+}
+
+/// Whether an unplanned failover has chosen the request's source.
+fn is_forced(request: &ProtectionRequest) -> bool {
+    roles::declared(
+        request,
+        roles::epoch_with(request, &request.spec.source_cluster),
+    )
 }
 
 async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeue, ReconcileError> {
     if let Some(requeue) = role_change::run(&cx.hub, &request).await? {
         return Ok(requeue);
     }
-    let epoch = roles::epoch_with(&request, &request.spec.source_cluster);
-    let hub = &match protection::is_moving(&request) && roles::declared(&request, epoch) {
+    let hub = &match protection::is_moving(&request) && is_forced(&request) {
         true => cx
             .hub
             .with(|frame| frame.needing_only(&request.spec.source_cluster)),
         false => cx.hub.clone(),
     };
     let (mut seen, clusters) = observe::observe(hub, request).await?;
+    let mut ports = None;
+    if observe::may_choose_ports(hub, &seen.request) {
+        ports = Some(cx.ports.lock().await);
+        observe::add_others(hub, &mut seen).await?;
+    }
     let mut decision = protection::decide(&seen, hub.now());
     hub.rests_on(evidence::of(&seen, &decision)).await;
     let is_new = |port| !seen.request.all_volumes().any(|v| v.port == port);
-    let mut ports = None;
-    if decision
+    let mut volumes = decision
         .status
         .volumes
         .iter()
-        .chain(&decision.status.joining)
-        .any(|v| is_new(v.port))
+        .chain(&decision.status.joining);
+    let ports = ports.filter(|_| volumes.any(|v| is_new(v.port)));
+    if decision.status.phase == Some(ProtectionPhase::Protected)
+        && decision.requeue == Some(protection::SETTLED)
+        && !clusters.is_empty()
     {
-        ports = Some(cx.ports.lock().await);
-        (seen.others, seen.taken_ports, seen.starting) =
-            observe::others(hub, &seen.request).await?;
-        decision = protection::decide(&seen, hub.now());
+        decision.requeue = Some(observe::poll_interval(&seen, &clusters));
     }
     let mut metadata = seen.request.metadata.clone();
     let is_building = (decision.status.phase).is_some_and(|phase| {
@@ -122,7 +135,8 @@ pub(crate) async fn precheck(
 ) -> Result<Option<Condition>, ReconcileError> {
     let mut request = request.clone();
     request.status.get_or_insert_default().phase = Some(ProtectionPhase::Validating);
-    let (seen, _) = Box::pin(observe::observe(hub, request)).await?;
+    let (mut seen, _) = Box::pin(observe::observe(hub, request)).await?;
+    observe::add_others(hub, &mut seen).await?;
     let status = protection::decide(&seen, hub.now()).status;
     Ok(conditions::get(&status.conditions, VALIDATED).cloned())
 }

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::kind::{Kind, NAMESPACE, SECRET, STORAGE_CLASS, kind};
+use farshore_common::kind::{
+    Kind, NAMESPACE, PERSISTENT_VOLUME_CLAIM, SECRET, SERVICE, STORAGE_CLASS, kind,
+};
 use farshore_common::object;
 use farshore_common::{CauseKind, Seen, conditions};
 use farshore_runtime::frame::{ClusterClient, Index, LONGEST_MEMORY};
@@ -20,17 +22,15 @@ use farshore_site_recovery_api::{
 use farshore_site_recovery_core::group;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, MIGRATION, VM};
 use farshore_site_recovery_core::placement::{Binding, Held};
-use farshore_site_recovery_core::protection::{
-    self, Namespace, Observed, Side, policy, roles, volumes,
-};
+use farshore_site_recovery_core::protection::{self, Namespace, Observed, Side, policy, volumes};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1 as core;
 use kube::ResourceExt;
 use serde_json::Value;
 
-use super::evidence::{RESOURCES, SOURCE_VM};
+use super::evidence::{OTHER_SIDE, RESOURCES, SOURCE_VM};
 use super::site::CLASSES_VALID;
-use super::{claims, dry_runs, references};
+use super::{claims, dry_runs, is_forced, references};
 use crate::hub::{Clusters, Hub};
 use crate::indexes::GROUP_BY_MEMBER;
 use crate::reads;
@@ -81,8 +81,7 @@ impl Needs {
         let added =
             told.is_some_and(|all| conditions::is_true(all, condition::UNREPLICATED_VOLUME));
         let rolled_back = protection::is_rolled_back(request);
-        let epoch = roles::epoch_with(request, &request.spec.source_cluster);
-        let nodes = phase == Some(Degraded) || roles::declared(request, epoch);
+        let nodes = phase == Some(Degraded) || is_forced(request);
         Self {
             secret_age: match hub.is_failing_over() || protection::is_moving(request) {
                 _ if deleting || hub.failed_steps().is_some() => Duration::ZERO,
@@ -101,11 +100,15 @@ impl Needs {
     }
 }
 
-/// The other requests for the same VM, the ports of all other requests, and the VMs whose DRBDResources are being created.
-pub async fn others(
-    hub: &Hub,
-    own: &ProtectionRequest,
-) -> Result<(Vec<ProtectionRequest>, Vec<(String, i32)>, Vec<VmRef>), ReconcileError> {
+/// Whether the decision may choose ports, and so needs [`add_others`].
+pub fn may_choose_ports(hub: &Hub, request: &ProtectionRequest) -> bool {
+    let needs = Needs::of(hub, request);
+    needs.validating || needs.added || protection::is_half_adopted(request)
+}
+
+/// Adds the other requests for the same VM, the ports of all other requests, and the VMs whose DRBDResources are being created.
+pub async fn add_others(hub: &Hub, seen: &mut Observed) -> Result<(), ReconcileError> {
+    let own = &seen.request;
     let (vm, mut ports, mut starting) = (own.vm(), Vec::new(), Vec::new());
     let rival = |other: Arc<ProtectionRequest>| {
         if other.metadata.name == own.metadata.name {
@@ -127,10 +130,32 @@ pub async fn others(
     let all = hub.cached().unwatched().own(&hub.namespace).shared();
     let names = all.filter_map("", rival).await?;
     let rivals = hub.objects().unwatched().by(Index::NAME, names);
-    Ok((rivals.list("").await?, ports, starting))
+    (seen.others, seen.taken_ports, seen.starting) = (rivals.list("").await?, ports, starting);
+    Ok(())
 }
 
-/// Reads everything about a request.
+/// How long a request that is in order can go without a look. Only what no watch reports needs one: its Secrets, and what
+/// its VM refers to.
+pub fn poll_interval(seen: &Observed, clusters: &Clusters) -> Duration {
+    let namespace = &seen.request.spec.vm_namespace;
+    let is_watched = |cluster: &ClusterClient| {
+        let kinds = [
+            DRBD_RESOURCE,
+            VM,
+            INSTANCE,
+            PERSISTENT_VOLUME_CLAIM,
+            SERVICE,
+        ];
+        (kinds.into_iter()).all(|kind| cluster.json(kind, namespace).unwatched().is_cached())
+    };
+    let refers = |side: &Side| !side.needs.is_empty() || !side.revisions.is_empty();
+    match !seen.sides.values().any(refers) && clusters.values().all(is_watched) {
+        true => SECRET_VALID,
+        false => protection::SETTLED,
+    }
+}
+
+/// Reads everything about a request but the other requests.
 pub async fn observe(
     hub: &Hub,
     request: ProtectionRequest,
@@ -143,11 +168,6 @@ pub async fn observe(
     let zone = hub.read_zone().await?;
     let policies = hub.objects().wake_on(&["/spec"]).list("").await?;
     let drbd_volumes = drbd_volumes(hub, &request).await?;
-    let (others, taken_ports, starting) = if needs.validating || needs.added {
-        others(hub, &request).await?
-    } else {
-        Default::default()
-    };
     let locked_by = if needs.deleting {
         locked_by(hub, &request).await?
     } else {
@@ -174,9 +194,9 @@ pub async fn observe(
         request,
         zone,
         policies,
-        others,
-        taken_ports,
-        starting,
+        others: Vec::new(),
+        taken_ports: Vec::new(),
+        starting: Vec::new(),
         drbd_volumes,
         locked_by,
         sides: BTreeMap::new(),
@@ -305,9 +325,9 @@ async fn locked_by(
 /// Reads one cluster. If the first read fails, no further one is made.
 async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient) -> Side {
     let vm = seen.request.vm();
-    let of_vm = match cluster.name == seen.request.spec.source_cluster {
-        true => &cluster.evidence(SOURCE_VM),
-        false => cluster,
+    let (of_vm, cluster) = match cluster.name == seen.request.spec.source_cluster {
+        true => (&cluster.evidence(SOURCE_VM), cluster),
+        false => (&cluster.evidence(OTHER_SIDE), &cluster.evidence(OTHER_SIDE)),
     };
     let is_established = needs.settled || needs.changing_roles;
     let machines = of_vm.json(VM, &vm.namespace);
@@ -415,8 +435,8 @@ async fn migrations(cluster: &ClusterClient, vm: &VmRef) -> Seen<Vec<String>> {
 /// Ports of a cluster's DRBDResources, with the holder of each. One that the cache lacks is refused by its webhook and its agent.
 async fn ports(cluster: &ClusterClient) -> Seen<Vec<Arc<Held>>> {
     let all = cluster.cached().view(DRBD_RESOURCE, "").unwatched();
-    let all = all.look_some("", |it: Binding| Some(it.ports)).await;
-    all.map_into(|all| all.into_iter().flatten().collect())
+    let all: Seen<Vec<Arc<Binding>>> = all.shared().look_all("").await;
+    all.map(|all| all.iter().flat_map(|it| &it.ports).cloned().collect())
 }
 
 /// Whether a mirror on this cluster lists the VM.

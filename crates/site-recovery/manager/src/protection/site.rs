@@ -1,6 +1,7 @@
 //! Reads what decides whether a cluster has a node for a VM.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::{Cause, Seen};
@@ -31,12 +32,16 @@ pub async fn observe(
     vm: &VmRef,
     side: &Side,
 ) -> Result<Site, Cause> {
-    let other = |binding: Binding| {
-        (binding.placed).filter(|p| p.namespace != vm.namespace || p.name != vm.name)
+    let other = |binding: Arc<Binding>| {
+        (binding.placed.clone()).filter(|p| p.namespace != vm.namespace || p.name != vm.name)
     };
     let limited = |class: StorageClass| Some((class.name_any(), Topology::of_class(&class)?));
     let (resources, nodes, classes) = (
-        cluster.cached().view(DRBD_RESOURCE, "").unwatched(),
+        cluster
+            .cached()
+            .view(DRBD_RESOURCE, "")
+            .unwatched()
+            .shared(),
         cluster.objects::<core::Node>("").shared(),
         cluster.objects("").max_age(CLASSES_VALID),
     );

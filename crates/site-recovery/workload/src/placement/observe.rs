@@ -1,5 +1,6 @@
 //! Reads what placement decides on.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -70,8 +71,12 @@ pub async fn observe(cx: &Context, resource: DRBDResource) -> Result<Observed, R
     }
     seen.placed = placed(cx).await?;
     seen.nodes = all_nodes(cx, &seen.resource.spec.zone).await?;
+    let mut bound = BTreeMap::<&str, usize>::new();
+    for placed in &seen.placed {
+        *bound.entry(&placed.node).or_default() += 1;
+    }
     for node in &mut seen.nodes {
-        node.bound = seen.placed.iter().filter(|p| p.node == node.name).count();
+        node.bound = bound.get(&*node.name).copied().unwrap_or(0);
     }
     for claim in &existing {
         seen.topologies.extend(topology(cx, claim).await?);
@@ -381,5 +386,7 @@ async fn all_nodes(cx: &Context, zone: &str) -> Result<Vec<Node>, ReconcileError
 /// The VMs of all DRBDResources that are bound. Only this process binds them, and its cache has its own writes.
 async fn placed(cx: &Context) -> Result<Vec<Arc<Placed>>, ReconcileError> {
     let all = cx.cached().local(DRBD_RESOURCE, "").unwatched();
-    all.filter_map("", |binding: Binding| binding.placed).await
+    all.shared()
+        .filter_map("", |binding: Arc<Binding>| binding.placed.clone())
+        .await
 }

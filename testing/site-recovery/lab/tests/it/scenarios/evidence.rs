@@ -105,6 +105,32 @@ async fn a_failover_confirms_its_evidence_in_virtual_time() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_forced_promotion_confirms_its_evidence_in_virtual_time() {
+    let (lab, vms) = with_one_vm().await;
+    user(&lab).protect("east", &vms, "Online").await.unwrap();
+    user(&lab).create_group("shop", &vms).await.unwrap();
+    pass(20).await;
+    let requests = record(&lab);
+    let mut failover = user(&lab).failover_manifest("go", "shop", "west");
+    failover["spec"]["failoverType"] = "unplanned".into();
+    user(&lab).apply("hub", &failover).await.unwrap();
+    user(&lab).failover_ended("go").await.unwrap();
+    let old_side = [
+        "tsr-manager hub GET protectionrequests",
+        "tsr-manager east GET virtualmachineinstances",
+        "tsr-manager east GET drbdresources",
+        "tsr-manager east GET nodes",
+    ];
+    assert_steps(
+        &requests,
+        &[
+            (&[], "tsr-manager east PATCH drbdresources"),
+            (&old_side, "tsr-manager west PATCH drbdresources"),
+        ],
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_protection_confirms_its_evidence_in_virtual_time() {
     let (lab, first) = with_one_vm().await;
     // A zone's first protection starts the caches, and reads live until they are filled.

@@ -180,6 +180,8 @@ async fn a_hub_that_never_reached_the_primary_site_fails_over_and_adopts_it_late
         .unwrap();
     assert_no_data_loss(&lab, "east", &vms).await;
     bring_back(&lab, "west", &vms).await;
+    // One reconcile can report Protected and relabel the claims. Only the next sees their labels.
+    pass(1).await;
     let request = user(&lab)
         .hub("ProtectionRequest")
         .get("db01")
