@@ -143,8 +143,11 @@ async fn store(
     }
     let metadata = &mut lease["metadata"];
     metadata["labels"][labels::COMPONENT] = json!(components::DRBD_NODE_AGENT);
-    metadata["annotations"][annotations::NODE_REPORT] = json!(json!(report).to_string());
-    if let Some(all) = metadata["annotations"].as_object_mut() {
+    publish(report, metadata);
+    if let Some(all) = metadata
+        .get_mut("annotations")
+        .and_then(Value::as_object_mut)
+    {
         let key = annotations::LINK_TEST_RESULT;
         match &*lock(&agent.link.response) {
             Some(response) => all.insert(key.into(), json!(json!(response).to_string())),
@@ -167,6 +170,14 @@ async fn store(
     Ok(Held { lease, node })
 }
 
+/// A report without a module means that there is none, so the first one waits until loading it has ended. The Lease of a
+/// restarted agent keeps its last report until then.
+fn publish(report: &NodeReport, metadata: &mut Value) {
+    if report.module.is_some() || report.module_error.is_some() {
+        metadata["annotations"][annotations::NODE_REPORT] = json!(json!(report).to_string());
+    }
+}
+
 async fn measure(agent: &Agent, target: &str) -> LinkReport {
     let measured = async {
         let to: SocketAddr = target
@@ -183,5 +194,20 @@ async fn measure(agent: &Agent, target: &str) -> LinkReport {
         target: target.into(),
         round_trip_micros: measured.as_ref().ok().copied(),
         error: measured.err(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_module_that_is_still_loading_is_not_reported_as_missing() {
+        let (mut report, mut metadata) = (NodeReport::default(), json!({}));
+        publish(&report, &mut metadata);
+        assert_eq!(metadata, json!({}));
+        report.module_error = Some("not found".into());
+        publish(&report, &mut metadata);
+        assert!(text(&metadata["annotations"][annotations::NODE_REPORT]).contains("not found"));
     }
 }
