@@ -46,7 +46,12 @@ echo 60 >/sys/fs/cgroup/system/cpu.weight
 echo $$ >/sys/fs/cgroup/system/cgroup.procs
 
 # Go's runtime sleeps for microseconds thousands of times a second, and an emulated context switch is slow.
-echo 2000000 >/proc/$$/timerslack_ns
+# Late timers and long time slices make a quarter of the switches.
+echo 50000000 >/proc/$$/timerslack_ns
+mount -t debugfs none /sys/kernel/debug
+echo NO_WAKEUP_PREEMPTION >/sys/kernel/debug/sched/features
+echo 200000000 >/sys/kernel/debug/sched/latency_ns
+echo 40000000 >/sys/kernel/debug/sched/min_granularity_ns
 
 # Memory is cheap here, and emulated garbage collection is not.
 export GOGC=400
