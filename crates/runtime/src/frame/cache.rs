@@ -149,8 +149,11 @@ impl Cache {
         for place in &selection.places {
             objects.extend(self.at(&selection.index, place));
         }
-        objects.sort_by(|a, b| a.key.cmp(&b.key));
-        objects.dedup_by(|a, b| Arc::ptr_eq(a, b));
+        // A whole collection is in order already, and comparing its keys costs more than collecting it.
+        if selection.index != Index::ALL || selection.places.len() > 1 {
+            objects.sort_by(|a, b| a.key.cmp(&b.key));
+            objects.dedup_by(|a, b| Arc::ptr_eq(a, b));
+        }
         objects.retain(|object| !self.outdated.contains(&*object.key));
         let inside = |key: &&Key| {
             let mut namespaces = selection.places.iter().map(|(namespace, _)| namespace);

@@ -119,8 +119,10 @@ pub async fn resources<'a>(
 
 /// The pods of the zone's node agents.
 pub async fn agents(hub: &Hub, cluster: &ClusterClient) -> Seen<Vec<Arc<Pod>>> {
-    let selector = format!("{},{}", crate::hub::agent_selector(), hub.selector());
-    cluster.objects("").shared().look_all(&selector).await
+    // The cache looks one label up. For a second one it would parse each pod again.
+    let of_zone = |pod: Arc<Pod>| (*pod.labels().get(labels::ZONE)? == *hub.zone).then_some(pod);
+    let pods = cluster.objects("").shared();
+    pods.look_some(&crate::hub::agent_selector(), of_zone).await
 }
 
 /// The VM of a resource.

@@ -106,17 +106,20 @@ impl Placed {
 /// A VM on a node: namespace, constraints, node.
 pub(crate) type OnNode<'a> = (&'a str, &'a Constraints, &'a Node);
 
-/// The first of the placed VMs that cannot run while this one does.
-pub(crate) fn conflict<'a>(
-    vm: OnNode,
+/// For any node, the first of the placed VMs that cannot run while this VM runs there.
+pub(crate) fn conflicts<'a>(
+    namespace: &'a str,
+    vm: &'a Constraints,
     placed: &'a [Arc<Placed>],
-    nodes: &[Node],
-) -> Option<&'a Placed> {
-    let mut related = placed
-        .iter()
-        .map(Arc::as_ref)
-        .filter(|p| p.may_conflict(vm.0, vm.1));
-    related.find(|p| nodes.iter().any(|n| n.name == p.node && p.conflicts(n, vm)))
+    nodes: &'a [Node],
+) -> impl Fn(&Node) -> Option<&'a Placed> {
+    let related = placed.iter().filter(|p| p.may_conflict(namespace, vm));
+    let related = related.filter_map(|p| Some((&**p, nodes.iter().find(|n| n.name == p.node)?)));
+    let related = Vec::from_iter(related);
+    move |node| {
+        let mut all = related.iter();
+        all.find_map(|(p, its)| p.conflicts(its, (namespace, vm, node)).then_some(*p))
+    }
 }
 
 /// Whether the anti-affinity of one VM forbids it to run while the other does.

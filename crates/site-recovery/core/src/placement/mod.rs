@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use anti_affinity::{Binding, Held, Placed};
-pub(crate) use anti_affinity::{conflict, covers, repels};
+pub(crate) use anti_affinity::{conflicts, covers, repels};
 pub use constraints::{Constraints, HOSTNAME, SELECTED_NODE, Topology, hostname};
 use farshore_common::conditions::{self, Truth};
 use farshore_common::{Cause, Note, ObjectRef, Problem, meta};

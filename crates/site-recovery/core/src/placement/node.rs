@@ -8,8 +8,8 @@ use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::meta::{annotations, taints};
 
 use super::{
-    Constraints, Decision, HOSTNAME, Misfit, NewCondition, Node, Observed, Step, conflict, explain,
-    hostname, namespace, reasons, vm,
+    Constraints, Decision, HOSTNAME, Misfit, NewCondition, Node, Observed, Step, conflicts,
+    explain, hostname, namespace, reasons, vm,
 };
 use farshore_common::text::shell;
 
@@ -144,20 +144,19 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
             None,
         )
     })?;
+    let is_own = |port: &&i32| seen.resource.spec.all_volumes().any(|v| v.port == **port);
+    let shared = (seen.placed.iter()).filter_map(|p| Some((&p.node, p.ports.iter().find(is_own)?)));
+    let shared = Vec::from_iter(shared);
     let taken = |node: &Node| {
-        let there = seen.placed.iter().filter(|p| p.node == node.name);
-        let is_own = |port: &&i32| seen.resource.spec.all_volumes().any(|v| v.port == **port);
-        let port = there.flat_map(|p| &p.ports).find(is_own);
-        port.map(|port| Misfit::PortTaken(*port))
+        let there = shared.iter().find(|(name, _)| **name == node.name);
+        there.map(|(_, port)| Misfit::PortTaken(**port))
     };
     let unusable = |node: &Node| {
         node.misfit(&needs, &seen.topologies)
             .or_else(|| taken(node))
     };
     let find = |name: &str| seen.nodes.iter().find(|n| n.name == name);
-    let conflicts = |node: &Node| {
-        conflict((namespace(seen), &needs, node), &seen.placed, &seen.nodes).is_some()
-    };
+    let conflict = conflicts(namespace(seen), &needs, &seen.placed, &seen.nodes);
     if let Some(hinted) = seen
         .resource
         .spec
@@ -166,7 +165,7 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
         .and_then(find)
         .filter(|n| unusable(n).is_none())
         // The source's hint is the node that validation chose.
-        .filter(|n| seen.resource.spec.initial_source || !conflicts(n))
+        .filter(|n| seen.resource.spec.initial_source || conflict(n).is_none())
     {
         return Ok(hinted);
     }
@@ -199,7 +198,7 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
     let usable = seen.nodes.iter().filter(|n| unusable(n).is_none());
     let best = usable.min_by_key(|n| {
         (
-            conflicts(n),
+            conflict(n).is_some(),
             Reverse(n.preference(&needs)),
             n.bound,
             &n.name,

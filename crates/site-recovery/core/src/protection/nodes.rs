@@ -66,11 +66,10 @@ pub(super) fn check(
             topologies(ctx, site, which, claims),
         );
         let find = |name: &str| site.nodes.iter().find(|n| n.name == name);
+        let conflict = placement::conflicts(&ctx.vm.namespace, &needs, &site.placed, &site.nodes);
         let misfit = |node: &Node| {
-            let own = (ctx.vm.namespace.as_str(), &needs, node);
-            let conflict = placement::conflict(own, &site.placed, &site.nodes);
             let conflict =
-                conflict.map(|p| Misfit::AntiAffinity(format!("{}/{}", p.namespace, p.name)));
+                conflict(node).map(|p| Misfit::AntiAffinity(format!("{}/{}", p.namespace, p.name)));
             let all = node.misfit(&needs, &volumes).into_iter().chain(conflict);
             all.min_by_key(Misfit::is_temporary)
         };
@@ -127,12 +126,12 @@ pub(super) fn check(
             continue;
         }
         let candidates = current.map_or(&site.nodes[..], std::slice::from_ref);
-        let in_use = |node: &&Node| {
-            let there = site.placed.iter().filter(|p| p.node == node.name);
-            there.map(|p| p.ports.len()).sum::<usize>()
-        };
+        let mut in_use = BTreeMap::<&str, usize>::new();
+        for placed in site.placed.iter().filter(|_| current.is_none()) {
+            *in_use.entry(&placed.node).or_default() += placed.ports.len();
+        }
         let fitting = candidates.iter().filter(|node| misfit(node).is_none());
-        if let Some(node) = fitting.min_by_key(in_use) {
+        if let Some(node) = fitting.min_by_key(|node| in_use.get(&*node.name).unwrap_or(&0)) {
             eligible.nodes.insert(cluster.into(), node.name.clone());
             continue;
         }

@@ -26,6 +26,18 @@ pub enum Use {
     Here,
 }
 
+/// The lowest ports that are not `used`, if there are enough. Then it does not matter who the [`users`] of the others are.
+pub fn unused(
+    range: &PortRange,
+    used: impl Iterator<Item = i32>,
+    wanted: usize,
+) -> Option<Vec<i32>> {
+    let mut used = Vec::from_iter(used);
+    used.sort_unstable();
+    let free = (range.start..=range.end).filter(|port| used.binary_search(port).is_err());
+    Some(Vec::from_iter(free.take(wanted))).filter(|ports| ports.len() == wanted)
+}
+
 /// The ports that are in use. `assigned` has those of all other requests, each with the request's DRBDResource.
 pub fn users(assigned: &[(String, i32)], clusters: &[OnCluster]) -> BTreeMap<i32, Use> {
     let mut all = BTreeMap::new();
@@ -173,7 +185,9 @@ mod tests {
             taken in prop::collection::btree_set(6990..8010_i32, 0..30), wanted in 0..8_usize,
         ) {
             let range = range(start, start + len);
-            match allocate(&range, &unshared(&taken), wanted) {
+            let allocated = allocate(&range, &unshared(&taken), wanted);
+            prop_assert_eq!(unused(&range, taken.iter().copied(), wanted), allocated.clone().ok());
+            match allocated {
                 Ok(ports) => {
                     prop_assert_eq!(ports.len(), wanted);
                     prop_assert!(ports.windows(2).all(|w| w[0] < w[1]));

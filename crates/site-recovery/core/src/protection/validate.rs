@@ -410,14 +410,15 @@ fn free_ports(
             node: nodes.get(cluster).map(String::as_str),
         }
     });
-    let mut users = ports::users(&ctx.seen.taken_ports, &clusters);
-    users.extend(
-        ctx.seen
-            .request
-            .all_volumes()
-            .map(|v| (v.port, ports::Use::Here)),
-    );
     let range = &ctx.zone.spec.ports;
+    let own = || ctx.seen.request.all_volumes().map(|v| v.port);
+    let held = clusters.iter().flat_map(|it| &it.held).map(|it| it.port);
+    let assigned = ctx.seen.taken_ports.iter().map(|(_, port)| *port);
+    if let Some(unused) = ports::unused(range, held.chain(assigned).chain(own()), wanted) {
+        return Ok(unused);
+    }
+    let mut users = ports::users(&ctx.seen.taken_ports, &clusters);
+    users.extend(own().map(|port| (port, ports::Use::Here)));
     ports::allocate(range, &users, wanted).or_else(|short| {
         if short.free + short.pending >= short.wanted {
             let cause = "the zone has no unused port, and other VMs must get their nodes before it can share theirs";

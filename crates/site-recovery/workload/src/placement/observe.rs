@@ -363,16 +363,13 @@ async fn consumer_node(
 }
 
 async fn all_nodes(cx: &Context, zone: &str) -> Result<Vec<Node>, ReconcileError> {
-    // The cache looks the last label up, and every anchor pod has the zone's.
-    let of_agents = format!(
-        "{}={zone},{}={}",
-        labels::ZONE,
-        labels::COMPONENT,
-        components::DRBD_NODE_AGENT
-    );
+    // The cache looks one label up. For a second one it would parse each pod again.
+    let of_agents = format!("{}={}", labels::COMPONENT, components::DRBD_NODE_AGENT);
+    let of_zone = |pod: Arc<Pod>| (pod.labels().get(labels::ZONE)? == zone).then_some(pod);
     let nodes = cx.own::<core::Node>("").max_age(NODE_VALID).shared();
     let agents = cx.own::<Pod>("").unwatched().shared();
-    let mut all = Node::all(&nodes.list("").await?, &agents.list(&of_agents).await?);
+    let nodes = nodes.list("").await?;
+    let mut all = Node::all(&nodes, &agents.filter_map(&of_agents, of_zone).await?);
     for node in &mut all {
         // The binding is permanent, so it is not made without knowing.
         match nodes::report(cx, &node.name).await {
