@@ -10,6 +10,8 @@ mod install;
 mod output;
 pub mod pgctl;
 pub mod plan;
+#[cfg(test)]
+mod reference_tests;
 mod resources;
 mod rest;
 pub mod setup;

@@ -147,6 +147,13 @@ pub fn version(tool: &str, format: Format) -> anyhow::Result<()> {
     )
 }
 
+// For a command that never asks: an abort must not be delayed by a flag that its neighbours need.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct Unasked {
+    #[arg(short = 'y', long = "yes", hide = true)]
+    _yes: bool,
+}
+
 // The flag of a command that asks before it acts.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Confirmation {
@@ -156,6 +163,17 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
+    /// As [`Self::ask`], for a command that scripts run without `--yes`.
+    pub fn ask_on_terminal(self, question: &str) -> anyhow::Result<()> {
+        match std::io::stdin().is_terminal()
+            && std::io::stderr().is_terminal()
+            && !host::is_present()
+        {
+            true => self.ask(question),
+            false => Ok(()),
+        }
+    }
+
     /// Fails with [`Exit::Refused`] unless the answer is yes, and with [`Exit::Usage`] where nobody can be asked.
     pub fn ask(self, question: &str) -> anyhow::Result<()> {
         if self.yes {

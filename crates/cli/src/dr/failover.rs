@@ -54,6 +54,9 @@ pub struct Failback {
     /// A group, instance, application or plan
     #[arg(value_name = "NAME")]
     name: Name,
+    /// Print the plan and change nothing; exits with 4 if the failback would be refused
+    #[arg(long, conflicts_with_all = ["wait", "skip_plan"])]
+    dry_run: bool,
     #[command(flatten)]
     start: StartOptions,
     #[command(flatten)]
@@ -266,7 +269,7 @@ impl Failback {
                 return cx
                     .delegate(
                         object,
-                        start_run(object, run::Kind::Failback, None, start, false),
+                        start_run(object, run::Kind::Failback, None, start, self.dry_run),
                     )
                     .await;
             }
@@ -276,6 +279,7 @@ impl Failback {
                 }
                 let failback = pgctl::failover::Failback {
                     group: object.name.clone(),
+                    dry_run: self.dry_run,
                     start,
                 };
                 return cx
@@ -287,8 +291,16 @@ impl Failback {
         };
         let why = match home {
             Some(home) if object.active_cluster.as_ref() != Some(&home) => {
-                return fail_over(&cx, &inventory, &[], &[object], Some(&home), &start, false)
-                    .await;
+                return fail_over(
+                    &cx,
+                    &inventory,
+                    &[],
+                    &[object],
+                    Some(&home),
+                    &start,
+                    self.dry_run,
+                )
+                .await;
             }
             Some(home) => format!("{name} is on {home}, where it began"),
             None => format!("it is not known where {name} began"),

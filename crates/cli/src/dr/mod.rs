@@ -146,6 +146,7 @@ struct WithVerb<T: Subcommand> {
 #[derive(Subcommand)]
 enum Command {
     /// Show all workloads, the worst first, and what is not protected
+    #[command(alias = "get")]
     Status(status::Status),
     /// Protect VMs, namespaces or an application
     Protect(protect::Protect),
@@ -206,7 +207,7 @@ enum Command {
     },
 }
 
-fn command() -> clap::Command {
+pub(crate) fn command() -> clap::Command {
     command_line::with_examples(Cli::command(), "kubectl ", EXAMPLES)
 }
 

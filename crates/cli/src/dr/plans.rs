@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::words;
+use farshore_common::{meta, words};
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{CheckResult, Mode};
 use farshore_plan_core::preview::{Preview, preview};
@@ -108,6 +108,12 @@ pub async fn propose(
         )));
     }
     proposal.blockers.extend(run.blocker.clone());
+    let (namespace, own) = meta::namespace_and_name(&plan.metadata);
+    let record = (
+        format!("run status -n {namespace} {own}"),
+        "Its record has the data that was lost.".into(),
+    );
+    proposal.next = (start.waiting.wait && !start.is_planned()).then_some(record);
     let (mode, now) = (mode(start), host::clock().now());
     match pgctl::plans::decide(hub, |facts| preview(plan, mode, target, facts, now)).await {
         Ok(found) => {
@@ -145,8 +151,7 @@ pub async fn propose(
 }
 
 fn describe(proposal: &mut Proposal, inventory: &Inventory, plan: &RecoveryPlan, found: Preview) {
-    let steps = Vec::from_iter(found.steps.iter().map(|task| task.name.as_str()));
-    proposal.steps.push(format!("Steps: {}.", steps.join(", ")));
+    proposal.steps.push(pgctl::run::report::steps(&found));
     let time = found.prediction.rto_seconds;
     proposal
         .steps

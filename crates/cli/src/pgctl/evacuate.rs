@@ -32,6 +32,9 @@ pub struct Evacuate {
     /// Cluster of the node
     #[arg(long, value_name = "CLUSTER")]
     cluster: String,
+    /// Print the plans of the groups that would fail over, and change nothing
+    #[arg(long, conflicts_with = "skip_plan")]
+    dry_run: bool,
     #[command(flatten)]
     start: StartOptions,
 }
@@ -114,13 +117,27 @@ impl Evacuate {
             wait: true,
             ..self.start.waiting
         };
-        let failovers = self.fail_over(session, failovers, to, waiting).await?;
+        let moved = Vec::from_iter(
+            failovers
+                .iter()
+                .map(|it| it.spec.protection_group_ref.name.clone()),
+        );
+        let failovers = match self.dry_run {
+            true => Vec::new(),
+            false => self.fail_over(session, failovers, to, waiting).await?,
+        };
         if !ungrouped.is_empty() {
             return Err(Exit::Refused.because(format!(
                 "node {node} cannot be drained yet: it runs {} without a group. Create one, then evacuate again. Run: {}",
                 words::list(&ungrouped),
                 hub.command(&format!("group create NAME --vm {}", ungrouped.join(",")))
             )));
+        }
+        if self.dry_run {
+            return hub.print(
+                &json!({"node": node, "cluster": cluster, "groups": moved}),
+                "Nothing was changed.",
+            );
         }
         let standbys = self.await_sync(session, waiting).await?;
         self.check_strict(session, &standbys).await?;

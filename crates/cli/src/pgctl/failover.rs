@@ -55,6 +55,9 @@ pub struct Failback {
     /// Name of the group
     #[arg(value_parser = name)]
     pub group: String,
+    /// Print the plan and change nothing; exits with 4 if the failback would be refused
+    #[arg(long, conflicts_with_all = ["wait", "skip_plan"])]
+    pub dry_run: bool,
     #[command(flatten)]
     pub start: StartOptions,
 }
@@ -222,11 +225,16 @@ impl Failback {
                         .command(&format!("failover {group} --to CLUSTER"))
                 ))
             })?;
-        let mut request = self
-            .start
-            .options
-            .request(session, group, session.peer_of(&from)?)
-            .await?;
+        let to = session.peer_of(&from)?;
+        if self.dry_run {
+            let plan = Plan {
+                group: self.group,
+                to: to.into(),
+                options: self.start.options,
+            };
+            return plan.run(session).await;
+        }
+        let mut request = self.start.options.request(session, group, to).await?;
         request
             .annotations_mut()
             .insert(FAILBACK.into(), "true".into());

@@ -41,6 +41,8 @@ pub struct Abort {
     /// A FailoverRequest, or a group for its running one
     name: String,
     #[command(flatten)]
+    _unasked: crate::output::Unasked,
+    #[command(flatten)]
     waiting: WaitOptions,
 }
 

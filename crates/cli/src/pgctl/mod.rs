@@ -203,7 +203,7 @@ pub(crate) enum SplitBrain {
     Resolve(repair::Resolve),
 }
 
-fn command() -> clap::Command {
+pub(crate) fn command() -> clap::Command {
     command_line::with_examples(Cli::command(), "", EXAMPLES)
 }
 

@@ -53,6 +53,11 @@ impl Hub {
         self.chosen.access()
     }
 
+    /// Whether details are left to `-o wide`. `pgctl` always prints them.
+    pub fn is_brief(&self) -> bool {
+        self.globals.is_dr && self.format != Format::Wide
+    }
+
     /// The namespace of `-n`.
     pub fn namespace(&self) -> Option<&str> {
         self.globals.namespace.as_deref()

@@ -81,7 +81,7 @@ enum Verb {
     Delete(delete::Delete),
 }
 
-fn command() -> clap::Command {
+pub(crate) fn command() -> clap::Command {
     command_line::with_examples(Cli::command(), "", EXAMPLES)
 }
 

@@ -12,7 +12,7 @@ const PLANNED: [&str; 2] = [
     "docs/operations/kubectl-dr.md#Fail over and back",
 ];
 const LOST_SITE: [&str; 2] = [
-    "docs/operations/kubectl-dr.md#A site is lost",
+    "docs/operations/kubectl-dr.md#All workloads of a site",
     "docs/operations/kubectl-dr.md#Stop protecting",
 ];
 const UNTIL_RECOVERABLE: &str =
@@ -120,6 +120,13 @@ fn a_bundle_gives_the_reports_of_its_clusters(t: &Terminal, page: &mut Reader<'_
     let offline =
         |words: &str| format!("KUBECONFIG=none kubectl dr {words} --bundle bundle.tar.gz");
     says(&t.does(&offline("events database")), &["(hub)"]);
+    t.does("mkdir -p ticket/files && tar -C ticket/files -xf bundle.tar.gz && tar -cf ticket.tar ticket");
+    for repacked in ["ticket", "ticket.tar"] {
+        says(
+            &t.does(&format!("kubectl dr status --bundle {repacked}")),
+            &["pg/database"],
+        );
+    }
     let out = t.does(&offline("whatif --lose site east"));
     assert_eq!(out.matches(" Recoverable ").count(), 3, "{out}");
     says(
@@ -162,7 +169,7 @@ fn testudo_fails_over_and_a_plan_brings_it_back(t: &Terminal, page: &mut Reader<
     );
     says(
         &confirm(t, &page.take("failback plan/shop")),
-        &["Critical path", "created"],
+        &["Steps: check", "created"],
     );
     t.does("kubectl -n dr-plans wait recoveryrun --all --for=jsonpath='{.status.phase}'=WaitingForApproval --timeout=5m");
     says(

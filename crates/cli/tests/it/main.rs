@@ -6,6 +6,7 @@ mod dr;
 mod helm;
 mod link;
 mod lost_hub;
+mod night;
 mod plans;
 mod quickstart;
 mod ramen;

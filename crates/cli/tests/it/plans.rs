@@ -97,7 +97,10 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
         requests("--ignore-recovery-plans"),
         json!(["pg/database", "di/shop", "drpc/billing"])
     );
-    page.confirm("--to west", &["only disconnected", "created"]);
+    says(
+        &terminal.does("kubectl dr failover plan/shop --type unplanned --yes"),
+        &["only disconnected", "created"],
+    );
     until_it_asks(&terminal);
     says(&terminal.does("pgctl run list"), &["WaitingForApproval"]);
     page.follow("run abort", &["Aborted", "On west: db, billing, web."]);

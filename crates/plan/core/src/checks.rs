@@ -71,6 +71,18 @@ pub fn blocks(check: &Check) -> bool {
     check.result <= CheckResult::Unknown
 }
 
+/// Whether the loss of the source explains why it does not pass.
+pub fn needs_source(check: &Check) -> bool {
+    let of_both = [
+        "Ready",
+        "Replication",
+        "Protected",
+        "Available",
+        "PeerReady",
+    ];
+    of_both.contains(&check.name.as_str())
+}
+
 /// The worst check, and how many others do not pass. None if all do.
 pub fn summary(checks: &[Check]) -> Option<String> {
     let open = Vec::from_iter(checks.iter().filter(|c| c.result != CheckResult::Passed));

@@ -117,7 +117,7 @@ pub fn plan(facts: &Facts, situation: &Situation) -> Result<Rebuild, String> {
     }
     plan.found = words::count(plans.len(), "plan");
     plan.table.0 = "PLAN STEPS JOBS TESTS";
-    plan.not_restored.push("the runs and their records".into());
+
     for copies in plans.values() {
         restore(facts, situation, copies, &mut plan);
     }
@@ -228,17 +228,4 @@ fn describe(
     }
     let sites = [&spec.recovery.name, &spec.primary.name];
     plan.clusters.extend(sites.map(String::clone));
-    let read = Vec::from_iter(
-        sites
-            .into_iter()
-            .filter(|site| copies.iter().any(|it| it.copy.site == **site)),
-    );
-    plan.next.push(match read[..] {
-        [to] => {
-            let start = format!("run start {name} --namespace {namespace} --mode unplanned --to {to} --wait");
-            let text = format!("Plan {name} is restored. To fail over in its order, in place of the single failovers above");
-            (text, Some(Command::Pgctl(start)))
-        }
-        _ => (format!("Plan {name} is restored."), None),
-    });
 }

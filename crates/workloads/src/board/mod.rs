@@ -1,6 +1,7 @@
 //! The board: the rows that the console and `kubectl dr` show, computed from the hub's objects without I/O.
 
 pub mod history;
+mod left_out;
 pub mod objects;
 pub mod operations;
 mod outage_progress;
@@ -22,6 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_api::meta::CONTROLLER_LEASE;
 use jiff::Timestamp;
 
+pub use left_out::is_left_out;
 pub use objects::HubObjects;
 use operations::Operation;
 use outages::Outage;
@@ -40,6 +42,9 @@ pub use verification::tested_spec;
 
 use crate::response_types;
 
+const SITE_UNREACHABLE: &str = "Site unreachable";
+const STANDBY_UNREACHABLE: &str = "Standby unreachable";
+const NOT_PROTECTED: &str = "Not protected";
 /// How many of the newest Events are shown.
 const EVENTS: usize = 300;
 
@@ -90,6 +95,7 @@ impl Board {
         board.outages = outages::all(objects, &board);
         board.mark_lost();
         verification::show(objects, &mut board);
+        board.name_outages();
         board
     }
 
@@ -160,9 +166,41 @@ impl Board {
                 && subject.verdict.health > Health::Critical
             {
                 subject.verdict = Verdict {
-                    state: "Site unreachable".into(),
+                    state: SITE_UNREACHABLE.into(),
                     ..verdict
                 };
+            }
+        }
+    }
+
+    /// The engines and the plans each have their own word for what a lost site does to them.
+    fn name_outages(&mut self) {
+        let pairs = self.pairs.iter().flat_map(|pair| {
+            self.unreachable(&pair.id)
+                .into_iter()
+                .map(|site| (pair.id.clone(), site.to_owned()))
+        });
+        let lost = BTreeSet::from_iter(pairs);
+        for subject in self
+            .subjects_mut()
+            .filter(|it| it.verdict.state == NOT_PROTECTED)
+        {
+            let standby = subject.standby_cluster.clone().unwrap_or_default();
+            if lost.contains(&(subject.pair.clone(), standby)) {
+                subject.verdict.state = STANDBY_UNREACHABLE.into();
+            }
+        }
+        for plan in self
+            .plans
+            .iter_mut()
+            .filter(|it| it.verdict.state == plans::NOT_READY)
+        {
+            for outage in &self.outages {
+                if outage.recoveries.iter().any(|it| it.id == plan.id) {
+                    plan.verdict.state = SITE_UNREACHABLE.into();
+                } else if plan.target_cluster.as_ref() == Some(&outage.id) {
+                    plan.verdict.state = STANDBY_UNREACHABLE.into();
+                }
             }
         }
     }

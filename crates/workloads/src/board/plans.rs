@@ -19,6 +19,7 @@ use crate::response_types;
 
 /// The check that a workload gets when it runs on the recovery site and others do not.
 const LOCATION: &str = "Location";
+pub(super) const NOT_READY: &str = "Not ready";
 
 response_types! {
     /// A recovery plan, and whether it would work now.
@@ -126,7 +127,7 @@ fn of_reason(given: &str) -> Verdict {
     match given {
         reason::CHECKS_PASSED => Health::Ok.is("Ready"),
         reason::WARNINGS => Health::Warning.is("Warnings"),
-        reason::CHECKS_FAILED => Health::Critical.is("Not ready"),
+        reason::CHECKS_FAILED => Health::Critical.is(NOT_READY),
         reason::INVALID_SPEC => Health::Critical.is("Invalid"),
         reason::PASSED => Health::Ok.is("Verified"),
         reason::PARTLY_TESTED => Health::Warning.is("Partly tested"),

@@ -16,7 +16,7 @@ use super::objects::{id, id_of, namespace_of};
 use super::rows::{
     Application, Camp, Category, Engine, Exposure, GlobalGroup, Pair, Site, Subject,
 };
-use super::{Board, Health, HubObjects, Verdict, met, unmet};
+use super::{Board, Health, HubObjects, NOT_PROTECTED, SITE_UNREACHABLE, Verdict, met, unmet};
 
 pub(super) fn show(objects: &HubObjects, board: &mut Board) {
     board
@@ -125,7 +125,7 @@ fn verdict(objects: &HubObjects, drpc: &DRPlacementControl, active: Option<&str>
             _ if unavailable.status == "Unknown" && untrusted.is_some() => {
                 Health::Warning.is("Site not usable")
             }
-            _ if unavailable.status == "Unknown" => Health::Critical.is("Site unreachable"),
+            _ if unavailable.status == "Unknown" => Health::Critical.is(SITE_UNREACHABLE),
             Phase::WaitForUser => Health::Critical.is(phase),
             Phase::FailingOver | Phase::Relocating if met(all, &[STALLED]).is_some() => {
                 Health::Critical.is(STALLED)
@@ -140,12 +140,12 @@ fn verdict(objects: &HubObjects, drpc: &DRPlacementControl, active: Option<&str>
     }
     if let Some(lost) = lost {
         return Verdict {
-            state: "Site unreachable".into(),
+            state: SITE_UNREACHABLE.into(),
             ..lost
         };
     }
     match (unmet(all, &[PEER_READY]), unmet(all, &[PROTECTED])) {
-        (Some(lacks), _) => Health::Warning.is("Not protected").by(lacks),
+        (Some(lacks), _) => Health::Warning.is(NOT_PROTECTED).by(lacks),
         (_, Some(lacks)) => Health::Warning.is("Not fully protected").by(lacks),
         (None, None) => Health::Ok.is(PROTECTED),
     }

@@ -27,7 +27,10 @@ use super::operations::{self, Sort};
 use super::rows::{
     Category, Disk, Engine, Expiry, Exposure, Group, Hook, Member, Pair, Site, Subject, Vm, Zone,
 };
-use super::{Board, Health, HubObjects, Verdict, met, split_brain, unmet};
+use super::{
+    Board, Health, HubObjects, SITE_UNREACHABLE, STANDBY_UNREACHABLE, Verdict, met, split_brain,
+    unmet,
+};
 
 /// Conditions of a ProtectionRequest under which data is being damaged.
 const HARMS: [&str; 2] = [RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN];
@@ -246,9 +249,9 @@ impl<'a> ZoneView<'a> {
                     Health::Warning
                 },
                 state: if is_home {
-                    "Site unreachable"
+                    SITE_UNREACHABLE
                 } else {
-                    "Standby unreachable"
+                    STANDBY_UNREACHABLE
                 }
                 .into(),
                 ..site.verdict.clone()

@@ -14,7 +14,7 @@ use kube::ResourceExt;
 use super::objects::{id, id_of, namespace_of};
 use super::operations::{self, Sort};
 use super::rows::{Category, Engine, Exposure, Instance, Pair, Site, Subject};
-use super::{Board, Health, HubObjects, Verdict, met, unmet};
+use super::{Board, Health, HubObjects, NOT_PROTECTED, SITE_UNREACHABLE, Verdict, met, unmet};
 
 /// Reason of a Cluster whose API server is unreachable.
 const UNREACHABLE: &str = "ClientError";
@@ -70,11 +70,19 @@ fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
         (FsmState::FailingOver | FsmState::FailingBack, ..) => Health::Busy,
         (_, Some(lost), _) => {
             return Verdict {
-                state: "Site unreachable".into(),
+                state: SITE_UNREACHABLE.into(),
                 ..lost
             };
         }
-        (_, _, Some(drift)) => return Health::Critical.is(&drift.reason).by(drift),
+        (_, _, Some(drift)) => {
+            let state = match &*drift.reason {
+                reason::BOTH_ACTIVE_OBSERVED => "Runs on both sites",
+                reason::BOTH_STANDBY => "Runs nowhere",
+                reason::ROLE_REVERSED => "Runs on its standby",
+                other => other,
+            };
+            return Health::Critical.is(state).by(drift);
+        }
         (FsmState::Protected, ..) => {
             let incomplete = unmet(conditions, &[condition::RECOVERABLE])
                 .filter(|c| c.reason == reason::STANDBY_INCOMPLETE);
@@ -90,6 +98,11 @@ fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
         }
     };
     let since = unmet(conditions, &[condition::PROTECTED]).map(|c| c.last_transition_time.0);
+    let state = match state {
+        FsmState::Active => NOT_PROTECTED,
+        FsmState::ConfigError => "Cannot sync",
+        other => other.as_str(),
+    };
     health
         .is(state)
         .because(status.and_then(|status| status.message.clone()))
@@ -176,9 +189,12 @@ fn site(objects: &HubObjects, name: &str) -> Site {
             facts: Vec::new(),
         };
     };
+    let is_left_out = objects
+        .find("", name)
+        .is_some_and(super::left_out::by_testudo);
     let verdict = match status.status.unwrap_or(ClusterPhase::Pending) {
         ClusterPhase::Ready => Health::Ok.is("Reachable"),
-        ClusterPhase::NotReady if status.reason.as_deref() == Some(UNREACHABLE) => {
+        ClusterPhase::NotReady if is_left_out || status.reason.as_deref() == Some(UNREACHABLE) => {
             Health::Critical.is("Unreachable")
         }
         ClusterPhase::NotReady => Health::Warning.is("Not usable"),

@@ -1,6 +1,7 @@
 //! `kubectl dr status`: `report` decides what to say, `text` fits all workloads on a screen, and `screen` one.
 
 mod detail;
+mod next;
 mod report;
 mod screen;
 mod text;

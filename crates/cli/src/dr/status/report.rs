@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use farshore_api::testudo::DisasterInstance;
+use farshore_api::testudo::instance::FsmState;
 use farshore_common::words;
 use farshore_plan_api::plan::Mode;
 use farshore_workloads::board::outages::Outage;
@@ -10,10 +12,12 @@ use farshore_workloads::board::{Health, Verdict};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
 
-use super::detail::Detail;
+use super::detail::{Detail, Next};
+use super::next;
 use crate::dr::inventory::Inventory;
 use crate::dr::object::{Kind, Object};
 use crate::dr::sites::Unprotected;
+use crate::pgctl::run;
 use crate::resources::Unread;
 
 /// Makes a command of ours out of its words.
@@ -34,6 +38,8 @@ pub struct Report {
     pub problems: Vec<Problem>,
     pub not_protected: Vec<Unprotected>,
     pub unread: Vec<Unread>,
+    /// The most useful command, apart from those of `lost_sites`.
+    pub next: Option<Next>,
 }
 
 #[derive(Serialize)]
@@ -109,7 +115,8 @@ impl Report {
         let problems = problems(inventory, &workloads, &plans, named.is_empty());
         let mut unread = inventory.resources.unread.clone();
         unread.sort_by_key(|unread| unread.cause.clone());
-        Self {
+        let mut report = Self {
+            next: None,
             healthy: !workloads.is_empty()
                 && workloads.iter().all(Object::is_healthy)
                 && lost_sites.is_empty()
@@ -125,7 +132,12 @@ impl Report {
             problems,
             not_protected,
             unread,
-        }
+        };
+        report.next = next::of(inventory, &report).map(|(purpose, words)| Next {
+            purpose,
+            command: command(&words),
+        });
+        report
     }
 }
 
@@ -230,15 +242,35 @@ fn problems(
             .flatten();
         sites.any(|site| lost.contains_key(site.as_str()))
     };
+    // A run stops its workloads and leaves them without a standby for a while, and reports what goes wrong itself.
+    let running = Vec::from_iter(
+        plans
+            .iter()
+            .filter(|it| next::run_of(inventory, it).is_some()),
+    );
+    let moved = running.iter().flat_map(|plan| inventory.family(plan));
+    let moved = BTreeSet::from_iter(moved.map(|it| &it.id));
     for object in workloads {
+        if moved.contains(&object.id) && object.verdict.health >= Health::Warning {
+            continue;
+        }
         let is_stuck =
             object.verdict.health < Health::Busy && inventory.failover_target(object).is_some();
         if (is_stuck || !is_cut_off(object)) && !follows_from_down(&object.verdict) {
-            add(&mut all, &object.reference, &object.verdict);
+            let mut verdict = object.verdict.clone();
+            // The operator's message offers an undo, which discards all writes since the failover.
+            if verdict.health == Health::Warning
+                && inventory
+                    .resource(object)
+                    .is_ok_and(|it: &DisasterInstance| it.state() == FsmState::Active)
+            {
+                verdict.message = Some("It has no standby since its failover.".into());
+            }
+            add(&mut all, &object.reference, &verdict);
         }
     }
     // These mostly repeat their workloads, and say something new only while those are well.
-    if all.is_empty() && lost.is_empty() {
+    if all.is_empty() && lost.is_empty() && running.is_empty() {
         for zone in board.zones.iter().filter(|_| is_overview) {
             add(&mut all, &format!("Zone {}", zone.name), &zone.verdict);
         }
@@ -291,7 +323,13 @@ fn left_behind(all: &mut Vec<Problem>, inventory: &Inventory, plan: &Object) {
         !run.ended
             || (run.verdict.health == Health::Critical && plan.verdict.health == Health::Critical)
     }) {
-        add(all, &inventory.reference(&run.id), &run.verdict);
+        let mut verdict = run.verdict.clone();
+        if let Some((_, run)) = next::run_of(inventory, plan)
+            && let [step] = run::waiting_steps(run)[..]
+        {
+            verdict.message = Some(run::question(run, step));
+        }
+        add(all, &inventory.reference(&run.id), &verdict);
     }
 }
 

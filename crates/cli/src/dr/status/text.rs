@@ -58,13 +58,7 @@ fn compose(report: &Report, rows: usize, problems: usize, wide: bool, command: C
             words::count(more, "more problem")
         ));
     }
-    let mut objects = report.problems.iter().flat_map(|problem| &problem.objects);
-    lines.extend(objects.find(|name| name.contains('/')).map(|worst| {
-        format!(
-            "To find the cause, run: {}",
-            command(&format!("explain {worst}"))
-        )
-    }));
+
     parts.push(lines.join("\n"));
 
     let mut lines = Vec::new();
@@ -82,6 +76,12 @@ fn compose(report: &Report, rows: usize, problems: usize, wide: bool, command: C
     }
     lines.extend(not_protected(report, wide, command));
     lines.extend(unread(report));
+    lines.extend(
+        report
+            .next
+            .iter()
+            .map(|it| format!("To {}, run: {}", it.purpose, it.command)),
+    );
     parts.push(lines.join("\n"));
     parts.retain(|part| !part.is_empty());
     parts.join("\n\n")
@@ -104,9 +104,7 @@ pub fn lost_site(site: &LostSite) -> String {
     let mut text = format!("Cluster {cluster}{LOST}{}. ", since.unwrap_or_default());
     let all = words::count(site.workloads.len() + site.others, "active workload");
     text += &match (site.workloads.len(), site.others) {
-        (0, 0) => {
-            "No workload of this hub is active there, and none is replicated to it until it is back.".into()
-        }
+        (0, 0) => "No workload of this hub is active there, and replication waits for it.".into(),
         (_, 0) => format!("It has {all}."),
         (shown, _) => format!("It has {all}; {shown} shown."),
     };

@@ -9,8 +9,10 @@ use flate2::read::GzDecoder;
 
 /// Bytes that are kept in memory: four times the default size of a whole bundle.
 const LIMIT: u64 = 1 << 30;
+const GZIP: [u8; 2] = [0x1f, 0x8b];
 
-/// The texts of the `wanted` files, by their paths inside the bundle.
+/// The texts of the `wanted` files, by their paths inside the bundle. That may be in a subfolder, as after a ticket system has
+/// packed it again.
 pub fn read(path: &Path, wanted: fn(&str) -> bool) -> io::Result<BTreeMap<String, String>> {
     let mut files = Files {
         texts: BTreeMap::new(),
@@ -21,7 +23,27 @@ pub fn read(path: &Path, wanted: fn(&str) -> bool) -> io::Result<BTreeMap<String
         true => files.folder(path, "")?,
         false => files.archive(File::open(path)?)?,
     }
-    Ok(files.texts)
+    let roots = files
+        .texts
+        .keys()
+        .filter_map(|path| path.strip_suffix("timestamp"));
+    let root = match Vec::from_iter(roots).as_slice() {
+        [] => String::new(),
+        all if all.contains(&"") => String::new(),
+        [one] => (*one).to_owned(),
+        _ => {
+            return Err(io::Error::other(
+                "it holds several bundles. Name the folder of one",
+            ));
+        }
+    };
+    let inside = |(path, text): (String, String)| {
+        Some((
+            path.strip_prefix(&root).filter(|it| wanted(it))?.to_owned(),
+            text,
+        ))
+    };
+    Ok(files.texts.into_iter().filter_map(inside).collect())
 }
 
 struct Files {
@@ -31,6 +53,11 @@ struct Files {
 }
 
 impl Files {
+    /// Whether it is wanted if the bundle begins at one of its folders.
+    fn may_want(&self, path: &str) -> bool {
+        std::iter::successors(Some(path), |path| Some(path.split_once('/')?.1)).any(self.wanted)
+    }
+
     /// Links are not followed: a bundle has none, and it may come from anywhere.
     fn folder(&mut self, folder: &Path, prefix: &str) -> io::Result<()> {
         for entry in fs::read_dir(folder)? {
@@ -39,7 +66,7 @@ impl Files {
             let path = format!("{prefix}{}", name.to_string_lossy());
             if kind.is_dir() {
                 self.folder(&entry.path(), &format!("{path}/"))?;
-            } else if kind.is_file() && (self.wanted)(&path) {
+            } else if kind.is_file() && self.may_want(&path) {
                 self.add(path, File::open(entry.path())?)?;
             }
         }
@@ -47,13 +74,17 @@ impl Files {
     }
 
     fn archive(&mut self, file: File) -> io::Result<()> {
-        for entry in tar::Archive::new(GzDecoder::new(file)).entries()? {
+        let mut file = io::BufReader::new(file);
+        let file: Box<dyn Read> = match io::BufRead::fill_buf(&mut file)?.starts_with(&GZIP) {
+            true => Box::new(GzDecoder::new(file)),
+            false => Box::new(file),
+        };
+        for entry in tar::Archive::new(file).entries()? {
             let entry = entry?;
             let path = entry.path()?.to_string_lossy().into_owned();
-            // All files are below one folder.
-            let (_, path) = path.split_once('/').unwrap_or_default();
-            if entry.header().entry_type().is_file() && (self.wanted)(path) {
-                self.add(path.into(), entry)?;
+
+            if entry.header().entry_type().is_file() && self.may_want(&path) {
+                self.add(path, entry)?;
             }
         }
         Ok(())

@@ -86,7 +86,7 @@ impl Recover {
 
         let all = Vec::from_iter(plan.engines.iter().flat_map(|it| &it.manifests));
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": all });
-        let summary = report::summary(&plan.engines);
+        let summary = report::summary(&plan.engines, plan.record.is_some());
         // One engine that cannot be rebuilt must not keep the others from failing over.
         let (engines, refused): (Vec<_>, Vec<_>) = plan
             .engines

@@ -2,15 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::hub::rebuild::{Command, Rebuild};
+use farshore_common::hub::rebuild::{Command, NEVER_RESTORED, Rebuild};
 use farshore_common::text::{line, shell};
 use farshore_common::words;
 
 use crate::pgctl::session::Hub;
 use crate::table::table;
 
-pub fn summary(engines: &[Rebuild]) -> String {
+/// `is_new`: the hub gets a new epoch.
+pub fn summary(engines: &[Rebuild], is_new: bool) -> String {
     let mut parts = Vec::from_iter(engines.iter().map(engine));
+    parts.push(changes(engines, is_new));
+    parts.retain(|part| !part.is_empty());
     let warnings = engines.iter().flat_map(|it| it.warnings.iter().cloned());
     let lost = lost(engines).into_iter().map(|lost| {
         format!("Cluster {lost} was not read. If it and the earlier hub are only cut off from here, they keep running its workloads.")
@@ -37,25 +40,28 @@ fn engine(plan: &Rebuild) -> String {
     };
     let (header, rows) = &plan.table;
     if !rows.is_empty() {
-        text += &format!("\n\n{}\n", table(header, rows.clone()));
-    }
-    let namespaces = Vec::from_iter(plan.namespaces()).join(", ");
-    let lists = [
-        ("Images", plan.images.join(", ")),
-        ("Namespaces", namespaces),
-    ];
-    let missing = plan
-        .not_restored
-        .iter()
-        .map(|it| ("Not restored", it.clone()));
-    for (label, list) in lists
-        .into_iter()
-        .chain(missing)
-        .filter(|(_, it)| !it.is_empty())
-    {
-        text += &format!("\n{label}: {}", line(&list));
+        text += &format!("\n{}", table(header, rows.clone()));
     }
     text
+}
+
+fn changes(engines: &[Rebuild], is_new: bool) -> String {
+    let images = engines.iter().flat_map(|it| &it.images).map(String::as_str);
+    let namespaces = BTreeSet::from_iter(engines.iter().flat_map(Rebuild::namespaces));
+    let lists = [
+        ("Images", Vec::from_iter(images).join(", ")),
+        ("Namespaces", Vec::from_iter(namespaces).join(", ")),
+    ];
+    let missing = engines.iter().flat_map(|it| it.not_restored.clone());
+    let missing = is_new
+        .then(|| NEVER_RESTORED.to_owned())
+        .into_iter()
+        .chain(missing);
+    let all = lists
+        .into_iter()
+        .chain(missing.map(|it| ("Not restored", it)));
+    let all = all.filter(|(_, list)| !list.is_empty());
+    Vec::from_iter(all.map(|(label, list)| format!("{label}: {}", line(&list)))).join("\n")
 }
 
 /// The clusters that no engine has read.
@@ -70,26 +76,39 @@ pub fn next_steps(hub: &Hub, engines: &[Rebuild]) -> String {
     let sentence = |(text, command): &(String, Option<Command>)| match command {
         None => line(text),
         Some(Command::Pgctl(words)) => line(&format!("{text}, run: {}", hub.command(words))),
-        Some(Command::Kubectl(words)) => line(&format!("{text}, run: {} {words}", kubectl(hub))),
+        Some(Command::Kubectl(words)) => {
+            line(&format!("{text}, run: kubectl{} {words}", flags(hub)))
+        }
     };
-    let of = |it: &Rebuild| Vec::from_iter(it.next.iter().map(sentence)).join("\n");
-    let mut parts = Vec::from_iter(engines.iter().map(of));
+    let names = Vec::from_iter(engines.iter().map(|it| it.name.as_str())).join(", ");
+    let mut parts = Vec::from_iter(
+        (!engines.is_empty()).then(|| line(&format!("The hub is rebuilt: {names}."))),
+    );
+    parts.extend(engines.iter().flat_map(|it| &it.next).map(sentence));
+    for lost in BTreeSet::from_iter(engines.iter().flat_map(|it| &it.stranded)) {
+        let command = format!(
+            "kubectl dr{} failover --from {} --type unplanned --wait",
+            flags(hub),
+            shell(lost)
+        );
+        parts.push(line(&format!(
+            "Make sure that {lost} is down. To start its workloads, run: {command}"
+        )));
+    }
     let all = BTreeSet::from_iter(engines.iter().flat_map(|it| &it.clusters));
     let all = Vec::from_iter(all.into_iter().map(|it| shell(it))).join(" ");
     parts.extend(lost(engines).into_iter().map(|lost| {
         let command = hub.command(&format!("recover --from {all}"));
-        line(&format!(
-            "This hub has not taken {lost} over. When {lost} is back, run: {command}"
-        ))
+        line(&format!("When {lost} is back, run: {command}"))
     }));
-    parts.join("\n\n")
+    parts.join("\n")
 }
 
-/// The beginning of a kubectl command for the new hub.
-fn kubectl(hub: &Hub) -> String {
+/// kubectl's flags for the new hub.
+fn flags(hub: &Hub) -> String {
     let access = hub.access();
     let file = access.kubeconfig.map(|file| file.display().to_string());
     let flags = [("context", access.context), ("kubeconfig", file)].into_iter();
     let flags = flags.filter_map(|(flag, value)| Some(format!(" --{flag} {}", shell(&value?))));
-    format!("kubectl{}", String::from_iter(flags))
+    flags.collect()
 }

@@ -152,11 +152,10 @@ impl Writer<'_> {
         poll: impl AsyncFn() -> anyhow::Result<Result<T, String>>,
     ) -> anyhow::Result<T> {
         wait::until(self.clusters.hub, self.timeout, "", async || {
-            let (end, line) = match poll().await? {
-                Ok(end) => (Some(end), line(what, "Done", None)),
-                Err(why) => (None, line(what, "Waiting", Some(why))),
+            let (end, lines) = match poll().await? {
+                Ok(end) => (Some(end), Vec::new()),
+                Err(why) => (None, vec![line(what, "Waiting", Some(why))]),
             };
-            let lines = vec![line];
             Ok(Progress { lines, end })
         })
         .await
@@ -201,11 +200,7 @@ impl Writer<'_> {
                     Err(error) => is_early(&error).map(Err).ok_or(error),
                 }
             };
-            // Only what has to wait gets a line of progress.
-            match create().await {
-                Ok(Ok(())) => {}
-                _ => self.until(what, create).await?,
-            }
+            self.until(what, create).await?;
         }
         Ok(())
     }

@@ -1,9 +1,9 @@
 //! `pgctl run`: starts, follows and steers the runs of a RecoveryPlan.
 
-mod report;
+pub mod report;
 
 use clap::{Subcommand, ValueEnum};
-use farshore_common::meta;
+use farshore_common::{meta, text, words};
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Action, Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
@@ -41,6 +41,8 @@ pub enum Verb {
         /// The step [default: the only one that waits]
         step: Option<String>,
         #[command(flatten)]
+        confirmation: Confirmation,
+        #[command(flatten)]
         waiting: WaitOptions,
     },
     /// Start no further step; stopped workloads stay stopped
@@ -59,6 +61,8 @@ pub enum Verb {
     Abort {
         /// The run, or a plan for its latest run
         name: String,
+        #[command(flatten)]
+        _unasked: output::Unasked,
         #[command(flatten)]
         waiting: WaitOptions,
     },
@@ -107,10 +111,13 @@ impl Verb {
             Self::Approve {
                 name,
                 step,
+                confirmation,
                 waiting,
             } => {
                 let run = find(hub, &name).await?;
                 let step = step.map_or_else(|| waiting_step(&run), Ok)?;
+                output::note(&question(&run, &step));
+                confirmation.ask_on_terminal("Approve?")?;
                 let run = change(hub, &run, json!({ "approvals": [{ "step": step }] })).await?;
                 changed(hub, run, waiting, &format!("step {step} approved")).await
             }
@@ -122,7 +129,7 @@ impl Verb {
                 let run = change(hub, &find(hub, &name).await?, json!({ "paused": null })).await?;
                 changed(hub, run, waiting, "resumed").await
             }
-            Self::Abort { name, waiting } => {
+            Self::Abort { name, waiting, .. } => {
                 let run = change(hub, &find(hub, &name).await?, json!({ "abort": true })).await?;
                 changed(hub, run, waiting, "is being aborted").await
             }
@@ -145,7 +152,7 @@ impl Start {
         let preview =
             plans::decide(hub, |facts| preview::preview(&plan, mode, to, facts, now)).await;
         let preview = preview.map_err(|why| Exit::Refused.because(why))?;
-        let text = report::preview(&plan, &preview);
+        let text = report::preview(&plan, &preview, hub.is_brief() && !self.dry_run);
         match self.dry_run {
             true => hub.print(&preview, &text)?,
             false => output::note(&hub.in_context(&text)),
@@ -239,10 +246,41 @@ async fn find(hub: &Hub, name: &str) -> anyhow::Result<RecoveryRun> {
     plans::only(runs, name, hub, "run list")
 }
 
-fn waiting_step(run: &RecoveryRun) -> anyhow::Result<String> {
+/// The steps that wait for an approval.
+pub fn waiting_steps(run: &RecoveryRun) -> Vec<&str> {
     let tasks = run.tasks().iter();
     let waiting = tasks.filter(|t| t.action == Action::Approval && t.state == State::Running);
-    match &Vec::from_iter(waiting.map(|task| task.step.as_str()))[..] {
+    waiting.map(|task| task.step.as_str()).collect()
+}
+
+/// Who is to approve a step, by when, and what the plan's author asks of them.
+pub fn question(run: &RecoveryRun, step: &str) -> String {
+    let plans = run.status.iter().flat_map(|status| &status.plan);
+    let own = plans
+        .flat_map(|plan| &plan.steps)
+        .find(|it| it.name == step);
+    let message = own.and_then(|it| it.approval.as_ref()?.message.as_deref());
+    let terms = run
+        .tasks()
+        .iter()
+        .find(|it| it.step == step)
+        .and_then(|task| {
+            Some(format!(
+                " by {} until {}",
+                words::list(&task.owners),
+                words::moment(task.deadline()?.0)
+            ))
+        });
+    let all = format!(
+        "Step {step} needs approval{}. {}",
+        terms.unwrap_or_default(),
+        message.unwrap_or_default()
+    );
+    text::line(all.trim_end())
+}
+
+fn waiting_step(run: &RecoveryRun) -> anyhow::Result<String> {
+    match &waiting_steps(run)[..] {
         [step] => Ok((*step).into()),
         [] => Err(Exit::Refused.because("no step of the run waits for an approval")),
         steps => Err(Exit::Usage.because(format!(
@@ -284,11 +322,9 @@ async fn follow(hub: &Hub, mut run: RecoveryRun, waiting: WaitOptions) -> anyhow
         );
         let poll = async || {
             let run: RecoveryRun = rest::typed(rest::get(&hub.cluster.client, &own).await?)?;
-            let begun = run
-                .tasks()
-                .iter()
-                .rev()
-                .filter(|task| task.start_time.is_some());
+            let begun = run.tasks().iter().rev().filter(|task| {
+                task.start_time.is_some() && !(hub.is_brief() && task.state == State::Completed)
+            });
             let lines = begun.map(|task| {
                 let why = task
                     .message
@@ -307,7 +343,8 @@ async fn follow(hub: &Hub, mut run: RecoveryRun, waiting: WaitOptions) -> anyhow
         };
         run = wait::follow(&hub.cluster, waiting.timeout, &hub.command(&again), poll).await?;
     }
-    hub.print(&run, &report::run(&run))?;
+    let is_brief = hub.is_brief() && waiting.wait && run.phase() == Some(Phase::Completed);
+    hub.print(&run, &report::run(&run, is_brief))?;
     match run.phase() {
         Some(Phase::Aborted) if run.spec.abort => Ok(()),
         Some(phase @ (Phase::Failed | Phase::Aborted)) if waiting.wait => {

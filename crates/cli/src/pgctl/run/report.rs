@@ -5,6 +5,7 @@ use farshore_common::{meta, words};
 use farshore_plan_api::plan::{CheckResult, Mode, Prediction};
 use farshore_plan_api::run::{Action, Stage, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_plan_core::checks::needs_source;
 use farshore_plan_core::preview::Preview;
 
 use crate::pgctl::readiness;
@@ -20,7 +21,8 @@ fn predicted(prediction: &Prediction) -> String {
     format!("Predicted RTO: {seconds}. {}", prediction.message)
 }
 
-pub fn preview(plan: &RecoveryPlan, preview: &Preview) -> String {
+/// `is_brief` leaves out what each step waits for, and the checks that a lost source explains.
+pub fn preview(plan: &RecoveryPlan, preview: &Preview, is_brief: bool) -> String {
     let rows = preview.steps.iter().map(|task| {
         let after = match (task.stage, &task.depends_on[..]) {
             (Stage::Finish, _) => "all others".into(),
@@ -29,20 +31,21 @@ pub fn preview(plan: &RecoveryPlan, preview: &Preview) -> String {
         };
         vec![task.name.clone(), after, time(task.predicted_milliseconds)]
     });
-    let mut lines = vec![
-        format!(
-            "{} run of plan {} to {}.\n",
-            preview.mode,
-            meta::path(&plan.metadata),
-            preview.target_cluster
-        ),
-        table("STEP AFTER PREDICTED", rows) + "\n",
-        format!(
-            "Critical path: {}",
+    let mut lines = vec![format!(
+        "{} run of plan {} to {}.",
+        preview.mode,
+        meta::path(&plan.metadata),
+        preview.target_cluster
+    )];
+    lines.push(match is_brief {
+        true => steps(preview),
+        false => format!(
+            "\n{}\n\nCritical path: {}",
+            table("STEP AFTER PREDICTED", rows),
             preview.prediction.critical_path.join(" -> ")
         ),
-        predicted(&preview.prediction),
-    ];
+    });
+    lines.push(predicted(&preview.prediction));
     if preview.checks.iter().any(|check| check.name == "Resync") {
         lines.push("Data at risk: what the resync overwrites on the target.".into());
     } else if preview.mode != Mode::Unplanned {
@@ -62,14 +65,19 @@ pub fn preview(plan: &RecoveryPlan, preview: &Preview) -> String {
             line(&loss.message)
         ));
     }
-    let open = Vec::from_iter(
-        preview
-            .checks
-            .iter()
-            .filter(|c| c.result != CheckResult::Passed),
-    );
+    let open = preview
+        .checks
+        .iter()
+        .filter(|c| c.result != CheckResult::Passed);
+    let (expected, open): (Vec<_>, Vec<_>) =
+        open.partition(|it| is_brief && preview.mode == Mode::Unplanned && needs_source(it));
+    if !expected.is_empty() {
+        lines.push("The checks that need both sites do not pass; --dry-run shows them.".into());
+    }
     match preview.mode {
-        _ if open.is_empty() => lines.push("All checks pass.".into()),
+        _ if open.is_empty() => {
+            lines.extend(expected.is_empty().then(|| "All checks pass.".into()))
+        }
         Mode::Unplanned => {
             lines.push("\nThese checks do not pass. An unplanned run starts anyway.".into())
         }
@@ -81,7 +89,13 @@ pub fn preview(plan: &RecoveryPlan, preview: &Preview) -> String {
     lines.join("\n")
 }
 
-pub fn run(run: &RecoveryRun) -> String {
+pub fn steps(preview: &Preview) -> String {
+    let names = Vec::from_iter(preview.steps.iter().map(|task| task.name.as_str()));
+    format!("Steps: {}.", names.join(", "))
+}
+
+/// `is_brief` is for a user who has followed it: the result, without the times of its steps.
+pub fn run(run: &RecoveryRun, is_brief: bool) -> String {
     let (spec, status) = (&run.spec, run.status.clone().unwrap_or_default());
     let moment = |time: &Option<k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime>| {
         cell(time.as_ref().map(|time| words::moment(time.0)))
@@ -102,6 +116,9 @@ pub fn run(run: &RecoveryRun) -> String {
             moment(&status.completion_time)
         ),
     ];
+    if is_brief {
+        lines.truncate(1);
+    }
     lines.extend(spec.reason.iter().map(|reason| format!("Reason: {reason}")));
     if let Some(rto) = status.rto_seconds {
         let rpo = status
@@ -109,7 +126,13 @@ pub fn run(run: &RecoveryRun) -> String {
             .map_or("unknown".into(), |seconds| format!("{seconds} s"));
         lines.push(format!("Measured RTO: {rto} s  RPO: {rpo}"));
     }
-    lines.extend(status.prediction.as_ref().map(predicted));
+    lines.extend(
+        status
+            .prediction
+            .as_ref()
+            .filter(|_| !is_brief)
+            .map(predicted),
+    );
     let mut lines = Vec::from_iter(lines.iter().map(|text| line(text)));
     let rows = run.tasks().iter().map(|task| {
         vec![
@@ -119,7 +142,9 @@ pub fn run(run: &RecoveryRun) -> String {
             time(task.predicted_milliseconds),
         ]
     });
-    lines.push(format!("\n{}\n", table("STEP STATE TIME PREDICTED", rows)));
+    if !is_brief {
+        lines.push(format!("\n{}\n", table("STEP STATE TIME PREDICTED", rows)));
+    }
     let result = status.message.unwrap_or_default();
     // Such a step reports each of its DRPCs, and whose pods it could not verify.
     let steps = || status.plan.iter().flat_map(|plan| &plan.steps);

@@ -61,6 +61,10 @@ fn a_vm_is_planned_protected_and_evacuated_from_its_node() {
         &t.exits(1, "pgctl node evacuate east-9 --cluster east"),
         &["has no node east-9"],
     );
+    says(
+        &t.does(&format!("{evacuate} --dry-run")),
+        &["fails over to west", "Nothing was changed"],
+    );
     t.exits(2, &format!("{evacuate} --type unplanned --yes"));
     says(
         &t.exits(2, &evacuate),

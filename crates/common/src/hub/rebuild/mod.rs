@@ -30,6 +30,10 @@ const TOKEN: Kind = kind("v1", "TokenRequest", "serviceaccounts/token");
 /// The manual's page.
 pub const PAGE: &str = "docs/operations/losing-the-hub.md";
 
+/// What no site has a copy of.
+pub const NEVER_RESTORED: &str =
+    "earlier failovers, tests and runs; your own AppBackups; GitOps objects; most Helm values";
+
 /// The clusters of a rebuild.
 #[derive(Clone, Debug)]
 pub struct Situation {
@@ -92,7 +96,9 @@ pub struct Rebuild {
     pub manifests: Vec<Value>,
     /// The images that the operator will run besides its own.
     pub images: Vec<String>,
-    /// What is not brought back, a phrase each.
+    /// The clusters that were not read, and from which a failover would bring workloads back.
+    pub stranded: BTreeSet<String>,
+    /// What is not brought back beyond [`NEVER_RESTORED`], a phrase each.
     pub not_restored: Vec<String>,
     /// A sentence each.
     pub warnings: Vec<String>,
@@ -219,10 +225,7 @@ impl Rebuild {
         }
         self.steps.push(Step::Namespace(home.clone()));
         self.pull_secrets(facts, &operator.values, &home, secrets);
-        self.not_restored.push(format!(
-            "values of the chart {} that the sites do not keep, such as resources and monitoring",
-            operator.chart
-        ));
+
         self.steps.push(Step::Install(operator));
         home
     }

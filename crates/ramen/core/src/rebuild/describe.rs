@@ -2,7 +2,6 @@
 
 use farshore_common::hub::rebuild::{Command, Rebuild};
 use farshore_common::{meta, words};
-use serde_json::json;
 
 use super::copied::Copied;
 
@@ -15,13 +14,8 @@ pub(super) fn describe(copied: &Copied, is_direct: bool, plan: &mut Rebuild) {
         .flat_map(|it| it.placement.iter().chain(&it.decision).chain([&it.drpc]));
     let all = copied.clusters.iter().chain(policies).chain(placed);
     plan.manifests = all.map(|it| it.manifest.clone()).collect();
-    (plan.not_restored)
-        .push("ApplicationSets and other GitOps objects, and ManagedClusters".into());
 
-    let mut next = vec![match plan.stops {
-        true => "Ramen's hub is rebuilt.".to_owned(),
-        false => "Ramen's hub is rebuilt. No application was started or stopped.".to_owned(),
-    }];
+    let mut next = Vec::new();
     if !is_direct {
         plan.warnings.push("The hub uses Open Cluster Management. Install it on the new hub first, and import the clusters afterwards.".into());
         next.push(format!(
@@ -62,21 +56,18 @@ pub(super) fn describe(copied: &Copied, is_direct: bool, plan: &mut Rebuild) {
             .iter()
             .filter(|(_, it)| it.metadata.name == *policy);
         let mut pair = policies.flat_map(|(_, it)| &it.spec.dr_clusters);
-        let (text, arguments) = match (primary, pair.find(|it| plan.has_read(it))) {
-            (None, _) => (
-                format!("DRPC {own} may wait for you. To see why"),
-                format!("describe drpc {name}"),
-            ),
-            (Some(primary), Some(to)) if !plan.has_read(&primary) => {
-                let patch = json!({ "spec": { "action": "Failover", "failoverCluster": to } });
-                (
-                    format!("DRPC {own} is placed on {primary}. To start it on {to}"),
-                    format!("patch drpc {name} --type=merge -p '{patch}'"),
-                )
+        match primary {
+            None => {
+                let command = Command::Kubectl(format!("-n {namespace} describe drpc {name}"));
+                plan.next.push((
+                    format!("DRPC {own} may wait for you. To see why"),
+                    Some(command),
+                ));
             }
-            _ => continue,
-        };
-        let command = Command::Kubectl(format!("-n {namespace} {arguments}"));
-        plan.next.push((text, Some(command)));
+            Some(primary) if !plan.has_read(&primary) && pair.any(|it| plan.has_read(it)) => {
+                plan.stranded.insert(primary);
+            }
+            Some(_) => {}
+        }
     }
 }

@@ -22,7 +22,7 @@ pub(super) fn describe(rebuilt: &Rebuilt, host: Option<usize>, plan: &mut Rebuil
         .chain(groups.iter().map(|it| &it.manifest));
     plan.manifests = all.cloned().collect();
     images(&rebuilt.controller, &mut plan.images);
-    (plan.not_restored).push("FailoverRequests, TestFailovers and RPOEvents".into());
+
     plan.stops = rebuilt.stops;
     plan.warnings.extend(rebuilt.warnings.clone());
     plan.warnings.extend(
@@ -30,11 +30,6 @@ pub(super) fn describe(rebuilt: &Rebuilt, host: Option<usize>, plan: &mut Rebuil
             .map(|host| format!("The new hub is cluster {host}, and would be lost with it.")),
     );
 
-    let done = match rebuilt.stops {
-        true => format!("Zone {zone} is rebuilt."),
-        false => format!("Zone {zone} is rebuilt. No VM was started or stopped."),
-    };
-    plan.next.push((done, None));
     plan.table.0 = "GROUP ACTIVE DESIRED VMS HOOKS";
     for group in groups {
         let (name, spec, from) = (
@@ -51,11 +46,13 @@ pub(super) fn describe(rebuilt: &Rebuilt, host: Option<usize>, plan: &mut Rebuil
             (hooks[0] + hooks[1]).to_string(),
         ]);
         let to = plan.clusters.iter().find(|it| *it != from);
-        if let Some(to) = to.filter(|_| group.is_split || rebuilt.lost.as_ref() == Some(from)) {
+        if let Some(to) = to.filter(|_| group.is_split) {
             let command =
                 format!("failover {name} --zone {zone} --to {to} --type unplanned --wait");
             let text = format!("Group {name} is assigned to {from}. To start it on {to}");
             plan.next.push((text, Some(Command::Pgctl(command))));
+        } else if rebuilt.lost.as_ref() == Some(from) {
+            plan.stranded.insert(from.clone());
         }
         if group.is_interrupted {
             let command = Command::Pgctl(format!("group start {name} --zone {zone} --wait"));

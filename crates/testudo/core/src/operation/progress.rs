@@ -14,7 +14,7 @@ use farshore_testudo_api::operation::{
 };
 use jiff::Timestamp;
 
-use super::step::{Halt, Side, Step};
+use super::step::{Halt, Side, Step, UNREACHABLE_AFTER};
 use super::{Decision, Observed, drill_steps, looks_at, lossless_plan, plan, scaling, warnings};
 use crate::settings::Settings;
 
@@ -323,6 +323,13 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
             let problem = Problem::new(format!("Timed out after {minutes} min"), cause);
             let why = problem.run(command).into();
             return step_failed(seen, out, name, reason::TIMEOUT_EXCEEDED, why, now);
+        }
+        Err(Halt::Wait(..) | Halt::Blocked(..)) if let Some(lost) = step.forced_past(name) => {
+            let seconds = UNREACHABLE_AFTER.as_secs();
+            out.status.message = Some(format!(
+                "{name}: continuing without {lost} once it has been unreachable for {seconds} s."
+            ));
+            return;
         }
         Err(Halt::Wait(cause, _)) if age < SLOW => {
             out.status.message = Some(format!("{name}: {cause}."));

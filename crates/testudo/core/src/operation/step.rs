@@ -181,4 +181,18 @@ impl<'a> Step<'a> {
         };
         self.spec.force && !self.is_rollback() && (enough || self.age >= self.timeout)
     }
+
+    /// The source, while a forced failover only waits to see whether that stays unreachable.
+    pub fn forced_past(&self, step: StepName) -> Option<String> {
+        let since = self.out.status.unreachable_since.get(self.source.cluster)?;
+        let is_near = self.spec.force
+            && self.is(OperationType::Failover)
+            && !self.is_rollback()
+            && matches!(
+                step,
+                StepName::FinalSync | StepName::ScaleDownSource | StepName::Sync
+            )
+            && self.now < since.0 + UNREACHABLE_AFTER;
+        is_near.then(|| self.source.cluster.into())
+    }
 }

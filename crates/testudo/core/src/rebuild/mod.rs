@@ -209,14 +209,9 @@ fn describe(copied: &Copied, plan: &mut Rebuild) {
         .chain(own)
         .map(|it| it.manifest.clone())
         .collect();
-    (plan.not_restored).push(
-        "operations, drills, your own AppBackups and AppRestores, and the syncs' history".into(),
-    );
+
     plan.table.0 = "INSTANCE PRIMARY STANDBY LOCK DATA";
-    plan.next.push((
-        "Testudo's hub is rebuilt. No application was started or stopped.".into(),
-        None,
-    ));
+
     for instance in instances {
         let (own, lock) = (
             name(&instance.object.manifest),
@@ -238,13 +233,12 @@ fn describe(copied: &Copied, plan: &mut Rebuild) {
             && !plan.has_read(primary)
             && plan.has_read(standby)
         {
-            let operation = match lock {
-                None | Some(StandbyLock::Failover) => "failover",
-                Some(_) => "undo",
-            };
-            plan.next.push((format!(
-                "Instance {own} is assigned to {primary}. To start it on {standby}, create a DisasterOperation with operationType: {operation} and force: true."
-            ), None));
+            match lock {
+None | Some(StandbyLock::Failover) => { plan.stranded.insert(primary.into()); }
+Some(_) => plan.next.push((format!(
+                    "Instance {own} is assigned to {primary}. To start it on {standby}, with the data from before its failover, create a DisasterOperation with operationType: undo and force: true."
+                ), None)),
+}
         }
     }
 }

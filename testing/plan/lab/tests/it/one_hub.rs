@@ -131,8 +131,8 @@ async fn a_releases_copies_rebuild_a_hub_with_one_epoch() -> Result<()> {
         lab.lab.fault("east down").await?;
         let shown = recover(&lab).await?;
         for part in [
-            "Images: farshore/testudo-operator:",
-            "Namespaces: disaster-system",
+            " farshore/testudo-operator:",
+            " disaster-system,",
             "Not restored: ",
         ] {
             assert!(shown.contains(part), "{shown}");
@@ -212,7 +212,9 @@ async fn a_hub_that_gitops_has_filled_leaves_each_engines_copies_alone_until_tha
         let refused = format!("{:#}", recover(&lab).await.unwrap_err());
         assert!(
             refused.contains("cannot rebuild Testudo")
-                && refused.contains("Ramen's hub is rebuilt"),
+                && refused
+                    .lines()
+                    .any(|it| it.starts_with("The hub is rebuilt") && it.contains("Ramen")),
             "{refused}"
         );
         accounts

@@ -10,6 +10,7 @@ use farshore_common::{Cause, CauseKind, Problem, Seen, words};
 use farshore_plan_api::SITE_NAMESPACE;
 use farshore_plan_api::plan::{CheckResult, Mode, Probe, Step};
 use farshore_site_recovery_api::ProtectionGroup;
+use farshore_site_recovery_api::protection_group::CurrentState;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
@@ -340,7 +341,11 @@ fn probe_target(scope: &Scope, place: &Key, probe: &Probe, earlier: Earlier) -> 
         groups.any(|group| {
             let status = group.present().and_then(|group| group.status.as_ref());
             let mut vms = status.into_iter().flat_map(|status| &status.vms);
-            vms.any(|own| own.name == vm && own.namespace == place.namespace)
+            // A hub that was rebuilt without the group's site has not seen its VMs.
+            let is_unseen = status.is_some_and(|it| {
+                it.vms.is_empty() && it.current_state == Some(CurrentState::Unknown)
+            });
+            is_unseen || vms.any(|own| own.name == vm && own.namespace == place.namespace)
         })
     };
     let key = match (&probe.vm, &probe.host) {

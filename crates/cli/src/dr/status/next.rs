@@ -1,0 +1,136 @@
+//! The one command with which `status` ends.
+
+use farshore_plan_api::RecoveryRun;
+use farshore_plan_api::plan::Mode;
+use farshore_workloads::board::{Health, is_left_out};
+
+use super::report::Report;
+use crate::dr::inventory::Inventory;
+use crate::dr::object::Object;
+use crate::dr::testudo;
+use crate::pgctl::run;
+
+/// What a command is for, and its words.
+type Advice = (&'static str, String);
+
+/// None if nothing is needed, or a lost site has its own commands.
+pub fn of(inventory: &Inventory, report: &Report) -> Option<Advice> {
+    let plans = || report.plans.iter();
+    if let Some(advice) = plans().find_map(|plan| steer(inventory, plan)) {
+        return Some(advice);
+    }
+    if report.lost_sites.iter().any(|it| !it.commands.is_empty()) {
+        return None;
+    }
+    fix(inventory, report)
+        .or_else(|| rejoin(inventory, report))
+        .or_else(|| plans().find_map(|plan| fail_back(inventory, plan)))
+}
+
+/// The plan's failover or failback that has not ended.
+pub fn run_of<'a>(
+    inventory: &'a Inventory,
+    plan: &'a Object,
+) -> Option<(&'a Object, &'a RecoveryRun)> {
+    let open = inventory.operations(plan).filter(|run| !run.ended);
+    let mut open = open.filter_map(|run| Some((run, inventory.resource::<RecoveryRun>(run).ok()?)));
+    open.find(|(_, run)| run.spec.mode != Mode::Test)
+}
+
+fn steer(inventory: &Inventory, plan: &Object) -> Option<Advice> {
+    let (object, run) = run_of(inventory, plan)?;
+    let name = format!("-n {} {}", object.namespace, object.name);
+    Some(match run::waiting_steps(run).first() {
+        _ if run.spec.paused => ("continue the run", format!("run resume {name}")),
+        Some(step) => ("approve", format!("run approve {name} {step}")),
+        None => ("follow the run", format!("wait {}", object.reference)),
+    })
+}
+
+/// For the worst problem that has an object.
+fn fix(inventory: &Inventory, report: &Report) -> Option<Advice> {
+    let mut names = report.problems.iter().flat_map(|it| &it.objects);
+    let worst = names.find_map(|name| inventory.all().iter().find(|it| it.reference == *name))?;
+    let name = &worst.reference;
+    if worst.is_healthy() {
+        return None;
+    }
+    if !lacks_standby(inventory, worst) {
+        return Some(("find the cause", format!("explain {name}")));
+    }
+    // A plan's failback resyncs it too. But one that runs on both sites cannot wait for that.
+    let has_it = |plan: &&Object| inventory.family(plan).iter().any(|it| it.id == worst.id);
+    let mut plans = report
+        .plans
+        .iter()
+        .filter(has_it)
+        .filter(|_| worst.verdict.health != Health::Critical);
+    let alone = ("give it a standby again", format!("protect {name} --wait"));
+    Some(
+        plans
+            .find_map(|plan| fail_back(inventory, plan))
+            .unwrap_or(alone),
+    )
+}
+
+pub fn lacks_standby(inventory: &Inventory, object: &Object) -> bool {
+    object.is_workload() && testudo::reprotect(inventory, object).is_some()
+}
+
+fn rejoin(inventory: &Inventory, report: &Report) -> Option<Advice> {
+    let mut lost = report.lost_sites.iter().map(|site| &site.cluster);
+    let lost = lost.find(|name| is_left_out(&inventory.resources, name))?;
+    let mut pairs = inventory.board.pairs.iter();
+    let pair = pairs.find(|pair| pair.sites.iter().any(|site| site.name == *lost))?;
+    let both = Vec::from_iter(pair.sites.iter().map(|site| &*site.name)).join(" ");
+    Some((
+        "take the lost site over when it is back",
+        format!("recover --from {both}"),
+    ))
+}
+
+/// For a plan whose workloads run on its recovery site, and are replicated again or will be by the failback.
+fn fail_back(inventory: &Inventory, plan: &Object) -> Option<Advice> {
+    let row = inventory.board.plans.iter().find(|row| row.id == plan.id)?;
+    let mut workloads = inventory
+        .family(plan)
+        .into_iter()
+        .filter(|it| it.is_workload());
+    let is_ready = plan.standby_cluster.as_ref() == Some(&row.primary_cluster)
+        && row.verdict.health != Health::Unknown
+        && inventory.lost_sites().is_empty()
+        && workloads.all(|it| it.is_healthy() || lacks_standby(inventory, it));
+    let words = format!("failback {} --wait", plan.reference);
+    is_ready.then_some(("fail back when you can afford the downtime", words))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::super::report::tests::{failing, report};
+    use crate::dr::fixtures::*;
+
+    fn next(manifests: &[Value]) -> Option<String> {
+        report(manifests).next.map(|next| next.command)
+    }
+
+    fn failed_over() -> Value {
+        let mut shop = instance("shop");
+        shop["status"] = json!({ "fsmState": "Active", "primaryCluster": "west", "secondaryCluster": "east", "standbyLock": "FormerPrimary" });
+        shop
+    }
+
+    #[test]
+    fn each_state_of_a_workload_has_its_command() {
+        for (config, shop, command) in [
+            (config(), instance("shop"), None),
+            (config_without("east"), instance("shop"), None),
+            (config_without("east"), failed_over(), None),
+            (config(), failed_over(), Some("protect di/shop --wait")),
+            (config(), failing("shop", "Full."), Some("explain di/shop")),
+        ] {
+            assert_eq!(next(&[config, shop]).as_deref(), command);
+        }
+    }
+}

@@ -1,0 +1,24 @@
+//! The clusters without which the hub was rebuilt. It cannot see their return until `recover` has read them.
+
+use farshore_api::ProtectionZone;
+use farshore_api::ramen::{self, DRCluster};
+use farshore_api::testudo::{self, Cluster};
+use farshore_common::meta::annotation;
+use farshore_site_recovery_core::zone::access::left_out_since;
+
+use super::HubObjects;
+
+/// Whether an unreachable cluster may be one. Ramen records only that the hub was rebuilt.
+pub fn is_left_out(objects: &HubObjects, name: &str) -> bool {
+    let mut zones = objects.all::<ProtectionZone>();
+    let is_rebuilt = |it: &DRCluster| !annotation(&it.metadata, ramen::hub_copy::EPOCH).is_empty();
+    zones.any(|zone| left_out_since(zone, name).is_some())
+        || objects.find("", name).is_some_and(by_testudo)
+        || objects.find("", name).is_some_and(is_rebuilt)
+}
+
+/// Whether a rebuilt hub has never reached it.
+pub(super) fn by_testudo(cluster: &Cluster) -> bool {
+    !annotation(&cluster.metadata, testudo::hub_copy::EPOCH).is_empty()
+        && cluster.status.iter().all(|it| it.k8s_version.is_none())
+}
