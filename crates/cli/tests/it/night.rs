@@ -72,7 +72,7 @@ fn the_old_hub_returns_and_is_removed(t: &Terminal) {
 #[needs(kubectl, script)]
 #[test]
 fn from_the_loss_of_hub_and_site_to_the_failback_in_8_commands_and_900_words() {
-    let t = &Terminal::open_with(&["--all", "--transport", "direct"]);
+    let t = &Terminal::open_with(&["--all"]);
     let mut setup = Reader::of(t, &["docs/plans.md"]);
     setup.follow("workloads-hub.yaml", &[]);
     setup.follow("plans/shop.yaml", &[]);
