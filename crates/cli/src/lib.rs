@@ -13,10 +13,11 @@ pub mod plan;
 #[cfg(test)]
 mod reference_tests;
 mod resources;
-mod rest;
 pub mod setup;
 mod table;
 mod time;
 pub mod tsrctl;
 mod wait;
 pub mod zone_state;
+
+use farshore_client::rest;

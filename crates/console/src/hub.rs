@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_client::rest;
 use farshore_common::text::is_name;
 use farshore_runtime::frame::kubeconfig;
 use http::header::CONTENT_TYPE;
@@ -123,10 +124,10 @@ impl Hub {
     /// The token's user, with its groups.
     pub async fn user_info(&self) -> Result<Value> {
         let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"});
-        let asked = self.send(
-            Method::POST,
+        let asked = rest::create(
+            &self.client,
             "/apis/authentication.k8s.io/v1/selfsubjectreviews",
-            Some(&review),
+            &review,
         );
         let late = |_| {
             ApiError::unavailable(format!(
@@ -140,26 +141,8 @@ impl Hub {
         Ok(answer["status"]["userInfo"].clone())
     }
 
-    /// One request. A PATCH is a merge patch.
-    pub async fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
-        let content = if method == Method::PATCH {
-            "application/merge-patch+json"
-        } else {
-            "application/json"
-        };
-        let request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header(CONTENT_TYPE, content);
-        let request = request.body(body.map(Value::to_string).unwrap_or_default().into_bytes());
-        Ok(self
-            .client
-            .request(request.map_err(kube::Error::HttpError)?)
-            .await?)
-    }
-
     pub async fn read(&self, path: &str) -> Result<Value> {
-        self.send(Method::GET, path, None).await
+        Ok(rest::get(&self.client, path).await?)
     }
 
     pub async fn get<K: Kind>(&self, namespace: &str, name: &str) -> Result<K> {
@@ -187,9 +170,7 @@ impl Hub {
     /// `object` needs only `metadata` and `spec`.
     pub async fn create<K: Kind>(&self, namespace: &str, object: Value) -> Result<Value> {
         let path = format!("{}?fieldManager={NAME}", collection::<K>(Some(namespace))?);
-        let made = self
-            .send(Method::POST, &path, Some(&typed::<K>(object)))
-            .await;
+        let made = rest::create(&self.client, &path, &typed::<K>(object)).await;
         made.map_err(may_have_arrived)
     }
 
@@ -200,13 +181,13 @@ impl Hub {
         patch: &Value,
     ) -> Result<Value> {
         let path = format!("{}?fieldManager={NAME}", path::<K>(namespace, name)?);
-        self.send(Method::PATCH, &path, Some(patch))
+        rest::patch(&self.client, &path, patch)
             .await
             .map_err(may_have_arrived)
     }
 
     pub async fn delete<K: Kind>(&self, namespace: &str, name: &str) -> Result<Value> {
-        self.send(Method::DELETE, &path::<K>(namespace, name)?, None)
+        rest::delete(&self.client, &path::<K>(namespace, name)?, None)
             .await
             .map_err(may_have_arrived)
     }
@@ -220,7 +201,8 @@ pub fn typed<K: Kind>(mut object: Value) -> Value {
 }
 
 /// A write without an answer is not known to have failed.
-fn may_have_arrived(mut error: ApiError) -> ApiError {
+fn may_have_arrived(error: kube::Error) -> ApiError {
+    let mut error = ApiError::from(error);
     if error.is(http::StatusCode::SERVICE_UNAVAILABLE) {
         error.message += " The change may still have been applied. Check before you retry.";
     }

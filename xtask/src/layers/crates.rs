@@ -36,7 +36,12 @@ fn engine(folder: &str) -> Option<&str> {
 fn knows_all_engines(folder: &str) -> bool {
     matches!(
         folder,
-        "crates/api" | "crates/cli" | "crates/console" | "crates/operator" | "crates/workloads"
+        "crates/api"
+            | "crates/cli"
+            | "crates/client"
+            | "crates/console"
+            | "crates/operator"
+            | "crates/workloads"
     ) || folder.starts_with("testing/bin/")
         || folder.starts_with("testing/plan/")
         || folder.starts_with("xtask")
@@ -121,7 +126,7 @@ fn broken_rule(user: &str, used: &str, processes: &[&str]) -> Option<&'static st
         && ships(user)
         && user != "crates/operator"
     {
-        Some("what the front ends share belongs in crates/workloads")
+        Some("what the front ends share belongs in crates/workloads or crates/client")
     } else if processes.contains(&used) && ships(user) && user != "crates/operator" {
         Some("only crates/operator links an engine's processes")
     } else {

@@ -106,12 +106,13 @@ impl Inventory {
 
     /// The operators that write an object's status.
     pub fn operators<'a>(&'a self, of: &'a Object) -> impl Iterator<Item = &'a Component> {
-        self.board.components.iter().filter(|it| match of.kind {
-            Kind::DisasterInstance | Kind::DisasterGroup => it.engine == Engine::Testudo,
-            Kind::Drpc => it.engine == Engine::Ramen,
-            Kind::RecoveryPlan => it.engine == Engine::Plans,
-            _ => it.name == MANAGER_LEASE && it.namespace == of.namespace,
-        })
+        self.board
+            .components
+            .iter()
+            .filter(|it| match of.kind.engine() {
+                Engine::SiteRecovery => it.name == MANAGER_LEASE && it.namespace == of.namespace,
+                engine => it.engine == engine,
+            })
     }
 
     /// The clusters that some engine cannot reach. The engines notice at different times, so one is enough.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::DisasterGroup;
 use farshore_common::{meta, words};
-use farshore_workloads::board::rows::{Exposure, LastTest, Subject};
+use farshore_workloads::board::rows::{Engine, Exposure, LastTest, Subject};
 use farshore_workloads::board::{Board, Health, Verdict};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
@@ -73,13 +73,15 @@ impl Kind {
         self >= Self::FailoverRequest
     }
 
-    pub fn engine(self) -> &'static str {
+    pub fn engine(self) -> Engine {
         use Kind::*;
         match self {
-            ProtectionGroup | ProtectionRequest | FailoverRequest | TestFailover => "Site Recovery",
-            DisasterGroup | DisasterInstance | DisasterOperation | DisasterDrill => "Testudo",
-            Drpc => "Ramen",
-            RecoveryPlan | RecoveryRun => "Plans",
+            ProtectionGroup | ProtectionRequest | FailoverRequest | TestFailover => {
+                Engine::SiteRecovery
+            }
+            DisasterGroup | DisasterInstance | DisasterOperation | DisasterDrill => Engine::Testudo,
+            Drpc => Engine::Ramen,
+            RecoveryPlan | RecoveryRun => Engine::Plans,
         }
     }
 

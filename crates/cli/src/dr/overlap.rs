@@ -14,7 +14,7 @@ use crate::pgctl::protect::is_in;
 fn of_other_engines<'a>(inventory: &'a Inventory, namespace: &str, own: Kind) -> Vec<&'a Object> {
     let is_there = |object: &&Object| {
         object.is_workload()
-            && object.kind.engine() != own.engine()
+            && object.kind.engine().title() != own.engine()
             && object.protected_namespaces.iter().any(|it| it == namespace)
     };
     inventory.all().iter().filter(is_there).collect()
@@ -26,7 +26,7 @@ pub fn warnings(inventory: &Inventory, namespace: &str, own: Kind) -> Vec<String
         format!(
             "{} ({}) protects namespace {namespace} too. Make sure that it selects other volumes: two engines would overwrite each other's replicas.",
             other.reference,
-            other.kind.engine()
+            other.kind.engine().title()
         )
     };
     let others = of_other_engines(inventory, namespace, own);

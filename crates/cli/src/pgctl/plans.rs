@@ -1,52 +1,14 @@
 //! What `pgctl run` and `pgctl readiness` share: they make the operator's decisions, from what the user may read.
 
-use farshore_common::Seen;
-use farshore_plan_core::{Facts, Query};
-use farshore_runtime::{dry_run, failure};
-use futures::future::join_all;
+use farshore_plan_core::Facts;
 use kube::ResourceExt;
-use serde_json::Value;
 
 use super::session::{Hub, Kind};
 use crate::exit::Exit;
 use crate::rest;
 
-/// Decides again until all that the decision asks for is read.
 pub async fn decide<T>(hub: &Hub, decide: impl Fn(&Facts) -> T) -> T {
-    let mut facts = Facts::default();
-    loop {
-        let decision = decide(&facts);
-        let missing = facts.take_missing();
-        if missing.is_empty() {
-            return decision;
-        }
-        let answers = join_all(missing.iter().map(|query| answer(hub, query))).await;
-        for (query, answer) in missing.into_iter().zip(answers) {
-            facts.answer(query, answer);
-        }
-    }
-}
-
-async fn answer(hub: &Hub, query: &Query) -> Seen<Value> {
-    let client = &hub.cluster.client;
-    let Some(path) = query.key().path() else {
-        return Seen::Absent;
-    };
-    let answer = match query {
-        Query::Get(_) => rest::get(client, &path).await,
-        Query::List(_) => rest::list(client, &path).await.map(Into::into),
-        Query::Warnings(_, manifest) => {
-            let manifest = serde_json::from_str(manifest).unwrap_or_default();
-            let warnings = dry_run::warnings(client, &path, &manifest).await;
-            warnings.map(Into::into)
-        }
-        _ => return Seen::Unknown("only the operator checks this".into()),
-    };
-    match answer {
-        Ok(found) => Seen::Present(found),
-        Err(kube::Error::Api(status)) if status.code == 404 => Seen::Absent,
-        Err(error) => Seen::Unknown(failure::cause_of(&error)),
-    }
+    farshore_client::plans::decide(&hub.cluster.client, decide).await
 }
 
 /// The plans or runs in the namespace of `-n`, or in all. None if the hub does not serve the kind.

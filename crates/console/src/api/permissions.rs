@@ -1,6 +1,7 @@
 //! A user's permissions, so that a page can disable its buttons. The hub still authorizes each request.
 
 use farshore_api::{GROUP, ramen, testudo};
+use farshore_client::rest;
 use http::Method;
 use serde_json::json;
 
@@ -37,7 +38,7 @@ pub(super) async fn missing(
         json!({"namespace": namespace, "verb": verb, "group": group, "resource": resource});
     let review = json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": {"resourceAttributes": attributes}});
     let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
-    let answer = hub.send(Method::POST, path, Some(&review)).await?;
+    let answer = rest::create(&hub.client, path, &review).await?;
     let why = || format!("You lack the permission to {verb} {resource} in namespace {namespace}.");
     Ok((answer["status"]["allowed"] != true).then(why))
 }

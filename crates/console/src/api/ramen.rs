@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use farshore_api::ramen::meta::labels;
 use farshore_api::ramen::{Action, DRCluster, DRPlacementControl, DRPolicy};
+use farshore_client::rest;
 use farshore_common::meta::{self, path};
 use farshore_common::words::{count, list};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -194,8 +195,6 @@ async fn prepare(
     };
     let patch = request.patch(&drpc, Some(&call.hub().user));
     let dry_run = hub::path::<DRPlacementControl>(namespace, name)? + "?dryRun=All";
-    call.hub()
-        .send(Method::PATCH, &dry_run, Some(&patch))
-        .await?;
+    rest::patch(&call.hub().client, &dry_run, &patch).await?;
     Ok((drpc, patch))
 }

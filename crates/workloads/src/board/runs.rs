@@ -1,7 +1,7 @@
 //! The runs of recovery plans: a row for each, and its details.
 
 use farshore_plan_api::plan::{Check, Mode, Prediction};
-use farshore_plan_api::run::{DataLoss, Phase, Stage, State, Task};
+use farshore_plan_api::run::{Action, DataLoss, Phase, Stage, State, Task};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
 use kube::ResourceExt;
@@ -91,11 +91,32 @@ fn time(exact: Option<&MicroTime>) -> Option<Time> {
 }
 
 /// Whether further steps may still begin.
-pub fn can_proceed(run: &RecoveryRun) -> bool {
+fn can_proceed(run: &RecoveryRun) -> bool {
     let is_aborting = run.spec.abort
         || run.metadata.deletion_timestamp.is_some()
         || run.phase() == Some(Phase::Aborting);
     !run.has_ended() && !is_aborting
+}
+
+/// The steps that can be approved now.
+pub fn waiting_steps(run: &RecoveryRun) -> Vec<&str> {
+    let tasks = run.tasks().iter().filter(|task| {
+        (task.action, task.state) == (Action::Approval, State::Running)
+            && can_proceed(run)
+            && !run.spec.approvals.iter().any(|a| a.step == task.step)
+    });
+    tasks.map(|task| task.step.as_str()).collect()
+}
+
+/// What the plan's author asks the approvers of a step to check.
+pub fn approval_message<'a>(run: &'a RecoveryRun, step: &str) -> Option<&'a str> {
+    let mut steps = run.status.as_ref()?.plan.as_ref()?.steps.iter();
+    steps
+        .find(|it| it.name == step)?
+        .approval
+        .as_ref()?
+        .message
+        .as_deref()
 }
 
 impl Run {

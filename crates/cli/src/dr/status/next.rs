@@ -2,6 +2,7 @@
 
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::plan::Mode;
+use farshore_workloads::board::runs::waiting_steps;
 use farshore_workloads::board::{Health, is_left_out};
 
 use super::report::Report;
@@ -40,7 +41,7 @@ pub fn run_of<'a>(
 fn steer(inventory: &Inventory, plan: &Object) -> Option<Advice> {
     let (object, run) = run_of(inventory, plan)?;
     let name = format!("-n {} {}", object.namespace, object.name);
-    Some(match run::waiting_steps(run).first() {
+    Some(match waiting_steps(run).first() {
         _ if run.spec.paused => ("continue the run", format!("run resume {name}")),
         Some(step) => ("approve", format!("run approve {name} {step}")),
         None => ("follow the run", format!("wait {}", object.reference)),

@@ -8,6 +8,7 @@ use farshore_common::words;
 use farshore_plan_api::plan::Mode;
 use farshore_workloads::board::outages::Outage;
 use farshore_workloads::board::rows::Engine;
+use farshore_workloads::board::runs::waiting_steps;
 use farshore_workloads::board::{Health, Verdict};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
@@ -325,7 +326,7 @@ fn left_behind(all: &mut Vec<Problem>, inventory: &Inventory, plan: &Object) {
     }) {
         let mut verdict = run.verdict.clone();
         if let Some((_, run)) = next::run_of(inventory, plan)
-            && let [step] = run::waiting_steps(run)[..]
+            && let [step] = waiting_steps(run)[..]
         {
             verdict.message = Some(run::question(run, step));
         }

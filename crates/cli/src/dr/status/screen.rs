@@ -86,7 +86,7 @@ fn head(object: &Object, detail: &Detail, verbose: bool) -> String {
         "{}  {}; {}, {}{}",
         object.reference,
         state(&verdict.state, verdict.since.as_ref()),
-        object.kind.engine(),
+        object.kind.engine().title(),
         object.contents,
         epoch.unwrap_or_default()
     )];

@@ -162,7 +162,7 @@ fn row(object: &Object) -> Vec<String> {
         object.rpo(),
         tested(object),
         cell(object.standby_cluster.as_ref()),
-        object.kind.engine().into(),
+        object.kind.engine().title().into(),
         object.namespace.clone(),
         object.contents.clone(),
     ]

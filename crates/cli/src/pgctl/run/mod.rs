@@ -9,6 +9,7 @@ use farshore_plan_api::run::{Action, Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::preview;
 use farshore_runtime::dry_run;
+use farshore_workloads::board::runs::{approval_message, waiting_steps};
 use serde_json::{Value, json};
 
 use super::options::WaitOptions;
@@ -246,20 +247,9 @@ async fn find(hub: &Hub, name: &str) -> anyhow::Result<RecoveryRun> {
     plans::only(runs, name, hub, "run list")
 }
 
-/// The steps that wait for an approval.
-pub fn waiting_steps(run: &RecoveryRun) -> Vec<&str> {
-    let tasks = run.tasks().iter();
-    let waiting = tasks.filter(|t| t.action == Action::Approval && t.state == State::Running);
-    waiting.map(|task| task.step.as_str()).collect()
-}
-
 /// Who is to approve a step, by when, and what the plan's author asks of them.
 pub fn question(run: &RecoveryRun, step: &str) -> String {
-    let plans = run.status.iter().flat_map(|status| &status.plan);
-    let own = plans
-        .flat_map(|plan| &plan.steps)
-        .find(|it| it.name == step);
-    let message = own.and_then(|it| it.approval.as_ref()?.message.as_deref());
+    let message = approval_message(run, step);
     let terms = run
         .tasks()
         .iter()

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use farshore_client::plans::decide;
 use farshore_plan_api::plan::{Check, CheckResult, Mode, Prediction};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::preview::{Preview, preview};
@@ -9,9 +10,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::time::Instant;
 
+use super::engine_checks;
 use super::refusal::sentence;
 use super::start::NewRun;
-use super::{engine_checks, facts};
 use crate::api::Call;
 use crate::api::plan::Plan;
 use crate::error::{ApiError, Result};
@@ -86,7 +87,10 @@ pub(in crate::api) async fn without_engines(call: &Call, asked: DryRunRequest) -
     let (hub, namespace) = (call.hub(), call.namespace());
     let plan: RecoveryPlan = hub.get(&namespace, call.name("name")).await?;
     let (target, now) = (asked.target_cluster.as_deref(), call.console.clock.now());
-    let found = facts::decide(hub, |facts| preview(&plan, asked.mode, target, facts, now)).await;
+    let found = decide(&hub.client, |facts| {
+        preview(&plan, asked.mode, target, facts, now)
+    })
+    .await;
     let mut dry_run = DryRun::of(&plan, found.map_err(|why| ApiError::invalid(why + "."))?);
     let refusal = refusal(call, &dry_run).await?;
     dry_run.blockers.extend(refusal);

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use farshore_client::plans::decide;
 use farshore_common::words;
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{Mode, OnFailure, Step};
@@ -10,7 +11,6 @@ use farshore_plan_core::graph::{is_in, resolve};
 use futures::{StreamExt, stream};
 use tokio::time::{Instant, timeout_at};
 
-use super::facts;
 use crate::api::plan::Plan;
 use crate::api::{Call, unplanned};
 use crate::error::Result;
@@ -46,7 +46,7 @@ async fn ask(call: &Call, target: &str, found: &mut EngineChecks) -> Result<()> 
     let (hub, snapshot) = (call.hub(), call.snapshot().await?);
     let plan: RecoveryPlan = hub.get(&call.namespace(), call.name("name")).await?;
     // The dry run reports an invalid plan.
-    let Ok(resolved) = facts::decide(hub, |facts| resolve(&plan.spec, facts)).await else {
+    let Ok(resolved) = decide(&hub.client, |facts| resolve(&plan.spec, facts)).await else {
         return Ok(());
     };
     let (board, steps) = (&snapshot.board, &resolved.steps);

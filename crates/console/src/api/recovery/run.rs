@@ -13,7 +13,7 @@ use crate::api::Call;
 use crate::api::endpoints::Written;
 use crate::error::Result;
 use crate::hub;
-use farshore_workloads::board::runs::{RunDetails, can_proceed};
+use farshore_workloads::board::runs::{RunDetails, approval_message, waiting_steps};
 use farshore_workloads::response_types;
 
 /// The approval of a step.
@@ -60,15 +60,6 @@ pub async fn get(call: Call) -> Result<RunProgress> {
     })
 }
 
-fn waiting_steps(run: &RecoveryRun) -> Vec<String> {
-    let tasks = run.tasks().iter().filter(|task| {
-        (task.action, task.state) == (Action::Approval, State::Running)
-            && can_proceed(run)
-            && !run.spec.approvals.iter().any(|a| a.step == task.step)
-    });
-    tasks.map(|task| task.step.clone()).collect()
-}
-
 /// Makes the webhook's own decision, so that a page offers the approval only to those who may give it.
 fn open_approval(run: &RecoveryRun, step: &str, user: &User) -> OpenApproval {
     let (old, mut new) = (run.clone(), run.clone());
@@ -77,11 +68,9 @@ fn open_approval(run: &RecoveryRun, step: &str, user: &User) -> OpenApproval {
         by: None,
     });
     let admitted = admission::run(&Change::Update { old, new }, user, "", &Facts::default());
-    let plans = run.status.iter().flat_map(|status| &status.plan);
-    let own = plans.flat_map(|plan| &plan.steps).find(|s| s.name == step);
     OpenApproval {
         step: step.into(),
-        message: own.and_then(|own| own.approval.as_ref()?.message.clone()),
+        message: approval_message(run, step).map(Into::into),
         refusal: admitted.err().map(|refusal| sentence(&refusal.message)),
     }
 }

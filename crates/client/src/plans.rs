@@ -4,16 +4,16 @@ use farshore_common::Seen;
 use farshore_plan_core::{Facts, Query};
 use farshore_runtime::{dry_run, failure};
 use futures::{StreamExt, stream};
-use http::Request;
+use kube::Client;
 use serde_json::Value;
 
-use crate::hub::Hub;
+use crate::rest;
 
 /// Requests at a time.
 const CONCURRENCY: usize = 16;
 
 /// Decides again until all that the decision asks for is read.
-pub async fn decide<T>(hub: &Hub, decide: impl Fn(&Facts) -> T) -> T {
+pub async fn decide<T>(hub: &Client, decide: impl Fn(&Facts) -> T) -> T {
     let mut facts = Facts::default();
     loop {
         let missing = {
@@ -31,22 +31,16 @@ pub async fn decide<T>(hub: &Hub, decide: impl Fn(&Facts) -> T) -> T {
     }
 }
 
-async fn get(hub: &Hub, path: &str) -> kube::Result<Value> {
-    let request = Request::get(path).body(Vec::new());
-    let request = request.map_err(kube::Error::HttpError)?;
-    hub.client.request(request).await
-}
-
-async fn answer(hub: &Hub, query: &Query) -> Seen<Value> {
+async fn answer(hub: &Client, query: &Query) -> Seen<Value> {
     let Some(path) = query.key().path() else {
         return Seen::Absent;
     };
     let answer = match query {
-        Query::Get(_) => get(hub, &path).await,
-        Query::List(_) => get(hub, &path).await.map(|mut list| list["items"].take()),
+        Query::Get(_) => rest::get(hub, &path).await,
+        Query::List(_) => rest::list(hub, &path).await.map(Into::into),
         Query::Warnings(_, manifest) => {
             let manifest = serde_json::from_str(manifest).unwrap_or_default();
-            let warnings = dry_run::warnings(&hub.client, &path, &manifest).await;
+            let warnings = dry_run::warnings(hub, &path, &manifest).await;
             warnings.map(Into::into)
         }
         _ => return Seen::Unknown("only the operator checks this".into()),

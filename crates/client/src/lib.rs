@@ -1,0 +1,4 @@
+//! The requests that the CLIs and the console make, with the permissions of their user.
+
+pub mod plans;
+pub mod rest;
