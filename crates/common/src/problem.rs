@@ -70,6 +70,12 @@ impl fmt::Display for Problem {
     }
 }
 
+/// A stored message and the command at its end. A condition has no field for one, so this undoes [`Problem`]'s `Display`.
+pub fn split_command(message: &str) -> (&str, Option<&str>) {
+    let parts = message.rsplit_once(" Run: ");
+    parts.map_or((message, None), |(text, command)| (text, Some(command)))
+}
+
 impl From<Problem> for String {
     fn from(problem: Problem) -> Self {
         problem.to_string()

@@ -1,5 +1,6 @@
 //! The result of one check, and the report of all.
 
+use farshore_common::problem::split_command;
 use farshore_common::words::count;
 use farshore_common::{Cause, CauseKind, Seen};
 use serde::Serialize;
@@ -70,9 +71,9 @@ impl Check<'_> {
 
     /// An operator's message. If it ends with a command, that is the fix; else `otherwise` is.
     pub fn told(self, result: Outcome, message: &str, otherwise: String) -> Finding {
-        match message.rsplit_once(" Run: ") {
-            Some((fact, command)) => self.finding(result, fact, format!("Run: {command}")),
-            None => self.finding(result, message, otherwise),
+        match split_command(message) {
+            (fact, Some(command)) => self.finding(result, fact, format!("Run: {command}")),
+            (fact, None) => self.finding(result, fact, otherwise),
         }
     }
 

@@ -1,5 +1,6 @@
 //! `kubectl dr check --workload`: whether a workload could be recovered now. Without that flag, `crate::check` does the work.
 
+use farshore_common::problem::split_command;
 use farshore_common::words;
 use farshore_plan_api::plan::{self, CheckResult};
 use farshore_workloads::board::rows::Exposure;
@@ -139,7 +140,7 @@ impl Judge<'_> {
         }
         let state = self.verdict("state", "state", &verdict);
         let message = object.verdict.message.as_deref().unwrap_or_default();
-        let (cause, _) = message.split_once(" Run: ").unwrap_or((message, ""));
+        let (cause, _) = split_command(message.lines().next().unwrap_or_default());
         let cause = cause.trim_end_matches('.');
         let has_cause = |it: &Finding| it.is_problem() && it.message.contains(cause);
         // A plan's state quotes its first check that does not pass.

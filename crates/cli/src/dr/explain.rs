@@ -1,5 +1,6 @@
 //! `kubectl dr explain`: the chain from an object down to the root cause of its problem.
 
+use farshore_common::problem::split_command;
 use farshore_site_recovery_core::explain::{Chain, Explanation, Link, ObjectKind};
 use farshore_workloads::board::rows::Engine;
 use farshore_workloads::board::{Health, Verdict};
@@ -83,9 +84,10 @@ fn print(cx: &Context, mut causes: Vec<Chain>) -> anyhow::Result<()> {
 fn link(object: String, verdict: &Verdict, look: String) -> Link {
     let message = verdict.message.as_deref().unwrap_or_default();
     // The link has its own command.
-    let message = message
-        .strip_suffix(&format!(" Run: {look}"))
-        .unwrap_or(message);
+    let message = match split_command(message) {
+        (text, Some(command)) if command == look => text,
+        _ => message,
+    };
     let trouble = format!("{}. {}", verdict.state, message.replace('\n', " "));
     Link {
         object,

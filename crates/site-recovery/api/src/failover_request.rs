@@ -298,10 +298,62 @@ pub struct SafetyCheckStatus {
 
 /// Labels of the warnings with which a server-side dry run returns its plan. Clients of every release rely on them.
 pub mod plan {
+    // pgctl and the console of every release classify a plan's lines by these labels, so they must not change.
     /// The last line of a complete plan: an API server may truncate the warnings that carry it.
     pub const WHOLE: &str = "That is the whole plan. Nothing was changed.";
     /// How the line begins that says that the failover would end badly.
     pub const ENDS: &str = "It ends ";
     /// How the line begins that says that it would wait.
     pub const WAITS: &str = "It waits in ";
+    /// How a plan begins that holds only if a silent source turns out to be lost.
+    pub const UNDECIDED: &str = "Whether cluster";
+    /// How the line about the downtime begins.
+    pub const DOWNTIME: &str = "Expected downtime: ";
+    /// How the line begins that says that no data would be lost.
+    pub const NO_RISK: &str = "Data at risk: none";
+    /// How the lines begin that tell of data that would be lost, or may.
+    pub const RISKS: [&str; 2] = ["Not on cluster ", "Cluster "];
+    /// In the one of them that names what the standby lacks beside its disks.
+    pub const LEFT_BEHIND: &str = " does not have everything of ";
+
+    /// What a line of a plan reports. Admission warnings carry only text, and this is where that is read.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    #[non_exhaustive]
+    pub enum Line<'a> {
+        /// See [`ENDS`].
+        Ends,
+        /// See [`WAITS`].
+        Waits,
+        /// See [`UNDECIDED`].
+        Undecided,
+        /// The text after [`DOWNTIME`].
+        Downtime(&'a str),
+        /// See [`NO_RISK`].
+        NoRisk,
+        /// See [`RISKS`].
+        Risk,
+        /// See [`LEFT_BEHIND`].
+        LeftBehind,
+        /// Something that the failover would do.
+        Step,
+        /// See [`WHOLE`].
+        Last,
+    }
+
+    impl<'a> From<&'a String> for Line<'a> {
+        fn from(line: &'a String) -> Self {
+            let is_risk = RISKS.iter().any(|label| line.starts_with(label));
+            match line.strip_prefix(DOWNTIME) {
+                Some(downtime) => Self::Downtime(downtime),
+                None if line == WHOLE => Self::Last,
+                None if line.starts_with(ENDS) => Self::Ends,
+                None if line.starts_with(WAITS) => Self::Waits,
+                None if line.starts_with(UNDECIDED) => Self::Undecided,
+                None if line.starts_with(NO_RISK) => Self::NoRisk,
+                None if is_risk && line.contains(LEFT_BEHIND) => Self::LeftBehind,
+                None if is_risk => Self::Risk,
+                None => Self::Step,
+            }
+        }
+    }
 }

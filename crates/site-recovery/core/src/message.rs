@@ -51,7 +51,5 @@ pub fn by_cause(found: impl IntoIterator<Item = (impl Display, String)>) -> Stri
 
 /// A stored message without its command, to be quoted in a message that has its own.
 pub fn without_command(message: &str) -> &str {
-    message
-        .rsplit_once(" Run: ")
-        .map_or(message, |(text, _)| text)
+    farshore_common::problem::split_command(message).0
 }

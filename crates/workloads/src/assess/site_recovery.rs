@@ -1,9 +1,7 @@
 //! The failover of a ProtectionGroup. The zone manager assesses it, and answers a dry run with labelled lines, which
 //! released tools read too.
 
-use farshore_site_recovery_core::failover::plan::{
-    DOWNTIME, ENDS, NO_RISK, RISKS, UNDECIDED, WAITS, WHOLE,
-};
+use farshore_api::failover_request::plan::{Line, WHOLE};
 
 use super::Assessment;
 use super::Severity::{Refused, Stalls, Unknown, Warning};
@@ -19,16 +17,18 @@ pub fn assess(lines: &[String]) -> Assessment {
             "{lack} You can still request the failover; the manager checks everything again when it starts."
         ));
     }
-    for line in lines.iter().filter(|line| *line != WHOLE) {
-        let is_risk = RISKS.iter().any(|label| line.starts_with(label));
-        out.destructive |= is_risk;
-        match line.strip_prefix(DOWNTIME) {
-            Some(downtime) => out.downtime = Some(downtime.into()),
-            None if line.starts_with(ENDS) => out.add(Refused, line),
-            None if line.starts_with(WAITS) => out.add(Stalls, line),
-            None if line.starts_with(UNDECIDED) => out.add(Unknown, line),
-            None if is_risk || line.starts_with(NO_RISK) => out.data_at_risk.push(line.clone()),
-            None => out.steps.push(line.clone()),
+    for line in lines {
+        match Line::from(line) {
+            Line::Downtime(downtime) => out.downtime = Some(downtime.into()),
+            Line::Ends => out.add(Refused, line),
+            Line::Waits => out.add(Stalls, line),
+            Line::Undecided => out.add(Unknown, line),
+            kind @ (Line::NoRisk | Line::Risk | Line::LeftBehind) => {
+                out.destructive |= kind != Line::NoRisk;
+                out.data_at_risk.push(line.clone());
+            }
+            Line::Last => {}
+            _ => out.steps.push(line.clone()),
         }
     }
     out
@@ -36,6 +36,8 @@ pub fn assess(lines: &[String]) -> Assessment {
 
 #[cfg(test)]
 mod tests {
+    use farshore_api::failover_request::plan::{NO_RISK, RISKS};
+
     use super::*;
 
     fn of(lines: &[&str]) -> Assessment {

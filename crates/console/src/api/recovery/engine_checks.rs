@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use farshore_api::failover_request::plan::Line;
 use farshore_client::plans::decide;
 use farshore_common::words;
 use farshore_plan_api::RecoveryPlan;
@@ -19,8 +20,6 @@ use farshore_workloads::board::{Board, plans};
 
 /// Workloads that are planned at a time.
 const CONCURRENCY: usize = 16;
-/// In the line of a group's plan about what its standby lacks.
-const LEFT_BEHIND: &str = " does not have everything of ";
 
 #[derive(Default)]
 pub(in crate::api) struct EngineChecks {
@@ -119,7 +118,7 @@ impl EngineChecks {
         let lacks = plan
             .data_at_risk
             .iter()
-            .filter(|line| line.contains(LEFT_BEHIND));
+            .filter(|line| Line::from(*line) == Line::LeftBehind);
         self.cautions
             .extend(lacks.map(|line| format!("{name}: {line}")));
     }

@@ -106,7 +106,7 @@ fn dry_run(scope: &Scope, at: &ObjectRef) -> Finding {
     let (result, message) = match scope.facts.ask::<Vec<String>>(query) {
         Seen::Present(lines) => {
             let obstacle =
-                |line: &String| line.starts_with(plan::ENDS) || line.starts_with(plan::WAITS);
+                |line: &String| matches!(line.into(), plan::Line::Ends | plan::Line::Waits);
             match lines.iter().find(|line| obstacle(line)) {
                 Some(line) => (
                     CheckResult::Failed,

@@ -2,6 +2,7 @@
 
 use farshore_common::hold::{HOLD_UNTIL, Hold};
 use farshore_common::kind::Kind;
+use farshore_common::problem::split_command;
 use farshore_common::{Cause, Problem, Seen, conditions, words};
 use farshore_plan_api::plan::{CheckResult, Mode, RecoveryPlanSpec, Site, Step};
 use farshore_plan_api::run::{Action, DataLoss, State, Task};
@@ -201,7 +202,7 @@ pub(crate) fn condition(
 /// A message that ends with a command.
 pub(crate) fn with_command(key: &Key, message: &str) -> String {
     // The engines' messages are passed on whole, and most have a better one.
-    match message.contains("Run: ") {
+    match split_command(message).1.is_some() {
         true => message.into(),
         false => format!(
             "{} Run: {}",

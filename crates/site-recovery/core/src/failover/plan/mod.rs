@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use farshore_common::{conditions, words};
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState;
-pub use farshore_site_recovery_api::failover_request::plan::{ENDS, WAITS, WHOLE};
+use farshore_site_recovery_api::failover_request::plan::{DOWNTIME, LEFT_BEHIND, NO_RISK, RISKS};
+pub use farshore_site_recovery_api::failover_request::plan::{ENDS, UNDECIDED, WAITS, WHOLE};
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::{VmRef, names};
 use jiff::Timestamp;
@@ -21,16 +22,6 @@ use crate::message;
 /// Rounds after which a plan that still moves is given up: more than any failover takes.
 const ROUNDS: usize = 100;
 
-// pgctl and the console of every release classify a plan's lines by these labels, so they must not change.
-
-/// How a plan begins that holds only if a silent source turns out to be lost.
-pub const UNDECIDED: &str = "Whether cluster";
-/// How the line about the downtime begins.
-pub const DOWNTIME: &str = "Expected downtime: ";
-/// How the line begins that says that no data would be lost.
-pub const NO_RISK: &str = "Data at risk: none";
-/// How the lines begin that tell of data that would be lost, or may.
-pub const RISKS: [&str; 2] = ["Not on cluster ", "Cluster "];
 /// Characters that are told whole. An API server cuts every warning when they have more than 4096 together, and others
 /// warn too.
 const ROOM: usize = 3800;
@@ -202,7 +193,7 @@ impl Plan {
             readiness::left_behind(seen).filter(|_| self.ends == FailoverState::Completed);
         if let Some(what) = left_behind {
             lines.push(format!(
-                "{cluster}{target} does not have everything of {what}. Run: {}",
+                "{cluster}{target}{LEFT_BEHIND}{what}. Run: {}",
                 seen.hub_command("get protectionrequests")
             ));
         } else if known && self.missing.is_empty() && self.unreplicated.is_empty() {
