@@ -127,7 +127,12 @@ fn causes(inventory: &Inventory, object: &Object) -> Vec<Chain> {
     let mut chains: Vec<Chain> = Vec::new();
     for mut chain in below {
         if chains.iter().all(|other| other.last() != chain.last()) {
-            chain.splice(..0, (!object.is_healthy()).then(|| own.clone()));
+            let mut own = (!object.is_healthy()).then(|| own.clone());
+            // Its message is in the first chain.
+            if let Some(again) = own.as_mut().filter(|_| !chains.is_empty()) {
+                again.trouble = format!("{}.", object.verdict.state);
+            }
+            chain.splice(..0, own);
             chains.push(chain);
         }
     }

@@ -103,7 +103,7 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
     );
     until_it_asks(&terminal);
     says(&terminal.does("pgctl run list"), &["WaitingForApproval"]);
-    page.follow("run abort", &["Aborted", "On west: db, billing, web."]);
+    page.follow("run abort", &["Aborted by", "On west: db, billing, web."]);
     page.finish();
     assert!(terminal.close());
 }

@@ -26,6 +26,8 @@ pub const SITE_NAMESPACE: &str = "farshore-access";
 pub const COPY: &str = "farshore.io/plan-copy";
 /// Annotation on a plan: the user who last changed its spec, as JSON. Scheduled tests run with that user's permissions.
 pub const AUTHOR: &str = "farshore.io/author";
+/// Annotation on a run: the user who set `spec.abort`.
+pub const ABORTED_BY: &str = "farshore.io/aborted-by";
 /// Annotation on a plan that `pgctl recover` creates. Such a plan has no [`AUTHOR`]: its Jobs were written by somebody else.
 pub const RESTORED: &str = "farshore.io/restored";
 /// Label on what a run creates, and annotation on a DRPC whose action it has set: the run's UID.

@@ -4,7 +4,8 @@ use farshore_common::admission::{Change, Reason, Refusal};
 use farshore_common::{Seen, meta};
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Action, GivenApproval, RecoveryRunSpec, State, User};
-use farshore_plan_api::{AUTHOR, RESTORED, RecoveryPlan, RecoveryRun};
+use farshore_plan_api::{ABORTED_BY, AUTHOR, RESTORED, RecoveryPlan, RecoveryRun};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use crate::access::{self, Refused};
@@ -67,23 +68,33 @@ pub fn plan(change: &Change<RecoveryPlan>, user: &User, facts: &Facts) -> Admiss
             )
         }
     };
-    let mut annotations = new.metadata.annotations.clone().unwrap_or_default();
-    let before = annotations.insert(AUTHOR.into(), author.clone());
-    let changed = before.unwrap_or_default() != author;
-    Ok(Vec::from_iter(
-        changed.then(|| add("/metadata/annotations", json!(annotations))),
-    ))
+    Ok(Vec::from_iter(annotate(&new.metadata, AUTHOR, &author)))
 }
 
-/// Records who creates or approves a run, and keeps the record from being changed. `operator` is the operator's user name.
+/// The operation that gives an annotation this value, whatever the user has sent.
+fn annotate(object: &ObjectMeta, key: &str, value: &str) -> Option<Value> {
+    let mut annotations = object.annotations.clone().unwrap_or_default();
+    let before = annotations.insert(key.into(), value.into());
+    (before.unwrap_or_default() != value).then(|| add("/metadata/annotations", json!(annotations)))
+}
+
+/// Records who creates, approves or aborts a run, and keeps the record from being changed. `operator` is the operator's user name.
 pub fn run(change: &Change<RecoveryRun>, user: &User, operator: &str, facts: &Facts) -> Admission {
-    match change {
-        Change::Delete { .. } => Ok(Vec::new()),
+    let (old, new, mut patch) = match change {
+        Change::Delete { .. } => return Ok(Vec::new()),
         // A scheduled test: it names the plan's author, and its own check reports what that user lacks.
-        Change::Create { .. } if user.username == operator => Ok(Vec::new()),
-        Change::Create { new } => create(new, user, facts),
-        Change::Update { old, new } => update(old, new, user),
+        Change::Create { .. } if user.username == operator => return Ok(Vec::new()),
+        Change::Create { new } => (None, new, create(new, user, facts)?),
+        Change::Update { old, new } => (Some(old), new, update(old, new, user)?),
+    };
+    if new.spec.abort {
+        let earlier = old.filter(|old| old.spec.abort);
+        let by = earlier.map_or(&*user.username, |old| {
+            meta::annotation(&old.metadata, ABORTED_BY)
+        });
+        patch.extend(annotate(&new.metadata, ABORTED_BY, by));
     }
+    Ok(patch)
 }
 
 fn create(new: &RecoveryRun, user: &User, facts: &Facts) -> Admission {

@@ -93,7 +93,9 @@ pub fn decide(
         ),
     ] {
         let all = &mut out.status.conditions;
-        if !holds && type_ != condition::COPIED && conditions::is_true(all, type_) {
+        // A run stops workloads or holds their replication, and reports what goes wrong itself.
+        let is_expected = type_ == condition::READY && history.iter().any(|run| !run.has_ended());
+        if !holds && !is_expected && type_ != condition::COPIED && conditions::is_true(all, type_) {
             out.notes.push(Note::warning(reason, &message));
         }
         conditions::set(

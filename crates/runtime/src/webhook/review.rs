@@ -133,7 +133,11 @@ fn status(request: &Question, refusal: &Refusal) -> Status {
             Reason::Invalid => "FieldValueInvalid".into(),
             _ => "FieldValueForbidden".into(),
         },
-        message: message.clone(),
+        // kubectl prints the field before it.
+        message: message
+            .strip_prefix(&format!("{field}: "))
+            .unwrap_or(message)
+            .into(),
         field: field.clone(),
     };
     let mut status = Status::failure(message, reason.as_str()).with_code(reason.code());

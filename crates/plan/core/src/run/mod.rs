@@ -15,7 +15,7 @@ use std::time::Duration;
 use farshore_common::{Cause, Note, meta, words};
 use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Step};
 use farshore_plan_api::run::{Action, RecoveryRunStatus, Stage, State, Task};
-use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_plan_api::{ABORTED_BY, RecoveryPlan, RecoveryRun};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
@@ -142,7 +142,10 @@ impl<'a> Round<'a> {
             return Some("The run is being deleted.".into());
         }
         if self.run.spec.abort {
-            return Some("spec.abort is set.".into());
+            return Some(match meta::annotation(&self.run.metadata, ABORTED_BY) {
+                "" => "spec.abort is set.".into(),
+                user => format!("Aborted by {user}."),
+            });
         }
         let plan = Key::new(PLAN, self.scope.namespace, &self.run.spec.plan_ref.name);
         let plan = self.scope.facts.get::<RecoveryPlan>(&plan);

@@ -2,7 +2,7 @@
 
 use farshore_common::admission::Change;
 use farshore_plan_api::run::User;
-use farshore_plan_api::{AUTHOR, RecoveryPlan};
+use farshore_plan_api::{ABORTED_BY, AUTHOR, RecoveryPlan};
 use farshore_plan_core::admission::{self, Admission};
 use serde_json::{Value, json};
 
@@ -117,5 +117,26 @@ fn the_author_is_who_last_changed_the_spec_whatever_the_manifest_says() {
         ),
     ] {
         assert_eq!(admit(&world, &change).unwrap()[0]["value"][AUTHOR], author);
+    }
+}
+
+#[test]
+fn the_user_who_aborts_a_run_is_recorded_and_cannot_be_replaced() {
+    let run = |abort: bool, by: &str| {
+        let metadata = json!({ "annotations": { ABORTED_BY: by } });
+        let spec = json!({ "planRef": { "name": "shop" }, "mode": "Planned", "abort": abort });
+        serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).unwrap()
+    };
+    let user = User {
+        username: "ann".into(),
+        ..User::default()
+    };
+    for (was_aborted, recorded) in [(false, "ann"), (true, "earlier")] {
+        let change = Change::Update {
+            old: run(was_aborted, "earlier"),
+            new: run(true, "forged"),
+        };
+        let patch = admission::run(&change, &user, "", &Default::default()).unwrap();
+        assert_eq!(patch[0]["value"][ABORTED_BY], recorded);
     }
 }
