@@ -14,7 +14,7 @@ use crate::pgctl::protect::is_in;
 fn of_other_engines<'a>(inventory: &'a Inventory, namespace: &str, own: Kind) -> Vec<&'a Object> {
     let is_there = |object: &&Object| {
         object.is_workload()
-            && object.kind.engine().title() != own.engine()
+            && object.kind.engine() != own.engine()
             && object.protected_namespaces.iter().any(|it| it == namespace)
     };
     inventory.all().iter().filter(is_there).collect()

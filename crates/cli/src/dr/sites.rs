@@ -30,7 +30,7 @@ pub async fn list(
     paths: &[String],
 ) -> BySite<Vec<Vec<Value>>> {
     let lost = inventory.lost_sites();
-    let read = async |cluster: &str| -> Result<_, String> {
+    let read = async |cluster: &str| -> Result<Vec<_>, String> {
         if lost.contains_key(cluster) {
             return Err("it is unreachable".into());
         }
@@ -38,13 +38,15 @@ pub async fn list(
         let lists = paths.iter().map(|path| {
             zone_state::bounded(async {
                 match rest::list(&client, path).await {
-                    Err(kube::Error::Api(status)) if status.code == 404 => Ok(Vec::new()),
-                    listed => listed,
+                    Err(kube::Error::Api(status)) if status.code == 404 => Ok(Ok(Vec::new())),
+                    // A bundle lacks it. That is no error of a server.
+                    Err(kube::Error::Api(status)) if status.code == 410 => Ok(Err(status.message)),
+                    listed => listed.map(Ok),
                 }
             })
         });
-        let lists: Result<Vec<_>, _> = join_all(lists).await.into_iter().collect();
-        lists.map_err(|cause| cause.to_string())
+        let lists = join_all(lists).await.into_iter();
+        lists.map(|list| list?).collect()
     };
     let read = join_all(clusters.iter().map(|cluster| read(cluster))).await;
     clusters.into_iter().map(String::from).zip(read).collect()

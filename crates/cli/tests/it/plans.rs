@@ -53,6 +53,10 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
         &["Tested on west: db, web. Not tested: billing."],
     );
     terminal.exits(4, "pgctl run approve shop");
+    says(
+        &terminal.does("kubectl dr status plan/shop"),
+        &["Steps: db,", "(Test, Completed)"],
+    );
 
     page.confirm("--mode planned", &["created"]);
     page.follow("run pause", &["paused", "resumed"]);

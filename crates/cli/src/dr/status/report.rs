@@ -41,6 +41,9 @@ pub struct Report {
     pub unread: Vec<Unread>,
     /// The most useful command, apart from those of `lost_sites`.
     pub next: Option<Next>,
+    /// Lines about the one plan that was named.
+    #[serde(skip)]
+    pub about_plan: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -118,6 +121,7 @@ impl Report {
         unread.sort_by_key(|unread| unread.cause.clone());
         let mut report = Self {
             next: None,
+            about_plan: about_plan(inventory, named).unwrap_or_default(),
             healthy: !workloads.is_empty()
                 && workloads.iter().all(Object::is_healthy)
                 && lost_sites.is_empty()
@@ -140,6 +144,26 @@ impl Report {
         });
         report
     }
+}
+
+fn about_plan(inventory: &Inventory, named: &[&Object]) -> Option<Vec<String>> {
+    let [plan] = named else { return None };
+    let row = inventory.board.plans.iter().find(|row| row.id == plan.id)?;
+    let steps = Vec::from_iter(row.steps.iter().map(|step| &*step.name)).join(", ");
+    let predicted = row.prediction.as_ref().and_then(|it| it.rto_seconds);
+    let predicted = predicted.map_or("unknown".into(), |seconds| format!("{seconds} s"));
+    let last = inventory.operations(plan).next();
+    let last = last.map_or("none".into(), |run| {
+        format!(
+            "{} ({}, {})",
+            run.reference, run.contents, run.verdict.state
+        )
+    });
+    Some(vec![
+        format!("Steps: {steps}."),
+        format!("Predicted RTO of an unplanned run: {predicted}."),
+        format!("Last run: {last}."),
+    ])
 }
 
 /// Only for the workloads that are `shown`. With `rest`, `--from` and those flags may stand for their names.

@@ -44,6 +44,7 @@ pub fn height(text: &str) -> usize {
 fn compose(report: &Report, rows: usize, problems: usize, wide: bool, command: Command) -> String {
     let mut parts = Vec::from_iter(report.lost_sites.iter().map(lost_site));
     parts.push(workloads(report, rows, wide));
+    parts.push(report.about_plan.join("\n"));
 
     let mut lines = Vec::from_iter(
         report

@@ -278,7 +278,8 @@ fn demote(pass: &mut Pass, site: &Site, want: &DesiredState) -> Outcome {
     };
     let fact = "waiting for VRGs to move to secondaries everywhere";
     let wait = Problem::new(fact, site.unready()).advise(next);
-    at(Phase::Relocating, progression, wait.advise(CANCEL))
+    let wait = at(Phase::Relocating, progression, wait.advise(CANCEL));
+    routine(site.is_healthy() && !converge::is_by_hand(pass.o), wait)
 }
 
 /// The record was just recovered, and has no action. The next decision brings the application back.
