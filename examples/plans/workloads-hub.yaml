@@ -11,9 +11,19 @@ spec:
   members: [{ protectionRequestRef: db01 }]
 ---
 apiVersion: testudo.softcdata.com/v1
+kind: DisasterPolicy
+metadata: { name: shop-data, namespace: disaster-system }
+spec: { type: DataSync, schedule: "@every 15m", state: Enabled }
+---
+apiVersion: testudo.softcdata.com/v1
+kind: DisasterPolicy
+metadata: { name: shop-resources, namespace: disaster-system }
+spec: { type: ResourceSync, schedule: "@every 15m", state: Enabled }
+---
+apiVersion: testudo.softcdata.com/v1
 kind: DisasterInstance
 metadata: { name: shop, namespace: disaster-system }
-spec: { config: east-west, namespaces: [shop] }
+spec: { config: east-west, namespaces: [shop], dataSyncPolicy: shop-data, resourceSyncPolicy: shop-resources }
 ---
 apiVersion: v1
 kind: Namespace

@@ -23,7 +23,7 @@ const UNTIL_RECOVERABLE: &str =
 /// The lab of the plans page, in which nothing is protected yet.
 pub fn lab(arguments: &[&str]) -> Terminal {
     let terminal = Terminal::open_with(arguments);
-    let setup = Reader::of(&terminal, &["docs/plans.md"]).take("workloads-hub.yaml");
+    let setup = Reader::of(&terminal, &[crate::quickstart::PLAN]).take("workloads-hub.yaml");
     terminal.does(&setup.replace("kubectl apply -f examples/plans/workloads-hub.yaml", ""));
     let workloads = page("examples/plans/workloads-hub.yaml");
     for manifest in workloads.split("---\n") {

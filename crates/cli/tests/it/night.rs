@@ -73,7 +73,7 @@ fn the_old_hub_returns_and_is_removed(t: &Terminal) {
 #[test]
 fn from_the_loss_of_hub_and_site_to_the_failback_in_8_commands_and_900_words() {
     let t = &Terminal::open_with(&["--all"]);
-    let mut setup = Reader::of(t, &["docs/plans.md"]);
+    let mut setup = Reader::of(t, &[crate::quickstart::PLAN]);
     setup.follow("workloads-hub.yaml", &[]);
     setup.follow("plans/shop.yaml", &[]);
     t.does("kubectl -n dr-plans wait recoveryplan/shop --for=condition=Copied --timeout=2m");

@@ -1,4 +1,4 @@
-//! `pgctl run` and `pgctl readiness`, with the commands of docs/plans.md.
+//! Runs and readiness, with the commands of the quickstart and of docs/plans.md.
 
 use farshore_needs::needs;
 use serde_json::{Value, json};
@@ -29,10 +29,10 @@ fn until_ready_for(terminal: &Terminal, site: &str) {
 #[test]
 fn the_commands_of_the_plans_page_work_as_they_stand() {
     let terminal = Terminal::open_with(&["--all"]);
-    let mut page = Reader::of(&terminal, &["docs/plans.md"]);
+    let mut page = Reader::of(&terminal, &[crate::quickstart::PLAN, "docs/plans.md"]);
     page.follow("workloads-hub.yaml", &[]);
     page.follow("plans/shop.yaml", &[]);
-    page.follow("pgctl readiness", &["No test has passed"]);
+    page.follow("dr readiness", &["No test has passed"]);
     says(&terminal.does("pgctl readiness shop -o wide"), &["Copied"]);
     page.follow("--dry-run", &["Critical path", "Data at risk in web"]);
     let preview = parsed(&terminal, "pgctl run start shop --mode unplanned --dry-run");
@@ -82,7 +82,7 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
     terminal.does("pgctl run approve shop --wait");
 
     until_ready_for(&terminal, "west");
-    terminal.fault("east down");
+    page.follow("east down", &[]);
     terminal.does("kubectl -n dr-metro wait pg/database --for=condition=Ready=False --timeout=3m");
     terminal.exits(1, "pgctl readiness");
     terminal.exits(4, "pgctl run start shop --mode planned --dry-run");

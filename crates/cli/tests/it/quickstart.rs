@@ -5,6 +5,7 @@ use farshore_needs::needs;
 use crate::reader::Reader;
 use crate::terminal::Terminal;
 
+pub const PLAN: &str = "docs/quickstart.md#A recovery plan";
 pub const PAGE: &str = "docs/quickstart.md#Site Recovery";
 
 #[needs(kubectl, script)]

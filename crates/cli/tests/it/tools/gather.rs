@@ -218,7 +218,7 @@ kubectl -n disaster-system wait storagerepository/inline --for=jsonpath='{.statu
 #[test]
 fn a_bundle_covers_every_engine_and_plans_without_their_credentials() {
     let terminal = Terminal::open_with(&["--all", "--transport", "ocm"]);
-    Reader::of(&terminal, &["docs/plans.md"]).follow("workloads-hub.yaml", &[]);
+    Reader::of(&terminal, &[crate::quickstart::PLAN]).follow("workloads-hub.yaml", &[]);
     terminal.does(CANARIES);
     // The page does not wait for protection, and the bundle must show it.
     terminal.does(
