@@ -8,7 +8,7 @@ use farshore_simulation::outcome::Broken;
 use jiff::Timestamp;
 
 /// A file is at most this much older than the backup that has it as its newest: a writer's pause, and the rounding of times.
-const WRITE_INTERVAL_SECONDS: i64 = 3;
+pub(super) const WRITE_INTERVAL_SECONDS: i64 = 3;
 
 /// Checks the writes that the VM missed when it started on west. `replicated` is the last that was acknowledged while the
 /// sites were connected.

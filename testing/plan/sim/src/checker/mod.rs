@@ -5,6 +5,7 @@ mod old_hub;
 mod one_hub;
 mod order;
 mod split_brain;
+pub mod tools;
 mod true_result;
 
 use std::collections::{BTreeMap, BTreeSet};

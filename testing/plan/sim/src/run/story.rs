@@ -71,6 +71,7 @@ impl Night {
             .await?;
         self.phase(schedule, Phase::Return, pause()).await?;
 
+        self.checker().check_healthy(self.lab().clock.now())?;
         let rejoin = async {
             self.restore(&[EastPower, WestToEast, Link]).await?;
             self.recover(schedule, &["east", "west"]).await?;
@@ -95,11 +96,19 @@ impl Night {
         }
         pause().await?;
         self.until(|seen| self.unsettled(seen, "west")).await?;
+        let healthy = self.checker().check_healthy(self.lab().clock.now())?;
+        invariant!(
+            healthy == 3,
+            "true-status",
+            "only {healthy} workloads are shown as healthy at the end"
+        );
         self.check_failback().await
     }
 
     /// The first run may fail on a group that the lost hub had stopped. The user then starts that, and repeats the run.
     async fn fail_over(&self) -> Result<(), Broken> {
+        self.checker().check_healthy(self.lab().clock.now())?;
+        let predicted = self.checker().predict(self.lab().clock.now());
         let mut runs = vec![self.run_plan("unplanned", "Unplanned").await?];
         let key = format!("{ZONE_NAMESPACE}/{GROUP}");
         let is_stopped = self.checker().get("west", "ProtectionGroup", &key)["spec"]["desiredState"]
@@ -110,7 +119,7 @@ impl Night {
             runs.push(self.run_plan("unplanned-again", "Unplanned").await?);
         }
         completed(&runs[runs.len() - 1])?;
-        self.check_failover(&runs)
+        self.check_failover(&runs, &predicted)
     }
 
     /// Runs the plan on the new hub to its end, and approves it.

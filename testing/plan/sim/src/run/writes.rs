@@ -18,6 +18,7 @@ use serde_json::Value;
 use super::{Night, refused};
 use crate::VM;
 use crate::checker::data;
+use crate::checker::tools::Predicted;
 use crate::schedule::Phase;
 
 /// What was seen of the workloads' data.
@@ -109,7 +110,11 @@ impl Night {
     }
 
     /// Compares what the workloads found on west with the loss that the unplanned runs report.
-    pub(super) fn check_failover(&self, runs: &[RecoveryRun]) -> Result<(), Broken> {
+    pub(super) fn check_failover(
+        &self,
+        runs: &[RecoveryRun],
+        predicted: &Predicted,
+    ) -> Result<(), Broken> {
         let lost = self.guests.ledger().lost().into_iter();
         let missing = Vec::from_iter(lost.flat_map(|(_, _, numbers)| numbers));
         self.checker().has_diverged |= !missing.is_empty();
@@ -124,6 +129,7 @@ impl Night {
         let began = web.start_time.as_ref().map(|at| at.0).unwrap_or_default();
         let starts = self.testudo.site("west").apps.starts();
         let oldest = starts.iter().map(|start| start.last_write).min().flatten();
+        predicted.check(&missing, oldest)?;
         data::application_loss(oldest, began, web.data_loss.as_ref())
     }
 
