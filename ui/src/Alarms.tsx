@@ -28,8 +28,8 @@ export function Alarms({ namespaces }: { namespaces: string[] }) {
     <div className={lostAt ? "alarms old" : "alarms"} role="alert">
       {lostAt && (
         <Alarm variant="danger" title="This page is not live">
-          The console has been unreachable since {moment(lostAt)}, so this page is stale. It keeps retrying. Protection
-          is not affected.
+          The console has been unreachable since {moment(lostAt)}, so this page is stale. It keeps retrying. If the hub
+          is down too, Testudo's syncs have stopped.
         </Alarm>
       )}
       {gaps.map((gap) => (
@@ -67,7 +67,7 @@ function Outage({ outage }: { outage: Schema["Outage"] }) {
     </>
   );
   return (
-    <Alarm variant="danger" title={title}>
+    <Alarm variant={all ? "danger" : "warning"} title={title}>
       <div className="with-action">
         <div>
           <strong>
@@ -79,7 +79,7 @@ function Outage({ outage }: { outage: Schema["Outage"] }) {
               <Link to={`/outages/${id}`}>Follow the failovers</Link>.{" "}
             </>
           )}
-          <Message text={verdict.message?.replace(/^[a-z]/, (first) => first.toUpperCase())} />
+          <Link to="/health">See the cause</Link>.
         </div>
         <SiteFailoverButton outage={outage} />
       </div>

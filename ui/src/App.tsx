@@ -26,7 +26,9 @@ export function App() {
       <Bullseye component="main">
         {error ? (
           <EmptyState status="danger" titleText="The console is unreachable" headingLevel="h1">
-            <EmptyStateBody>Protection is not affected. You can do everything with kubectl.</EmptyStateBody>
+            <EmptyStateBody>
+              If the hub is down too, Testudo's syncs have stopped. Run: <code>kubectl dr status</code>
+            </EmptyStateBody>
             <EmptyStateFooter>
               <Button onClick={() => refetch()}>Try again</Button>
             </EmptyStateFooter>

@@ -72,6 +72,8 @@ test("the first screen counts what is verified, and what is not protected", asyn
   await expect(tile(page, "1 Protected and verified")).toBeVisible();
   await expect(row(page, "protected workloads", "mail")).toContainText(/Verified.*ago/);
   await expect(row(page, "protected workloads", "database")).toContainText("never");
+  await expect(page.getByRole("figure")).toHaveCount(1);
+  await expect(page.getByRole("link", { name: "Groups and applications" })).toBeInViewport({ ratio: 1 });
   await look(page, "overview");
 
   await tile(page, "2 Not protected").click();
@@ -125,6 +127,7 @@ test("one banner, by keyboard, fails over all engines in the order of a plan, an
         steps: [
           { name: "db", protectionGroup: { namespace: "dr-metro", name: "database" } },
           { name: "web", dependsOn: ["db"], disasterInstance: { namespace: "disaster-system", name: "shop" } },
+          { name: "go", dependsOn: ["web"], approval: {} },
         ],
       },
     })}
@@ -161,6 +164,13 @@ test("one banner, by keyboard, fails over all engines in the order of a plan, an
   await context.clearCookies();
   const later = await context.newPage();
   await logIn(later, lab);
+  await later.getByRole("link", { name: "Follow the failovers" }).click();
+  await later.getByRole("button", { name: "Approve: go" }).waitFor();
+  await look(later, "site-approval");
+  await later.getByRole("button", { name: "Approve: go" }).click();
+  await confirm(later, "Approve");
+  await expect(state(later)).toHaveText("Completed");
+  await look(later, "site-run");
   await later.getByRole("link", { name: "Follow the failovers" }).click();
   for (const kind of ["Recovery plan:", "Protection group in"])
     await expect(row(later, "failovers", kind)).toContainText("Completed");

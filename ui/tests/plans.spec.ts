@@ -14,7 +14,10 @@ const patchPlan = (op: string, path: string, value?: unknown) =>
   lab.run(`kubectl -n dr-plans patch rplan shop --type json -p '${JSON.stringify([{ op, path, value }])}'`);
 
 const step = (page: Page, name: string) =>
-  page.getByRole("listitem").filter({ has: page.locator("strong").getByText(name, { exact: true }) });
+  page
+    .getByRole("listitem")
+    .or(page.getByRole("row"))
+    .filter({ has: page.locator("strong").getByText(name, { exact: true }) });
 
 async function openPlan(page: Page, as = token) {
   await logIn(page, lab, as);

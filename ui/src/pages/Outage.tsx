@@ -4,6 +4,8 @@ import { Alert, Progress } from "@patternfly/react-core";
 import { Link, useLocation, useParams } from "react-router";
 import { useBoard } from "../api/board";
 import type { Schema } from "../api/client";
+import { useRun } from "../api/details";
+import { Approvals } from "../dialogs/Approvals";
 import { describe, type Refusals } from "../dialogs/SiteFailover";
 import { byId, Listing } from "../parts/Listing";
 import { Screen } from "../parts/Screen";
@@ -28,6 +30,11 @@ function notStarted({ recoveries, failovers }: Schema["Outage"], refusals: Refus
 }
 
 const UNKNOWN = "It was not requested, or was refused. The button in the banner checks it again.";
+
+function ApprovalsOf({ row }: { row: Schema["Run"] }) {
+  const { data: run } = useRun(row.namespace, row.name, row.version);
+  return run && <Approvals run={run} />;
+}
 
 export function OutagePage() {
   const [board, { cluster }] = [useBoard(), useParams()];
@@ -67,6 +74,11 @@ export function OutagePage() {
           valueText={`${moved} of ${total}`}
         />
       </div>
+      {board.runs
+        .filter((run) => !run.ended && rows.some(({ record }) => record === run.id))
+        .map((run) => (
+          <ApprovalsOf key={run.id} row={run} />
+        ))}
       <div>
         <Listing
           of="failovers"

@@ -1,13 +1,14 @@
 // One run of a recovery plan, live.
 
-import { Alert, Label, Skeleton } from "@patternfly/react-core";
+import { Label, Skeleton } from "@patternfly/react-core";
 import { useParams } from "react-router";
 import { useBoard } from "../api/board";
-import { answer, api, type Schema } from "../api/client";
-import { useDetails } from "../api/details";
-import { ApproveButton, RunControls } from "../dialogs/RunControls";
+import type { Schema } from "../api/client";
+import { useRun } from "../api/details";
+import { Approvals } from "../dialogs/Approvals";
+import { RunControls } from "../dialogs/RunControls";
 import { ApprovalTerms } from "../parts/Approval";
-import { Graph } from "../parts/Graph";
+import { byName, Listing } from "../parts/Listing";
 import { Failure, Message } from "../parts/Message";
 import { Prediction } from "../parts/Prediction";
 import { ReportLinks } from "../parts/ReportLinks";
@@ -18,15 +19,13 @@ import { nameOf } from "../subjects";
 import { Checks } from "../tables/Checks";
 import { Took } from "../tables/OperationList";
 import { Named } from "../tables/Subjects";
-import { duration, moment, stepTime } from "../units";
+import { duration, few, moment, stepTime } from "../units";
 
 export function RunPage() {
   const { namespace = "", name = "" } = useParams();
   const id = `recoveryruns/${namespace}/${name}`;
   const row = useBoard().runs.find((run) => run.id === id);
-  const { data: run, error } = useDetails(id, row?.version, () =>
-    answer(api.GET("/runs/{namespace}/{name}", { params: { path: { namespace, name } } })),
-  );
+  const { data: run, error } = useRun(namespace, name, row?.version);
   if (!run)
     return (
       <Screen title={name}>
@@ -38,7 +37,6 @@ export function RunPage() {
   // The alert below has the same message.
   const isRepeated = run.approvals.length > 0 && verdict.message?.startsWith("Waiting for approval");
   const measured = (seconds: number | null) => (seconds === null ? "Not measured" : duration(seconds));
-  const afterwards = run.steps.filter((step) => step.stage === "Finish");
   return (
     <Screen
       title={`${run.title} of ${nameOf(run.plan)}`}
@@ -49,19 +47,8 @@ export function RunPage() {
       <div role="status">
         <Verdict verdict={isRepeated ? { ...verdict, message: null } : verdict} />
       </div>
-      {run.approvals.map((approval) => (
-        <Alert
-          key={approval.step}
-          isInline
-          variant="warning"
-          component="h2"
-          title={`Step ${approval.step} needs an approval`}
-          actionLinks={<ApproveButton run={run} approval={approval} />}
-        >
-          <Message text={[approval.message, approval.refusal].filter(Boolean).join("\n")} />
-          <ApprovalTerms of={run.steps.find(({ name }) => name === `approval/${approval.step}`)?.approval} />
-        </Alert>
-      ))}
+      <Approvals run={run} />
+      {run.steps.length > 0 && <Steps of={run.steps} mode={run.mode} />}
       <Facts
         of={{
           Plan: <Named id={run.plan} />,
@@ -75,10 +62,6 @@ export function RunPage() {
           Reason: run.reason,
         }}
       />
-      {run.steps.length > 0 && (
-        <Steps title="Steps" of={run.steps.filter((step) => step.stage !== "Finish")} mode={run.mode} />
-      )}
-      {afterwards.length > 0 && <Steps title="Afterwards" of={afterwards} mode={run.mode} />}
       {run.checks.length > 0 && (
         <Section title="Checks that did not pass">
           <Checks of={run.checks} />
@@ -98,31 +81,41 @@ const TONES: Record<Schema["State"], Schema["Health"] | undefined> = {
   Failed: "critical",
 };
 
-function Steps({ title, of, mode }: { title: string; of: Schema["RunStep"][]; mode: Schema["Mode"] }) {
+function Steps({ of, mode }: { of: Schema["RunStep"][]; mode: Schema["Mode"] }) {
   return (
-    <Section title={title}>
-      <Graph
-        label={title}
-        steps={of}
-        tone={(step) => TONES[step.state]}
-        state={(step) => {
-          const [health, state] = [TONES[step.state], step.state === "NotTested" ? "Not tested" : step.state];
-          return health ? <State verdict={{ health, state }} /> : <Label variant="outline">{state}</Label>;
+    <div>
+      <Listing
+        of="steps of the run"
+        rows={of}
+        id={byName}
+        columns={{
+          Step: (step) => <strong className="name">{step.name}</strong>,
+          State: (step) => {
+            const [health, state] = [TONES[step.state], step.state === "NotTested" ? "Not tested" : step.state];
+            return health ? <State verdict={{ health, state }} /> : <Label variant="outline">{state}</Label>;
+          },
+          Time: (step) => <Times of={step} />,
+          Details: (step) => (
+            <>
+              {step.state === "Pending" && (
+                <div className="subtle">
+                  {step.stage === "Finish"
+                    ? "After all others"
+                    : step.dependsOn.length > 0 && `After ${few(step.dependsOn)}`}
+                  <ApprovalTerms of={step.approval} />
+                </div>
+              )}
+              {!(step.approval && step.state === "Running") && <Message text={step.message} />}
+              {step.dataLoss && step.dataLoss.seconds !== 0 && (
+                <div>
+                  {mode === "Test" ? "Not in the copy" : "Data lost"}: <Message text={step.dataLoss.message} />
+                </div>
+              )}
+            </>
+          ),
         }}
-        details={(step) => (
-          <>
-            <Times of={step} />
-            {step.state === "Pending" && <ApprovalTerms of={step.approval} />}
-            <Message text={step.message} />
-            {step.dataLoss && step.dataLoss.seconds !== 0 && (
-              <div>
-                {mode === "Test" ? "Not in the copy" : "Data lost"}: <Message text={step.dataLoss.message} />
-              </div>
-            )}
-          </>
-        )}
       />
-    </Section>
+    </div>
   );
 }
 
