@@ -13,12 +13,12 @@ spec:
 apiVersion: testudo.softcdata.com/v1
 kind: DisasterPolicy
 metadata: { name: shop-data, namespace: disaster-system }
-spec: { type: DataSync, schedule: "@every 15m", state: Enabled }
+spec: { type: DataSync, schedule: "@every 1h", state: Enabled }
 ---
 apiVersion: testudo.softcdata.com/v1
 kind: DisasterPolicy
 metadata: { name: shop-resources, namespace: disaster-system }
-spec: { type: ResourceSync, schedule: "@every 15m", state: Enabled }
+spec: { type: ResourceSync, schedule: "@every 1h", state: Enabled }
 ---
 apiVersion: testudo.softcdata.com/v1
 kind: DisasterInstance

@@ -75,6 +75,8 @@ fn from_the_loss_of_hub_and_site_to_the_failback_in_8_commands_and_900_words() {
     let t = &Terminal::open_with(&["--all"]);
     let mut setup = Reader::of(t, &[crate::quickstart::PLAN]);
     setup.follow("workloads-hub.yaml", &[]);
+    // A sync that the loss interrupts has a warning of its own, so the count would depend on the time of day.
+    t.does(r#"kubectl -n disaster-system patch disasterpolicy shop-data shop-resources --type merge -p '{"spec":{"schedule":"@every 8760h"}}'"#);
     setup.follow("plans/shop.yaml", &[]);
     t.does("kubectl -n dr-plans wait recoveryplan/shop --for=condition=Copied --timeout=2m");
     until(t, crate::lost_hub::BOTH_SYNCS_ARE_COPIED);
