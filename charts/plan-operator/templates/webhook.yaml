@@ -58,4 +58,7 @@ webhooks:
     # Its finalizer can be removed while the operator is down.
     matchConditions:
       - name: spec-changes
-        expression: oldObject == null || object.spec != oldObject.spec
+        expression: >-
+          oldObject == null || object.spec != oldObject.spec ||
+          (has(object.metadata.annotations) && 'farshore.io/aborted-by' in object.metadata.annotations ? object.metadata.annotations['farshore.io/aborted-by'] : '') !=
+          (has(oldObject.metadata.annotations) && 'farshore.io/aborted-by' in oldObject.metadata.annotations ? oldObject.metadata.annotations['farshore.io/aborted-by'] : '')

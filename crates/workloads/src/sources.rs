@@ -146,7 +146,9 @@ fn event_row(event: &Value) -> rows::Event {
 /// The spec of a Cluster may hold a credential, and kubectl repeats it in an annotation.
 fn without_spec(mut cluster: Value) -> serde_json::Result<Object> {
     cluster["spec"] = serde_json::json!({});
-    cluster["metadata"]["annotations"] = Value::Null;
+    if let Some(all) = cluster["metadata"]["annotations"].as_object_mut() {
+        all.retain(|key, _| key == testudo::hub_copy::EPOCH);
+    }
     Ok(Arc::new(serde_json::from_value::<Cluster>(cluster)?))
 }
 

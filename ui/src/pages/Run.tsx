@@ -88,6 +88,7 @@ function Steps({ of, mode }: { of: Schema["RunStep"][]; mode: Schema["Mode"] }) 
         of="steps of the run"
         rows={of}
         id={byName}
+        perPage={of.length}
         columns={{
           Step: (step) => <strong className="name">{step.name}</strong>,
           State: (step) => {

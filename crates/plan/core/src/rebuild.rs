@@ -139,7 +139,7 @@ fn restore(facts: &Facts, situation: &Situation, copies: &[&Found], plan: &mut R
     let address = object.address();
     let known = facts.get::<RecoveryPlan>(&address);
     let effective = known.present().unwrap_or(&restored);
-    describe(facts, effective, copies, known.present().is_none(), plan);
+    describe(facts, effective, known.present().is_none(), plan);
     plan.manifests.push(object.manifest.clone());
 
     plan.steps.push(Step::Namespace(namespace.into()));
@@ -184,13 +184,7 @@ fn restore(facts: &Facts, situation: &Situation, copies: &[&Found], plan: &mut R
     }
 }
 
-fn describe(
-    facts: &Facts,
-    restored: &RecoveryPlan,
-    copies: &[&Found],
-    is_new: bool,
-    plan: &mut Rebuild,
-) {
+fn describe(facts: &Facts, restored: &RecoveryPlan, is_new: bool, plan: &mut Rebuild) {
     let (namespace, name) = farshore_common::meta::namespace_and_name(&restored.metadata);
     let (spec, schedule) = (
         &restored.spec,

@@ -1,7 +1,6 @@
 //! `kubectl dr status`: `report` decides what to say, `text` fits all workloads on a screen, and `screen` one.
 
 mod detail;
-mod next;
 mod report;
 mod screen;
 mod text;

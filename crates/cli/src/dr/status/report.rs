@@ -1,5 +1,7 @@
 //! What `status` reports, as data: lost sites first, then the workloads from worst to best, and each cause once.
 
+mod next;
+
 use std::collections::BTreeSet;
 
 use farshore_api::testudo::DisasterInstance;
@@ -14,7 +16,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
 
 use super::detail::{Detail, Next};
-use super::next;
 use crate::dr::inventory::Inventory;
 use crate::dr::object::{Kind, Object};
 use crate::dr::sites::Unprotected;

@@ -23,20 +23,21 @@ pub fn read(path: &Path, wanted: fn(&str) -> bool) -> io::Result<BTreeMap<String
         true => files.folder(path, "")?,
         false => files.archive(File::open(path)?)?,
     }
-    let roots = files
+    // The report of each node has a timestamp too.
+    let mut roots = files
         .texts
         .keys()
         .filter_map(|path| path.strip_suffix("timestamp"));
-    let root = match Vec::from_iter(roots).as_slice() {
-        [] => String::new(),
-        all if all.contains(&"") => String::new(),
-        [one] => (*one).to_owned(),
-        _ => {
-            return Err(io::Error::other(
-                "it holds several bundles. Name the folder of one",
-            ));
-        }
-    };
+    let root = roots
+        .clone()
+        .min_by_key(|it| it.len())
+        .unwrap_or_default()
+        .to_owned();
+    if !roots.all(|it| it.starts_with(&root)) {
+        return Err(io::Error::other(
+            "it holds several bundles. Name the folder of one",
+        ));
+    }
     let inside = |(path, text): (String, String)| {
         Some((
             path.strip_prefix(&root).filter(|it| wanted(it))?.to_owned(),

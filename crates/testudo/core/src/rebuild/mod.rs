@@ -234,11 +234,16 @@ fn describe(copied: &Copied, plan: &mut Rebuild) {
             && plan.has_read(standby)
         {
             match lock {
-None | Some(StandbyLock::Failover) => { plan.stranded.insert(primary.into()); }
-Some(_) => plan.next.push((format!(
-                    "Instance {own} is assigned to {primary}. To start it on {standby}, with the data from before its failover, create a DisasterOperation with operationType: undo and force: true."
-                ), None)),
-}
+                None | Some(StandbyLock::Failover) => {
+                    plan.stranded.insert(primary.into());
+                }
+                Some(_) => {
+                    let advice = format!(
+                        "Instance {own} is assigned to {primary}. To start it on {standby}, with the data from before its failover, create a DisasterOperation with operationType: undo and force: true."
+                    );
+                    plan.next.push((advice, None));
+                }
+            }
         }
     }
 }

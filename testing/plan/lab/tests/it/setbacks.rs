@@ -41,6 +41,13 @@ async fn an_abort_brings_a_stopped_workload_back_and_the_plan_runs_again() -> Re
         planner.change(&name, json!({ "abort": true })).await?;
         let run = planner.ends(&name, Phase::Aborted).await?;
         assert_eq!(task(&run, "rollback/it")?.state, State::Completed);
+        let forged =
+            json!({ "metadata": { "annotations": { farshore_plan_api::ABORTED_BY: "another" } } });
+        let patched = planner.runs.patch(&name, forged).await?;
+        assert_eq!(
+            patched["metadata"]["annotations"],
+            json!(run.metadata.annotations)
+        );
         runs_on(&lab, &["east"]).await?;
         planner.run("Planned").await?;
         runs_on(&lab, &["west"]).await?;

@@ -1,6 +1,6 @@
 //! What the CLIs and the console would tell a user of the new hub is true.
 
-use farshore_plan_lab::workloads::{BILLING, GROUP, SHOP};
+use farshore_plan_lab::workloads::{GROUP, SHOP};
 use farshore_simulation::invariant;
 use farshore_simulation::outcome::Broken;
 use farshore_workloads::board::rows::Engine;
@@ -9,6 +9,7 @@ use farshore_workloads::whatif::{self, loss::Lost, outcome::DataLoss};
 use jiff::Timestamp;
 
 use super::{Checker, Connection, data};
+use crate::BILLING;
 
 impl Checker {
     fn new_hub(&self) -> HubObjects {

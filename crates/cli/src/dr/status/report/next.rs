@@ -5,7 +5,7 @@ use farshore_plan_api::plan::Mode;
 use farshore_workloads::board::runs::waiting_steps;
 use farshore_workloads::board::{Health, is_left_out};
 
-use super::report::Report;
+use super::Report;
 use crate::dr::inventory::Inventory;
 use crate::dr::object::Object;
 use crate::dr::testudo;
@@ -109,7 +109,7 @@ fn fail_back(inventory: &Inventory, plan: &Object) -> Option<Advice> {
 mod tests {
     use serde_json::{Value, json};
 
-    use super::super::report::tests::{failing, report};
+    use super::super::tests::{failing, report};
     use crate::dr::fixtures::*;
 
     fn next(manifests: &[Value]) -> Option<String> {
