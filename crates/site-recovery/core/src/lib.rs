@@ -15,6 +15,7 @@ pub mod hub_copy;
 pub mod kinds;
 mod message;
 pub mod needs;
+mod new_condition;
 pub mod placement;
 pub mod protection;
 pub mod rebuild;

@@ -1,7 +1,7 @@
 //! A ProtectionGroup that a user has created on a site. With the zone's feature gate `AdoptSiteGroups`, the hub gets a
 //! group of the same name that follows its spec. The site's group itself starts and stops nothing.
 
-use farshore_common::conditions::{self, Truth};
+use farshore_common::conditions;
 use farshore_common::meta;
 use farshore_site_recovery_api::conditions::group as condition;
 use farshore_site_recovery_api::meta::finalizers;
@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::is_mirror;
 use crate::failover::resolve_members;
+use crate::new_condition::NewCondition;
 
 /// The annotation `adoption` of a group that the hub follows, and the reason of its condition.
 pub const ADOPTED: &str = "Adopted";
@@ -53,36 +54,25 @@ pub fn status(group: &ProtectionGroup, now: Timestamp) -> Option<ProtectionGroup
     {
         return None;
     }
-    let (truth, reason, message) = match annotation(group, ADOPTION) {
-        None => (
-            Truth::False,
+    let ready = match annotation(group, ADOPTION) {
+        None => NewCondition::unmet(
             NOT_ON_HUB,
             format!(
                 "This ProtectionGroup is ignored: groups belong on the hub, in the zone's namespace, and are mirrored from there. Create it on the hub and delete this one, or set the zone's feature gate {ADOPT_SITE_GROUPS}."
             ),
         ),
         // Not True: whether the VMs can fail over is not known here.
-        Some(ADOPTED) => (
-            Truth::Unknown,
+        Some(ADOPTED) => NewCondition::unknown(
             ADOPTED,
-            "The hub's ProtectionGroup of this name follows this spec, and has the status.".into(),
+            "The hub's ProtectionGroup of this name follows this spec, and has the status.",
         ),
-        Some(why) => (
-            Truth::False,
+        Some(why) => NewCondition::unmet(
             NOT_ADOPTED,
             format!("The hub does not follow this spec: {why}."),
         ),
     };
     let generation = group.metadata.generation;
-    conditions::set(
-        &mut status.conditions,
-        condition::READY,
-        truth,
-        reason,
-        message,
-        generation,
-        now,
-    );
+    ready.set(&mut status.conditions, condition::READY, generation, now);
     Some(status)
 }
 

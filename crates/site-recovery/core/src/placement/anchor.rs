@@ -1,6 +1,5 @@
 //! The anchor pods that keep the volumes of a DRBDResource attached to its node.
 
-use farshore_common::conditions::Truth;
 use farshore_common::text::shell;
 use farshore_common::words::list;
 use farshore_common::{Cause, Note, Problem};
@@ -60,11 +59,7 @@ pub(super) fn provide(
             .about(local(seen, "VMI", &seen.resource.spec.vm_ref.name));
         let wait = Problem::new(format!("Cannot attach the disks to node {node}"), cause)
             .advise("Stop the VM, or run it on that node");
-        return Some(NewCondition::new(
-            Truth::False,
-            reasons::IN_USE_ELSEWHERE,
-            wait,
-        ));
+        return Some(NewCondition::unmet(reasons::IN_USE_ELSEWHERE, wait));
     }
     let volumes: Vec<Volume> = seen.covered().collect();
     decision
@@ -102,11 +97,7 @@ fn drained(seen: &Observed, node: &str) -> Option<NewCondition> {
         "kubectl --context {} uncordon {node}",
         shell(&seen.cluster)
     ));
-    Some(NewCondition::new(
-        Truth::False,
-        reasons::NODE_DRAINED,
-        problem,
-    ))
+    Some(NewCondition::unmet(reasons::NODE_DRAINED, problem))
 }
 
 /// The PVCs of a volume that its VM can also use without DRBD: the data, and the plain PVC of persistent state.
@@ -367,7 +358,7 @@ pub(super) fn verdict(seen: &Observed, node: &str) -> NewCondition {
             list(&waiting),
             holder.map_or_else(|| format!("VM {}", vm(seen)), ToString::to_string),
         );
-        return NewCondition::new(Truth::False, reasons::EXCLUSIVE_CLAIM_IN_USE, message);
+        return NewCondition::unmet(reasons::EXCLUSIVE_CLAIM_IN_USE, message);
     }
     let volumes = seen.resource.spec.volumes.iter();
     let claims: Vec<&str> = volumes.map(|v| v.pvc_name.as_str()).collect();
@@ -389,7 +380,7 @@ pub(super) fn verdict(seen: &Observed, node: &str) -> NewCondition {
             );
         }
     }
-    NewCondition::new(Truth::True, reasons::ATTACHED, message)
+    NewCondition::met(reasons::ATTACHED, message)
 }
 
 fn not_running(
@@ -415,9 +406,5 @@ fn not_running(
         ),
         Cause::of(local(seen, "Pod", name), by),
     );
-    Some(NewCondition::new(
-        Truth::False,
-        reasons::ANCHOR_NOT_RUNNING,
-        wait,
-    ))
+    Some(NewCondition::unmet(reasons::ANCHOR_NOT_RUNNING, wait))
 }

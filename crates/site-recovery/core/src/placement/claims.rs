@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::conditions::Truth;
 use farshore_common::words::bytes;
 use farshore_common::{Cause, Note, Problem};
 use farshore_site_recovery_api::conditions::resource as condition;
@@ -146,17 +145,16 @@ impl Tally {
 
     fn verdict(self, what: &str) -> NewCondition {
         match self.failed.or(self.waiting) {
-            Some((reason, message)) => NewCondition::new(Truth::False, reason, message),
+            Some((reason, message)) => NewCondition::unmet(reason, message),
             None if self.making > 0 => {
                 let message = format!(
                     "Provisioning the {what} PVCs ({} of {}).",
                     self.well,
                     self.well + self.making
                 );
-                NewCondition::new(Truth::False, reasons::PROVISIONING, message)
+                NewCondition::unmet(reasons::PROVISIONING, message)
             }
-            None => NewCondition::new(
-                Truth::True,
+            None => NewCondition::met(
                 reasons::READY,
                 format!("The {what} PVCs are bound ({}).", self.well),
             ),

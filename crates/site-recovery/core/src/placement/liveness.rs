@@ -1,6 +1,5 @@
 //! Whether a node's agent is alive. Its Lease must change; the time in it is never compared with this process's clock.
 
-use farshore_common::conditions::Truth;
 use farshore_common::text::shell;
 use farshore_common::{Cause, Problem};
 use farshore_site_recovery_api::conditions::resource::AGENT_READY;
@@ -66,11 +65,7 @@ pub(super) fn verdict(seen: &Observed, bound: &str) -> Option<NewCondition> {
     let stale = |reason, cause: Cause, command: String| {
         let problem = Problem::new("The state of the disks is unknown", cause);
         let command = format!("kubectl --context {} {command}", shell(&seen.cluster));
-        Some(NewCondition::new(
-            Truth::False,
-            reason,
-            problem.run(command),
-        ))
+        Some(NewCondition::unmet(reason, problem.run(command)))
     };
     let pods = format!("-n {WORKLOAD_NAMESPACE} get pods --field-selector spec.nodeName={bound}");
     let agent = components::DRBD_NODE_AGENT;

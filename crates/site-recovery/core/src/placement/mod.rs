@@ -32,6 +32,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 pub use liveness::Liveness;
 pub use observed::{AgentState, Anchor, Claim, Observed, User, UserKind, VolumeClaims, Warning};
 use serde::{Deserialize, Serialize};
+
+use crate::new_condition::NewCondition;
+
 pub use sizing::{FALLBACKS, is_outgrown, is_stuck, origin_claim, sizes_to_try};
 pub use step::{Fallback, Mount, NewAnchor, NewClaim, Step};
 pub use users::vm_of_launcher;
@@ -71,7 +74,7 @@ pub struct PlacementStatus {
 }
 
 /// What to do now.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Decision {
     /// Steps, in order.
     pub steps: Vec<Step>,
@@ -118,24 +121,6 @@ impl Decision {
     }
 }
 
-/// Whether and why something holds: a condition in the making.
-#[derive(Clone)]
-struct NewCondition {
-    truth: Truth,
-    reason: &'static str,
-    message: String,
-}
-
-impl NewCondition {
-    fn new(truth: Truth, reason: &'static str, message: impl Into<String>) -> Self {
-        Self {
-            truth,
-            reason,
-            message: message.into(),
-        }
-    }
-}
-
 /// Decides the placement of one DRBDResource.
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let mut decision = place(seen, now);
@@ -151,12 +136,7 @@ fn place(seen: &Observed, now: Timestamp) -> Decision {
     if seen.resource.metadata.deletion_timestamp.is_some() {
         return clean_up(seen, now);
     }
-    let mut decision = Decision {
-        steps: Vec::new(),
-        status: None,
-        notes: Vec::new(),
-        requeue: Some(WAITING),
-    };
+    let mut decision = Decision::default();
     let mut status = PlacementStatus {
         anchor_pod: None,
         backing_uids: claims::backing(seen),
@@ -167,65 +147,35 @@ fn place(seen: &Observed, now: Timestamp) -> Decision {
             "This DRBDResource is ignored: spec.cluster is \"{}\", but this cluster is \"{}\". Delete it if it was restored from a backup of the other cluster.",
             seen.resource.spec.cluster, seen.cluster
         );
-        conclude(
-            &mut status,
-            &mut decision,
-            condition::NODE_BOUND,
-            NewCondition::new(Truth::False, reasons::UNKNOWN_CLUSTER, message),
-            now,
-        );
-        decision.status = Some(status);
-        decision.requeue = None;
-        return decision;
+        let ignored = Some(NewCondition::unmet(reasons::UNKNOWN_CLUSTER, message));
+        return conclude(decision, status, [(condition::NODE_BOUND, ignored)], now);
     }
     if !crate::has_finalizer(&seen.resource.metadata, finalizers::PLACEMENT) {
         decision.steps.push(Step::AddFinalizer);
     }
     bypassed::record(seen, &mut status, &mut decision, now);
     let (node, bound) = node::bind(seen, &mut decision);
-    conclude(
-        &mut status,
-        &mut decision,
-        condition::NODE_BOUND,
-        bound,
-        now,
-    );
 
     let (backing, metadata) = match &node {
         Some(node) => volumes(seen, node, &mut status, &mut decision, now),
         None => {
-            let wait =
-                || NewCondition::new(Truth::False, reasons::NODE_NOT_BOUND, "Waiting for a node.");
+            let wait = || NewCondition::unmet(reasons::NODE_NOT_BOUND, "Waiting for a node.");
             (wait(), wait())
         }
     };
-    if backing.truth == Truth::True && metadata.truth == Truth::True && decision.steps.is_empty() {
-        decision.requeue = Some(SETTLED);
-    }
-    conclude(
-        &mut status,
-        &mut decision,
-        condition::BACKING_READY,
-        backing,
-        now,
-    );
-    conclude(
-        &mut status,
-        &mut decision,
-        condition::METADATA_READY,
-        metadata,
-        now,
-    );
+    let is_settled =
+        backing.truth == Truth::True && metadata.truth == Truth::True && decision.steps.is_empty();
+    decision.requeue = Some(if is_settled { SETTLED } else { WAITING });
+    let mut verdicts = vec![
+        (condition::NODE_BOUND, Some(bound)),
+        (condition::BACKING_READY, Some(backing)),
+        (condition::METADATA_READY, Some(metadata)),
+    ];
     if let Some(node) = &seen.resource.spec.node_name {
-        for (type_, verdict) in [
-            (condition::AGENT_READY, liveness::verdict(seen, node)),
-            (NODE_ELIGIBLE, node::ineligible(seen, node)),
-        ] {
-            conclude_while_false(&mut status, &mut decision, type_, verdict, now);
-        }
+        verdicts.push((condition::AGENT_READY, liveness::verdict(seen, node)));
+        verdicts.push((NODE_ELIGIBLE, node::ineligible(seen, node)));
     }
-    decision.status = Some(status);
-    decision
+    conclude(decision, status, verdicts, now)
 }
 
 /// Provides PVCs and the anchor pod on the bound node; the verdicts on backing and metadata.
@@ -267,12 +217,7 @@ fn volumes(
 /// Takes everything back once the agent has let go. Metadata PVCs go with their owner. PVCs with
 /// data stay: whether a standby's copy is kept is said on the hub, so the hub deletes it.
 fn clean_up(seen: &Observed, now: Timestamp) -> Decision {
-    let mut decision = Decision {
-        steps: Vec::new(),
-        status: None,
-        notes: Vec::new(),
-        requeue: None,
-    };
+    let mut decision = Decision::default();
     let resource = &seen.resource;
     if crate::has_finalizer(&resource.metadata, finalizers::DRBD_TEARDOWN) {
         // The deletion waits for the agent, so whether that is down still matters.
@@ -281,20 +226,13 @@ fn clean_up(seen: &Observed, now: Timestamp) -> Decision {
             .zip(resource.status.as_ref())
             .filter(|_| resource.spec.cluster == seen.cluster)
         {
-            let mut status = PlacementStatus {
+            let status = PlacementStatus {
                 anchor_pod: before.anchor_pod.clone(),
                 backing_uids: before.backing_uids.clone(),
                 conditions: own_conditions(resource),
             };
             let verdict = liveness::verdict(seen, node);
-            conclude_while_false(
-                &mut status,
-                &mut decision,
-                condition::AGENT_READY,
-                verdict,
-                now,
-            );
-            decision.status = Some(status);
+            return conclude(decision, status, [(condition::AGENT_READY, verdict)], now);
         }
         return decision;
     }
@@ -312,28 +250,13 @@ fn clean_up(seen: &Observed, now: Timestamp) -> Decision {
     decision
 }
 
-/// Sets or removes a condition that exists only while it is False.
-fn conclude_while_false(
-    status: &mut PlacementStatus,
-    decision: &mut Decision,
-    type_: &str,
-    verdict: Option<NewCondition>,
-    now: Timestamp,
-) {
-    match verdict {
-        Some(verdict) => conclude(status, decision, type_, verdict, now),
-        None => conditions::remove(&mut status.conditions, type_),
-    }
-}
-
-/// Sets a condition and notes when something became wrong.
+/// Gives the decision its status, and notes when something became wrong. A condition without a verdict is removed.
 fn conclude(
-    status: &mut PlacementStatus,
-    decision: &mut Decision,
-    type_: &str,
-    verdict: NewCondition,
+    mut decision: Decision,
+    mut status: PlacementStatus,
+    verdicts: impl IntoIterator<Item = (&'static str, Option<NewCondition>)>,
     now: Timestamp,
-) {
+) -> Decision {
     const ORDINARY: [&str; 7] = [
         reasons::EXCLUSIVE_CLAIM_IN_USE,
         reasons::NODE_DRAINED,
@@ -343,24 +266,22 @@ fn conclude(
         reasons::NODE_NOT_BOUND,
         reasons::ANCHOR_NOT_RUNNING,
     ];
-    let before = conditions::get(&status.conditions, type_).map(|c| c.reason.clone());
-    let wrong = verdict.truth != Truth::True && !ORDINARY.contains(&verdict.reason);
-    if wrong && before.as_deref() != Some(verdict.reason) {
-        decision
-            .notes
-            .push(Note::warning(verdict.reason, verdict.message.clone()));
+    for (type_, verdict) in verdicts {
+        let Some(verdict) = verdict else {
+            conditions::remove(&mut status.conditions, type_);
+            continue;
+        };
+        let reason = verdict.reason.as_str();
+        let wrong = verdict.truth != Truth::True && !ORDINARY.contains(&reason);
+        if wrong && conditions::get(&status.conditions, type_).is_none_or(|c| c.reason != reason) {
+            decision.notes.push(Note::warning(reason, &verdict.message));
+        }
+        // No observedGeneration: placement looks at nothing that a flip of the role changes, and would
+        // otherwise write its status again with every flip.
+        verdict.set(&mut status.conditions, type_, None, now);
     }
-    // No observedGeneration: placement looks at nothing that a flip of the role changes, and would
-    // otherwise write its status again with every flip.
-    conditions::set(
-        &mut status.conditions,
-        type_,
-        verdict.truth,
-        verdict.reason,
-        verdict.message,
-        None,
-        now,
-    );
+    decision.status = Some(status);
+    decision
 }
 
 fn own_conditions(resource: &DRBDResource) -> Vec<Condition> {

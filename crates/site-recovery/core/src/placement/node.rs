@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use farshore_common::conditions::{self, Truth};
+use farshore_common::conditions;
 use farshore_common::{Cause, Note, Problem};
 use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::meta::{annotations, taints};
@@ -42,13 +42,10 @@ pub(super) fn bind(seen: &Observed, decision: &mut Decision) -> (Option<String>,
             });
             (
                 Some(chosen.name.clone()),
-                NewCondition::new(Truth::True, reasons::BOUND, message),
+                NewCondition::met(reasons::BOUND, message),
             )
         }
-        Err(why) => (
-            None,
-            NewCondition::new(Truth::False, reasons::NODE_NOT_READY, why),
-        ),
+        Err(why) => (None, NewCondition::unmet(reasons::NODE_NOT_READY, why)),
     }
 }
 
@@ -65,7 +62,7 @@ fn keep(seen: &Observed, bound: &str, decision: &mut Decision) -> NewCondition {
             "kubectl --context {} get nodes",
             shell(&seen.cluster)
         ));
-        return NewCondition::new(Truth::True, reasons::BOUND, message);
+        return NewCondition::met(reasons::BOUND, message);
     };
     let current = local.map(|l| &l.address);
     // A node may have several addresses in the replication network, and each change reconnects DRBD.
@@ -89,7 +86,7 @@ fn keep(seen: &Observed, bound: &str, decision: &mut Decision) -> NewCondition {
     if !node.ready {
         message.push_str(" The node is NotReady.");
     }
-    NewCondition::new(Truth::True, reasons::BOUND, message)
+    NewCondition::met(reasons::BOUND, message)
 }
 
 /// Why the bound node would not be chosen now. That it is down or gone is reported by `AgentReady`.
@@ -114,11 +111,7 @@ pub(super) fn ineligible(seen: &Observed, bound: &str) -> Option<NewCondition> {
         }
     };
     let cause = Cause::of(refs::node(&seen.cluster, bound), misfit);
-    Some(NewCondition::new(
-        Truth::False,
-        reason,
-        Problem::new(fact, cause),
-    ))
+    Some(NewCondition::unmet(reason, Problem::new(fact, cause)))
 }
 
 /// Whether the node's hostname label is in use: the frontend PV holds it for good, and the VM's selector must agree.

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use farshore_common::conditions::Truth;
 use farshore_common::object::{self, Object, items, text};
 use farshore_common::projection::Pod;
 use farshore_common::{Cause, Problem};
@@ -90,7 +89,7 @@ pub fn vm_of_launcher(pod: &ObjectMeta) -> Option<&str> {
 
 /// The verdict on the data PVCs, if something can write to one without DRBD.
 pub(super) fn bypass(seen: &Observed) -> Option<NewCondition> {
-    let in_use = |message: String| NewCondition::new(Truth::False, reasons::VOLUME_IN_USE, message);
+    let in_use = |message: String| NewCondition::unmet(reasons::VOLUME_IN_USE, message);
     if seen.users.is_none() {
         let before = previous(seen, BACKING_READY).filter(|c| c.reason == reasons::VOLUME_IN_USE);
         return before.map(|c| in_use(c.message.clone()));

@@ -12,6 +12,7 @@ use jiff::Timestamp;
 
 use super::Step;
 use super::{Decision, Observed, SETTLED, Side, WAITING, is_half_adopted, policy, zone_refusal};
+use crate::new_condition::NewCondition;
 use crate::run_state::{self, Guest};
 use crate::{message, refs, vm};
 use serde_json::Value;
@@ -42,13 +43,8 @@ pub(crate) enum Which {
     Target,
 }
 
-/// Why nothing can be decided.
-pub(crate) struct ContextError {
-    reason: &'static str,
-    message: String,
-    /// The request itself is wrong, not the moment.
-    refused: bool,
-}
+/// Why nothing can be decided, as the condition `Validated`. That is False if the request itself is wrong, not the moment.
+pub(crate) struct ContextError(NewCondition);
 
 impl<'a> RequestContext<'a> {
     pub fn new(seen: &'a Observed, now: Timestamp) -> Result<Self, ContextError> {
@@ -59,51 +55,46 @@ impl<'a> RequestContext<'a> {
             .is_some_and(|s| !s.volumes.is_empty());
         let request = meta::name(&seen.request.metadata);
         if !names::fits_label(request) {
-            return Err(ContextError {
-                reason: condition::NAME_TOO_LONG,
-                message: format!(
+            return Err(ContextError(NewCondition::unmet(
+                condition::NAME_TOO_LONG,
+                format!(
                     "The name has {} characters, but at most {} fit into the label {}. Nothing was changed. Recreate the request with a shorter name.",
                     request.len(),
                     names::LABEL_LIMIT,
                     labels::PROTECTION_REQUEST
                 ),
-                refused: true,
-            });
+            )));
         }
         let Some(zone) = &seen.zone else {
-            return Err(ContextError {
-                reason: condition::ZONE_NOT_VALIDATED,
-                message: "This namespace has no ProtectionZone. Create one.".into(),
-                refused: false,
-            });
+            return Err(ContextError(NewCondition::unknown(
+                condition::ZONE_NOT_VALIDATED,
+                "This namespace has no ProtectionZone. Create one.",
+            )));
         };
         if let Some(message) = zone_refusal(zone).filter(|_| !past_validation) {
-            return Err(ContextError {
-                reason: condition::ZONE_NOT_VALIDATED,
+            return Err(ContextError(NewCondition::unknown(
+                condition::ZONE_NOT_VALIDATED,
                 message,
-                refused: false,
-            });
+            )));
         }
         let zone_name = meta::name(&zone.metadata);
         let source = seen.request.spec.source_cluster.as_str();
         let clusters: Vec<&str> = zone.spec.clusters.iter().map(|c| c.name.as_str()).collect();
         let target = clusters.iter().find(|c| **c != source).copied();
         let (Some(target), true) = (target, clusters.contains(&source)) else {
-            return Err(ContextError {
-                reason: condition::UNKNOWN_CLUSTER,
-                message: format!(
+            return Err(ContextError(NewCondition::unmet(
+                condition::UNKNOWN_CLUSTER,
+                format!(
                     "spec.sourceCluster \"{source}\" is not a cluster of ProtectionZone {zone_name}. Set it to {}.",
                     clusters.join(" or ")
                 ),
-                refused: true,
-            });
+            )));
         };
         let (Some(s), Some(t)) = (seen.sides.get(source), seen.sides.get(target)) else {
-            return Err(ContextError {
-                reason: condition::CLUSTER_UNREACHABLE,
-                message: format!("Clusters {source} and {target} were not read."),
-                refused: false,
-            });
+            return Err(ContextError(NewCondition::unknown(
+                condition::CLUSTER_UNREACHABLE,
+                format!("Clusters {source} and {target} were not read."),
+            )));
         };
         let vm = seen.request.vm();
         Ok(Self {
@@ -385,44 +376,26 @@ impl ContextError {
         seen: &Observed,
         now: Timestamp,
     ) {
-        let truth = if self.refused {
-            Truth::False
-        } else {
-            Truth::Unknown
-        };
+        let Self(found) = self;
+        let refused = found.truth == Truth::False;
         let generation = seen.request.metadata.generation;
         let all = &mut decision.status.conditions;
         if seen.request.metadata.deletion_timestamp.is_some() {
-            let message = format!("The request cannot be deleted yet. {}", self.message);
-            conditions::set(
-                all,
-                condition::UNPROTECTED,
-                Truth::False,
-                self.reason,
-                message,
-                generation,
-                now,
-            );
+            let message = format!("The request cannot be deleted yet. {}", found.message);
+            let blocked = NewCondition::unmet(&found.reason, message);
+            blocked.set(all, condition::UNPROTECTED, generation, now);
         }
-        conditions::set(
-            all,
-            condition::VALIDATED,
-            truth,
-            self.reason,
-            self.message,
-            generation,
-            now,
-        );
+        found.set(all, condition::VALIDATED, generation, now);
         // Even a request that is refused at once is seen to pass through Validating; one that only
         // waits has not failed.
         decision.status.phase = Some(match phase {
-            ProtectionPhase::Pending if self.refused => ProtectionPhase::Validating,
-            ProtectionPhase::Validating if self.refused => ProtectionPhase::Failed,
-            ProtectionPhase::Failed if !self.refused => ProtectionPhase::Validating,
+            ProtectionPhase::Pending if refused => ProtectionPhase::Validating,
+            ProtectionPhase::Validating if refused => ProtectionPhase::Failed,
+            ProtectionPhase::Failed if !refused => ProtectionPhase::Validating,
             phase => phase,
         });
         not_protected(decision, generation, now);
-        decision.requeue = Some(if self.refused { SETTLED } else { WAITING });
+        decision.requeue = Some(if refused { SETTLED } else { WAITING });
     }
 }
 
@@ -443,13 +416,6 @@ pub(crate) fn not_protected(decision: &mut Decision, generation: Option<i64>, no
         ),
         _ => return,
     };
-    conditions::set(
-        &mut decision.status.conditions,
-        condition::PROTECTED,
-        Truth::False,
-        reason,
-        message,
-        generation,
-        now,
-    );
+    let all = &mut decision.status.conditions;
+    NewCondition::unmet(reason, message).set(all, condition::PROTECTED, generation, now);
 }

@@ -3,8 +3,8 @@
 use super::Step;
 use super::context::RequestContext;
 use super::health::{self, Health};
+use crate::new_condition::NewCondition;
 use crate::refs;
-use farshore_common::conditions::{self, Truth};
 use farshore_site_recovery_api::drbd_volume::{DRBDVolumePhase, DRBDVolumeSpec as VolumeView};
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use farshore_site_recovery_api::{DRBDVolume, LocalRef, names};
@@ -107,26 +107,15 @@ pub(crate) fn reports(ctx: &RequestContext, health: &Health) -> Vec<Step> {
         if health::frontend_ready(ctx.s) {
             new.frontend_pvc = Some(names::frontend_pvc(&volume.pvc));
         }
-        let (truth, reason, message) = if in_sync {
-            (Truth::True, "FullSync", "The volume is in sync.")
+        let synced = if in_sync {
+            NewCondition::met("FullSync", "The volume is in sync.")
         } else if was_synced {
-            (Truth::False, "Resyncing", "The volume is out of sync.")
+            NewCondition::unmet("Resyncing", "The volume is out of sync.")
         } else {
-            (
-                Truth::False,
-                "InitialSync",
-                "The initial sync is in progress.",
-            )
+            NewCondition::unmet("InitialSync", "The initial sync is in progress.")
         };
-        conditions::set(
-            &mut new.conditions,
-            "Synced",
-            truth,
-            reason,
-            message,
-            live.metadata.generation,
-            ctx.now,
-        );
+        let generation = live.metadata.generation;
+        synced.set(&mut new.conditions, "Synced", generation, ctx.now);
         if farshore_common::status_differs(&old, &new) {
             steps.push(Step::ReportDrbdVolume { name, status: new });
         }

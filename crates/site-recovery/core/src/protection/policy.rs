@@ -11,6 +11,8 @@ use farshore_site_recovery_api::replication_policy::DRBDReplicationPolicyStatus;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone, names};
 use jiff::Timestamp;
 
+use crate::new_condition::NewCondition;
+
 /// Feature gate: a request's own policy governs it.
 const CUSTOM_POLICY: &str = "CustomReplicationPolicy";
 
@@ -101,40 +103,29 @@ pub fn statuses(
             0
         });
         status.observed_generation = policy.metadata.generation;
-        let (truth, reason, message) = match &default {
+        let accepted = match &default {
             Some(default) if policy.spec.is_default && !governs => {
                 let namespace = meta::namespace(&policy.metadata);
                 let text = format!(
                     "Namespace {namespace} already has a default DRBDReplicationPolicy {default}."
                 );
-                (Truth::False, "DefaultExists", text)
+                NewCondition::unmet("DefaultExists", text)
             }
-            _ if governs => (
-                Truth::True,
+            _ if governs => NewCondition::met(
                 "Governs",
-                "This policy applies to every ProtectionRequest of its namespace.".into(),
+                "This policy applies to every ProtectionRequest of its namespace.",
             ),
-            Some(default) => (
-                Truth::True,
+            Some(default) => NewCondition::met(
                 "NotDefault",
                 format!("This policy is not used: DRBDReplicationPolicy {default} is the default."),
             ),
-            None => (
-                Truth::True,
+            None => NewCondition::met(
                 "NotDefault",
-                "This policy is not used: it is not the default.".into(),
+                "This policy is not used: it is not the default.",
             ),
         };
         let generation = policy.metadata.generation;
-        conditions::set(
-            &mut status.conditions,
-            condition::ACCEPTED,
-            truth,
-            reason,
-            message,
-            generation,
-            now,
-        );
+        accepted.set(&mut status.conditions, condition::ACCEPTED, generation, now);
         (name, status)
     };
     policies.iter().map(status).collect()

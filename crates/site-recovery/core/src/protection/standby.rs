@@ -10,6 +10,7 @@ use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use super::context::RequestContext;
 use super::standby_vm::{self, Model};
 use super::{Decision, Step, disks, health, revisions, roles};
+use crate::new_condition::NewCondition;
 use crate::vm;
 
 /// What the standby is made from, once both sides have a node.
@@ -48,40 +49,34 @@ pub(crate) fn hand_over(ctx: &RequestContext) -> Option<Step> {
 /// Keeps the VM of the standby side in step with the source's. It is written only while it cannot
 /// run: roles are settled and it is halted without an instance.
 pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
+    if let Some(found) = update(ctx, decision, epoch) {
+        let type_ = condition::STANDBY_IN_STEP;
+        ctx.set(decision, type_, found.truth, &found.reason, found.message);
+    }
+}
+
+/// Adds the steps, and returns the condition `StandbyInStep`. None leaves that as it is.
+fn update(ctx: &RequestContext, decision: &mut Decision, epoch: i64) -> Option<NewCondition> {
     if ctx.s.vm.is_absent() {
         let message = format!(
             "VM {} is gone from {}. Its standby on {} is unchanged. Recreate the VM from its disks, or delete this request.",
             ctx.vm, ctx.source, ctx.target
         );
-        return ctx.set(
-            decision,
-            condition::STANDBY_IN_STEP,
-            Truth::False,
-            condition::VM_NOT_FOUND,
-            message,
-        );
+        return Some(NewCondition::unmet(condition::VM_NOT_FOUND, message));
     }
     let settled = roles::seen(&ctx.s.resource, Role::Primary, epoch)
         && roles::seen(&ctx.t.resource, Role::Secondary, epoch);
     if !settled || ctx.t.vm.unknown().is_some() {
-        return;
+        return None;
     }
     let volumes = decision.status.volumes.clone();
-    let (Some(source), Some(model)) = (ctx.s.vm.present(), model(ctx, &volumes)) else {
-        return;
-    };
+    let (source, model) = (ctx.s.vm.present()?, model(ctx, &volumes)?);
     if !disks::is_swapped(source, &decision.status.volumes) {
         let message = format!(
             "VM {} on {} no longer uses its replicated disks, so its writes are not replicated. Stop it, then recreate this request.",
             ctx.vm, ctx.source
         );
-        return ctx.set(
-            decision,
-            condition::STANDBY_IN_STEP,
-            Truth::False,
-            "SourceNotSwapped",
-            message,
-        );
+        return Some(NewCondition::unmet("SourceNotSwapped", message));
     }
     let added = disks::unreplicated(source, ctx.s.vmi.present(), &decision.status.volumes);
     if !added.is_empty() {
@@ -99,13 +94,7 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
             ctx.target,
             words::list(&added)
         );
-        return ctx.set(
-            decision,
-            condition::STANDBY_IN_STEP,
-            Truth::False,
-            condition::UNREPLICATED_VOLUME,
-            message,
-        );
+        return Some(NewCondition::unmet(condition::UNREPLICATED_VOLUME, message));
     }
     let Some(standby) = ctx.t.vm.present() else {
         let vm = model.create();
@@ -114,31 +103,18 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
             vm,
         });
         let message = format!("Creating the standby of VM {} on {}.", ctx.vm, ctx.target);
-        return ctx.set(
-            decision,
-            condition::STANDBY_IN_STEP,
-            Truth::False,
-            "Missing",
-            message,
-        );
+        return Some(NewCondition::unmet("Missing", message));
     };
     if !vm::is_halted(standby) || !ctx.t.vmi.is_absent() {
         let message = format!(
             "The standby of VM {} on {} is not halted, so it is not updated. After an outage it stops within a minute. If not, stop it. Run: virtctl --context {} -n {} stop {}",
             ctx.vm, ctx.target, ctx.target, ctx.vm.namespace, ctx.vm.name
         );
-        return ctx.set(
-            decision,
-            condition::STANDBY_IN_STEP,
-            Truth::False,
-            condition::STANDBY_NOT_HALTED,
-            message,
-        );
+        return Some(NewCondition::unmet(condition::STANDBY_NOT_HALTED, message));
     }
     let (mut new, differs) = model.update(standby);
     let copies = revisions::follow(ctx, &mut new);
     let patch = ctx.patch_vm(ctx.target, standby, &new, "update the standby");
-    let type_ = condition::STANDBY_IN_STEP;
     if !differs.is_empty() {
         let message = format!(
             "Cluster {} changes these fields of the standby VM: {}.",
@@ -146,42 +122,26 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
             differs.join(", ")
         );
         decision.steps.extend(patch);
-        return ctx.set(
-            decision,
-            type_,
-            Truth::False,
-            condition::STANDBY_DIFFERS,
-            message,
-        );
+        return Some(NewCondition::unmet(condition::STANDBY_DIFFERS, message));
     }
     if patch.is_none() && copies.is_empty() {
-        return ctx.set(
-            decision,
-            type_,
-            Truth::True,
+        return Some(NewCondition::met(
             "InStep",
             "The standby VM matches its source.",
-        );
+        ));
     }
     decision.steps.extend(copies);
     decision.steps.extend(patch);
-    match &ctx.seen.trouble {
+    let Some(trouble) = &ctx.seen.trouble else {
         // It is in step a moment from now.
-        None => still_in_step(ctx, decision),
-        Some(trouble) => {
-            let message = format!(
-                "Cannot update the standby of VM {} on {}. The last attempt failed: {trouble}",
-                ctx.vm, ctx.target
-            );
-            ctx.set(
-                decision,
-                condition::STANDBY_IN_STEP,
-                Truth::False,
-                "NotWritten",
-                message,
-            );
-        }
-    }
+        still_in_step(ctx, decision);
+        return None;
+    };
+    let message = format!(
+        "Cannot update the standby of VM {} on {}. The last attempt failed: {trouble}",
+        ctx.vm, ctx.target
+    );
+    Some(NewCondition::unmet("NotWritten", message))
 }
 
 /// Cancels a start that KubeVirt still has pending for the halted standby, as after the loss of its site. Only our webhook holds

@@ -35,6 +35,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub use vm::is_stale;
 
 use crate::message;
+use crate::new_condition::NewCondition;
 pub(crate) use vm::loss;
 
 /// Polls without any answer after which nothing is known any more.
@@ -171,15 +172,8 @@ fn set_stale(status: &mut Status, seen: &Observed, now: Timestamp) {
         words::moment(since),
         message::by_cause(stale)
     );
-    conditions::set(
-        &mut status.conditions,
-        condition::STALE,
-        Truth::True,
-        condition::PRIMARY_NOT_OBSERVED,
-        message,
-        status.observed_generation,
-        now,
-    );
+    let found = NewCondition::met(condition::PRIMARY_NOT_OBSERVED, message);
+    set(status, condition::STALE, found, now);
 }
 
 fn look_at_vms(seen: &Observed, status: &mut Status, now: Timestamp) {
@@ -245,13 +239,8 @@ fn set_reachable(
     unread: &[(&String, &Cause)],
     now: Timestamp,
 ) {
-    let (generation, all) = (status.observed_generation, &mut status.conditions);
-    let (truth, reason, message) = if unread.is_empty() {
-        (
-            Truth::True,
-            "BothAnswer",
-            "Both clusters are reachable.".into(),
-        )
+    let found = if unread.is_empty() {
+        NewCondition::met("BothAnswer", "Both clusters are reachable.")
     } else {
         let fact = match unread.len() < seen.clusters.len() {
             true => "These values come from one cluster only",
@@ -262,30 +251,17 @@ fn set_reachable(
             "kubectl -n {} describe protectionzone",
             namespace(seen)
         ));
-        (Truth::False, "ClusterUnreachable", problem.to_string())
+        NewCondition::unmet("ClusterUnreachable", problem.to_string())
     };
-    conditions::set(
-        all,
-        condition::REACHABLE,
-        truth,
-        reason,
-        message,
-        generation,
-        now,
-    );
+    set(status, condition::REACHABLE, found, now);
     for (cluster, look) in &seen.clusters {
         let type_ = reachable_condition(cluster);
-        match look.unknown() {
-            Some(_) => conditions::set(
-                all,
-                &type_,
-                Truth::False,
-                reason,
-                format!("Cannot read cluster {cluster}."),
-                generation,
-                now,
-            ),
-            None => conditions::remove(all, &type_),
+        if look.unknown().is_some() {
+            let message = format!("Cannot read cluster {cluster}.");
+            let found = NewCondition::unmet("ClusterUnreachable", message);
+            set(status, &type_, found, now);
+        } else {
+            conditions::remove(&mut status.conditions, &type_);
         }
     }
 }
@@ -301,41 +277,37 @@ fn set_healthy(status: &mut Status, seen: &Observed, now: Timestamp) {
             .iter()
             .map(|m| format!("{m} (not protected)")),
     );
-    let (truth, reason, message) = match status.rpo_status {
+    let found = match status.rpo_status {
         Some(RpoStatus::Unknown) if status.missed_polls.is_none() => {
             let message = format!(
                 "No member of the group is protected yet. Run: kubectl -n {} get protectionrequests",
                 namespace(seen)
             );
-            (Truth::Unknown, condition::NO_PROTECTED_MEMBERS, message)
+            NewCondition::unknown(condition::NO_PROTECTED_MEMBERS, message)
         }
         None | Some(RpoStatus::Unknown) => {
             let message =
                 "Both clusters are unreachable. The last values may be stale.".to_string();
-            (Truth::Unknown, "ClusterUnreachable", message)
+            NewCondition::unknown("ClusterUnreachable", message)
         }
         // The last verdict stands as long as `rpoStatus` does.
         Some(_) if status.missed_polls.is_some() => return,
-        Some(_) if late.is_empty() => (Truth::True, "InSync", "Every VM is in sync.".into()),
+        Some(_) if late.is_empty() => NewCondition::met("InSync", "Every VM is in sync."),
         Some(_) => {
             let message = format!(
                 "Not in sync: {}. Run: kubectl -n {} get protectionrequests",
                 words::list(&late),
                 namespace(seen)
             );
-            (Truth::False, "NotInSync", message)
+            NewCondition::unmet("NotInSync", message)
         }
     };
+    set(status, condition::HEALTHY, found, now);
+}
+
+fn set(status: &mut Status, type_: &str, found: NewCondition, now: Timestamp) {
     let generation = status.observed_generation;
-    conditions::set(
-        &mut status.conditions,
-        condition::HEALTHY,
-        truth,
-        reason,
-        message,
-        generation,
-        now,
-    );
+    found.set(&mut status.conditions, type_, generation, now);
 }
 
 fn namespace(seen: &Observed) -> &str {

@@ -13,6 +13,7 @@ use serde_json::Value;
 use super::objects::{CONTENT, NAMESPACE, SNAPSHOT, text};
 use super::{Decision, MOVING, STANDING, Step, TestContext, set, snapshots};
 use crate::message;
+use crate::new_condition::NewCondition;
 
 /// Most objects that status names.
 const NAMED: usize = 10;
@@ -84,14 +85,8 @@ fn waits(ctx: &TestContext, decision: &mut Decision, problem: Problem) {
     };
     // Why a test failed is worth more than that it is being cleaned up.
     if !conditions::is_true(&decision.status.conditions, condition::FAILED) {
-        set(
-            ctx,
-            decision,
-            condition::COMPLETE,
-            Truth::False,
-            reason,
-            &message,
-        );
+        let complete = NewCondition::unmet(reason, message);
+        set(ctx, decision, condition::COMPLETE, complete);
     }
 }
 
@@ -107,14 +102,8 @@ fn end(ctx: &TestContext, decision: &mut Decision) {
         let did = conditions::get(&decision.status.conditions, condition::STARTED)
             .map_or(String::new(), |c| c.message.clone());
         let message = format!("{did} The test is cleaned up.");
-        set(
-            ctx,
-            decision,
-            condition::COMPLETE,
-            Truth::True,
-            "Completed",
-            &message,
-        );
+        let complete = NewCondition::met("Completed", message);
+        set(ctx, decision, condition::COMPLETE, complete);
     }
     decision.requeue = Some(Duration::ZERO);
     decision.steps.retain(|s| !matches!(s, Step::Delete { .. }));

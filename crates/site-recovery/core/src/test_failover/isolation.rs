@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::objects::POLICY;
 use super::{Decision, TestContext, set};
+use crate::new_condition::NewCondition;
 
 /// Put on each node by OVN-Kubernetes.
 const OVN_NODE: &str = "k8s.ovn.org/node-subnets";
@@ -33,22 +34,19 @@ pub(super) fn is_enforced(ctx: &TestContext) -> bool {
 /// Says whether the copies are cut off.
 pub(super) fn report(ctx: &TestContext, decision: &mut Decision) {
     let asked = ctx.seen.test.spec.network_isolation == NetworkIsolation::Isolated;
-    let (truth, reason, message) = match (asked, is_enforced(ctx)) {
-        (false, _) => (
-            Truth::False,
+    let found = match (asked, is_enforced(ctx)) {
+        (false, _) => NewCondition::unmet(
             condition::NOT_ASKED,
-            "spec.networkIsolation is None: the test VMs can reach everything that pods on this cluster can.".to_owned(),
+            "spec.networkIsolation is None: the test VMs can reach everything that pods on this cluster can.",
         ),
-        (true, true) => (
-            Truth::True,
+        (true, true) => NewCondition::met(
             "OVNKubernetes",
             format!(
                 "Every node on {} uses OVN-Kubernetes, which enforces NetworkPolicies.",
                 ctx.target
             ),
         ),
-        (true, false) => (
-            Truth::False,
+        (true, false) => NewCondition::unmet(
             condition::CNI_NOT_SUPPORTED,
             format!(
                 "Not every node on {} uses OVN-Kubernetes, so NetworkPolicies may not be enforced.",
@@ -56,19 +54,12 @@ pub(super) fn report(ctx: &TestContext, decision: &mut Decision) {
             ),
         ),
     };
-    decision.status.isolation = Some(if truth == Truth::True {
+    decision.status.isolation = Some(if found.truth == Truth::True {
         Isolation::Enforced
     } else {
         Isolation::NotEnforced
     });
-    set(
-        ctx,
-        decision,
-        condition::ISOLATION_ENFORCED,
-        truth,
-        reason,
-        &message,
-    );
+    set(ctx, decision, condition::ISOLATION_ENFORCED, found);
 }
 
 /// The copies reach each other and the name service, and nobody else; nobody else reaches them.

@@ -32,7 +32,7 @@ pub mod verify;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_common::conditions::{self, Truth, whole_second};
+use farshore_common::conditions::{self, whole_second};
 use farshore_common::{Cause, Note, Problem, Seen, meta};
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::meta::{ZONE_NAMESPACE_PREFIX, finalizers};
@@ -53,6 +53,7 @@ use serde_json::Value;
 use crate::failover::restored;
 use crate::message;
 use crate::needs::Need;
+use crate::new_condition::NewCondition;
 
 /// How often a test that moves looks again; nothing wakes it.
 pub const MOVING: Duration = Duration::from_secs(1);
@@ -402,22 +403,10 @@ fn conclude(ctx: &TestContext, decision: &mut Decision, end: Result<String, Fail
             ));
         }
         Err(failure) => {
-            set(
-                ctx,
-                decision,
-                condition::FAILED,
-                Truth::True,
-                failure.reason,
-                &failure.message,
-            );
-            set(
-                ctx,
-                decision,
-                condition::COMPLETE,
-                Truth::False,
-                failure.reason,
-                &failure.message,
-            );
+            let failed = NewCondition::met(failure.reason, &failure.message);
+            set(ctx, decision, condition::FAILED, failed);
+            let complete = NewCondition::unmet(failure.reason, &failure.message);
+            set(ctx, decision, condition::COMPLETE, complete);
             decision
                 .notes
                 .push(Note::warning(failure.reason, failure.message));
@@ -497,14 +486,8 @@ fn after(phase: TestPhase) -> TestPhase {
 /// Reports what the test VMs wait for, unless they have started: that stays true.
 fn wait(ctx: &TestContext, decision: &mut Decision, message: String) {
     if !conditions::is_true(&decision.status.conditions, condition::STARTED) {
-        set(
-            ctx,
-            decision,
-            condition::STARTED,
-            Truth::False,
-            condition::IN_PROGRESS,
-            &message,
-        );
+        let started = NewCondition::unmet(condition::IN_PROGRESS, message);
+        set(ctx, decision, condition::STARTED, started);
     }
 }
 
@@ -522,22 +505,7 @@ fn note_phase(ctx: &TestContext, mut decision: Decision, before: TestPhase) -> D
     decision
 }
 
-pub(crate) fn set(
-    ctx: &TestContext,
-    decision: &mut Decision,
-    type_: &str,
-    truth: Truth,
-    reason: &str,
-    message: &str,
-) {
+pub(crate) fn set(ctx: &TestContext, decision: &mut Decision, type_: &str, found: NewCondition) {
     let generation = ctx.seen.test.metadata.generation;
-    conditions::set(
-        &mut decision.status.conditions,
-        type_,
-        truth,
-        reason,
-        message,
-        generation,
-        ctx.now,
-    );
+    found.set(&mut decision.status.conditions, type_, generation, ctx.now);
 }

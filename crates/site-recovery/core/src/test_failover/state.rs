@@ -3,7 +3,6 @@
 //! Its replica is an ext4 file system. On a Block claim that is the whole volume, so a snapshot of it can be restored as
 //! the Filesystem claim that KubeVirt looks for. In a Filesystem claim it is an image file, which KubeVirt cannot use.
 
-use farshore_common::conditions::Truth;
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
 use farshore_site_recovery_api::{DRBDResource, VmRef};
@@ -11,6 +10,7 @@ use farshore_site_recovery_api::{DRBDResource, VmRef};
 use super::{Decision, TestContext, set};
 use crate::drbd::options::{Options, Origin};
 use crate::message;
+use crate::new_condition::NewCondition;
 
 /// By this label KubeVirt finds the state of a VM.
 pub(super) const LABEL: &str = "persistent-state-for";
@@ -58,22 +58,15 @@ pub(super) fn report(ctx: &TestContext, decision: &mut Decision) {
         .into_iter()
         .filter_map(|(vm, why)| Some((vm, why?)))
         .collect();
-    let (truth, reason, message) = if new.is_empty() {
+    let found = if new.is_empty() {
         let message = "The test VMs have their persistent TPM and EFI state.";
-        (Truth::True, "FromSnapshot", message.to_owned())
+        NewCondition::met("FromSnapshot", message)
     } else {
         let message = format!(
             "These start with a new TPM and blank EFI variables: {}. BitLocker asks for its recovery key. A real failover keeps the state.",
             message::by_cause(new)
         );
-        (Truth::False, condition::NEW_STATE, message)
+        NewCondition::unmet(condition::NEW_STATE, message)
     };
-    set(
-        ctx,
-        decision,
-        condition::STATE_RESTORED,
-        truth,
-        reason,
-        &message,
-    );
+    set(ctx, decision, condition::STATE_RESTORED, found);
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::conditions::{self, Truth, whole_second};
+use farshore_common::conditions::{self, whole_second};
 use farshore_common::object::items;
 use farshore_common::{quantity, words};
 use farshore_site_recovery_api::conditions::test as condition;
@@ -20,6 +20,7 @@ use super::{Decision, Next, Step, TestContext, isolation, set, snapshots, state}
 use crate::drbd::options::Options;
 use crate::group::local::complaint;
 use crate::needs::{self, Need};
+use crate::new_condition::NewCondition;
 use crate::placement::{self, HOSTNAME};
 use crate::protection::disks;
 use crate::vm;
@@ -366,14 +367,8 @@ pub(super) fn started(ctx: &TestContext, decision: &mut Decision) -> Next {
             "{vms} created in namespace {} and not started, because spec.startVMs is false.",
             ctx.namespace
         );
-        set(
-            ctx,
-            decision,
-            condition::STARTED,
-            Truth::True,
-            condition::NOT_ASKED,
-            &message,
-        );
+        let started = NewCondition::met(condition::NOT_ASKED, message);
+        set(ctx, decision, condition::STARTED, started);
         return Next::Done;
     }
     if !waits.is_empty() {
@@ -396,13 +391,7 @@ pub(super) fn started(ctx: &TestContext, decision: &mut Decision) -> Next {
         "{vms} started in namespace {} on {}.",
         ctx.namespace, ctx.target
     );
-    set(
-        ctx,
-        decision,
-        condition::STARTED,
-        Truth::True,
-        "AllRun",
-        &message,
-    );
+    let started = NewCondition::met("AllRun", message);
+    set(ctx, decision, condition::STARTED, started);
     Next::Done
 }

@@ -1,6 +1,6 @@
 //! Jobs that verify the test VMs. They run in the test namespace, one after the other.
 
-use farshore_common::conditions::{self, Truth};
+use farshore_common::conditions;
 use farshore_common::words;
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::names;
@@ -9,6 +9,7 @@ use jiff::SignedDuration;
 use super::objects::{JOB, title};
 use super::{Decision, Next, Step, TestContext, set};
 use crate::failover::hooks;
+use crate::new_condition::NewCondition;
 
 /// `Verifying`: runs them, and says how they ended. What a failed one says is worth a look at the copies, so they stay
 /// until the test ends.
@@ -60,7 +61,12 @@ pub(super) fn follow(ctx: &TestContext, decision: &mut Decision) -> Next {
         };
         let ended = serde_json::from_value(job.clone()).ok().and_then(|job| {
             let (truth, reason, message) = hooks::record(&job);
-            set(ctx, decision, &record, truth, reason, &message);
+            set(
+                ctx,
+                decision,
+                &record,
+                NewCondition::new(truth, reason, message),
+            );
             let late = hooks::deadline(&job).is_some_and(|at| at <= ctx.now);
             let in_time =
                 || late.then(|| Err(format!("timed out after {} s", hook.timeout_seconds)));
@@ -83,35 +89,17 @@ pub(super) fn follow(ctx: &TestContext, decision: &mut Decision) -> Next {
     }
     if failed.is_empty() {
         let message = format!("{} succeeded.", words::count(all.len(), "Job"));
-        set(
-            ctx,
-            decision,
-            condition::VERIFIED,
-            Truth::True,
-            "Succeeded",
-            &message,
-        );
+        let verified = NewCondition::met("Succeeded", message);
+        set(ctx, decision, condition::VERIFIED, verified);
     } else {
-        set(
-            ctx,
-            decision,
-            condition::VERIFIED,
-            Truth::False,
-            condition::HOOK_FAILED,
-            &words::list(&failed),
-        );
+        let verified = NewCondition::unmet(condition::HOOK_FAILED, words::list(&failed));
+        set(ctx, decision, condition::VERIFIED, verified);
     }
     Next::Done
 }
 
 fn running(ctx: &TestContext, decision: &mut Decision, what: String, steps: Vec<Step>) -> Next {
-    set(
-        ctx,
-        decision,
-        condition::VERIFIED,
-        Truth::Unknown,
-        condition::IN_PROGRESS,
-        &what,
-    );
+    let verified = NewCondition::unknown(condition::IN_PROGRESS, &what);
+    set(ctx, decision, condition::VERIFIED, verified);
     Next::Wait(what, steps)
 }

@@ -24,18 +24,21 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use conclude::{Conclusion, conclude};
-use farshore_common::{Cause, CauseKind, Problem, meta};
+use farshore_common::{Cause, CauseKind, Note, Problem, meta};
 use farshore_site_recovery_api::conditions::zone as conditions;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
-use farshore_site_recovery_api::zone::{ZoneCluster, ZonePhase};
+use farshore_site_recovery_api::zone::{ProtectionZoneStatus, ZoneCluster, ZonePhase};
 use farshore_site_recovery_api::zone_settings::{ZoneLimitsSpec, ZoneSettingsSpec, gates};
 use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone, VmRef, names};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub use plan::plan;
 pub use probe::Facts;
 pub use removal::remove;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use crate::new_condition::NewCondition;
 
 /// After this time without a response to a read, a workload cluster is unreachable.
 pub const READ_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
@@ -425,6 +428,15 @@ pub fn namespace_fault(namespace: &str, zone: &str) -> Option<Fault> {
         format!("kubectl create namespace {own}"),
     );
     (namespace != own).then(|| fault.advise("Create that namespace, then the zone in it"))
+}
+
+/// Sets `Ready` to False for the reason of this note. Returns the note if that reason is new.
+fn not_ready(status: &mut ProtectionZoneStatus, note: Note, now: Timestamp) -> Vec<Note> {
+    let (all, generation) = (&mut status.conditions, status.observed_generation);
+    let before = farshore_common::conditions::get(all, conditions::READY);
+    let is_new = before.is_none_or(|c| c.reason != note.reason);
+    NewCondition::unmet(&note.reason, &note.message).set(all, conditions::READY, generation, now);
+    Vec::from_iter(is_new.then_some(note))
 }
 
 /// The command that frees a cluster from a claim whose owner is gone for good.

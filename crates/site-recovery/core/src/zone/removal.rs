@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use farshore_common::conditions::{self, Truth};
 use farshore_common::words::{self};
 use farshore_common::{Note, meta};
 use farshore_site_recovery_api::ProtectionZone;
@@ -118,14 +117,22 @@ pub fn remove(leaving: &DeletedZone, now: Timestamp) -> Removal {
             fault.advise(advice.trim_end())
         })
     };
-    match blocked {
-        Some(fault) => wait(leaving, old, &fault, now),
-        None => Removal {
+    let mut status = deleting(leaving, old);
+    let Some(fault) = blocked else {
+        return Removal {
             steps: steps(leaving),
-            status: deleting(leaving, old),
+            status,
             notes: Vec::new(),
             again: None,
-        },
+        };
+    };
+    let problem = fault.problem("The zone cannot be deleted yet");
+    let notes = super::not_ready(&mut status, Note::warning(fault.reason, problem), now);
+    Removal {
+        steps: Vec::new(),
+        status,
+        notes,
+        again: Some(LOOK),
     }
 }
 
@@ -176,37 +183,5 @@ fn deleting(leaving: &DeletedZone, old: ProtectionZoneStatus) -> ProtectionZoneS
         phase: Some(ZonePhase::Deleting),
         observed_generation: leaving.zone.metadata.generation,
         ..old
-    }
-}
-
-fn wait(
-    leaving: &DeletedZone,
-    old: ProtectionZoneStatus,
-    fault: &Fault,
-    now: Timestamp,
-) -> Removal {
-    let message = fault.problem("The zone cannot be deleted yet").to_string();
-    let told =
-        conditions::get(&old.conditions, types::READY).is_some_and(|c| c.reason == fault.reason);
-    let mut status = deleting(leaving, old);
-    conditions::set(
-        &mut status.conditions,
-        types::READY,
-        Truth::False,
-        &fault.reason,
-        &message,
-        status.observed_generation,
-        now,
-    );
-    let notes = if told {
-        Vec::new()
-    } else {
-        vec![Note::warning(&fault.reason, message)]
-    };
-    Removal {
-        steps: Vec::new(),
-        status,
-        notes,
-        again: Some(LOOK),
     }
 }

@@ -1,7 +1,7 @@
 //! A group that was restored from manifests finds the mirrors of its predecessor. Its spec may be older than they are, so
 //! it takes them over only when that starts and stops nothing.
 
-use farshore_common::conditions::{self, Truth};
+use farshore_common::conditions;
 use farshore_common::{Note, Problem, Seen, words};
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::conditions::group as condition;
@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::members::Member;
 use super::{Hub, Step, WAITING};
+use crate::new_condition::NewCondition;
 
 /// On a mirror: UID of the hub's group that wrote it.
 pub const GROUP_UID: &str = "siterecovery.trilio.io/group-uid";
@@ -174,7 +175,7 @@ impl Hub<'_> {
             Some(Obstacle::Differs(problem)) => (condition::SPEC_DIFFERS, problem.to_string()),
         };
         self.decision.requeue = Some(WAITING);
-        self.set(condition::ADOPTED, Truth::False, reason, message);
+        self.set(condition::ADOPTED, NewCondition::unmet(reason, message));
     }
 
     fn is_adopting(&self) -> bool {

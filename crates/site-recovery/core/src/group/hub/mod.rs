@@ -15,9 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::message;
+use crate::new_condition::NewCondition;
 use crate::zone::access;
 pub use adoption::GROUP_UID;
-use farshore_common::conditions::{self, Truth};
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, meta};
 use farshore_site_recovery_api::conditions::group as condition;
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
@@ -203,15 +203,15 @@ struct Hub<'a> {
 }
 
 impl<'a> Hub<'a> {
-    fn set(&mut self, type_: &str, truth: Truth, reason: &str, message: impl Into<String>) {
+    fn set(&mut self, type_: &str, found: NewCondition) {
         let generation = self.seen.group.metadata.generation;
         let all = &mut self.decision.status.conditions;
-        conditions::set(all, type_, truth, reason, message, generation, self.now);
+        found.set(all, type_, generation, self.now);
     }
 
-    fn wait(&mut self, (type_, truth, reason): (&str, Truth, &str), problem: Problem) {
+    fn not_ready(&mut self, reason: &str, problem: Problem) {
         let problem = message::with_last_error(problem, self.seen.trouble.as_ref());
-        self.set(type_, truth, reason, problem);
+        self.set(condition::READY, NewCondition::unmet(reason, problem));
     }
 
     fn clusters(&self) -> Vec<&'a str> {
@@ -241,7 +241,7 @@ impl<'a> Hub<'a> {
             .advise(
                 "It is deleted when that failover ends. VMs that are stopped then stay stopped",
             );
-            return self.wait((condition::READY, Truth::False, FAILOVER_ACTIVE), told);
+            return self.not_ready(FAILOVER_ACTIVE, told);
         }
         const DELETING: &str = "Deleting the mirrors of the group";
         let mut left = Vec::new();
@@ -272,10 +272,7 @@ impl<'a> Hub<'a> {
             return self.decision.steps.push(Step::RemoveFinalizer);
         };
         self.decision.requeue = Some(MOVING);
-        self.wait(
-            (condition::READY, Truth::False, "Deleting"),
-            problem.advise("The VMs are not touched"),
-        );
+        self.not_ready("Deleting", problem.advise("The VMs are not touched"));
     }
 
     /// A server that knows no rules on names has let one in that does not fit.
@@ -288,7 +285,7 @@ impl<'a> Hub<'a> {
         );
         for type_ in [condition::SYNCED, condition::READY] {
             let reason = condition::NAME_TOO_LONG;
-            self.set(type_, Truth::False, reason, message.clone());
+            self.set(type_, NewCondition::unmet(reason, &message));
         }
     }
 
@@ -303,10 +300,7 @@ impl<'a> Hub<'a> {
                 "kubectl -n {} describe protectionrequests",
                 self.namespace()
             ));
-        self.wait(
-            (condition::READY, Truth::False, condition::HUB_BEHIND),
-            told,
-        );
+        self.not_ready(condition::HUB_BEHIND, told);
     }
 
     fn keep(&mut self) {

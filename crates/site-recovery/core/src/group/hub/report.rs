@@ -14,6 +14,7 @@ use farshore_site_recovery_api::{FailoverRequest, VmRef, names};
 use super::members::Member;
 use super::{Hub, SETTLED, Step, WAITING};
 use crate::message;
+use crate::new_condition::NewCondition;
 
 impl Hub<'_> {
     pub(super) fn report(&mut self, active: Option<&str>) {
@@ -47,21 +48,10 @@ impl Hub<'_> {
         status.active_cluster = active.map(Into::into).or(status.active_cluster.take());
         let type_ = condition::RUN_STATE_KEPT;
         if let Some(kept) = conditions::get(&reported.conditions, type_) {
-            let truth = if kept.status == "True" {
-                Truth::True
-            } else {
-                Truth::False
-            };
-            let (all, generation) = (&mut status.conditions, self.seen.group.metadata.generation);
-            conditions::set(
-                all,
-                type_,
-                truth,
-                &kept.reason,
-                &kept.message,
-                generation,
-                self.now,
-            );
+            let kept =
+                NewCondition::new((kept.status == "True").into(), &kept.reason, &kept.message);
+            let generation = self.seen.group.metadata.generation;
+            kept.set(&mut status.conditions, type_, generation, self.now);
         } else {
             conditions::remove(&mut status.conditions, type_);
         }
@@ -103,36 +93,15 @@ impl Hub<'_> {
         active: &Result<String, BTreeMap<String, Vec<String>>>,
     ) {
         let group = self.name;
-        match self.locked_by.clone() {
-            Some(failover) => {
-                let message =
-                    format!("ProtectionGroup {group} is locked by FailoverRequest {failover}.");
-                self.set(
-                    condition::FAILOVER_IN_PROGRESS,
-                    Truth::True,
-                    "Locked",
-                    message,
-                );
-            }
-            None => self.set(
-                condition::FAILOVER_IN_PROGRESS,
-                Truth::False,
-                "NotLocked",
-                "No failover is in progress.",
+        let locked = match &self.locked_by {
+            Some(failover) => NewCondition::met(
+                "Locked",
+                format!("ProtectionGroup {group} is locked by FailoverRequest {failover}."),
             ),
-        }
-        self.report_mirrors();
-        let protected = self.report_members(members);
-        let complete = self.report_recoverable(members);
-        let mirrored = conditions::is_true(&self.decision.status.conditions, condition::SYNCED);
-        let ready = |hub: &mut Self, truth, reason: &str, message: String| {
-            hub.decision.requeue = Some(if truth == Truth::True {
-                SETTLED
-            } else {
-                WAITING
-            });
-            hub.set(condition::READY, truth, reason, message);
+            None => NewCondition::unmet("NotLocked", "No failover is in progress."),
         };
+        let (synced, protected) = (self.synced(), self.protected(members));
+        let recoverable = self.recoverable(members);
         // A failover that only looks yet hides nothing of what it waits for.
         let only_looks = |f: &FailoverRequest| {
             let state = f.status.as_ref().and_then(|s| s.state);
@@ -142,18 +111,15 @@ impl Hub<'_> {
                     None | Some(FailoverState::Pending | FailoverState::Validating)
                 )
         };
-        let is_well = protected && mirrored && active.is_ok();
+        let is_well =
+            protected.truth == Truth::True && synced.truth == Truth::True && active.is_ok();
         let hidden = !is_well && self.seen.failovers.iter().any(only_looks);
-        if let Some(failover) = self.locked_by.clone().filter(|_| !hidden) {
-            return ready(
-                self,
-                Truth::False,
+        let ready = match (&self.locked_by, active) {
+            (Some(failover), _) if !hidden => NewCondition::unmet(
                 condition::FAILOVER_IN_PROGRESS,
                 format!("FailoverRequest {failover} is in progress."),
-            );
-        }
-        match active {
-            Err(sides) if sides.len() > 1 => {
+            ),
+            (_, Err(sides)) if sides.len() > 1 => {
                 let told: Vec<String> = sides
                     .iter()
                     .map(|(cluster, vms)| format!("{cluster} ({})", words::list(vms)))
@@ -162,38 +128,33 @@ impl Hub<'_> {
                     "The members have different source clusters: {}. No VM is started or stopped until they agree. Create a FailoverRequest to one of the clusters.",
                     told.join(", ")
                 );
-                ready(self, Truth::False, "MembersDisagree", message);
+                NewCondition::unmet("MembersDisagree", message)
             }
-            _ if !protected => {
-                let all = &self.decision.status.conditions;
-                let message = conditions::get(all, condition::MEMBERS_PROTECTED)
-                    .map_or(String::new(), |c| c.message.clone());
-                ready(self, Truth::False, "MembersNotProtected", message);
+            _ if protected.truth != Truth::True => {
+                NewCondition::unmet("MembersNotProtected", &protected.message)
             }
-            _ if !mirrored => {
-                let all = &self.decision.status.conditions;
-                let message = conditions::get(all, condition::SYNCED)
-                    .map_or(String::new(), |c| c.message.clone());
-                ready(self, Truth::False, condition::MIRRORS_NOT_IN_STEP, message);
+            _ if synced.truth != Truth::True => {
+                NewCondition::unmet(condition::MIRRORS_NOT_IN_STEP, &synced.message)
             }
-            _ if !complete => {
-                let message =
-                    "The group can fail over, but not completely. See the condition Recoverable.";
-                ready(self, Truth::True, "Ready", message.to_owned());
-            }
-            _ => ready(
-                self,
-                Truth::True,
+            _ if recoverable.truth == Truth::False => NewCondition::met(
                 "Ready",
-                "The group can fail over.".to_owned(),
+                "The group can fail over, but not completely. See the condition Recoverable.",
             ),
-        }
+            _ => NewCondition::met("Ready", "The group can fail over."),
+        };
+        let is_ready = ready.truth == Truth::True;
+        self.decision.requeue = Some(if is_ready { SETTLED } else { WAITING });
+        self.set(condition::FAILOVER_IN_PROGRESS, locked);
+        self.set(condition::SYNCED, synced);
+        self.set(condition::MEMBERS_PROTECTED, protected);
+        self.set(condition::RECOVERABLE, recoverable);
+        self.set(condition::READY, ready);
     }
 
-    fn report_mirrors(&mut self) {
+    fn synced(&self) -> NewCondition {
         let Some(zone) = &self.seen.zone else {
             let message = "This namespace has no ProtectionZone. Create one.";
-            return self.set(condition::SYNCED, Truth::Unknown, "ZoneNotFound", message);
+            return NewCondition::unknown("ZoneNotFound", message);
         };
         for (cluster, mirror) in &self.seen.mirrors {
             let Some(why) = mirror.unknown() else {
@@ -201,14 +162,12 @@ impl Hub<'_> {
             };
             let told = crate::zone::access::unreadable(zone, cluster, why)
                 .problem(format!("Cannot update the mirror on {cluster}"));
-            return self.wait(
-                (condition::SYNCED, Truth::Unknown, "ClusterUnreachable"),
-                told,
-            );
+            let told = message::with_last_error(told, self.seen.trouble.as_ref());
+            return NewCondition::unknown("ClusterUnreachable", told);
         }
         let adoption = conditions::get(&self.decision.status.conditions, condition::ADOPTED);
         if let Some(message) = adoption.map(|c| c.message.clone()) {
-            return self.set(condition::SYNCED, Truth::False, "NotAdopted", message);
+            return NewCondition::unmet("NotAdopted", message);
         }
         let behind: Vec<String> = self
             .decision
@@ -231,25 +190,23 @@ impl Hub<'_> {
                 .as_ref()
                 .map_or(String::new(), |t| format!(" The last attempt failed: {t}"));
             let message = format!("Updating the mirrors on {}.{trouble}", words::list(&behind));
-            self.set(condition::SYNCED, Truth::False, "Writing", message);
+            NewCondition::unmet("Writing", message)
         } else if missing {
-            self.set(
-                condition::SYNCED,
-                Truth::False,
+            NewCondition::unmet(
                 "NoMirror",
                 "No member can be mirrored yet. See the condition MembersProtected.",
-            );
+            )
         } else {
             let message = format!(
                 "The mirrors on {} are up to date.",
                 words::list(&self.clusters())
             );
-            self.set(condition::SYNCED, Truth::True, "InStep", message);
+            NewCondition::met("InStep", message)
         }
     }
 
     /// False if a member reports that a failover would leave something behind. That does not keep the group from failing over.
-    fn report_recoverable(&mut self, members: &[Member]) -> bool {
+    fn recoverable(&self, members: &[Member]) -> NewCondition {
         let told = Vec::from_iter(members.iter().filter_map(|m| {
             let found = conditions::get(
                 &m.request?.status.as_ref()?.conditions,
@@ -262,31 +219,24 @@ impl Hub<'_> {
             Vec::from_iter(found.map(|(vm, c)| (vm, c.reason.clone())))
         };
         let (lacking, namespace) = (with("False"), self.namespace());
-        let complete = lacking.is_empty();
-        let (truth, reason, message) = if !complete {
+        if !lacking.is_empty() {
             let message = format!(
                 "Not every member would be recovered completely: {}. Run: kubectl -n {namespace} describe protectionrequests",
                 message::by_cause(lacking)
             );
-            (Truth::False, "MembersNotRecoverable", message)
+            NewCondition::unmet("MembersNotRecoverable", message)
         } else if with("True").len() < members.len() {
             let message = format!(
                 "Not every member is known to be recoverable. Run: kubectl -n {namespace} get protectionrequests"
             );
-            (Truth::Unknown, "MembersUnknown", message)
+            NewCondition::unknown("MembersUnknown", message)
         } else {
-            (
-                Truth::True,
-                "Recoverable",
-                "Every member is recoverable.".into(),
-            )
-        };
-        self.set(condition::RECOVERABLE, truth, reason, message);
-        complete
+            NewCondition::met("Recoverable", "Every member is recoverable.")
+        }
     }
 
     /// Whether every member is there and protected.
-    fn report_members(&mut self, members: &[Member]) -> bool {
+    fn protected(&self, members: &[Member]) -> NewCondition {
         let namespace = self.namespace();
         if let Some(member) = members.iter().find(|m| m.taken_by.is_some()) {
             let message = format!(
@@ -295,26 +245,14 @@ impl Hub<'_> {
                 member.taken_by.as_deref().unwrap_or_default(),
                 self.name
             );
-            self.set(
-                condition::MEMBERS_PROTECTED,
-                Truth::False,
-                "MemberInAnotherGroup",
-                message,
-            );
-            return false;
+            return NewCondition::unmet("MemberInAnotherGroup", message);
         }
         if let Some(member) = members.iter().find(|m| m.repeated) {
             let message = format!(
                 "{} is listed twice in spec.members. Remove one entry, or name the VM that you meant. Run: kubectl -n {namespace} edit protectiongroup {}",
                 member.named, self.name
             );
-            self.set(
-                condition::MEMBERS_PROTECTED,
-                Truth::False,
-                "MemberNamedTwice",
-                message,
-            );
-            return false;
+            return NewCondition::unmet("MemberNamedTwice", message);
         }
         let missing: Vec<&str> = members
             .iter()
@@ -326,13 +264,7 @@ impl Hub<'_> {
                 "Namespace {namespace} has no ProtectionRequest for {}. Create it, or remove the member from the group.",
                 words::list(&missing)
             );
-            self.set(
-                condition::MEMBERS_PROTECTED,
-                Truth::False,
-                "MemberNotFound",
-                message,
-            );
-            return false;
+            return NewCondition::unmet("MemberNotFound", message);
         }
         let phase = |m: &Member| m.request.and_then(|r| r.status.as_ref()?.phase);
         let doubted = |m: &Member| {
@@ -355,24 +287,12 @@ impl Hub<'_> {
             .collect();
         if behind.is_empty() {
             let message = format!("{} protected.", words::count(members.len(), "member"));
-            self.set(
-                condition::MEMBERS_PROTECTED,
-                Truth::True,
-                "Protected",
-                message,
-            );
-            return true;
+            return NewCondition::met("Protected", message);
         }
         let message = format!(
             "Not every member is Protected: {}. Run: kubectl -n {namespace} get protectionrequests",
             message::by_cause(behind)
         );
-        self.set(
-            condition::MEMBERS_PROTECTED,
-            Truth::False,
-            "NotProtected",
-            message,
-        );
-        false
+        NewCondition::unmet("NotProtected", message)
     }
 }

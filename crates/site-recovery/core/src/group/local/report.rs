@@ -14,6 +14,7 @@ use jiff::Timestamp;
 use super::plan::Plan;
 use super::{Member, Observed};
 use crate::message;
+use crate::new_condition::NewCondition;
 use crate::run_state::{self, OFF, is_off};
 
 pub(super) fn status(seen: &Observed, plan: &Plan, now: Timestamp) -> ProtectionGroupStatus {
@@ -30,26 +31,17 @@ pub(super) fn status(seen: &Observed, plan: &Plan, now: Timestamp) -> Protection
         .count();
     status.ready_vms = Some(i32::try_from(running).unwrap_or(i32::MAX));
     status.total_vms = Some(i32::try_from(status.vms.len()).unwrap_or(i32::MAX));
-    let (truth, reason, message) = readiness(seen, &status, plan, now);
+    let ready = readiness(seen, &status, plan, now);
     let generation = seen.group.metadata.generation;
-    conditions::set(
-        &mut status.conditions,
-        condition::READY,
-        truth,
-        reason,
-        message,
-        generation,
-        now,
-    );
+    ready.set(&mut status.conditions, condition::READY, generation, now);
     if !plan.upgrades {
-        let (truth, reason, message) = run_states(seen);
         let (all, type_) = (&mut status.conditions, condition::RUN_STATE_KEPT);
-        conditions::set(all, type_, truth, reason, message, generation, now);
+        run_states(seen).set(all, type_, generation, now);
     }
     status
 }
 
-fn run_states(seen: &Observed) -> (Truth, &'static str, String) {
+fn run_states(seen: &Observed) -> NewCondition {
     let withheld = |m: &Member| {
         Some((
             m.vm.clone(),
@@ -59,13 +51,13 @@ fn run_states(seen: &Observed) -> (Truth, &'static str, String) {
     let withheld = Vec::from_iter(seen.members.iter().filter_map(withheld));
     if withheld.is_empty() {
         let message = "Each VM runs as its owner chose while the group is running here.";
-        return (Truth::True, "Kept", message.into());
+        return NewCondition::met("Kept", message);
     }
     let message = format!(
         "These powered-off VMs are Halted, because setting their own run strategy would boot them: {}. Each gets it back when you start it.",
         list_by(&withheld, |(vm, strategy)| format!("{vm} ({strategy})"))
     );
-    (Truth::False, condition::STRATEGY_WITHHELD, message)
+    NewCondition::unmet(condition::STRATEGY_WITHHELD, message)
 }
 
 fn vm_status(member: &Member, plan: &Plan) -> GroupVmStatus {
@@ -141,7 +133,7 @@ fn readiness(
     status: &ProtectionGroupStatus,
     plan: &Plan,
     now: Timestamp,
-) -> (Truth, &'static str, String) {
+) -> NewCondition {
     let (cluster, total) = (&seen.cluster, seen.members.len() - plan.off.len());
     let (goal, reason, reached, direction) = match seen.group.spec.desired_state {
         DesiredState::Running => (CurrentState::Running, "Starting", "Running", 1),
@@ -153,7 +145,7 @@ fn readiness(
             let off = Vec::from_iter(plan.off.iter().map(ToString::to_string));
             message = format!("{message} Powered off by the owner: {}.", list(&off));
         }
-        return (Truth::True, reached, message);
+        return NewCondition::met(reached, message);
     }
     // A missing VM comes first, then the first wave that lags: it holds up the others.
     let waiting = seen
@@ -163,8 +155,7 @@ fn readiness(
     let first = waiting.min_by_key(|m| (m.object.is_some(), direction * i64::from(m.start_order)));
     let problem = first.and_then(|m| plan.waits.get(&m.vm));
     if status.current_state == Some(CurrentState::Unknown) {
-        return (
-            Truth::Unknown,
+        return NewCondition::unknown(
             "VMsUnknown",
             problem.map_or("The mirror lists no VM.".into(), Problem::to_string),
         );
@@ -173,8 +164,7 @@ fn readiness(
     let line = format!("{reason} VMs on {cluster} ({done} of {total}).");
     let since = message::since(&status.conditions, condition::READY, Truth::False, now);
     let stuck = problem.filter(|_| now.duration_since(since) >= message::STUCK_AFTER);
-    (
-        Truth::False,
+    NewCondition::unmet(
         reason,
         stuck.map_or(line.clone(), |problem| format!("{line} {problem}")),
     )

@@ -1,6 +1,6 @@
 //! The condition of the link between the clusters, from the agents' probes.
 
-use farshore_common::conditions::{self, Truth};
+use farshore_common::conditions;
 use farshore_common::{Problem, words};
 use farshore_site_recovery_api::conditions::zone as types;
 
@@ -25,7 +25,7 @@ impl Writer<'_> {
                 .collect();
             let Some(target) = target.filter(|_| !agents.is_empty()) else {
                 let message = "The link is not measured: that takes a node agent with a replication address on each cluster.";
-                return NewCondition::new(Truth::Unknown, types::NO_AGENT_REPORTS, message);
+                return NewCondition::unknown(types::NO_AGENT_REPORTS, message);
             };
             let probes = agents.iter().filter_map(|(node, report)| {
                 Some((
@@ -48,7 +48,7 @@ impl Writer<'_> {
                         "Allow TCP ports {} to {} between their nodes, in both directions",
                         ports.start, ports.end
                     ));
-                return NewCondition::new(Truth::False, types::LINK_UNREACHABLE, problem);
+                return NewCondition::unmet(types::LINK_UNREACHABLE, problem);
             }
             complete &= !reached.is_empty();
             round_trips.extend(
@@ -61,7 +61,7 @@ impl Writer<'_> {
         let median = round_trips.get(round_trips.len() / 2).filter(|_| complete);
         match median {
             Some(micros) => self.steady(micros.div_ceil(1000).clamp(1, LONGEST)),
-            None => NewCondition::new(Truth::Unknown, types::MEASURING, "Measuring the link."),
+            None => NewCondition::unknown(types::MEASURING, "Measuring the link."),
         }
     }
 
@@ -88,10 +88,10 @@ fn reachable(millis: u64) -> NewCondition {
         "The link is reachable in both directions, with a round trip of about {millis} ms."
     );
     if millis <= LIMIT {
-        return NewCondition::new(Truth::True, "Reachable", fact);
+        return NewCondition::met("Reachable", fact);
     }
     let message = format!(
         "{fact} That is above {LIMIT} ms, the limit for synchronous replication: every write of a protected VM waits that long."
     );
-    NewCondition::new(Truth::False, types::HIGH_LATENCY, message)
+    NewCondition::unmet(types::HIGH_LATENCY, message)
 }

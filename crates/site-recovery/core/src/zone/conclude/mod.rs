@@ -21,6 +21,7 @@ pub use outcomes::{Crds, Outcomes, Policy, Stack};
 
 use super::certificate::{self, Certificate, Service};
 use super::{CYCLE, Claim, Fault, Observed, ROLLOUT_LOOK, Site, free_command, hand_over};
+use crate::new_condition::NewCondition;
 
 const VALIDATED: &str = "Both clusters are probed and claimed. The control planes and the default policy are installed.";
 
@@ -53,30 +54,12 @@ pub fn paused(observed: &Observed, now: Timestamp) -> Conclusion {
     let message = format!(
         "The zone is paused by spec.paused and is not reconciled, even if you delete it. Resume it when you are ready. Run: kubectl -n {namespace} patch protectionzone {zone} --type=merge -p '{{\"spec\":{{\"paused\":false}}}}'"
     );
-    let before = ready_reason(&status);
-    conditions::set(
-        &mut status.conditions,
-        types::READY,
-        Truth::False,
-        types::PAUSED,
-        message.as_str(),
-        status.observed_generation,
-        now,
-    );
-    let notes = if before.as_deref() == Some(types::PAUSED) {
-        Vec::new()
-    } else {
-        vec![Note::normal(types::PAUSED, message)]
-    };
+    let notes = super::not_ready(&mut status, Note::normal(types::PAUSED, message), now);
     Conclusion {
         status,
         notes,
         again: Some(CYCLE),
     }
-}
-
-fn ready_reason(status: &ProtectionZoneStatus) -> Option<String> {
-    conditions::get(&status.conditions, types::READY).map(|c| c.reason.clone())
 }
 
 /// The status before anything is claimed: it records which clusters are about to be touched, so
@@ -106,23 +89,6 @@ struct Writer<'a> {
     old: ProtectionZoneStatus,
 }
 
-/// A condition to be set.
-struct NewCondition {
-    truth: Truth,
-    reason: String,
-    message: String,
-}
-
-impl NewCondition {
-    fn new(truth: Truth, reason: &str, message: impl Into<String>) -> Self {
-        Self {
-            truth,
-            reason: reason.into(),
-            message: message.into(),
-        }
-    }
-}
-
 impl<'a> Writer<'a> {
     fn new(observed: &'a Observed, outcomes: &'a Outcomes, now: Timestamp) -> Self {
         Self {
@@ -141,12 +107,8 @@ impl<'a> Writer<'a> {
             .iter()
             .min_by_key(|f| (f.is_unknown(), !f.is_certificate()));
 
-        let workloads: Vec<Site> = self
-            .observed
-            .clusters
-            .iter()
-            .map(|c| Site::Cluster(c.name.clone()))
-            .collect();
+        let sites = self.sites();
+        let (hub, workloads) = sites.split_at(1);
         // A zone in a namespace that it cannot use is not looked at any further.
         let parts = if workloads.is_empty() {
             Vec::new()
@@ -155,8 +117,8 @@ impl<'a> Writer<'a> {
                 (types::LEASES_HELD, self.leases()),
                 (types::CRDS_APPLIED, self.crds()),
                 (types::WEBHOOK_CERTIFICATES_READY, self.certificates()),
-                (types::MANAGER_DEPLOYED, self.stack(&[Site::Hub])),
-                (types::WORKLOADS_DEPLOYED, self.stack(&workloads)),
+                (types::MANAGER_DEPLOYED, self.stack(hub)),
+                (types::WORKLOADS_DEPLOYED, self.stack(workloads)),
                 (types::DEFAULT_POLICY_READY, self.policy()),
             ]
         };
@@ -164,7 +126,14 @@ impl<'a> Writer<'a> {
         let unfinished = parts
             .iter()
             .find(|(_, condition)| condition.truth != Truth::True);
-        let complete = fault.is_none() && unfinished.is_none();
+        let obstacle = match fault {
+            Some(fault) => Some(NewCondition::unmet(
+                &fault.reason,
+                fault_message(&faults, fault),
+            )),
+            None => unfinished.map(|(_, part)| NewCondition::unmet(&part.reason, &part.message)),
+        };
+        let complete = obstacle.is_none();
         let manager = self.outcomes.stacks.get(&Site::Hub);
         let has_manager = matches!(manager, Some(Stack::Running | Stack::Pending(_)));
         let lost = self.observed.lost_from_the_start();
@@ -176,30 +145,16 @@ impl<'a> Writer<'a> {
                 "The zone has adopted the installation on one cluster. It has not reached cluster {} yet; unplanned failovers away from it are possible.",
                 lost.name
             );
-            NewCondition::new(Truth::True, types::VALIDATED, message)
-        } else if validated {
-            NewCondition::new(Truth::True, types::VALIDATED, VALIDATED)
+            NewCondition::met(types::VALIDATED, message)
         } else {
-            match (fault, unfinished) {
-                (Some(fault), _) => {
-                    NewCondition::new(Truth::False, &fault.reason, fault_message(&faults, fault))
-                }
-                (None, Some((_, condition))) => {
-                    NewCondition::new(Truth::False, &condition.reason, &condition.message)
-                }
-                (None, None) => NewCondition::new(Truth::True, types::VALIDATED, VALIDATED),
-            }
+            let obstacle = obstacle.clone().filter(|_| !validated);
+            obstacle.unwrap_or_else(|| NewCondition::met(types::VALIDATED, VALIDATED))
         };
         let no_module = self.a_cluster_has_no_module();
-        let ready = match (fault, unfinished) {
-            (Some(fault), _) => {
-                NewCondition::new(Truth::False, &fault.reason, fault_message(&faults, fault))
-            }
-            (None, Some((_, condition))) => {
-                NewCondition::new(Truth::False, &condition.reason, &condition.message)
-            }
-            (None, None) if no_module => self.modules(),
-            (None, None) => NewCondition::new(Truth::True, types::READY, "The zone is ready."),
+        let ready = match obstacle {
+            Some(obstacle) => obstacle,
+            None if no_module => self.modules(),
+            None => NewCondition::met(types::READY, "The zone is ready."),
         };
 
         let mut status = self.facts();
@@ -227,16 +182,9 @@ impl<'a> Writer<'a> {
             .chain(parts)
             .chain([(types::READY, ready)])
             .chain(warnings);
+        let generation = status.observed_generation;
         for (type_, condition) in all {
-            conditions::set(
-                &mut status.conditions,
-                type_,
-                condition.truth,
-                condition.reason,
-                condition.message,
-                status.observed_generation,
-                self.now,
-            );
+            condition.set(&mut status.conditions, type_, generation, self.now);
         }
         notes.extend(self.reverted());
         notes.extend(self.issued());
@@ -346,8 +294,7 @@ impl<'a> Writer<'a> {
         for cluster in &self.observed.clusters {
             let name = &cluster.name;
             if let Some(Err(why)) = self.outcomes.claims.get(name) {
-                return NewCondition::new(
-                    Truth::False,
+                return NewCondition::unmet(
                     "ClaimFailed",
                     format!("Cannot claim cluster {name}: {why}. Retrying."),
                 );
@@ -355,15 +302,13 @@ impl<'a> Writer<'a> {
             match self.claim(name) {
                 Some(Claim::Held) => {}
                 Some(Claim::Free) => {
-                    return NewCondition::new(
-                        Truth::False,
+                    return NewCondition::unmet(
                         "NotClaimed",
                         format!("Cluster {name} is not claimed yet."),
                     );
                 }
                 Some(Claim::Terminating) => {
-                    return NewCondition::new(
-                        Truth::False,
+                    return NewCondition::unmet(
                         "NamespaceTerminating",
                         format!(
                             "Cannot claim cluster {name}: Namespace {WORKLOAD_NAMESPACE} is being deleted. Run: kubectl --context {name} get namespace {WORKLOAD_NAMESPACE} -o yaml"
@@ -371,8 +316,7 @@ impl<'a> Writer<'a> {
                     );
                 }
                 Some(Claim::Foreign { zone, .. }) => {
-                    return NewCondition::new(
-                        Truth::False,
+                    return NewCondition::unmet(
                         types::CLUSTER_ALREADY_CLAIMED,
                         format!("Cluster {name} is claimed by ProtectionZone {zone}."),
                     );
@@ -380,24 +324,19 @@ impl<'a> Writer<'a> {
                 None => return self.unseen(name),
             }
         }
-        NewCondition::new(
-            Truth::True,
-            "Held",
-            "This zone has claimed both clusters.".to_owned(),
-        )
+        NewCondition::met("Held", "This zone has claimed both clusters.")
+    }
+
+    fn failed_probe(&self, cluster: &str) -> Option<&Fault> {
+        let mut named = self.observed.clusters.iter().filter(|c| c.name == cluster);
+        named.find_map(|c| c.probe.as_ref().err())
     }
 
     /// Nothing is known of a cluster in this cycle.
     fn unseen(&self, cluster: &str) -> NewCondition {
-        let fault = self
-            .observed
-            .clusters
-            .iter()
-            .find(|c| c.name == cluster)
-            .and_then(|c| c.probe.as_ref().err());
+        let fault = self.failed_probe(cluster);
         let reason = fault.map_or(types::CLUSTER_UNREACHABLE, |f| f.reason.as_str());
-        NewCondition::new(
-            Truth::Unknown,
+        NewCondition::unknown(
             reason,
             format!("Cluster {cluster} failed its probe. Nothing was changed there."),
         )
@@ -416,8 +355,7 @@ impl<'a> Writer<'a> {
             match self.outcomes.crds.get(site) {
                 Some(Crds::Applied(_)) => {}
                 Some(Crds::Failed(why)) => {
-                    return NewCondition::new(
-                        Truth::False,
+                    return NewCondition::unmet(
                         "ApplyFailed",
                         format!("Cannot apply the CRDs on {site}: {why}. Retrying."),
                     );
@@ -425,11 +363,7 @@ impl<'a> Writer<'a> {
                 None => return self.untried(site),
             }
         }
-        NewCondition::new(
-            Truth::True,
-            "Applied",
-            "The CRDs on all three clusters are up to date.",
-        )
+        NewCondition::met("Applied", "The CRDs on all three clusters are up to date.")
     }
 
     fn certificates(&self) -> NewCondition {
@@ -446,8 +380,7 @@ impl<'a> Writer<'a> {
                     renewing = renewing.or(Some((*until, site)));
                 }
                 Some(Certificate::Failed(why)) => {
-                    return NewCondition::new(
-                        Truth::False,
+                    return NewCondition::unmet(
                         types::ISSUE_FAILED,
                         format!(
                             "Cannot verify the webhook certificate of {site}: {why}. Only its admission webhooks are affected. Retrying. Run: {}",
@@ -459,8 +392,7 @@ impl<'a> Writer<'a> {
             }
         }
         match (renewing, first) {
-            (Some((until, site)), _) => NewCondition::new(
-                Truth::False,
+            (Some((until, site)), _) => NewCondition::unmet(
                 types::RENEWING,
                 format!(
                     "Renewing the webhook certificate of {site}. The new one is served once ValidatingWebhookConfiguration {} has trusted it for {} s. The current one expires at {}. Run: {}",
@@ -470,8 +402,7 @@ impl<'a> Writer<'a> {
                     self.look_at_certificate(&site)
                 ),
             ),
-            (None, Some((until, site))) => NewCondition::new(
-                Truth::True,
+            (None, Some((until, site))) => NewCondition::met(
                 "Issued",
                 format!(
                     "All three webhook certificates are valid. That of {site} expires first, at {}, and is renewed 30 days before.",
@@ -494,22 +425,12 @@ impl<'a> Writer<'a> {
 
     fn untried(&self, site: &Site) -> NewCondition {
         match site {
-            Site::Cluster(name)
-                if self
-                    .observed
-                    .clusters
-                    .iter()
-                    .any(|c| c.name == *name && c.probe.is_err()) =>
-            {
-                self.unseen(name)
-            }
-            Site::Cluster(_) => NewCondition::new(
-                Truth::False,
+            Site::Cluster(name) if self.failed_probe(name).is_some() => self.unseen(name),
+            Site::Cluster(_) => NewCondition::unmet(
                 "Waiting",
                 format!("Waiting until {site} is usable and claimed."),
             ),
-            Site::Hub => NewCondition::new(
-                Truth::False,
+            Site::Hub => NewCondition::unmet(
                 "Waiting",
                 "Waiting until both clusters are usable and claimed.",
             ),
@@ -525,8 +446,7 @@ impl<'a> Writer<'a> {
                     waiting.extend(what.iter().map(|w| format!("{w} ({site})")))
                 }
                 Some(Stack::Failed(why)) => {
-                    return NewCondition::new(
-                        Truth::False,
+                    return NewCondition::unmet(
                         types::HELM_INSTALL_FAILED,
                         format!("Cannot install the control plane on {site}: {why}. Retrying."),
                     );
@@ -535,24 +455,19 @@ impl<'a> Writer<'a> {
             }
         }
         if waiting.is_empty() {
-            return NewCondition::new(Truth::True, "Deployed", "Installed and running.");
+            return NewCondition::met("Deployed", "Installed and running.");
         }
         let first = sites
             .iter()
             .find(|site| matches!(self.outcomes.stacks.get(site), Some(Stack::Pending(_))));
         let command = first.map(|site| {
-            let namespace = if *site == Site::Hub {
-                self.observed.namespace()
-            } else {
-                WORKLOAD_NAMESPACE
-            };
+            let namespace = Service::of(site, self.observed.namespace()).namespace;
             format!(
                 "{} -n {namespace} get deployments,daemonsets,pods",
                 site.kubectl()
             )
         });
-        NewCondition::new(
-            Truth::False,
+        NewCondition::unmet(
             types::ROLLOUT_PENDING,
             format!(
                 "Waiting for the rollout: {}. Run: {}",
@@ -566,20 +481,17 @@ impl<'a> Writer<'a> {
         let name = names::default_policy(self.observed.name());
         let namespace = self.observed.namespace();
         match &self.outcomes.policy {
-            Some(Policy::Ready) => NewCondition::new(
-                Truth::True,
+            Some(Policy::Ready) => NewCondition::met(
                 "Ready",
                 format!("DRBDReplicationPolicy {name} is the default."),
             ),
-            Some(Policy::NotDefault) => NewCondition::new(
-                Truth::False,
+            Some(Policy::NotDefault) => NewCondition::unmet(
                 "NotDefault",
                 format!(
                     "New ProtectionRequests have no policy: DRBDReplicationPolicy {namespace}/{name} has isDefault false. Run: kubectl -n {namespace} patch drbdreplicationpolicy {name} --type=merge -p '{{\"spec\":{{\"isDefault\":true}}}}'"
                 ),
             ),
-            Some(Policy::Failed(why)) => NewCondition::new(
-                Truth::False,
+            Some(Policy::Failed(why)) => NewCondition::unmet(
                 "CreateFailed",
                 format!("Cannot create DRBDReplicationPolicy {namespace}/{name}: {why}. Retrying."),
             ),

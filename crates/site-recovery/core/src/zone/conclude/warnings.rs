@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::conditions::Truth;
 use farshore_common::{Problem, text, words};
 use farshore_site_recovery_api::conditions::zone as types;
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
@@ -12,10 +11,6 @@ use farshore_site_recovery_api::zone_settings::annotations::INACTIVE_NETWORK;
 use super::super::network::Cidr;
 use super::super::{Claim, Cluster, hand_over, settings};
 use super::{NewCondition, Writer};
-
-fn warning(reason: &str, problem: Problem) -> NewCondition {
-    NewCondition::new(Truth::False, reason, problem)
-}
 
 impl Writer<'_> {
     /// Each of these conditions, or None where it is to be absent.
@@ -57,7 +52,7 @@ impl Writer<'_> {
         .run(format!(
             "pgctl --context {other} recover --from {other} --dry-run"
         ));
-        Some(warning(types::HUB_ON_SITE, problem))
+        Some(NewCondition::unmet(types::HUB_ON_SITE, problem))
     }
 
     /// Whether a cluster has agents, and none with a module: no VM can be protected then.
@@ -74,18 +69,17 @@ impl Writer<'_> {
             .filter(|c| settings::without_module(c) > 0)
             .collect();
         if !lacking.is_empty() {
-            return warning(types::MODULE_MISSING, self.missing_modules(&lacking));
+            return NewCondition::unmet(types::MODULE_MISSING, self.missing_modules(&lacking));
         }
         match clusters().find(|c| c.details.nodes.iter().all(|n| n.report.is_none())) {
-            Some(cluster) => NewCondition::new(
-                Truth::Unknown,
+            Some(cluster) => NewCondition::unknown(
                 types::NO_AGENT_REPORTS,
                 format!(
                     "There is no report from a node agent of cluster {}.",
                     cluster.name
                 ),
             ),
-            None => NewCondition::new(Truth::True, "Loaded", "Every node agent has a DRBD module."),
+            None => NewCondition::met("Loaded", "Every node agent has a DRBD module."),
         }
     }
 
@@ -138,7 +132,7 @@ impl Writer<'_> {
         let name = named.find(|name| self.observed.clusters.iter().all(|c| c.name != **name))?;
         let cause = format!("the zone has no cluster {}", text::shell(name));
         let problem = Problem::new("An entry of spec.moduleLoader has no effect", cause);
-        Some(warning(
+        Some(NewCondition::unmet(
             types::UNKNOWN_CLUSTER,
             problem.run(self.edit_command()),
         ))
@@ -162,9 +156,7 @@ impl Writer<'_> {
             .find_map(|(cluster, cidr)| self.network(cluster, cidr));
         let in_force = words::list_by(&set, |(c, cidr)| format!("{cidr} on cluster {}", c.name));
         let message = format!("The replication network is {in_force}.");
-        fault.or_else(|| {
-            (!set.is_empty()).then(|| NewCondition::new(Truth::True, "InForce", message))
-        })
+        fault.or_else(|| (!set.is_empty()).then(|| NewCondition::met("InForce", message)))
     }
 
     fn network(&self, cluster: &Cluster, cidr: &str) -> Option<NewCondition> {
@@ -174,7 +166,7 @@ impl Writer<'_> {
             Ok(network) => network,
             Err(why) => {
                 let problem = Problem::new(unused, format!("its replicationNetwork.cidr {why}"));
-                return Some(warning(
+                return Some(NewCondition::unmet(
                     types::INVALID_CIDR,
                     problem.run(self.edit_command()),
                 ));
@@ -187,7 +179,7 @@ impl Writer<'_> {
             let problem = Problem::new(unused, cause)
                 .advise("To turn it on, change the value or remove an annotation. Protected VMs then reconnect over it, without a full resync")
                 .run(format!("kubectl --context {name} annotate namespace {WORKLOAD_NAMESPACE} {INACTIVE_NETWORK}-"));
-            return Some(warning(types::NOT_ACTIVATED, problem));
+            return Some(NewCondition::unmet(types::NOT_ACTIVATED, problem));
         }
         let agents = cluster.details.nodes.iter().filter(|n| n.report.is_some());
         let outside: Vec<_> = agents
@@ -201,7 +193,7 @@ impl Writer<'_> {
             );
             let problem = Problem::new(fact, cause)
                 .advise("Connect them to that network, or correct replicationNetwork.cidr");
-            warning(
+            NewCondition::unmet(
                 types::NODES_OUTSIDE_NETWORK,
                 problem.run(self.edit_command()),
             )
@@ -226,7 +218,8 @@ impl Writer<'_> {
         let problem = Problem::new("Some features are off", cause)
             .advise(format!("They are: {}", Vec::from_iter(features).join("; ")))
             .run(commands.collect::<Vec<_>>().join(" && "));
-        (!clusters.is_empty()).then(|| warning(types::INSUFFICIENT_PERMISSIONS, problem))
+        (!clusters.is_empty())
+            .then(|| NewCondition::unmet(types::INSUFFICIENT_PERMISSIONS, problem))
     }
 
     fn orphans(&self) -> Option<NewCondition> {
@@ -258,7 +251,7 @@ impl Writer<'_> {
                     "kubectl --context {} get drbdresources -A",
                     cluster.name
                 ));
-            (!orphans.is_empty()).then(|| warning(types::REQUESTS_MISSING, problem))
+            (!orphans.is_empty()).then(|| NewCondition::unmet(types::REQUESTS_MISSING, problem))
         })
     }
 }
