@@ -8,7 +8,6 @@ use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
 use farshore_common::{meta, object, words};
 use farshore_workloads::assess::ramen::{self, Request};
 use farshore_workloads::board::objects::id_of;
-use farshore_workloads::board::ramen::group_of;
 use serde_json::{Value, json};
 
 use super::inventory::Inventory;
@@ -52,7 +51,7 @@ pub fn failover(
     proposal.title = format!("{verb} {name} to {target}");
     proposal.writes = Vec::from_iter(all.iter().map(|it| Write::Patch(request.patch(it, None))));
     proposal.steps.clone_from(&found.steps);
-    if let Some(group) = group_of(drpc) {
+    if let Some(group) = drpc.global_group() {
         let names = words::list_by(&all, |it| inventory.reference(&id_of(*it)));
         proposal.warnings.push(format!(
             "Global group {group} fails over together: {names}."
@@ -156,7 +155,7 @@ pub fn unprotect(inventory: &Inventory, object: &Object) -> anyhow::Result<Propo
     );
     let mut proposal = Proposal::new(name, format!("Stop protecting {name}"));
     proposal.steps.push("End its replication, and remove it from the stores. The application and its PVCs stay where they run.".into());
-    proposal.warnings.extend(group_of(drpc).map(|group| {
+    proposal.warnings.extend(drpc.global_group().map(|group| {
         format!("The DRPC stays until all of global group {group} are deleted. Volumes that stay on the group's storage turn read-only at its next failover.")
     }));
     proposal.writes.push(Write::Delete(same(drpc, Value::Null)));

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_api::testudo::drill::DrillState;
-use farshore_api::testudo::instance::StandbyLock;
-use farshore_api::testudo::operation::OperationType;
+use farshore_api::testudo::operation::{OperationType, failover_switch};
 use farshore_api::testudo::policy::PolicyType;
 use farshore_api::testudo::{
     DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation, DisasterPolicy,
@@ -48,10 +47,6 @@ fn operation(object: &Object, what: OperationType, mut spec: Value) -> Write {
     ))
 }
 
-fn lacks_standby(instance: &DisasterInstance) -> bool {
-    instance.standby_lock() == Some(StandbyLock::FormerPrimary)
-}
-
 pub fn failover(
     inventory: &Inventory,
     object: &Object,
@@ -61,7 +56,7 @@ pub fn failover(
     let (name, all) = (&object.reference, instances(inventory, object));
     let proposal = Proposal::new(name, format!("Fail over {name}"));
     // An operation names no target. A group that is halfway goes on in the direction of its members that have not moved.
-    let waiting = all.iter().find(|(_, instance)| !lacks_standby(instance));
+    let waiting = all.iter().find(|(_, instance)| !instance.lacks_standby());
     let Some((source, target)) = waiting
         .or(all.first())
         .and_then(|(_, instance)| instance.roles())
@@ -83,12 +78,8 @@ pub fn failover(
         _ => {}
     }
     let mut proposal = Proposal::new(name, format!("Fail over {name} from {source} to {target}"));
-    let switch = if planned { "lossless" } else { "force" };
-    proposal.writes.push(operation(
-        object,
-        OperationType::Failover,
-        json!({ switch: true }),
-    ));
+    let spec = json!({ failover_switch(planned): true });
+    proposal.writes = vec![operation(object, OperationType::Failover, spec)];
     let namespaces = words::list(&object.protected_namespaces);
     proposal.steps = vec![
         match planned {
@@ -99,7 +90,7 @@ pub fn failover(
         },
         format!("Start them on {target}, and wait until their pods are ready."),
     ];
-    for (member, instance) in all.iter().filter(|(_, instance)| !lacks_standby(instance)) {
+    for (member, instance) in all.iter().filter(|(_, instance)| !instance.lacks_standby()) {
         let found = assess(
             instance,
             Request::failover(planned),
@@ -125,7 +116,7 @@ pub fn home(inventory: &Inventory, object: &Object) -> Option<String> {
 /// Makes the former primary the standby. None if it has a standby.
 pub fn reprotect(inventory: &Inventory, object: &Object) -> Option<Proposal> {
     let all = instances(inventory, object);
-    let (member, instance) = all.iter().find(|(_, instance)| lacks_standby(instance))?;
+    let (member, instance) = all.iter().find(|(_, instance)| instance.lacks_standby())?;
     let (name, (primary, former)) = (&object.reference, instance.roles()?);
     let mut proposal = Proposal::new(
         name,

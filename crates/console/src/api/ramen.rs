@@ -8,7 +8,7 @@ use farshore_client::rest;
 use farshore_common::meta::{self, path};
 use farshore_common::words::{count, list};
 use futures::{StreamExt, TryStreamExt, stream};
-use http::{Method, StatusCode};
+use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
@@ -21,7 +21,6 @@ use crate::hub;
 use farshore_workloads::assess::ramen::{self, Request};
 use farshore_workloads::board::HubObjects;
 use farshore_workloads::board::objects::id_of;
-use farshore_workloads::board::ramen::group_of;
 
 /// Requests to the hub at a time.
 const CONCURRENCY: usize = 8;
@@ -92,7 +91,7 @@ pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
     let count = count(plan.workloads.len(), "DRPlacementControl");
     plan.steps = vec![format!("Request {action} to {target} in {count}.")];
     plan.steps.extend(
-        group_of(&drpc).map(|group| {
+        drpc.global_group().map(|group| {
             format!("Wait until all members of {group} request the same and are ready.")
         }),
     );
@@ -116,7 +115,7 @@ async fn related(
         }
         objects.add(Arc::new(policy));
     }
-    if let Some(group) = group_of(drpc) {
+    if let Some(group) = drpc.global_group() {
         let selector = format!("{}={group}", labels::GLOBAL_VGR);
         match hub.list::<DRPlacementControl>(None, &selector).await {
             Ok(all) => all.into_iter().for_each(|it| objects.add(Arc::new(it))),

@@ -8,6 +8,7 @@
 #[macro_use]
 extern crate farshore_common;
 
+mod action;
 pub mod added;
 pub mod cluster;
 pub mod conditions;

@@ -1,5 +1,7 @@
 //! DisasterInstance: one protected application, and which cluster runs it.
 
+use farshore_common::conditions;
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -232,6 +234,27 @@ impl DisasterInstance {
     /// Whether no sync may write to the secondary cluster.
     pub fn standby_locked(&self) -> bool {
         self.standby_lock().is_some()
+    }
+
+    /// Whether it has had no standby since its last failover, and needs a reprotect before the next.
+    pub fn lacks_standby(&self) -> bool {
+        self.standby_lock() == Some(StandbyLock::FormerPrimary)
+    }
+
+    /// Its conditions.
+    pub fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |it| &it.conditions)
+    }
+
+    /// The condition `Recoverable`, if it reports what refuses a failover that is not forced.
+    pub fn incomplete_standby(&self) -> Option<&Condition> {
+        let found = conditions::get(self.conditions(), condition::RECOVERABLE);
+        found.filter(|it| it.reason == reason::STANDBY_INCOMPLETE)
+    }
+
+    /// A failover without its source loses the writes after this time.
+    pub fn recovery_point(&self) -> Option<Timestamp> {
+        Some(self.status.as_ref()?.rpo.as_ref()?.recovery_point.0)
     }
 
     /// The operation whose turn it is.

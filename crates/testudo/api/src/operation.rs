@@ -341,6 +341,11 @@ pub struct DisasterOperationStatus {
     pub conditions: Vec<Condition>,
 }
 
+/// The switch in the spec of a failover: a planned one is lossless, and an unplanned one forced.
+pub fn failover_switch(planned: bool) -> &'static str {
+    if planned { "lossless" } else { "force" }
+}
+
 impl DisasterOperation {
     /// Its state; `Pending` before it was first looked at.
     pub fn state(&self) -> OperationState {

@@ -1,11 +1,10 @@
 //! The failover or relocation of a DRPC. A global group acts only when all members ask for the same.
 
-use farshore_api::ramen::conditions::{PEER_READY, PROTECTED, ROLLED_BACK};
-use farshore_api::ramen::meta::annotations::ACCEPT_DATA_LOSS;
+use farshore_api::ramen::conditions::{PEER_READY, PROTECTED};
 use farshore_api::ramen::policy::DrType;
 use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
 use farshore_common::conditions::{get, is_true};
-use farshore_common::meta::{annotation, path};
+use farshore_common::meta::path;
 use farshore_common::words;
 use farshore_ramen_core::fence;
 use serde_json::{Value, json};
@@ -14,7 +13,6 @@ use super::Severity::{Refused, Stalls, Unknown, Warning};
 use super::{Assessment, Finding};
 use crate::board::HubObjects;
 use crate::board::operations::{RECOVERY_POINT, REQUESTED_BY, REQUESTED_GENERATION};
-use crate::board::ramen::group_of;
 
 #[derive(Clone, Copy)]
 pub struct Request<'a> {
@@ -27,10 +25,10 @@ pub fn members<'a>(
     objects: &'a HubObjects,
     drpc: &'a DRPlacementControl,
 ) -> Vec<&'a DRPlacementControl> {
-    let group = group_of(drpc);
+    let group = drpc.global_group();
     let others = objects.all().filter(|other: &&DRPlacementControl| {
         group.is_some()
-            && group_of(other) == group
+            && other.global_group() == group
             && other.metadata.deletion_timestamp.is_none()
             && path(&other.metadata) != path(&drpc.metadata)
     });
@@ -48,22 +46,18 @@ pub(crate) fn shares_storage(policy: &DRPolicy) -> bool {
 impl Request<'_> {
     /// Whether the application was last placed on the target.
     pub fn keeps(self, drpc: &DRPlacementControl) -> bool {
-        let mut placed = drpc.status.iter().flat_map(|it| &it.preferred_decision);
-        placed.any(|placed| placed.cluster_name == self.target)
+        drpc.placed_on() == Some(self.target)
     }
 
     /// The merge patch that asks for it.
     pub fn patch(self, drpc: &DRPlacementControl, user: Option<&str>) -> Value {
         let (Self { action, target }, status) = (self, drpc.status.as_ref());
-        let field = match action {
-            Action::Failover => "failoverCluster",
-            Action::Relocate => "preferredCluster",
-        };
+
         let own = &drpc.metadata;
         let mut patch = json!({
             "apiVersion": farshore_api::ramen::API_VERSION, "kind": "DRPlacementControl",
             "metadata": { "namespace": own.namespace, "name": own.name, "uid": own.uid },
-            "spec": { "action": action, field: target },
+            "spec": action.spec(target),
         });
         // Where nothing new begins, the record must not get another's name.
         let primary = status.and_then(|status| status.primary.as_ref());
@@ -72,7 +66,7 @@ impl Request<'_> {
             patch["metadata"]["annotations"] = json!({
                 REQUESTED_BY: user,
                 REQUESTED_GENERATION: own.generation.map(|now| (now + 1).to_string()),
-                RECOVERY_POINT: status.and_then(|status| status.last_group_sync_time.as_ref()),
+                RECOVERY_POINT: drpc.recovery_point(),
             });
         }
         patch
@@ -107,11 +101,9 @@ pub fn assess(
         ..Assessment::default()
     };
     let source = clusters.iter().map(String::as_str).find(|it| *it != target);
-    out.check_reachable(
-        unreachable,
-        unreachable.iter().copied().find(|it| *it != target),
-        planned,
-    );
+    // Not everybody may read the policy, which names the source.
+    let lost_source = unreachable.iter().copied().find(|it| *it != target);
+    out.check_reachable(unreachable, lost_source, planned);
     // What a lost site does to the conditions adds nothing.
     if out.findings.is_empty() {
         out.findings.extend(
@@ -134,11 +126,9 @@ pub fn assess(
                 Warning,
                 "The old site is not fenced. What its applications still write is discarded later.",
             );
-            let synced = leaving
-                .iter()
-                .map(|it| Some(it.status.as_ref()?.last_group_sync_time.as_ref()?.0));
+            let synced = leaving.iter().map(|it| it.recovery_point());
             match synced.min().flatten() {
-                Some(time) => format!("All writes after {}.", words::moment(time)),
+                Some(time) => format!("All writes after {}.", words::moment(time.0)),
                 None => "Unknown. Ask the storage system how far its replica is behind.".into(),
             }
         }
@@ -155,11 +145,10 @@ pub(crate) fn check_member(
     is_source_lost: bool,
 ) -> Vec<Finding> {
     let (own, mut found) = (format!("drpc/{}", path(&drpc.metadata)), Vec::new());
-    let all = drpc.status.as_ref().map_or(&[][..], |it| &it.conditions);
-    let planned = asked.action == Action::Relocate;
+    let (all, planned) = (drpc.conditions(), asked.action == Action::Relocate);
     let mut refuse = |why: &str| found.push(Finding::new(Refused, &own, why));
-    if drpc.spec.dry_run {
-        refuse("No action runs while spec.dryRun is set.");
+    for (_, why) in drpc.refusals(asked.action, asked.target) {
+        refuse(&why);
     }
     if policy(objects, drpc).is_some_and(shares_storage)
         && let Err(problem) =
@@ -170,18 +159,6 @@ pub(crate) fn check_member(
     if asked.keeps(drpc) {
         return found;
     }
-    let accepts_loss = annotation(&drpc.metadata, ACCEPT_DATA_LOSS) == asked.target;
-    let mut vrg = drpc.status.iter().flat_map(|it| &it.resource_conditions);
-    let has_pvcs = vrg.any(|vrg| !vrg.resource_meta.protectedpvcs.is_empty());
-    if !has_pvcs && drpc.spec.kube_object_protection.is_none() && !accepts_loss {
-        refuse("It would start with empty volumes: none of its PVCs is known to be protected.");
-    }
-    if let Some(back) = get(all, ROLLED_BACK).filter(|it| planned && it.status == "True") {
-        refuse(&format!(
-            "{} Fix the cause, and remove spec.action from all members.",
-            back.message
-        ));
-    }
     let unmet = [PEER_READY, PROTECTED]
         .into_iter()
         .find(|it| !is_true(all, it));
@@ -191,7 +168,7 @@ pub(crate) fn check_member(
     let severity = match (type_, get(all, type_).map(|it| &*it.status)) {
         // A relocation that waits would stop the application at an unpredictable time.
         _ if planned => Refused,
-        (PEER_READY, Some("False")) if !accepts_loss => Stalls,
+        (PEER_READY, Some("False")) if !drpc.accepts_loss_on(asked.target) => Stalls,
         // One reason covers a late replica, which fails over, and an unusable standby, which does not.
         _ => Unknown,
     };

@@ -3,7 +3,7 @@
 use farshore_api::testudo::DisasterInstance;
 use farshore_api::testudo::app_backup::PODS_MAY_BE_FROZEN;
 use farshore_api::testudo::instance::condition::RECOVERABLE;
-use farshore_api::testudo::instance::{DisasterInstanceStatus, FsmState, reason};
+use farshore_api::testudo::instance::{FsmState, reason};
 use farshore_api::testudo::operation::OperationType::{
     self, Cancel, Failover, Reprotect, Reset, Undo,
 };
@@ -69,7 +69,7 @@ pub fn assess(instance: &DisasterInstance, asked: Request, unreachable: &[&str])
         _ => {}
     }
     if what == Failover {
-        check_standby(&mut out, &status, asked);
+        check_standby(&mut out, instance, asked);
         // The loss of a site is its own finding, or expected.
         let is_explained = out.first(Refused).is_some() || !unreachable.is_empty();
         if let Some(why) = status
@@ -82,8 +82,8 @@ pub fn assess(instance: &DisasterInstance, asked: Request, unreachable: &[&str])
     out
 }
 
-fn check_standby(out: &mut Assessment, status: &DisasterInstanceStatus, asked: Request) {
-    let all = &status.conditions;
+fn check_standby(out: &mut Assessment, instance: &DisasterInstance, asked: Request) {
+    let all = instance.conditions();
     if asked.lossless {
         let estimate = conditions::get(all, EXPECTED_DOWNTIME);
         out.downtime = Some(
@@ -91,14 +91,14 @@ fn check_standby(out: &mut Assessment, status: &DisasterInstanceStatus, asked: R
                 it.message.clone()
             }),
         );
-        if !asked.force && status.standby_lock.is_some() {
+        if !asked.force && instance.standby_locked() {
             out.add(Refused, "An earlier failover may have started the application on the standby, so this one cannot be lossless.");
         }
     }
     let recoverable = conditions::get(all, RECOVERABLE);
     let severity = match recoverable.map(|it| (&*it.status, &*it.reason)) {
         Some(("True", _)) => None,
-        Some((_, reason::STANDBY_INCOMPLETE)) if !asked.force => {
+        _ if !asked.force && instance.incomplete_standby().is_some() => {
             out.add(Refused, "A planned failover is refused while the standby is incomplete. A forced one continues with a warning.");
             Some(Refused)
         }
@@ -115,32 +115,29 @@ fn check_standby(out: &mut Assessment, status: &DisasterInstanceStatus, asked: R
 
 fn data_at_risk(instance: &DisasterInstance, asked: Request) -> Option<String> {
     let (source, target) = instance.roles()?;
-    let point = instance.status.as_ref()?.rpo.as_ref();
-    Some(
-        match (asked.what, point.map(|rpo| moment(rpo.recovery_point.0))) {
-            (Failover, None) if instance.standby_locked() => format!(
-                "This resumes an earlier failover. The application starts on {target} with the data that is already there."
-            ),
-            (Failover, None) => format!(
-                "Cluster {target} is not known to hold a complete backup, so it may have no data to start from."
-            ),
-            (Failover, Some(point)) if asked.force => {
-                format!("If the final sync from {source} fails, all writes after {point} are lost.")
-            }
-            (Failover, _) if asked.lossless => format!(
-                "None on the PVCs that the syncs copy. The last sync runs after the application has stopped on {source}."
-            ),
-            (Failover, _) => format!(
-                "Writes between the final backup and the shutdown of the pods stay on {source}. Stop the application's writers first, or fail over losslessly."
-            ),
-            (Undo, _) => format!("All writes on {source} since the failover are lost."),
-            (Reprotect | Reset, _) => {
-                "The data on the cluster that becomes the standby is overwritten.".into()
-            }
-            (Cancel, _) => format!("All writes on {target} are discarded."),
-            _ => return None,
-        },
-    )
+    Some(match (asked.what, instance.recovery_point().map(moment)) {
+        (Failover, None) if instance.standby_locked() => format!(
+            "This resumes an earlier failover. The application starts on {target} with the data that is already there."
+        ),
+        (Failover, None) => format!(
+            "Cluster {target} is not known to hold a complete backup, so it may have no data to start from."
+        ),
+        (Failover, Some(point)) if asked.force => {
+            format!("If the final sync from {source} fails, all writes after {point} are lost.")
+        }
+        (Failover, _) if asked.lossless => format!(
+            "None on the PVCs that the syncs copy. The last sync runs after the application has stopped on {source}."
+        ),
+        (Failover, _) => format!(
+            "Writes between the final backup and the shutdown of the pods stay on {source}. Stop the application's writers first, or fail over losslessly."
+        ),
+        (Undo, _) => format!("All writes on {source} since the failover are lost."),
+        (Reprotect | Reset, _) => {
+            "The data on the cluster that becomes the standby is overwritten.".into()
+        }
+        (Cancel, _) => format!("All writes on {target} are discarded."),
+        _ => return None,
+    })
 }
 
 fn steps(asked: Request, primary: &str, secondary: &str) -> Vec<String> {

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, PROTECTED, STALLED, VALIDATED};
 use farshore_api::ramen::drpc::{Phase, Progression};
-use farshore_api::ramen::meta::{UNSCHEDULED, labels};
+use farshore_api::ramen::meta::UNSCHEDULED;
 use farshore_api::ramen::{DRCluster, DRPlacementControl, DRPolicy};
-use farshore_common::meta::{label, path};
+use farshore_common::meta::path;
 use farshore_common::{conditions, words};
 use farshore_ramen_core::cluster::certificate_fault;
 use farshore_ramen_core::drpc::describe_action;
@@ -25,7 +25,7 @@ pub(super) fn show(objects: &HubObjects, board: &mut Board) {
     let mut groups = BTreeMap::<&str, Vec<(&DRPlacementControl, Verdict)>>::new();
     for drpc in objects.all::<DRPlacementControl>() {
         let row = application(objects, drpc);
-        if let Some(group) = group_of(drpc) {
+        if let Some(group) = drpc.global_group() {
             groups
                 .entry(group)
                 .or_default()
@@ -40,17 +40,11 @@ pub(super) fn show(objects: &HubObjects, board: &mut Board) {
     );
 }
 
-pub fn group_of(drpc: &DRPlacementControl) -> Option<&str> {
-    Some(label(&drpc.metadata, labels::GLOBAL_VGR)).filter(|name| !name.is_empty())
-}
-
 fn application(objects: &HubObjects, drpc: &DRPlacementControl) -> Application {
     let status = drpc.status.clone().unwrap_or_default();
     let policy_name = drpc.spec.dr_policy_ref.name.as_deref().unwrap_or_default();
     let policy = objects.find::<DRPolicy>("", policy_name);
-    let active = status
-        .preferred_decision
-        .map(|decision| decision.cluster_name);
+    let active = drpc.placed_on().map(String::from);
     // Not everybody may read the policy.
     let named = [&drpc.spec.preferred_cluster, &drpc.spec.failover_cluster]
         .into_iter()
@@ -74,7 +68,7 @@ fn application(objects: &HubObjects, drpc: &DRPlacementControl) -> Application {
             engine: Engine::Ramen,
             namespace: namespace_of(drpc).into(),
             name: drpc.name_any(),
-            verdict: verdict(objects, drpc, active.as_deref()),
+            verdict: verdict(objects, drpc),
             exposure: match status.last_group_sync_time {
                 _ if claims == 0 && drpc.spec.kube_object_protection.is_none() => {
                     Exposure::Everything
@@ -91,7 +85,7 @@ fn application(objects: &HubObjects, drpc: &DRPlacementControl) -> Application {
             category: Category::NotVerified,
             last_test: None,
         },
-        group: group_of(drpc).map(Into::into),
+        group: drpc.global_group().map(Into::into),
         refused_by: Some(status.refused_by_group).filter(|name| !name.is_empty()),
         action: drpc.spec.action,
         target: drpc.spec.target().into(),
@@ -100,7 +94,7 @@ fn application(objects: &HubObjects, drpc: &DRPlacementControl) -> Application {
     }
 }
 
-fn verdict(objects: &HubObjects, drpc: &DRPlacementControl, active: Option<&str>) -> Verdict {
+fn verdict(objects: &HubObjects, drpc: &DRPlacementControl) -> Verdict {
     let Some((status, phase)) = drpc
         .status
         .as_ref()
@@ -108,7 +102,7 @@ fn verdict(objects: &HubObjects, drpc: &DRPlacementControl, active: Option<&str>
     else {
         return Health::Busy.is(Phase::Initiating);
     };
-    let all = &status.conditions;
+    let (all, active) = (&status.conditions, drpc.placed_on());
     let lost = active
         .map(|name| site(objects, name).verdict)
         .filter(|site| site.health == Health::Critical);

@@ -61,7 +61,7 @@ pub(super) fn show(objects: &HubObjects, board: &mut Board) {
 
 fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
     let (state, status) = (instance.state(), instance.status.as_ref());
-    let conditions = status.map_or(&[][..], |status| &status.conditions);
+    let conditions = instance.conditions();
     let home = instance
         .roles()
         .map(|(primary, _)| site(objects, primary).verdict);
@@ -84,8 +84,7 @@ fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
             return Health::Critical.is(state).by(drift);
         }
         (FsmState::Protected, ..) => {
-            let incomplete = unmet(conditions, &[condition::RECOVERABLE])
-                .filter(|c| c.reason == reason::STANDBY_INCOMPLETE);
+            let incomplete = instance.incomplete_standby();
             return match (met(conditions, &[PODS_MAY_BE_FROZEN]), incomplete) {
                 (Some(frozen), _) => Health::Warning.is("Pods may be frozen").by(frozen),
                 (_, Some(incomplete)) => Health::Warning.is("Not recoverable").by(incomplete),

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use farshore_api::ramen::conditions::{AVAILABLE, PROTECTED, ROLLED_BACK};
 use farshore_api::ramen::drpc::{DRPlacementControlStatus, Stage};
-use farshore_api::ramen::meta::{NO_S3, labels};
+use farshore_api::ramen::meta::NO_S3;
 use farshore_api::ramen::{Action, DRCluster, DRPlacementControl};
 use farshore_common::conditions::is_true;
 use farshore_common::hub::rebuild::Command;
-use farshore_common::meta::{label, name, namespace, path};
+use farshore_common::meta::{name, namespace_and_name, path};
 use farshore_common::text::shell;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -40,29 +40,25 @@ pub fn add_places(objects: &HubObjects, hub_uid: Option<&str>, places: &mut Plac
 
 pub fn judge(objects: &HubObjects, lost: &Lost, now: Timestamp) -> Vec<Outcome> {
     // A global group fails over together or not at all, so a member that is in the way holds the others.
-    let mut holders = BTreeMap::new();
-    for drpc in objects
-        .all::<DRPlacementControl>()
-        .filter(|drpc| !group(drpc).is_empty())
-    {
+    let (mut holders, drpcs) = (BTreeMap::new(), || objects.all::<DRPlacementControl>());
+    for (drpc, group) in drpcs().filter_map(|it| Some((it, it.global_group()?))) {
         let out = workload(objects, drpc, None, lost, now);
         if out.verdict <= Unknown {
-            let own = (out.verdict.max(Blocked), out.workload);
-            let worst = holders.entry(group(drpc)).or_insert_with(|| own.clone());
+            let why = format!(
+                "Global group {group} fails over together, and waits for {}.",
+                out.workload
+            );
+            let own = (out.verdict.max(Blocked), why);
+            let worst = holders.entry(Some(group)).or_insert_with(|| own.clone());
             *worst = own.min(worst.clone());
         }
     }
-    let drpcs = objects.all::<DRPlacementControl>();
-    drpcs
-        .map(|drpc| workload(objects, drpc, holders.get(group(drpc)), lost, now))
+    drpcs()
+        .map(|it| workload(objects, it, holders.get(&it.global_group()), lost, now))
         .collect()
 }
 
-fn group(drpc: &DRPlacementControl) -> &str {
-    label(&drpc.metadata, labels::GLOBAL_VGR)
-}
-
-/// `holder` is the member of its global group with the worst verdict, if that is in the way of a failover.
+/// `holder` is the worst verdict in its global group with the cause, if that is in the way of a failover.
 fn workload(
     objects: &HubObjects,
     drpc: &DRPlacementControl,
@@ -90,16 +86,8 @@ fn workload(
     let (Some(policy), Some(standby)) = (policy, standby.map(String::as_str)) else {
         return out.unknown("Its DRPolicy does not exist, or has no second cluster.");
     };
-    let cluster = |site: &str| {
-        objects
-            .all::<DRCluster>()
-            .find(|c| name(&c.metadata) == site)
-    };
-    let stores = Vec::from_iter(
-        [primary, standby]
-            .into_iter()
-            .filter_map(|site| store(cluster(site)?)),
-    );
+    let clusters = [primary, standby].map(|site| objects.find::<DRCluster>("", site));
+    let stores = Vec::from_iter(clusters.into_iter().flatten().filter_map(store));
     let lost_stores = stores
         .iter()
         .filter(|store| lost.stores.contains(**store))
@@ -149,38 +137,22 @@ fn workload(
         out.report(check_member(objects, drpc, request, false));
         if is_metro {
             out.cause(None, &own, format!("The failover waits until {primary} is fenced. That cuts all of its applications off from the shared storage."));
-            out.preparations.push(patch(
-                &format!("drcluster {}", shell(primary)),
-                json!({ "clusterFence": "Fenced" }),
-            ));
-            let fenced = format!(
-                "wait drcluster {} --for=condition=Fenced --timeout=5m",
-                shell(primary)
-            );
-            out.preparations.push(Command::Kubectl(fenced));
+            let it = format!("drcluster {}", shell(primary));
+            let fence = patch(&it, json!({ "clusterFence": "Fenced" }));
+            let fenced = format!("wait {it} --for=condition=Fenced --timeout=5m");
+            out.preparations.extend([fence, Command::Kubectl(fenced)]);
         } else {
-            out.data_loss =
-                DataLoss::since(status.last_group_sync_time.as_ref().map(|at| at.0), now);
+            out.data_loss = DataLoss::since(drpc.recovery_point().map(|at| at.0), now);
             if out.data_loss == DataLoss::Unknown {
                 out.cause(None, &own, "No sync time is reported. Ask the storage system how far its replica is behind.");
             }
         }
-        if let Some((verdict, member)) = holder.filter(|(verdict, _)| *verdict < out.verdict) {
-            out.cause(
-                Some(*verdict),
-                &own,
-                format!(
-                    "Global group {} fails over together, and waits for {member}.",
-                    group(drpc)
-                ),
-            );
+        if let Some((verdict, why)) = holder.filter(|(verdict, _)| *verdict < out.verdict) {
+            out.cause(Some(*verdict), &own, why);
         }
-        let it = format!(
-            "drpc {} -n {}",
-            shell(name(&drpc.metadata)),
-            shell(namespace(&drpc.metadata))
-        );
-        let spec = request.patch(drpc, None)["spec"].take();
+        let (namespace, name) = namespace_and_name(&drpc.metadata);
+        let it = format!("drpc {} -n {}", shell(name), shell(namespace));
+        let spec = request.action.spec(standby);
         out.fail_over(standby, patch(&it, spec), estimate(status));
     }
     let meanwhile =
@@ -188,7 +160,7 @@ fn workload(
     out.rebuild_hub(lost, [primary, standby], meanwhile);
     if lost.hub {
         let needs = "The new hub needs your GitOps. With the transport ocm, install Open Cluster Management on it before pgctl recover, and import the sites afterwards.";
-        out.cause(None, &out.workload.clone(), needs);
+        out.cause(None, &own, needs);
     }
     out
 }
@@ -220,6 +192,7 @@ fn estimate(status: &DRPlacementControlStatus) -> Option<Estimate> {
 #[cfg(test)]
 mod tests {
     use farshore_api::ramen::DRPolicy;
+    use farshore_api::ramen::meta::labels;
 
     use super::*;
     use crate::whatif::fixtures::{EARLIER, add, conditions, lost, now, object};

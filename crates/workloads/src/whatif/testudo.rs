@@ -1,7 +1,7 @@
 //! What a loss does to Testudo's instances.
 
 use farshore_api::testudo::instance::{FsmState, StandbyLock, condition};
-use farshore_api::testudo::operation::{OperationState, OperationType};
+use farshore_api::testudo::operation::{OperationState, OperationType, failover_switch};
 use farshore_api::testudo::{
     API_VERSION, Cluster, DisasterConfig, DisasterInstance, DisasterOperation,
 };
@@ -9,7 +9,6 @@ use farshore_common::conditions::is_true;
 use farshore_common::hub::rebuild::Command;
 use farshore_common::meta::{name, namespace, path};
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::json;
 
 use super::loss::{Lost, Places};
@@ -24,7 +23,7 @@ pub fn add_places(objects: &HubObjects, hub_uid: Option<&str>, places: &mut Plac
     for config in objects.all::<DisasterConfig>() {
         places.stores.insert(config.spec.repository().into());
         for site in [&config.spec.source_cluster, &config.spec.target_cluster] {
-            let cluster = objects.all::<Cluster>().find(|c| name(&c.metadata) == site);
+            let cluster = objects.find::<Cluster>("", site);
             let uid = cluster.and_then(|c| c.status.as_ref()?.cluster_uid.as_deref());
             places.add_site(site, uid, hub_uid);
             places.sites_with_pods.insert(site.clone());
@@ -39,13 +38,6 @@ pub fn judge(objects: &HubObjects, lost: &Lost, now: Timestamp) -> Vec<Outcome> 
         .collect()
 }
 
-fn conditions(instance: &DisasterInstance) -> &[Condition] {
-    instance
-        .status
-        .as_ref()
-        .map_or(&[], |status| &status.conditions)
-}
-
 fn workload(
     objects: &HubObjects,
     instance: &DisasterInstance,
@@ -55,10 +47,7 @@ fn workload(
     let own = format!("di/{}", path(&instance.metadata));
     let mut out = Outcome::new(Engine::Testudo, id_of(instance), own.clone());
     let wanted = &instance.spec.config;
-    let Some(config) = objects
-        .all::<DisasterConfig>()
-        .find(|c| name(&c.metadata) == wanted)
-    else {
+    let Some(config) = objects.find::<DisasterConfig>("", wanted) else {
         return out.unknown(format!("DisasterConfig {wanted} does not exist."));
     };
     if matches!(
@@ -72,7 +61,7 @@ fn workload(
     }
     let initial = (&*config.spec.source_cluster, &*config.spec.target_cluster);
     let (primary, standby) = instance.roles().unwrap_or(initial);
-    let (store, all) = (config.spec.repository(), conditions(instance));
+    let (store, all) = (config.spec.repository(), instance.conditions());
     let without_store = lost.stores.contains(store);
     if is_true(all, condition::ROLE_DRIFT) {
         out.quote(Some(Unknown), &own, all, condition::ROLE_DRIFT);
@@ -106,15 +95,11 @@ fn workload(
         );
     } else {
         out.effect(Recoverable, format!("It stops with {primary}."));
-        let rpo = instance
-            .status
-            .as_ref()
-            .and_then(|status| status.rpo.as_ref());
-        out.data_loss = DataLoss::since(rpo.map(|rpo| rpo.recovery_point.0), now);
+        out.data_loss = DataLoss::since(instance.recovery_point(), now);
         check_ready(config, standby, &mut out);
         out.report(assess(instance, Request::failover(false), &[]).findings);
         // A forced failover needs the store only to finish or repair a restore.
-        if rpo.is_none() && out.verdict > Blocked {
+        if instance.recovery_point().is_none() && out.verdict > Blocked {
             let message = "The standby has no recovery point at this moment. A failover needs the store to complete a restore first.";
             out.cause(without_store.then_some(Blocked), &own, message);
         }
@@ -158,7 +143,7 @@ fn forced_failover(instance: &DisasterInstance) -> String {
         "apiVersion": API_VERSION,
         "kind": "DisasterOperation",
         "metadata": { "namespace": place, "generateName": format!("{name}-failover-") },
-        "spec": { "instanceName": name, "operationType": "failover", "force": true },
+        "spec": { "instanceName": name, "operationType": "failover", failover_switch(false): true },
     });
     format!("create -f - <<'END'\n{operation}\nEND")
 }

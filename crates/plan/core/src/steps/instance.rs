@@ -8,7 +8,7 @@ use farshore_plan_api::RUN;
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_testudo_api::drill::DrillState;
-use farshore_testudo_api::instance::{self, FsmState, StandbyLock};
+use farshore_testudo_api::instance::{self, FsmState};
 use farshore_testudo_api::operation::{self, OperationState, OperationType};
 use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
 use serde_json::{Value, json};
@@ -26,10 +26,6 @@ pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
     Some(instance.present()?.roles()?.0.into())
 }
 
-fn needs_reprotect(instance: &DisasterInstance) -> bool {
-    instance.standby_lock() == Some(StandbyLock::FormerPrimary)
-}
-
 pub(super) fn checks(scope: &Scope, step: &Step, at: &ObjectRef) -> Vec<Finding> {
     let key = Key::of(INSTANCE, at);
     let instance = match scope.find::<DisasterInstance>(&key) {
@@ -44,7 +40,7 @@ pub(super) fn checks(scope: &Scope, step: &Step, at: &ObjectRef) -> Vec<Finding>
         return vec![scope.arrived(&key, running(scope, at))];
     }
     let mut findings = vec![scope.sites(&key, &clusters)];
-    if scope.mode == Mode::Failback && needs_reprotect(&instance) && !scope.is_last_check {
+    if scope.mode == Mode::Failback && instance.lacks_standby() && !scope.is_last_check {
         let message = format!(
             "The failback first overwrites the volumes of {} on {}. Copy what you need from them.",
             key.object(),
@@ -53,13 +49,11 @@ pub(super) fn checks(scope: &Scope, step: &Step, at: &ObjectRef) -> Vec<Finding>
         findings.push(("Resync", CheckResult::Warning, message));
         return findings;
     }
-    let all = instance.status.as_ref().map_or(&[][..], |s| &s.conditions);
+    let all = instance.conditions();
     // The engine's own check decides whether what Recoverable names keeps a failover from starting.
-    let is_incomplete = conditions::get(all, instance::condition::RECOVERABLE)
-        .is_some_and(|found| found.reason == instance::reason::STANDBY_INCOMPLETE);
-    let if_unrecoverable = match is_incomplete {
-        true => CheckResult::Failed,
-        false => CheckResult::Warning,
+    let if_unrecoverable = match instance.incomplete_standby() {
+        Some(_) => CheckResult::Failed,
+        None => CheckResult::Warning,
     };
     let if_unprotected = match instance.state() {
         FsmState::Paused => CheckResult::Warning,
@@ -116,10 +110,7 @@ fn running(scope: &Scope, at: &ObjectRef) -> Running {
 /// What to report of an instance on the target whose replicas Testudo has not seen, as while the other site is lost.
 fn unverified(scope: &Scope, at: &ObjectRef) -> Option<String> {
     let found: DisasterInstance = scope.find(&Key::of(INSTANCE, at)).ok()?;
-    let drift = conditions::get(
-        &found.status.as_ref()?.conditions,
-        instance::condition::ROLE_DRIFT,
-    )?;
+    let drift = conditions::get(found.conditions(), instance::condition::ROLE_DRIFT)?;
     (drift.reason == instance::reason::CHECK_FAILED).then(|| {
         format!(
             "Already on {}. Not verified that it runs: {}",
@@ -130,7 +121,7 @@ fn unverified(scope: &Scope, at: &ObjectRef) -> Option<String> {
 
 pub(super) fn data_at_risk(scope: &Scope, at: &ObjectRef) -> Option<DataLoss> {
     let instance: DisasterInstance = scope.find(&Key::of(INSTANCE, at)).ok()?;
-    Some(scope.loss_since(instance.status?.rpo.map(|rpo| rpo.recovery_point.0)))
+    Some(scope.loss_since(instance.recovery_point()))
 }
 
 pub(super) fn advance(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
@@ -192,11 +183,7 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             }
         }
         let mut spec = spec(cx, at, "failover");
-        spec[if task.action == Action::Stop {
-            "lossless"
-        } else {
-            "force"
-        }] = true.into();
+        spec[operation::failover_switch(task.action == Action::Stop)] = true.into();
         Ok(cx.manifest(&key, task, spec))
     })?;
     let status = operation.status.clone().unwrap_or_default();
@@ -269,7 +256,7 @@ fn reprotect(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         if task.action == Action::Resync && is_there {
             return cx.scope.already_there();
         }
-        if !needs_reprotect(&instance) {
+        if !instance.lacks_standby() {
             return Err(Halt::Unchanged("The instance has a standby.".into()));
         }
         if task.action == Action::Reprotect {

@@ -55,9 +55,8 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
 /// then remove the only copy.
 pub(super) fn has_replica(pass: &Pass, target: &Site) -> Outcome {
     let (o, name) = (pass.o, &target.name);
-    if pass.knows_pvcs()
+    if pass.status.has_data_for(name)
         || (o.protects_kube_objects() && o.added.last_kube_object_protection_time.is_some())
-        || pass.last_placed() == name
         || o.accepts_loss_on(name)
     {
         return Ok(());

@@ -14,7 +14,6 @@ use super::{
     Workload, facts, seconds, untimed,
 };
 use crate::board::objects::id_of;
-use crate::board::ramen::group_of;
 use crate::board::rows::Engine;
 use crate::board::{Health, unmet};
 
@@ -131,7 +130,7 @@ impl OperationRecord for DRPlacementControl {
                 rpo_seconds,
                 rpo_note,
             }],
-            facts: facts([("Global group", group_of(self).map(Into::into))]),
+            facts: facts([("Global group", self.global_group().map(Into::into))]),
             operation: Operation {
                 unplanned: action == Action::Failover,
                 target_cluster: Some(target.into()),

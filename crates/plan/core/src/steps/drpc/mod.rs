@@ -9,7 +9,6 @@ use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY, PROTECTED, ROLLED_BACK};
 use farshore_ramen_api::drpc::Stage;
-use farshore_ramen_api::meta::labels::GLOBAL_VGR;
 use farshore_ramen_api::{Action as DrAction, DRPlacementControl, DRPolicy};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -26,17 +25,6 @@ use crate::facts::{Command, DR_POLICY, DRPC, Facts, Key};
 const UNREAD_FOR: SignedDuration = SignedDuration::from_secs(60);
 const NO_TEST: &str = "Not tested: Ramen has no test failover.";
 
-fn placed(drpc: &DRPlacementControl) -> Option<&str> {
-    Some(
-        &drpc
-            .status
-            .as_ref()?
-            .preferred_decision
-            .as_ref()?
-            .cluster_name,
-    )
-}
-
 /// A condition that describes the current spec.
 fn current<'a>(drpc: &'a DRPlacementControl, type_: &str) -> Option<&'a Condition> {
     let status = drpc.status.as_ref()?;
@@ -47,7 +35,7 @@ fn current<'a>(drpc: &'a DRPlacementControl, type_: &str) -> Option<&'a Conditio
 /// Whether it is placed on this cluster, and no action is taking it away.
 fn rests_on(drpc: &DRPlacementControl, cluster: &str) -> bool {
     let primary = drpc.status.as_ref().and_then(|s| s.primary.as_ref());
-    placed(drpc) == Some(cluster)
+    drpc.placed_on() == Some(cluster)
         && primary.is_some_and(|p| p.stage == Stage::Placed && p.cluster == cluster)
         && (drpc.spec.action.is_none() || drpc.spec.target() == cluster)
 }
@@ -58,7 +46,7 @@ fn runs_on(drpc: &DRPlacementControl, cluster: &str) -> bool {
 
 pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
     let drpc = facts.get::<DRPlacementControl>(&Key::of(DRPC, at));
-    placed(drpc.present()?).map(Into::into)
+    drpc.present()?.placed_on().map(Into::into)
 }
 
 pub(super) fn checks(scope: &Scope, step: &Step) -> Vec<Finding> {
@@ -73,7 +61,7 @@ pub(super) fn checks(scope: &Scope, step: &Step) -> Vec<Finding> {
         let found = match scope.find::<DRPlacementControl>(&key) {
             Err(finding) => vec![finding],
             Ok(drpc) => {
-                groups.push(meta::label(&drpc.metadata, GLOBAL_VGR).to_owned());
+                groups.extend(drpc.global_group().map(String::from));
                 checks_of_one(scope, step, &key, &drpc)
             }
         };
@@ -101,14 +89,12 @@ pub(super) fn checks(scope: &Scope, step: &Step) -> Vec<Finding> {
         ),
     };
     let mut findings = Vec::from_iter(findings.into_iter().map(named));
-    groups.retain(|group| !group.is_empty());
     findings.extend((!groups.is_empty()).then(|| whole_groups(scope, all, &groups)));
     findings
 }
 
 fn checks_of_one(scope: &Scope, step: &Step, key: &Key, drpc: &DRPlacementControl) -> Vec<Finding> {
-    let all = drpc.status.as_ref().map_or(&[][..], |s| &s.conditions);
-    let own = |name| condition(key, all, name, CheckResult::Failed);
+    let own = |name| condition(key, drpc.conditions(), name, CheckResult::Failed);
     if rests_on(drpc, &scope.target.name) {
         let mut findings = vec![passed("Sites"), own(AVAILABLE)];
         if !step.skip_pod_ready_check
@@ -125,18 +111,18 @@ fn checks_of_one(scope: &Scope, step: &Step, key: &Key, drpc: &DRPlacementContro
     }
     let mut findings = vec![sites(scope, key, drpc)];
     findings.extend([AVAILABLE, PEER_READY, PROTECTED].map(own));
-    if conditions::is_true(all, ROLLED_BACK) {
-        let message = format!(
-            "The last relocation of {} was rolled back. Fix its cause, and remove spec.action.",
-            key.object()
-        );
-        findings.push((
-            ROLLED_BACK,
-            CheckResult::Failed,
-            with_command(key, &message),
-        ));
+    for (name, why) in drpc.refusals(action(scope), &scope.target.name) {
+        let message = with_command(key, &quote(key, Some(&why)));
+        findings.push((name, CheckResult::Failed, message));
     }
     findings
+}
+
+fn action(scope: &Scope) -> DrAction {
+    match scope.mode {
+        Mode::Unplanned => DrAction::Failover,
+        _ => DrAction::Relocate,
+    }
 }
 
 /// The clusters of a DRPC are those of its policy.
@@ -147,7 +133,7 @@ fn sites(scope: &Scope, key: &Key, drpc: &DRPlacementControl) -> Finding {
         true => scope.facts.get::<DRPolicy>(&policy),
         false => Seen::Absent,
     };
-    let elsewhere = Vec::from_iter(placed(drpc).filter(|on| *on != scope.source()));
+    let elsewhere = Vec::from_iter(drpc.placed_on().filter(|on| *on != scope.source()));
     match found {
         Seen::Present(policy) if elsewhere.is_empty() => {
             let clusters = policy.spec.dr_clusters.iter();
@@ -174,7 +160,7 @@ fn whole_groups(scope: &Scope, all: &[ObjectRef], groups: &[String]) -> Finding 
         let (namespace, name) = meta::namespace_and_name(&other.metadata);
         groups
             .iter()
-            .any(|group| group == meta::label(&other.metadata, GLOBAL_VGR))
+            .any(|it| other.global_group() == Some(it.as_str()))
             && !all
                 .iter()
                 .any(|at| at.namespace == namespace && at.name == name)
@@ -200,7 +186,7 @@ pub(super) fn data_at_risk(scope: &Scope, all: &[ObjectRef]) -> Option<DataLoss>
         .iter()
         .map(|at| scope.find::<DRPlacementControl>(&Key::of(DRPC, at)).ok());
     let moving = drpcs.filter(|d| d.as_ref().is_none_or(|d| !runs_on(d, &scope.target.name)));
-    let synced = moving.map(|drpc| Some(drpc?.status?.last_group_sync_time?.0));
+    let synced = moving.map(|drpc| Some(drpc?.recovery_point()?.0));
     Some(scope.loss_since(synced.min()?))
 }
 
@@ -218,7 +204,7 @@ impl Member {
     /// Empty unless it is in a global group.
     fn group(&self) -> &str {
         let drpc = self.drpc.as_ref();
-        drpc.map_or("", |drpc| meta::label(&drpc.metadata, GLOBAL_VGR))
+        drpc.map_or("", |drpc| drpc.global_group().unwrap_or_default())
     }
 
     /// Whether it is on the target without this run.
@@ -439,22 +425,12 @@ fn progress(key: &Key, drpc: &DRPlacementControl) -> Halt {
 
 fn request(cx: &mut Context, task: &Task, key: &Key, drpc: &DRPlacementControl) -> Outcome<()> {
     let target = cx.scope.target.name.as_str();
-    let (action, field) = match task.action {
-        Action::Failover => (DrAction::Failover, "failoverCluster"),
-        _ => (DrAction::Relocate, "preferredCluster"),
-    };
-    let is_own = is_own(cx, drpc);
+    let (action, is_own) = (action(&cx.scope), is_own(cx, drpc));
     if !is_own && !task.requested && task.action != Action::Start {
         cx.accepted(key)?;
         let hold = (task.action == Action::Stop).then(|| cx.scope.hold_until());
         let annotations = json!({ RUN: cx.run_uid(), HOLD_UNTIL: hold });
-        patch(
-            cx,
-            key,
-            drpc,
-            annotations,
-            json!({ "action": action, field: target }),
-        );
+        patch(cx, key, drpc, annotations, action.spec(target));
         return Err(Halt::Wait(format!(
             "Setting the action of {}.",
             key.object()

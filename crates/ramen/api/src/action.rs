@@ -1,0 +1,83 @@
+//! What asks for a failover or relocation, and what refuses one. The operator, recovery plans and the tools share this.
+
+use farshore_common::conditions;
+use farshore_common::meta::{annotation, label};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use serde_json::{Value, json};
+
+use crate::conditions::ROLLED_BACK;
+use crate::drpc::DRPlacementControlStatus;
+use crate::meta::{annotations, labels};
+use crate::{Action, DRPlacementControl};
+
+impl Action {
+    /// The fields of a DRPC's spec that ask for it.
+    pub fn spec(self, target: &str) -> Value {
+        match self {
+            Self::Failover => json!({ "action": self, "failoverCluster": target }),
+            Self::Relocate => json!({ "action": self, "preferredCluster": target }),
+        }
+    }
+}
+
+impl DRPlacementControlStatus {
+    /// Whether the application would find something to start from on `target`: a protected PVC, or what it has left there.
+    pub fn has_data_for(&self, target: &str) -> bool {
+        let (vrg, placed) = (
+            self.resource_conditions.as_ref(),
+            self.preferred_decision.as_ref(),
+        );
+        vrg.is_some_and(|vrg| !vrg.resource_meta.protectedpvcs.is_empty())
+            || placed.is_some_and(|placed| placed.cluster_name == target)
+    }
+}
+
+impl DRPlacementControl {
+    /// Its conditions.
+    pub fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |it| &it.conditions)
+    }
+
+    /// The cluster on which the application was last placed.
+    pub fn placed_on(&self) -> Option<&str> {
+        let decision = self.status.as_ref()?.preferred_decision.as_ref()?;
+        Some(&decision.cluster_name)
+    }
+
+    /// The global group with which it fails over.
+    pub fn global_group(&self) -> Option<&str> {
+        Some(label(&self.metadata, labels::GLOBAL_VGR)).filter(|name| !name.is_empty())
+    }
+
+    /// A failover loses the writes after this time, unless the clusters share their storage.
+    pub fn recovery_point(&self) -> Option<&Time> {
+        self.status.as_ref()?.last_group_sync_time.as_ref()
+    }
+
+    /// Whether the user accepts this cluster's replica as it is.
+    pub fn accepts_loss_on(&self, cluster: &str) -> bool {
+        annotation(&self.metadata, annotations::ACCEPT_DATA_LOSS) == cluster
+    }
+
+    /// What refuses an action however healthy the clusters are, each as a name and a message.
+    pub fn refusals(&self, action: Action, target: &str) -> Vec<(&'static str, String)> {
+        let mut all = Vec::new();
+        if self.spec.dry_run {
+            all.push(("Spec", "No action runs while spec.dryRun is set.".into()));
+        }
+        let has_data = self.status.iter().any(|it| it.has_data_for(target));
+        let is_captured = self.spec.kube_object_protection.is_some();
+        if !has_data && !is_captured && !self.accepts_loss_on(target) {
+            let why =
+                "It would start with empty volumes: none of its PVCs is known to be protected.";
+            all.push(("Replica", why.into()));
+        }
+        let relocates = action == Action::Relocate && self.placed_on() != Some(target);
+        let back = conditions::get(self.conditions(), ROLLED_BACK);
+        if let Some(back) = back.filter(|it| relocates && it.status == "True") {
+            let fix = "Fix the cause, and remove spec.action from all members.";
+            all.push((ROLLED_BACK, format!("{} {fix}", back.message)));
+        }
+        all
+    }
+}
