@@ -37,10 +37,7 @@ impl Node {
 
     /// Whether it matches one of these terms.
     pub fn matches(&self, terms: &[NodeSelectorTerm]) -> bool {
-        let (name, labels) = (name(self).to_owned(), labels(self));
-        terms
-            .iter()
-            .any(|term| scheduling::matches(term, &name, &labels))
+        scheduling::matches(terms, name(self), &labels(self))
     }
 }
 

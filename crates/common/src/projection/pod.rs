@@ -8,7 +8,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 
 use super::{Condition, Node, Quantities, Resources, condition};
-use crate::object::{Metadata, Object, labels};
+use crate::object::{Metadata, Object, labels, name};
+use crate::scheduling;
 
 /// A Pod.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -141,16 +142,13 @@ impl PodSpec {
 
     /// A label of its node selector that a node lacks.
     pub fn missing_label(&self, node: &Node) -> Option<(&String, &String)> {
-        let labels = labels(node);
-        (self.node_selector.iter()).find(|(key, value)| labels.get(*key) != Some(value))
+        scheduling::missing_labels(&self.node_selector, &labels(node)).next()
     }
 
     /// Its required node affinity, if a node does not match that.
     pub fn unmatched_affinity(&self, node: &Node) -> Option<&[NodeSelectorTerm]> {
-        let affinity = self.affinity.node_affinity.as_ref()?;
-        let required = &affinity.required_during_scheduling_ignored_during_execution;
-        let terms = &required.as_ref()?.node_selector_terms;
-        (!node.matches(terms)).then_some(terms)
+        let affinity = self.affinity.node_affinity.as_ref();
+        scheduling::unmatched_affinity(affinity, name(node), &labels(node))
     }
 }
 

@@ -152,23 +152,13 @@ impl Node {
 
     /// Why the scheduler would not put the VM's launcher pod here once the taints `removed` are gone.
     pub fn launcher_misfits(&self, vm: &Constraints, removed: &[&str]) -> Vec<Misfit> {
-        let mut all = Vec::new();
-        for (key, value) in &vm.node_selector {
-            if self.labels.get(key) != Some(value) {
-                all.push(Misfit::Selector(format!("{key}={value}")));
-            }
-        }
+        let missing = scheduling::missing_labels(&vm.node_selector, &self.labels);
+        let mut all = Vec::from_iter(missing.map(|(k, v)| Misfit::Selector(format!("{k}={v}"))));
         let affinity = vm.node_affinity.as_ref();
-        if let Some(required) = affinity.and_then(|a| {
-            a.required_during_scheduling_ignored_during_execution
-                .as_ref()
-        }) && !self.matches_any(&required.node_selector_terms)
-        {
-            all.push(Misfit::Affinity(describe(&required.node_selector_terms)));
-        }
+        let unmatched = scheduling::unmatched_affinity(affinity, &self.name, &self.labels);
+        all.extend(unmatched.map(describe).map(Misfit::Affinity));
         for taint in &self.taints {
-            let tolerated = vm.tolerations.iter().any(|t| tolerates(t, taint));
-            if !tolerated && !removed.contains(&taint.key.as_str()) {
+            if !tolerates(&vm.tolerations, taint) && !removed.contains(&taint.key.as_str()) {
                 all.push(Misfit::Taint(taint.key.clone()));
             }
         }
@@ -202,16 +192,14 @@ impl Node {
             a.preferred_during_scheduling_ignored_during_execution
                 .iter()
         });
-        let matched = terms.flatten().filter(|t| self.matches(&t.preference));
+        let matched = terms
+            .flatten()
+            .filter(|t| self.matches_any(std::slice::from_ref(&t.preference)));
         matched.map(|t| i64::from(t.weight)).sum()
     }
 
     fn matches_any(&self, terms: &[NodeSelectorTerm]) -> bool {
-        terms.iter().any(|term| self.matches(term))
-    }
-
-    fn matches(&self, term: &NodeSelectorTerm) -> bool {
-        scheduling::matches(term, &self.name, &self.labels)
+        scheduling::matches(terms, &self.name, &self.labels)
     }
 }
 

@@ -155,10 +155,7 @@ fn misfit(launch: &Launch, pod: &Pod, node: &Node) -> Option<String> {
     let repels = |taint: &&Taint| {
         let applies =
             taint.effect == "NoExecute" || (taint.effect == "NoSchedule" && pinned.is_empty());
-        let tolerated = spec
-            .tolerations
-            .iter()
-            .any(|t| scheduling::tolerates(t, taint))
+        let tolerated = scheduling::tolerates(&spec.tolerations, taint)
             || (is_daemon && taint.key.starts_with("node.kubernetes.io/"));
         applies && !tolerated
     };
