@@ -6,9 +6,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
-use crate::LocalRef;
 use crate::drbd::{ConnectionState, DiskState, Protocol, ReplicationState, Role, protocol_c};
 use crate::replication_policy::{NetOptions, ResyncRate};
+use crate::{LocalRef, VmRef};
 
 /// Replication of one VM's disks on this cluster. The zone manager creates one on each workload cluster, the workload
 /// control plane binds it to a node, and that node's agent configures DRBD. Do not edit it.
@@ -270,7 +270,23 @@ pub struct DRBDVolumeStatusEntry {
     pub backing_pvc: Option<String>,
 }
 
+impl DRBDResource {
+    /// The VM whose disks it replicates.
+    pub fn vm(&self) -> VmRef {
+        let namespace = farshore_common::meta::namespace(&self.metadata);
+        VmRef::new(namespace, &self.spec.vm_ref.name)
+    }
+}
+
 impl DRBDResourceSpec {
+    /// The cluster that the VM is assigned to in this role epoch.
+    pub fn primary_cluster(&self) -> &str {
+        match self.role {
+            Role::Primary => &self.cluster,
+            _ => &self.peer_cluster,
+        }
+    }
+
     /// The replicated disks and the one that joins them.
     pub fn all_volumes(&self) -> impl Iterator<Item = &DRBDVolumeSpec> {
         self.volumes.iter().chain(&self.joining)

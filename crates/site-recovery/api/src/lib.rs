@@ -40,6 +40,7 @@ pub use rpo_event::RPOEvent;
 pub use test_failover::TestFailover;
 pub use zone::ProtectionZone;
 
+use farshore_common::object::{self, Object};
 use serde::{Deserialize, Serialize};
 
 /// API group of every Site Recovery kind but DRBDVolume.
@@ -69,6 +70,21 @@ pub struct VmRef {
     /// Name of the VirtualMachine.
     #[schemars(length(min = 1))]
     pub name: String,
+}
+
+impl VmRef {
+    /// The VM with this namespace and name.
+    pub fn new(namespace: &str, name: &str) -> Self {
+        Self {
+            namespace: namespace.into(),
+            name: name.into(),
+        }
+    }
+
+    /// Of a VirtualMachine or its instance.
+    pub fn of(object: &dyn Object) -> Self {
+        Self::new(object::namespace(object), object::name(object))
+    }
 }
 
 impl std::fmt::Display for VmRef {

@@ -233,3 +233,11 @@ pub struct GroupClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unreachable_since: Option<Time>,
 }
+
+impl ProtectionGroup {
+    /// Whether a member has this `vmRef`, which is how a mirror names its members.
+    pub fn lists(&self, vm: &VmRef) -> bool {
+        let mut members = self.spec.members.iter();
+        members.any(|m| m.vm_ref.as_ref() == Some(vm))
+    }
+}

@@ -229,11 +229,13 @@ impl ProtectionRequest {
         status.flat_map(|s| s.volumes.iter().chain(&s.joining))
     }
 
+    /// Its condition of this type.
+    pub fn condition(&self, type_: &str) -> Option<&Condition> {
+        farshore_common::conditions::get(&self.status.as_ref()?.conditions, type_)
+    }
+
     /// The VM that this request protects.
     pub fn vm(&self) -> VmRef {
-        VmRef {
-            namespace: self.spec.vm_namespace.clone(),
-            name: self.spec.vm_name.clone(),
-        }
+        VmRef::new(&self.spec.vm_namespace, &self.spec.vm_name)
     }
 }

@@ -310,3 +310,20 @@ pub struct CredentialStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_after: Option<Time>,
 }
+
+impl ProtectionZone {
+    /// Its cluster of this name.
+    pub fn cluster(&self, name: &str) -> Option<&ZoneCluster> {
+        self.spec.clusters.iter().find(|c| c.name == name)
+    }
+
+    /// The names of its clusters.
+    pub fn cluster_names(&self) -> Vec<&str> {
+        self.spec.clusters.iter().map(|c| c.name.as_str()).collect()
+    }
+
+    /// Whether this feature gate is on.
+    pub fn has_gate(&self, gate: &str) -> bool {
+        self.spec.feature_gates.get(gate) == Some(&true)
+    }
+}

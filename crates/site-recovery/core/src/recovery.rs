@@ -160,9 +160,9 @@ fn requests(zone: &str, sites: &[Site], warnings: &mut Vec<String>) -> BTreeMap<
     let mut known = BTreeSet::new();
     for site in sites {
         for resource in site.resources.iter().filter(|r| r.spec.zone == zone) {
-            pairs.entry(vm_of(resource)).or_default().push(resource);
+            pairs.entry(resource.vm()).or_default().push(resource);
             if sites.iter().all(|it| it.record.epoch <= site.record.epoch) {
-                known.insert(vm_of(resource));
+                known.insert(resource.vm());
             }
         }
     }
@@ -209,10 +209,7 @@ fn request(
         .labels
         .as_ref()?
         .get(labels::PROTECTION_REQUEST)?;
-    let holder = match newest.spec.role {
-        Role::Primary => &newest.spec.cluster,
-        _ => &newest.spec.peer_cluster,
-    };
+    let holder = newest.spec.primary_cluster();
     let spec = json!({
         "vmName": vm.name, "vmNamespace": vm.namespace, "sourceCluster": holder,
         "replicationProtocol": newest.spec.protocol, "paused": newest.spec.paused,
@@ -230,20 +227,13 @@ fn outdated_primaries(sites: &[(&str, &Site)], requests: &BTreeMap<VmRef, Value>
     let warning = |(cluster, site): &(&str, &Site)| {
         let primaries = (site.resources.iter()).filter(|r| r.spec.role == Role::Primary);
         let has_left = |vm: &VmRef| holder(requests, vm).is_some_and(|holder| holder != *cluster);
-        let vms = Vec::from_iter(primaries.map(vm_of).filter(has_left));
+        let vms = Vec::from_iter(primaries.map(DRBDResource::vm).filter(has_left));
         (!vms.is_empty()).then(|| format!(
             "VM {} has failed over, and will be stopped on {cluster}. What it has written there since is kept, and reported as a split brain.",
             words::list_by(&vms, ToString::to_string)
         ))
     };
     sites.iter().filter_map(warning).collect()
-}
-
-fn vm_of(resource: &DRBDResource) -> VmRef {
-    VmRef {
-        namespace: meta::namespace(&resource.metadata).into(),
-        name: resource.spec.vm_ref.name.clone(),
-    }
 }
 
 fn holder<'a>(requests: &'a BTreeMap<VmRef, Value>, vm: &VmRef) -> Option<&'a str> {

@@ -112,7 +112,7 @@ pub async fn resources<'a>(
     let all = cluster.objects::<DRBDResource>("").shared();
     let all = all.by_each(RESOURCE_BY_VM, of.into_iter().map(place));
     let ours = |r: Arc<DRBDResource>| {
-        (meta::label(&r.metadata, labels::ZONE) == hub.zone).then(|| (vm_of(&r), r))
+        (meta::label(&r.metadata, labels::ZONE) == hub.zone).then(|| (r.vm(), r))
     };
     all.look_some("", ours).await.map_into(BTreeMap::from_iter)
 }
@@ -123,12 +123,4 @@ pub async fn agents(hub: &Hub, cluster: &ClusterClient) -> Seen<Vec<Arc<Pod>>> {
     let of_zone = |pod: Arc<Pod>| (*pod.labels().get(labels::ZONE)? == *hub.zone).then_some(pod);
     let pods = cluster.objects("").shared();
     pods.look_some(&crate::hub::agent_selector(), of_zone).await
-}
-
-/// The VM of a resource.
-pub fn vm_of(resource: &DRBDResource) -> VmRef {
-    VmRef {
-        namespace: resource.namespace().unwrap_or_default(),
-        name: resource.spec.vm_ref.name.clone(),
-    }
 }

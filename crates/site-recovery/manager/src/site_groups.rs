@@ -31,8 +31,7 @@ pub fn controller(hub: &Hub) -> Controller {
 
 async fn reconcile(hub: &Hub, zone: ProtectionZone) -> Result<Requeue, ReconcileError> {
     let mut requeue = Requeue::Change;
-    if zone.name_any() != hub.zone || zone.spec.feature_gates.get(ADOPT_SITE_GROUPS) != Some(&true)
-    {
+    if zone.name_any() != hub.zone || !zone.has_gate(ADOPT_SITE_GROUPS) {
         return Ok(requeue);
     }
     for cluster in hub.clusters(Some(&zone)).await.values() {

@@ -94,13 +94,9 @@ impl Look {
 
     /// The stopped mirror that lists the VM of this resource. It is only for a warning, so one that cannot be read is none.
     async fn stopped_group(&self, resource: &DRBDResource) -> Option<String> {
+        let vm = resource.vm();
         let stopped = |mirror: ProtectionGroup| {
-            let mut vms = mirror.spec.members.iter().flat_map(|m| &m.vm_ref);
-            let lists = vms.any(|vm| {
-                vm.name == resource.spec.vm_ref.name
-                    && Some(&vm.namespace) == resource.metadata.namespace.as_ref()
-            });
-            (lists && mirror.spec.desired_state == DesiredState::Stopped)
+            (mirror.lists(&vm) && mirror.spec.desired_state == DesiredState::Stopped)
                 .then_some(mirror.metadata.name?)
         };
         let mirrors = self.frame.own("");

@@ -195,20 +195,13 @@ fn refusal(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
 
 /// The failover that has locked the group of the resource's VM.
 fn failover_of<'a>(resource: &DRBDResource, facts: &'a Facts) -> Option<&'a String> {
-    let has_vm = |mirror: &&ProtectionGroup| {
-        let mut vms = mirror.spec.members.iter().filter_map(|m| m.vm_ref.as_ref());
-        vms.any(|vm| {
-            vm.namespace == meta::namespace(&resource.metadata)
-                && vm.name == resource.spec.vm_ref.name
-        })
-    };
-    let mirror = facts.mirrors.present()?.iter().find(has_vm)?;
+    let vm = resource.vm();
+    let mirror = facts.mirrors.present()?.iter().find(|m| m.lists(&vm))?;
     mirror.metadata.annotations.as_ref()?.get(FAILOVER)
 }
 
 fn vm(resource: &DRBDResource) -> String {
-    let namespace = meta::namespace(&resource.metadata);
-    format!("VirtualMachine {namespace}/{}", resource.spec.vm_ref.name)
+    format!("VirtualMachine {}", resource.vm())
 }
 
 fn node(resource: &DRBDResource) -> &str {

@@ -23,9 +23,7 @@ use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
 };
 
-use super::{
-    Asked, Change, Denial, Verdict, any_zone, clusters, known, known_all, name, namespace,
-};
+use super::{Asked, Change, Denial, Verdict, any_zone, known, known_all, name, namespace};
 use crate::failover::resolve_members;
 
 /// What the answers depend on. Creation: zone and group; the failover and the requests where the group is
@@ -67,7 +65,7 @@ fn create(new: &FailoverRequest, facts: &Facts) -> Result<(), Denial> {
     )?;
     let target = &new.spec.target_cluster;
     let zone = any_zone(&facts.zone, namespace(&new.metadata))?;
-    let all = clusters(zone);
+    let all = zone.cluster_names();
     if !all.contains(&target.as_str()) {
         let message = format!(
             "spec.targetCluster \"{target}\" is not a cluster of ProtectionZone {}",

@@ -163,8 +163,3 @@ fn any_zone<'a>(
         Denial::forbidden("metadata.namespace", message)
     })
 }
-
-/// Names of a zone's clusters.
-fn clusters(zone: &ProtectionZone) -> Vec<&str> {
-    zone.spec.clusters.iter().map(|c| c.name.as_str()).collect()
-}

@@ -71,7 +71,7 @@ fn protocol(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
             namespace(&new.metadata)
         );
         let zone = known(&facts.zone, &what)?;
-        if !zone.is_some_and(|z| policy::gate(z, "ReplicationProtocolA")) {
+        if !zone.is_some_and(|z| z.has_gate("ReplicationProtocolA")) {
             let message = "ReplicationProtocolA is not supported yet";
             return Err(Denial::invalid("spec.replicationProtocol", message)
                 .help("Omit spec.replicationProtocol, or set it to C."));

@@ -22,20 +22,19 @@
 //!
 //! Each of these passes with a warning.
 
-use farshore_common::conditions;
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
 
 use super::request_facts::Facts;
-use super::{Denial, Requester, Reviewed, any_zone, clusters, known, known_all, name, namespace};
+use super::{Denial, Requester, Reviewed, any_zone, known, known_all, name, namespace};
 use crate::group;
 
 const REFUSAL: &str = "spec.sourceCluster can only be changed by a FailoverRequest";
 
 /// PR-4.
 pub(super) fn in_zone(cluster: &str, zone: &ProtectionZone) -> Result<(), Denial> {
-    let all = clusters(zone);
+    let all = zone.cluster_names();
     if all.contains(&cluster) {
         return Ok(());
     }
@@ -73,7 +72,9 @@ pub(super) fn judge(
     }
     let zone = any_zone(&facts.zone, namespace(&old.metadata))?;
     in_zone(&new.spec.source_cluster, zone)?;
-    let stray = !clusters(zone).contains(&old.spec.source_cluster.as_str());
+    let stray = !zone
+        .cluster_names()
+        .contains(&old.spec.source_cluster.as_str());
     if stray || in_need(old) || group_in_need(old, new, facts)? {
         return Ok(());
     }
@@ -108,8 +109,7 @@ fn in_need(old: &ProtectionRequest) -> bool {
 
 /// Whether a DRBDResource of it was seen gone.
 fn is_broken(request: &ProtectionRequest) -> bool {
-    let all = request.status.as_ref().map_or(&[][..], |s| &s.conditions);
-    let created = conditions::get(all, condition::DRBD_CREATED);
+    let created = request.condition(condition::DRBD_CREATED);
     created.is_some_and(|c| c.status == "False" && c.reason == condition::RESOURCE_MISSING)
 }
 

@@ -126,12 +126,9 @@ fn warnings(old: &[ZoneCluster], new: &ProtectionZone) -> Vec<String> {
 }
 
 fn update(old: &ProtectionZone, new: &ProtectionZone, facts: &Facts) -> Result<(), Denial> {
-    let names = |z: &ProtectionZone| -> Vec<String> {
-        z.spec.clusters.iter().map(|c| c.name.clone()).collect()
-    };
     fixed(
-        &names(old),
-        &names(new),
+        &old.cluster_names(),
+        &new.cluster_names(),
         "spec.clusters",
         "spec.clusters: names and order of clusters are immutable",
     )?;

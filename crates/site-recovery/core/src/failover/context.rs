@@ -67,7 +67,7 @@ impl<'a> FailoverContext<'a> {
                     .map(|vm| Member {
                         request: of(vm).map(|(request, _)| request),
                         in_group: of(vm).is_some_and(|(_, in_group)| in_group),
-                        vm: vm_of(vm),
+                        vm: VmRef::new(&vm.vm_namespace, &vm.vm_name),
                     })
                     .collect()
             }
@@ -81,12 +81,5 @@ impl Deref for FailoverContext<'_> {
 
     fn deref(&self) -> &Observed {
         self.seen
-    }
-}
-
-fn vm_of(status: &FailoverVmStatus) -> VmRef {
-    VmRef {
-        namespace: status.vm_namespace.clone(),
-        name: status.vm_name.clone(),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::{Cause, Problem, Seen, conditions, words};
+use farshore_common::{Cause, Problem, Seen, words};
 use farshore_site_recovery_api::conditions::request;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
@@ -203,10 +203,7 @@ pub fn kept_off(side: &Side) -> BTreeSet<VmRef> {
         .flat_map(|m| &m.status)
         .flat_map(|s| &s.vms);
     vms.filter(|vm| is_off(vm))
-        .map(|vm| VmRef {
-            namespace: vm.namespace.clone(),
-            name: vm.name.clone(),
-        })
+        .map(|vm| VmRef::new(&vm.namespace, &vm.name))
         .collect()
 }
 
@@ -258,8 +255,7 @@ pub fn skewed(seen: &Observed) -> Vec<(VmRef, Skew)> {
 /// The VMs that write to disks of which the target has no copy at all, with what was seen of that.
 pub fn unreplicated(seen: &Observed) -> Vec<(VmRef, String)> {
     let told = |member: &ProtectionRequest| {
-        let conditions = &member.status.as_ref()?.conditions;
-        let told = conditions::get(conditions, request::UNREPLICATED_VOLUME)?;
+        let told = member.condition(request::UNREPLICATED_VOLUME)?;
         Some((member.vm(), told.message.trim_end_matches('.').to_owned()))
     };
     let stays = seen.members.iter().filter(|m| !seen.flipped(m));
@@ -376,10 +372,7 @@ pub fn group_reports(
     else {
         return Err(unconfirmed(&format!("does not report {state}")));
     };
-    let vm = VmRef {
-        namespace: lagging.namespace.clone(),
-        name: lagging.name.clone(),
-    };
+    let vm = VmRef::new(&lagging.namespace, &lagging.name);
     let cause = lagging
         .message
         .clone()

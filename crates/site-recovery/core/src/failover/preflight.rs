@@ -47,13 +47,7 @@ impl Obstacle {
 pub fn input_error(seen: &FailoverContext) -> Option<Failure> {
     let spec = &seen.request.spec;
     let zone = meta::name(&seen.zone.metadata);
-    let clusters: Vec<&str> = seen
-        .zone
-        .spec
-        .clusters
-        .iter()
-        .map(|c| c.name.as_str())
-        .collect();
+    let clusters = seen.zone.cluster_names();
     if seen.group.is_none() {
         let message = format!(
             "ProtectionGroup {} not found in namespace {}. Nothing was changed. Create a new FailoverRequest for an existing group. Run: {}",
@@ -172,8 +166,7 @@ fn admitted(seen: &FailoverContext) -> Option<Obstacle> {
 /// A hub that was restored from an older backup would stop VMs where they run.
 fn behind(seen: &FailoverContext) -> Option<Obstacle> {
     let is_elsewhere = |member: &&ProtectionRequest| {
-        let conditions = member.status.as_ref().map_or(&[][..], |s| &s.conditions);
-        let told = conditions::get(conditions, condition::PROTECTED);
+        let told = member.condition(condition::PROTECTED);
         let there = match seen.target.resource(&member.vm()) {
             Seen::Present(resource) => resource.spec.role == Role::Primary,
             _ => false,
@@ -323,8 +316,8 @@ fn protected(seen: &FailoverContext) -> Option<Obstacle> {
                 Some(phase) => phase.as_str(),
                 None => "no phase yet",
             };
-            let conditions = member.status.as_ref().map_or(&[][..], |s| &s.conditions);
-            let why = conditions::get(conditions, condition::PROTECTED)
+            let why = member
+                .condition(condition::PROTECTED)
                 .filter(|c| c.status != "True" && c.reason != phase)
                 .map_or(String::new(), |c| format!(", {}", c.reason));
             bad.push(format!("ProtectionRequest {name} ({phase}{why})"));
@@ -366,9 +359,7 @@ pub fn protection_lost(seen: &FailoverContext) -> Option<String> {
         if leaves(seen, request) {
             return Some("is being unprotected");
         }
-        let status = request.status.as_ref();
-        let protected =
-            status.and_then(|s| conditions::get(&s.conditions, condition::PROTECTED))?;
+        let protected = request.condition(condition::PROTECTED)?;
         let new_disk = protected.reason == condition::UNREPLICATED_VOLUME;
         (protected.status == "False" && new_disk && !unplanned::is(seen))
             .then_some("has a disk that is not replicated")
@@ -402,10 +393,7 @@ fn mirrored(seen: &FailoverContext) -> Option<Obstacle> {
 fn complete(seen: &FailoverContext) -> Option<Obstacle> {
     let lacks = |member: &&Member| {
         let request = member.request.filter(|r| !seen.flipped(r));
-        let status = request.and_then(|r| r.status.as_ref());
-        status
-            .and_then(|s| conditions::get(&s.conditions, condition::DEPENDENCIES_MISSING))
-            .is_some()
+        request.is_some_and(|r| r.condition(condition::DEPENDENCIES_MISSING).is_some())
     };
     let off = kept_off(&seen.source);
     let starts = seen.vms.iter().filter(|m| !off.contains(&m.vm));
@@ -418,8 +406,7 @@ fn complete(seen: &FailoverContext) -> Option<Obstacle> {
     );
     let cause = Cause::from("objects that it refers to are missing there")
         .about(refs::object("ProtectionRequest", &first.request?.metadata));
-    let all = &first.request?.status.as_ref()?.conditions;
-    let missing = conditions::get(all, condition::DEPENDENCIES_MISSING)?;
+    let missing = first.request?.condition(condition::DEPENDENCIES_MISSING)?;
     let problem = Problem::new(fact, cause).advise(format!(
         "The condition DependenciesMissing of VM {} lists them: {}",
         first.vm,
@@ -434,10 +421,8 @@ fn at_rest(seen: &FailoverContext) -> Option<Obstacle> {
         return None;
     }
     let stops = |request: &ProtectionRequest| {
-        let conditions = request.status.as_ref().map(|s| &s.conditions);
-        conditions
-            .and_then(|all| conditions::get(all, condition::STANDBY_IN_STEP))
-            .is_some_and(|told| told.reason == condition::STANDBY_NOT_HALTED)
+        let told = request.condition(condition::STANDBY_IN_STEP);
+        told.is_some_and(|told| told.reason == condition::STANDBY_NOT_HALTED)
     };
     let members = seen.vms.iter();
     let busy: Vec<(&VmRef, &ProtectionRequest)> = members

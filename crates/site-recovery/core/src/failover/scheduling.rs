@@ -18,12 +18,8 @@ pub fn related_vms<'a>(
     let repels = |needs: &Constraints| !needs.anti_affinity.is_empty();
     let any_repels = standby.values().any(repels);
     let is_related = |other: &&Placed| {
-        let is_member = || {
-            let (namespace, name) = (other.namespace.clone(), other.name.clone());
-            standby.contains_key(&VmRef { namespace, name })
-        };
         (any_repels || repels(&other.constraints))
-            && !is_member()
+            && !standby.contains_key(&VmRef::new(&other.namespace, &other.name))
             && (standby.iter()).any(|(vm, needs)| other.may_conflict(&vm.namespace, needs))
     };
     let primaries = on_target.into_iter().filter(|binding| binding.is_primary);

@@ -188,8 +188,7 @@ fn state_of<'a>(
         return Some(*told);
     }
     let mirror = side.mirror.present()?;
-    let mut members = mirror.spec.members.iter();
-    if !members.any(|m| m.vm_ref.as_ref() == Some(vm)) {
+    if !mirror.lists(vm) {
         return None;
     }
     let told = [

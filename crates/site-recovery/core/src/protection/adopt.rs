@@ -68,10 +68,7 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> bool {
         return false;
     };
     let spec = &newest.spec;
-    let holder = match spec.role {
-        Role::Primary => spec.cluster.as_str(),
-        _ => spec.peer_cluster.as_str(),
-    };
+    let holder = spec.primary_cluster();
     let volume =
         |v: &DRBDVolumeSpec| volumes::protected(&v.name, &v.pvc_name, v.size_bytes, v.port);
     let replicated: Vec<_> = spec.volumes.iter().map(volume).collect();

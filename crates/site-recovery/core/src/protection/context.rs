@@ -79,7 +79,7 @@ impl<'a> RequestContext<'a> {
         }
         let zone_name = meta::name(&zone.metadata);
         let source = seen.request.spec.source_cluster.as_str();
-        let clusters: Vec<&str> = zone.spec.clusters.iter().map(|c| c.name.as_str()).collect();
+        let clusters = zone.cluster_names();
         let target = clusters.iter().find(|c| **c != source).copied();
         let (Some(target), true) = (target, clusters.contains(&source)) else {
             return Err(ContextError(NewCondition::unmet(

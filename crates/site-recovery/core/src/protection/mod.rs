@@ -373,8 +373,7 @@ pub fn is_rolled_back(request: &ProtectionRequest) -> bool {
 
 /// Whether the request has adopted the replica of one cluster, and not yet that of the other.
 pub fn is_half_adopted(request: &ProtectionRequest) -> bool {
-    let status = request.status.as_ref();
-    status.is_some_and(|s| conditions::get(&s.conditions, condition::ADOPTED).is_some())
+    request.condition(condition::ADOPTED).is_some()
 }
 
 /// Whether the pair changes roles, or is to: a failover waits for each look at the request then.

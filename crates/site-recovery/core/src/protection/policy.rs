@@ -42,18 +42,13 @@ pub fn governing<'a>(
         .spec
         .replication_policy_ref
         .as_ref()
-        .filter(|_| gate(zone, CUSTOM_POLICY));
+        .filter(|_| zone.has_gate(CUSTOM_POLICY));
     match own {
         Some(own) => policies
             .iter()
             .find(|p| p.metadata.name.as_deref() == Some(&own.name)),
         None => default_of(policies, zone_name),
     }
-}
-
-/// Whether a feature of the zone is switched on.
-pub(crate) fn gate(zone: &ProtectionZone, name: &str) -> bool {
-    zone.spec.feature_gates.get(name).copied().unwrap_or(false)
 }
 
 /// Tells a request that names a policy other than the governing one.

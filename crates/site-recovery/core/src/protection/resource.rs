@@ -13,7 +13,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::context::{RequestContext, Which};
-use super::{Step, backing, health, join_checks, policy, roles};
+use super::{Step, backing, health, join_checks, roles};
 use crate::drbd::options::{Options, VolumeOptions};
 use crate::hub_copy;
 use crate::placement::Constraints;
@@ -347,11 +347,6 @@ fn patch(
     patch.as_object()?;
     patch["metadata"]["resourceVersion"] = json!(live.metadata.resource_version);
     Some(patch)
-}
-
-/// Whether Protocol A may be used in this zone.
-pub(crate) fn protocol_a(ctx: &RequestContext) -> bool {
-    policy::gate(ctx.zone, "ReplicationProtocolA")
 }
 
 /// What the VM requires of the node of one side.

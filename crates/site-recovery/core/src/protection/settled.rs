@@ -230,11 +230,7 @@ pub(crate) fn later<'a>(ctx: &RequestContext<'a>, epoch: i64) -> Option<(&'a str
     let sides = [ctx.s, ctx.t].into_iter();
     let all = sides.filter_map(|side| side.resource.present());
     let newest = &all.max_by_key(|r| r.spec.role_epoch)?.spec;
-    let holder = match newest.role {
-        Role::Primary => &newest.cluster,
-        _ => &newest.peer_cluster,
-    };
-    (newest.role_epoch > epoch).then_some((holder.as_str(), newest.role_epoch))
+    (newest.role_epoch > epoch).then_some((newest.primary_cluster(), newest.role_epoch))
 }
 
 /// The VM runs where the request does not want it. Nothing is touched before a person has looked.

@@ -16,8 +16,8 @@ use super::context::{RequestContext, not_protected};
 use super::nodes::{self, Eligible, Ineligible};
 use super::verdict::{Verdict, cannot, not_yet, refuse, wait};
 use super::{
-    Decision, MOST_DISKS, MOVING, SETTLED, backing, claim_checks, disks, health, ports, resource,
-    roles, staging, state, volumes,
+    Decision, MOST_DISKS, MOVING, SETTLED, backing, claim_checks, disks, health, ports, roles,
+    staging, state, volumes,
 };
 use crate::vm;
 
@@ -213,7 +213,7 @@ fn no_node<T>(why: Ineligible) -> Result<T, Verdict> {
 /// What the request itself asks for.
 fn check_spec(ctx: &RequestContext) -> Result<(), Verdict> {
     let spec = &ctx.seen.request.spec;
-    if spec.replication_protocol == Protocol::A && !resource::protocol_a(ctx) {
+    if spec.replication_protocol == Protocol::A && !ctx.zone.has_gate("ReplicationProtocolA") {
         // This text is part of the API.
         return Err(Verdict::Invalid(
             condition::PROTOCOL_NOT_SUPPORTED,

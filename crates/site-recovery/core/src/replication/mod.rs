@@ -142,10 +142,7 @@ pub fn is_news(stored: &Status, new: &Status) -> bool {
 pub fn known_loss(monitor: &ReplicationGroupStatus) -> BTreeMap<VmRef, i64> {
     let vms = monitor.status.iter().flat_map(|s| &s.vms);
     vms.filter_map(|vm| {
-        let of = VmRef {
-            namespace: vm.vm_namespace.clone(),
-            name: vm.vm_name.clone(),
-        };
+        let of = VmRef::new(&vm.vm_namespace, &vm.vm_name);
         Some((
             of,
             vm.out_of_sync_bytes
@@ -180,13 +177,7 @@ fn look_at_vms(seen: &Observed, status: &mut Status, now: Timestamp) {
     let known: BTreeMap<VmRef, VmReplication> = status
         .vms
         .drain(..)
-        .map(|vm| {
-            let key = VmRef {
-                namespace: vm.vm_namespace.clone(),
-                name: vm.vm_name.clone(),
-            };
-            (key, vm)
-        })
+        .map(|vm| (VmRef::new(&vm.vm_namespace, &vm.vm_name), vm))
         .collect();
     status.vms = seen
         .members

@@ -26,11 +26,7 @@ pub fn target(seen: &Observed) -> &str {
         .status
         .as_ref()
         .and_then(|s| s.target_cluster.as_deref());
-    let mut clusters = seen
-        .zone
-        .iter()
-        .flat_map(|z| &z.spec.clusters)
-        .map(|c| c.name.as_str());
+    let mut clusters = seen.zone.iter().flat_map(|z| z.cluster_names());
     let standby = || clusters.find(|c| active(seen).is_some_and(|active| active != *c));
     begun_on
         .or(seen.test.spec.target_cluster.as_deref())
@@ -49,12 +45,7 @@ pub(super) fn choose(ctx: &mut TestContext) -> Result<(), Failure> {
         );
         return Err(Failure::new(condition::GROUP_NOT_FOUND, message));
     };
-    let clusters: Vec<&str> = seen
-        .zone
-        .iter()
-        .flat_map(|z| &z.spec.clusters)
-        .map(|c| c.name.as_str())
-        .collect();
+    let clusters: Vec<&str> = seen.zone.iter().flat_map(|z| z.cluster_names()).collect();
     let (members, _) = resolve_members(group, &seen.requests);
     if members.is_empty() {
         // Whether one comes under protection is waited for.

@@ -300,8 +300,7 @@ impl Observed {
 
     /// The spec of a cluster.
     pub(crate) fn spec(&self, cluster: &Cluster) -> Option<&ZoneCluster> {
-        let mut all = self.zone.spec.clusters.iter();
-        all.find(|spec| spec.name == cluster.name)
+        self.zone.cluster(&cluster.name)
     }
 
     /// The `replicationNetwork.cidr` of a cluster, as it is stored.
@@ -370,10 +369,7 @@ impl Observed {
 
     /// The command that gives a cluster another kubeconfig.
     fn new_kubeconfig_command(&self, cluster: &str) -> String {
-        let mut all = self.zone.spec.clusters.iter();
-        let secret = all
-            .find(|c| c.name == cluster)
-            .map(|c| &c.kubeconfig_secret_ref);
+        let secret = self.zone.cluster(cluster).map(|c| &c.kubeconfig_secret_ref);
         let (name, key) = secret.map_or(("", "kubeconfig"), |s| (&s.name, &s.key));
         let (name, key) = (
             farshore_common::text::shell(name),
@@ -387,7 +383,7 @@ impl Observed {
 
     fn same_cluster(&self) -> Option<Fault> {
         const HUB: &str = "the hub";
-        let may_host = self.zone.spec.feature_gates.get(gates::HUB_ON_SITE) == Some(&true);
+        let may_host = self.zone.has_gate(gates::HUB_ON_SITE);
         let mut seen = Vec::from_iter((!may_host).then(|| (HUB.to_owned(), self.hub_uid.as_str())));
         for cluster in &self.clusters {
             let Some(uid) = &cluster.uid else { continue };

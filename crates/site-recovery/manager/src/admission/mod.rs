@@ -162,7 +162,7 @@ impl Look {
             Seen::Absent => return Seen::Unknown("there is no zone that names its cluster".into()),
             Seen::Unknown(why) => return Seen::Unknown(why.clone()),
         };
-        let Some(cluster) = zone.spec.clusters.iter().find(|c| c.name == cluster) else {
+        let Some(cluster) = zone.cluster(cluster) else {
             return Seen::Unknown(format!("the zone has no cluster {cluster}").into());
         };
         self.hub

@@ -161,7 +161,7 @@ pub(super) async fn remember(hub: &Hub, seen: &Observed) {
 }
 
 async fn workload(hub: &Hub, seen: &Observed, name: &str) -> Result<ClusterClient, ReconcileError> {
-    let cluster = seen.zone.spec.clusters.iter().find(|c| c.name == name);
+    let cluster = seen.zone.cluster(name);
     let cluster =
         cluster.ok_or_else(|| ReconcileError::new(format!("cluster {name} is not in the zone")))?;
     Ok(hub.cluster(&seen.zone, cluster).await)

@@ -36,7 +36,7 @@ use tokio::time::timeout;
 use super::evidence::{GROUP, LOCK, NODES, RESOURCES, SOURCE_MIRROR, TARGET_MIRROR};
 use super::survey::Survey;
 use crate::hub::Hub;
-use crate::reads::{self, vm_of};
+use crate::reads;
 
 /// Requests to one cluster at a time.
 const AT_ONCE: usize = 16;
@@ -253,12 +253,7 @@ pub(super) async fn add_liveness(hub: &Hub, seen: &mut Observed) {
 /// The cluster of a side that has just answered.
 pub(super) async fn reachable(hub: &Hub, seen: &Observed, side: &Side) -> Option<ClusterClient> {
     side.resources.present()?;
-    let cluster = seen
-        .zone
-        .spec
-        .clusters
-        .iter()
-        .find(|c| c.name == side.cluster)?;
+    let cluster = seen.zone.cluster(&side.cluster)?;
     Some(hub.cluster(&seen.zone, cluster).await.unwatched())
 }
 
@@ -301,10 +296,7 @@ async fn former_members(
     let named = BTreeSet::from_iter(named.map(|spec| (&spec.vm_namespace, &spec.vm_name)));
     let began_with = seen.request.status.iter().flat_map(|s| &s.vm_statuses);
     let former = began_with.filter(|vm| !named.contains(&(&vm.vm_namespace, &vm.vm_name)));
-    let former = Vec::from_iter(former.map(|vm| VmRef {
-        namespace: vm.vm_namespace.clone(),
-        name: vm.vm_name.clone(),
-    }));
+    let former = Vec::from_iter(former.map(|vm| VmRef::new(&vm.vm_namespace, &vm.vm_name)));
     reads::requests_for(hub, &former.iter().collect(), &[]).await
 }
 
@@ -444,7 +436,7 @@ async fn neighbours(
     };
     let mut pinned = BTreeMap::new();
     if scope == SafetyCheckScope::Node {
-        let node = |r: DRBDResource| Some((vm_of(&r), r.spec.node_name));
+        let node = |r: DRBDResource| Some((r.vm(), r.spec.node_name));
         match cluster.objects("").look_some("", node).await {
             Seen::Present(all) => pinned.extend(all),
             Seen::Absent => {}
@@ -479,13 +471,7 @@ async fn standby(seen: &Observed, cluster: &ClusterClient) -> Seen<BTreeMap<VmRe
     let places = places.map(|vm| (vm.namespace, vm.name));
     // Not a typed view: the cache would keep that through the failover, when memory is shortest.
     let all = cluster.json(VM, "").by_each(Index::NAME, places);
-    let needs = |machine: Value| {
-        let vm = VmRef {
-            namespace: object::namespace(&machine).into(),
-            name: object::name(&machine).into(),
-        };
-        Some((vm, Constraints::of_vm(&machine)))
-    };
+    let needs = |machine: Value| Some((VmRef::of(&machine), Constraints::of_vm(&machine)));
     all.look_some("", needs).await.map_into(BTreeMap::from_iter)
 }
 

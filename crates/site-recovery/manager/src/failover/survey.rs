@@ -62,10 +62,7 @@ impl Survey {
             (namespace, name)
         };
         let guest = |instance: Value| {
-            let vm = VmRef {
-                namespace: object::namespace(&instance).into(),
-                name: object::name(&instance).into(),
-            };
+            let vm = VmRef::of(&instance);
             (!object::has_finished(&instance)).then(|| (vm, Guest::of(&instance)))
         };
         let instances = source.json(INSTANCE, "");

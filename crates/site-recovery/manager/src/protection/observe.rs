@@ -441,13 +441,7 @@ async fn ports(cluster: &ClusterClient) -> Seen<Vec<Arc<Held>>> {
 
 /// Whether a mirror on this cluster lists the VM.
 async fn mirrored(hub: &Hub, cluster: &ClusterClient, vm: &VmRef) -> Seen<bool> {
-    let lists = |g: Arc<ProtectionGroup>| {
-        g.spec
-            .members
-            .iter()
-            .any(|m| m.vm_ref.as_ref() == Some(vm))
-            .then_some(())
-    };
+    let lists = |g: Arc<ProtectionGroup>| g.lists(vm).then_some(());
     let mirrors = hub.mirrors(cluster).unwatched().shared();
     let mirrors = mirrors.by(GROUP_BY_MEMBER, [&vm.name]);
     mirrors

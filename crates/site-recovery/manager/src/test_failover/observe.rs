@@ -9,7 +9,7 @@ use farshore_common::object::text;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::test_failover::TestPhase;
-use farshore_site_recovery_api::{ProtectionRequest, TestFailover, VmRef};
+use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, TestFailover, VmRef};
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::test_failover::objects::{
     CONTENT, KINDS, NAMESPACE, SNAPSHOT, TestObjects, selector,
@@ -20,7 +20,7 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use crate::hub::Hub;
-use crate::reads::{OF_REQUEST, failovers, requests, vm_of};
+use crate::reads::{OF_REQUEST, failovers, requests};
 
 const SNAPSHOT_CLASS: Kind = kind(
     SNAPSHOT.api_version,
@@ -52,11 +52,7 @@ pub(super) async fn observe(
         group,
     };
     let name = target(&seen);
-    let Some((zone, cluster)) = seen
-        .zone
-        .iter()
-        .find_map(|z| Some((z, z.spec.clusters.iter().find(|c| c.name == name)?)))
-    else {
+    let Some((zone, cluster)) = seen.zone.iter().find_map(|z| Some((z, z.cluster(name)?))) else {
         return Ok((seen, None));
     };
     let cluster = hub.cluster(zone, cluster).await;
@@ -100,7 +96,7 @@ async fn read_target(
         nodes.look_all("")
     );
     let members: Vec<VmRef> = requests.iter().map(ProtectionRequest::vm).collect();
-    let of_member = |r| Some((vm_of(&r), r)).filter(|(vm, _)| members.contains(vm));
+    let of_member = |r: DRBDResource| Some((r.vm(), r)).filter(|(vm, _)| members.contains(vm));
     Target {
         made,
         contents,

@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use farshore_common::meta;
-use farshore_common::object::{name, namespace};
 use farshore_runtime::frame::{Evidence, Index};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::labels;
@@ -64,7 +62,7 @@ impl From<Value> for Machine {
                 vm::set(&mut kept, &path, value.take());
             }
         }
-        Self(vm_of(&object), Arc::new(kept))
+        Self(VmRef::of(&object), Arc::new(kept))
     }
 }
 
@@ -74,14 +72,7 @@ struct NamedInstance(VmRef, Instance);
 
 impl From<Value> for NamedInstance {
     fn from(object: Value) -> Self {
-        Self(vm_of(&object), Instance::of(&object))
-    }
-}
-
-fn vm_of(object: &Value) -> VmRef {
-    VmRef {
-        namespace: namespace(object).into(),
-        name: name(object).into(),
+        Self(VmRef::of(&object), Instance::of(&object))
     }
 }
 
@@ -104,10 +95,7 @@ pub async fn observe(cx: &Context, group: ProtectionGroup) -> Result<Observed, R
 
     let zone = group.labels().get(labels::ZONE);
     let ours = |resource: Arc<DRBDResource>| {
-        let vm = VmRef {
-            namespace: meta::namespace(&resource.metadata).into(),
-            name: resource.spec.vm_ref.name.clone(),
-        };
+        let vm = resource.vm();
         (zone.is_none_or(|zone| resource.spec.zone == *zone)).then_some((vm, resource))
     };
     let resources = cx.own::<DRBDResource>("").wake_on(OF_RESOURCE).shared();

@@ -9,7 +9,7 @@ use farshore_site_recovery_api::conditions::{group as condition, request};
 use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState};
 use farshore_site_recovery_api::protection_group::{CurrentState, GroupClusterStatus};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
-use farshore_site_recovery_api::{FailoverRequest, VmRef, names};
+use farshore_site_recovery_api::{FailoverRequest, names};
 
 use super::members::Member;
 use super::{Hub, SETTLED, Step, WAITING};
@@ -208,10 +208,7 @@ impl Hub<'_> {
     /// False if a member reports that a failover would leave something behind. That does not keep the group from failing over.
     fn recoverable(&self, members: &[Member]) -> NewCondition {
         let told = Vec::from_iter(members.iter().filter_map(|m| {
-            let found = conditions::get(
-                &m.request?.status.as_ref()?.conditions,
-                request::RECOVERABLE,
-            )?;
+            let found = m.request?.condition(request::RECOVERABLE)?;
             Some((m.request?.vm(), found))
         }));
         let with = |status: &str| {
@@ -266,25 +263,20 @@ impl Hub<'_> {
             );
             return NewCondition::unmet("MemberNotFound", message);
         }
-        let phase = |m: &Member| m.request.and_then(|r| r.status.as_ref()?.phase);
-        let doubted = |m: &Member| {
-            let status = m.request.and_then(|r| r.status.as_ref());
-            let told = status.and_then(|s| conditions::get(&s.conditions, request::PROTECTED));
-            told.is_some_and(|c| c.status != "True")
-        };
-        let behind: Vec<(VmRef, String)> = members
-            .iter()
-            .filter(|m| phase(m) != Some(ProtectionPhase::Protected) || doubted(m))
-            .filter_map(|m| {
-                let phase = phase(m).map_or("new", ProtectionPhase::as_str);
-                let status = m.request?.status.as_ref();
-                let why = status
-                    .and_then(|s| conditions::get(&s.conditions, request::PROTECTED))
-                    .filter(|c| c.status != "True" && c.reason != phase)
-                    .map_or(String::new(), |c| format!(", {}", c.reason));
-                Some((m.request?.vm(), format!("{phase}{why}")))
-            })
-            .collect();
+        let behind = Vec::from_iter(members.iter().filter_map(|m| {
+            let of = m.request?;
+            let phase = of.status.as_ref().and_then(|s| s.phase);
+            let doubt = of
+                .condition(request::PROTECTED)
+                .filter(|c| c.status != "True");
+            if phase == Some(ProtectionPhase::Protected) && doubt.is_none() {
+                return None;
+            }
+            let phase = phase.map_or("new", ProtectionPhase::as_str);
+            let why = doubt.filter(|c| c.reason != phase);
+            let why = why.map_or(String::new(), |c| format!(", {}", c.reason));
+            Some((of.vm(), format!("{phase}{why}")))
+        }));
         if behind.is_empty() {
             let message = format!("{} protected.", words::count(members.len(), "member"));
             return NewCondition::met("Protected", message);

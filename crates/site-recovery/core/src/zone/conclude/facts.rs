@@ -16,15 +16,9 @@ impl Writer<'_> {
     /// What the clusters are: the status without this cycle's phase and the conditions of the whole zone.
     pub(super) fn facts(&self) -> ProtectionZoneStatus {
         let count = |n: usize| Some(i32::try_from(n).unwrap_or(i32::MAX));
-        let spec = &self.observed.zone.spec.clusters;
         let mut status = ProtectionZoneStatus {
             observed_generation: self.observed.zone.metadata.generation,
-            cluster_names: Some(
-                spec.iter()
-                    .map(|c| c.name.as_str())
-                    .collect::<Vec<_>>()
-                    .join(","),
-            ),
+            cluster_names: Some(self.observed.zone.cluster_names().join(",")),
             protected_vms: count(self.observed.protected_vms),
             ports_in_use: count(self.observed.ports),
             clusters: Vec::new(),
