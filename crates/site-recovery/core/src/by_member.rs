@@ -32,3 +32,12 @@ impl<'a, R: Borrow<ProtectionRequest>> ByMember<'a, R> {
         found.copied()
     }
 }
+
+/// A member as it stands in the spec, for messages.
+pub(crate) fn title(member: &GroupMember) -> String {
+    match (&member.protection_request_ref, &member.vm_ref) {
+        (Some(name), _) => format!("ProtectionRequest {name}"),
+        (None, Some(vm)) => format!("VirtualMachine {vm}"),
+        (None, None) => "a member without a name".into(),
+    }
+}

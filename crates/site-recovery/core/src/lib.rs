@@ -42,3 +42,9 @@ fn is_replicated(request: &ProtectionRequest) -> bool {
 fn has_finalizer(of: &ObjectMeta, finalizer: &str) -> bool {
     of.finalizers.iter().flatten().any(|f| f == finalizer)
 }
+
+/// Orders objects by creation, then by name.
+fn age(of: &ObjectMeta) -> (Option<jiff::Timestamp>, &str) {
+    let created = of.creation_timestamp.as_ref().map(|at| at.0);
+    (created, farshore_common::meta::name(of))
+}

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::kind::{Kind, PERSISTENT_VOLUME_CLAIM, SERVICE, kind};
+use farshore_common::ObjectRef;
+use farshore_common::kind::{
+    CONFIG_MAP, Kind, PERSISTENT_VOLUME_CLAIM, PRIORITY_CLASS, SECRET, SERVICE, SERVICE_ACCOUNT,
+    kind,
+};
+use farshore_common::object::items;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-const SECRET: Kind = kind("v1", "Secret", "secrets");
-const CONFIG_MAP: Kind = kind("v1", "ConfigMap", "configmaps");
-const ACCOUNT: Kind = kind("v1", "ServiceAccount", "serviceaccounts");
-const PRIORITY_CLASS: Kind = kind("scheduling.k8s.io/v1", "PriorityClass", "priorityclasses");
 const INSTANCETYPES: &str = "instancetype.kubevirt.io/v1beta1";
 const INSTANCETYPE: Kind = kind(
     INSTANCETYPES,
@@ -116,10 +117,7 @@ impl Need {
 
     /// `Kind namespace/name`.
     pub fn title(&self) -> String {
-        match self.namespace.as_str() {
-            "" => format!("{} {}", self.kind.kind, self.name),
-            namespace => format!("{} {namespace}/{}", self.kind.kind, self.name),
-        }
+        ObjectRef::new(self.kind.kind, &self.namespace, &self.name).to_string()
     }
 }
 
@@ -140,12 +138,12 @@ pub fn of(vm: &Value) -> Vec<Need> {
     };
     let never = &Value::Null;
     let spec = &vm["spec"]["template"]["spec"];
-    for volume in list(&spec["volumes"]) {
+    for volume in items(&spec["volumes"]) {
         let (secret, config) = (&volume["secret"], &volume["configMap"]);
         note(SECRET, home, &secret["secretName"], &secret["optional"]);
         note(CONFIG_MAP, home, &config["name"], &config["optional"]);
         let account = &volume["serviceAccount"]["serviceAccountName"];
-        note(ACCOUNT, home, account, never);
+        note(SERVICE_ACCOUNT, home, account, never);
         note(
             SECRET,
             home,
@@ -166,13 +164,13 @@ pub fn of(vm: &Value) -> Vec<Need> {
     let kernel = &spec["domain"]["firmware"]["kernelBoot"]["container"];
     note(SECRET, home, &kernel["imagePullSecret"], never);
     note(PRIORITY_CLASS, "", &spec["priorityClassName"], never);
-    for access in list(&spec["accessCredentials"]) {
+    for access in items(&spec["accessCredentials"]) {
         for credential in ["sshPublicKey", "userPassword"] {
             let secret = &access[credential]["source"]["secret"]["secretName"];
             note(SECRET, home, secret, never);
         }
     }
-    for network in list(&spec["networks"]) {
+    for network in items(&spec["networks"]) {
         let named = network["multus"]["networkName"]
             .as_str()
             .unwrap_or_default();
@@ -238,10 +236,6 @@ pub fn namespace_labels(all: &BTreeMap<String, String>) -> BTreeMap<String, Stri
     let mut copied = all.clone();
     copied.retain(|key, _| !LOCAL.iter().any(|local| key.starts_with(local)));
     copied
-}
-
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
 }
 
 #[cfg(test)]

@@ -30,6 +30,12 @@ pub fn volumes(vm: &Value) -> Vec<Volume> {
     volumes_of(list.and_then(Value::as_array).map_or(&[], Vec::as_slice))
 }
 
+/// The volumes of a VirtualMachineInstance.
+pub fn attached(instance: &Value) -> Vec<Volume> {
+    let list = instance["spec"]["volumes"].as_array();
+    volumes_of(list.map_or(&[], Vec::as_slice))
+}
+
 /// The volumes of a list as it stands in a VM.
 pub fn volumes_of(list: &[Value]) -> Vec<Volume> {
     list.iter()

@@ -3,14 +3,14 @@
 
 use std::sync::Arc;
 
-use farshore_common::Seen;
+use farshore_common::{Seen, object};
 use farshore_runtime::frame::{Frame, Index, Own};
 use farshore_runtime::webhook::{CERT_DIR, FACT_LIMIT, Webhooks};
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
 use farshore_site_recovery_core::admission::{
     Asked, Change, OwnIdentities, Requester, Subjects, Verdict, claim, deletion, drbd_resource,
-    migration, snapshot, virtual_machine,
+    migration, snapshot, unasked, virtual_machine,
 };
 use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::kinds::VM;
@@ -64,11 +64,6 @@ pub fn webhooks(frame: &Frame) -> Webhooks {
         .on("/namespaces", with!(delete_namespace))
         .on("/customresourcedefinitions", with!(delete_definition))
         .on("/evictions", with!(evict))
-}
-
-/// A fact that the verdict does not depend on.
-fn unasked<T>() -> Seen<T> {
-    Seen::Unknown("it was not read".into())
 }
 
 struct Look {
@@ -165,7 +160,7 @@ async fn machine(look: &Look, asked: Asked<Value>) -> Verdict {
         Change::Update { old, .. } | Change::Delete { old } => (old, true),
     };
     let resource = if matters && !asked.passes() && !ours.has(&asked.by) {
-        let (namespace, name) = (metadata(vm, "namespace"), metadata(vm, "name"));
+        let (namespace, name) = (object::namespace(vm), object::name(vm));
         look.resource_of(namespace, name).await
     } else {
         unasked()
@@ -198,7 +193,7 @@ async fn delete_claim(look: &Look, asked: Asked<Value>) -> Verdict {
     let Some(old) = deletion::judged(&asked, &look.ours(&asked.by)) else {
         return Verdict::default();
     };
-    let resources = look.frame.own(metadata(old, "namespace"));
+    let resources = look.frame.own(object::namespace(old));
     let resources = resources.look_all("").await;
     claim::deleted(old, &resources)
 }
@@ -208,7 +203,7 @@ async fn use_claim(look: &Look, asked: Asked<Value>) -> Verdict {
     let Some((user, claims)) = claim::taken(&asked).filter(|_| !ours) else {
         return Verdict::default();
     };
-    let namespace = metadata(user, "namespace");
+    let namespace = object::namespace(user);
     let names = Vec::from_iter(claims.iter().map(ToString::to_string));
     let resources = look.with_volume(namespace, BY_CLAIM, names).await;
     let Some((backing, resource)) = resources
@@ -225,7 +220,7 @@ async fn delete_namespace(look: &Look, asked: Asked<Value>) -> Verdict {
     let Some(old) = deletion::judged(&asked, &look.ours(&asked.by)) else {
         return Verdict::default();
     };
-    let name = metadata(old, "name");
+    let name = object::name(old);
     let resources = look.frame.own(if deletion::may_be_ours(name) {
         ""
     } else {
@@ -238,7 +233,7 @@ async fn delete_definition(look: &Look, asked: Asked<Value>) -> Verdict {
     let Some(old) = deletion::judged(&asked, &look.ours(&asked.by)) else {
         return Verdict::default();
     };
-    let objects = match metadata(old, "name") {
+    let objects = match object::name(old) {
         name if name == DRBDResource::crd_name() => look.count::<DRBDResource>().await,
         name if name == ProtectionGroup::crd_name() => look.count::<ProtectionGroup>().await,
         _ => return Verdict::default(),
@@ -252,7 +247,7 @@ async fn migrate(look: &Look, asked: Asked<Value>) -> Verdict {
         resource: unasked(),
     };
     if let Change::Create { new } = &asked.change {
-        let namespace = metadata(new, "namespace");
+        let namespace = object::namespace(new);
         let instance = new.pointer("/spec/vmiName").and_then(Value::as_str);
         if let Some(instance) = instance.filter(|i| !i.is_empty()) {
             let vms = look.frame.local(VM, namespace);
@@ -265,9 +260,4 @@ async fn migrate(look: &Look, asked: Asked<Value>) -> Verdict {
 
 async fn evict(look: &Look, asked: Asked<Value>) -> Verdict {
     crate::placement::evict(&look.frame, asked).await
-}
-
-fn metadata<'a>(object: &'a Value, field: &str) -> &'a str {
-    let metadata = object.get("metadata").and_then(|m| m.get(field));
-    metadata.and_then(Value::as_str).unwrap_or_default()
 }

@@ -8,6 +8,7 @@ use farshore_runtime::frame::{Collection, Engine, Frame, Watch};
 use farshore_runtime::{Process, ProcessError};
 use farshore_site_recovery_api::GROUP;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, managers};
+use farshore_site_recovery_core::admission::protection_group::is_label;
 use farshore_site_recovery_core::zone::READ_TIMEOUT;
 use farshore_site_recovery_core::zone::network::Cidr;
 use k8s_openapi::api::core::v1::ResourceRequirements;
@@ -174,13 +175,4 @@ fn anchor_resources() -> ResourceRequirements {
         limits: of("100m", "64Mi"),
         ..ResourceRequirements::default()
     }
-}
-
-/// Whether a text is a DNS-1123 label.
-fn is_label(text: &str) -> bool {
-    let inner = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    (1..=63).contains(&text.len())
-        && text.chars().all(inner)
-        && !text.starts_with('-')
-        && !text.ends_with('-')
 }

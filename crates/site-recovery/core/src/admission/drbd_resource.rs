@@ -17,7 +17,7 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::Seen;
+use farshore_common::{Seen, meta};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd::Role;
 
@@ -77,11 +77,7 @@ pub fn judge(asked: &Asked<DRBDResource>, facts: &Facts) -> Verdict {
 
 /// DR-2.
 fn made_by(resource: &DRBDResource, ours: bool) -> Result<(), Denial> {
-    let annotations = resource.metadata.annotations.as_ref();
-    let broken = annotations
-        .and_then(|a| a.get(BREAK_GLASS))
-        .is_some_and(|v| v == "true");
-    if ours || broken {
+    if ours || meta::annotation(&resource.metadata, BREAK_GLASS) == "true" {
         return Ok(());
     }
     let message = "DRBDResource is managed by Site Recovery";
@@ -136,11 +132,7 @@ fn ports(new: &DRBDResource, facts: &Facts, ours: bool) -> Result<(), Denial> {
             _ => !ours,
         };
         if meets && !same {
-            let title = format!(
-                "DRBDResource {}/{}",
-                namespace(&other.metadata),
-                name(&other.metadata)
-            );
+            let title = format!("DRBDResource {}", meta::path(&other.metadata));
             let ports = other.spec.all_volumes();
             taken.extend(ports.map(|v| (v.port, title.clone())));
         }

@@ -17,7 +17,6 @@ use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, names};
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
 
-use super::virtual_machine::title;
 use super::{Asked, Change, Denial, Reason, Reviewed, Verdict};
 use crate::drbd::node::was_up_to_date;
 use crate::drbd::options::Options;
@@ -64,13 +63,8 @@ fn is_unprepared(resource: &DRBDResource) -> bool {
 
 /// Whether this pod answers for the evictions of the others.
 pub fn is_workload_manager(pod: &Pod) -> bool {
-    let component = pod
-        .metadata
-        .labels
-        .as_ref()
-        .and_then(|l| l.get(labels::COMPONENT));
     meta::namespace(&pod.metadata) == WORKLOAD_NAMESPACE
-        && component.is_some_and(|c| c == components::WORKLOAD_CONTROL_PLANE)
+        && meta::label(&pod.metadata, labels::COMPONENT) == components::WORKLOAD_CONTROL_PLANE
 }
 
 /// Answers.
@@ -84,7 +78,7 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
         let warning = unread.map(|why| {
             format!(
                 "cannot check whether Pod {} holds the disks of a protected VM ({why}); the eviction is allowed unchecked",
-                title(new)
+                farshore_common::object::path(new)
             )
         });
         return super::verdict(Ok(()), warning.into_iter().collect());

@@ -23,7 +23,7 @@ use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
 };
 
-use super::{Asked, Change, Denial, Verdict, any_zone, known, known_all, name, namespace};
+use super::{Asked, Change, Denial, Verdict, any_zone, beside, known, known_all, name, namespace};
 use crate::failover::resolve_members;
 
 /// What the answers depend on. Creation: zone and group; the failover and the requests where the group is
@@ -65,15 +65,7 @@ fn create(new: &FailoverRequest, facts: &Facts) -> Result<(), Denial> {
     )?;
     let target = &new.spec.target_cluster;
     let zone = any_zone(&facts.zone, namespace(&new.metadata))?;
-    let all = zone.cluster_names();
-    if !all.contains(&target.as_str()) {
-        let message = format!(
-            "spec.targetCluster \"{target}\" is not a cluster of ProtectionZone {}",
-            name(&zone.metadata)
-        );
-        return Err(Denial::invalid("spec.targetCluster", message)
-            .help(format!("Set it to {}.", all.join(" or "))));
-    }
+    super::in_zone("spec.targetCluster", target, zone)?;
     if at_rest_on(target, group, facts)? {
         return Err(already_active(target, group));
     }
@@ -111,10 +103,7 @@ fn at_rest_on(target: &str, group: &ProtectionGroup, facts: &Facts) -> Result<bo
     if status.active_cluster.as_deref() != Some(target) || !facts.failover.is_absent() {
         return Ok(false);
     }
-    let what = format!(
-        "the ProtectionRequests of namespace {}",
-        namespace(&group.metadata)
-    );
+    let what = beside(&group.metadata, "ProtectionRequests");
     let (members, missing) = resolve_members(group, known_all(&facts.requests, &what)?);
     let there = |r: &ProtectionRequest| r.spec.source_cluster == target;
     let promoted = |r: &ProtectionRequest| {

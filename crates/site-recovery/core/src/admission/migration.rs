@@ -10,7 +10,7 @@ use farshore_common::Seen;
 use farshore_site_recovery_api::DRBDResource;
 use serde_json::Value;
 
-use super::virtual_machine::{Protection, title};
+use super::virtual_machine::Protection;
 use super::{Asked, Change, Denial, Verdict, known};
 use crate::drbd::options::Options;
 
@@ -37,8 +37,7 @@ fn create(new: &Value, facts: &Facts) -> Result<(), Denial> {
         // KubeVirt refuses it in its own words.
         return Ok(());
     };
-    let title = title(new);
-    let namespace = title.split('/').next().unwrap_or_default();
+    let namespace = farshore_common::object::namespace(new);
     let vm = format!("VirtualMachine {namespace}/{instance}");
     match Protection::of(facts.vm.present(), &facts.resource) {
         Protection::No => {}

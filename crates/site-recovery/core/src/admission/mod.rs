@@ -50,6 +50,7 @@ pub use farshore_common::admission::{
 use farshore_common::meta::{name, namespace};
 use farshore_site_recovery_api::ProtectionZone;
 pub use identity::{OwnIdentities, Subjects};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 /// The verdict of rules that ran until the first refusal.
 fn verdict(rules: Result<(), Denial>, warnings: Vec<String>) -> Verdict {
@@ -162,4 +163,25 @@ fn any_zone<'a>(
         let message = format!("there is no ProtectionZone in namespace {namespace}; create one first, or use the namespace of a zone");
         Denial::forbidden("metadata.namespace", message)
     })
+}
+
+/// Objects of a namespace, as a refusal names what could not be read.
+fn beside(object: &ObjectMeta, kind: &str) -> String {
+    format!("the {kind} of namespace {}", namespace(object))
+}
+
+/// PR-4 and FR-3: the cluster that a field names is one of the zone.
+fn in_zone(field: &str, cluster: &str, zone: &ProtectionZone) -> Result<(), Denial> {
+    let all = zone.cluster_names();
+    if all.contains(&cluster) {
+        return Ok(());
+    }
+    let zone = name(&zone.metadata);
+    let message = format!("{field} \"{cluster}\" is not a cluster of ProtectionZone {zone}");
+    Err(Denial::invalid(field, message).help(format!("Set it to {}.", all.join(" or "))))
+}
+
+/// A fact that the verdict does not depend on.
+pub fn unasked<T>() -> Seen<T> {
+    Seen::Unknown("it was not read".into())
 }

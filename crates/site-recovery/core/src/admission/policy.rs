@@ -16,7 +16,7 @@ use farshore_site_recovery_api::replication_policy::{OnNoQuorum, SplitBrainPolic
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, names};
 
 use super::{
-    Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, fixed, known, known_all, name,
+    Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, beside, fixed, known, known_all, name,
     namespace,
 };
 use crate::protection::policy::default_of;
@@ -111,10 +111,7 @@ fn only_default(new: &DRBDReplicationPolicy, facts: &Facts) -> Result<(), Denial
 
 /// It is not the default that a zone, which stays, keeps.
 fn not_of_zone(old: &DRBDReplicationPolicy, field: &str, facts: &Facts) -> Result<(), Denial> {
-    let what = format!(
-        "the ProtectionZone of namespace {}",
-        namespace(&old.metadata)
-    );
+    let what = beside(&old.metadata, "ProtectionZone");
     let policy = name(&old.metadata);
     match known(&facts.zone, &what)? {
         Some(zone)

@@ -18,8 +18,9 @@ use farshore_site_recovery_api::protection_group::GroupMember;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
 
 use super::{
-    Asked, Change, Denial, Reviewed, Verdict, known, known_all, name, namespace, open_zone,
+    Asked, Change, Denial, Reviewed, Verdict, beside, known, known_all, name, namespace, open_zone,
 };
+use crate::by_member::{self, ByMember};
 use crate::failover::resolve_members;
 use crate::group;
 
@@ -120,15 +121,16 @@ fn joining<'a>(
     if members.peek().is_none() {
         return Ok(());
     }
-    let of = |kind: &str| format!("the {kind} of namespace {}", namespace(&new.metadata));
+    let of = |kind: &str| beside(&new.metadata, kind);
     let requests = known_all(&facts.requests, &of("ProtectionRequests"))?;
     let groups = known_all(&facts.groups, &of("ProtectionGroups"))?;
     let others = || {
         let rivals = groups.iter();
         rivals.filter(|g| g.metadata.name != new.metadata.name && group::hub::holds_members(g))
     };
+    let by_member = ByMember::new(requests);
     for (index, member) in members {
-        let request = requests.iter().find(|r| is_named_by(r, member));
+        let request = by_member.get(member);
         let has = |g: &&ProtectionGroup| match request {
             Some(request) => group::hub::contains(g, request),
             None => g.spec.members.iter().any(|m| same(m, member)),
@@ -154,20 +156,10 @@ fn joining<'a>(
     one_source(new, requests)
 }
 
-fn is_named_by(request: &ProtectionRequest, member: &GroupMember) -> bool {
-    match (&member.protection_request_ref, &member.vm_ref) {
-        (Some(named), _) => request.metadata.name.as_ref() == Some(named),
-        (None, Some(vm)) => request.vm() == *vm,
-        (None, None) => false,
-    }
-}
-
 fn title(request: Option<&ProtectionRequest>, member: &GroupMember) -> String {
-    match (request, &member.protection_request_ref, &member.vm_ref) {
-        (Some(request), ..) => format!("ProtectionRequest {}", name(&request.metadata)),
-        (None, Some(named), _) => format!("ProtectionRequest {named}"),
-        (None, None, Some(vm)) => format!("VirtualMachine {vm}"),
-        (None, None, None) => "a member without a name".into(),
+    match request {
+        Some(request) => format!("ProtectionRequest {}", name(&request.metadata)),
+        None => by_member::title(member),
     }
 }
 
@@ -231,6 +223,6 @@ fn timeout_warnings(new: &ProtectionGroup, facts: &Facts) -> Vec<String> {
 }
 
 /// Whether this is a DNS-1123 label: what Kubernetes takes for the name of a namespace.
-fn is_label(name: &str) -> bool {
+pub fn is_label(name: &str) -> bool {
     farshore_common::text::is_name(name) && name.len() <= 63 && !name.contains('.')
 }

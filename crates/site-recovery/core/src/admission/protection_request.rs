@@ -23,9 +23,8 @@ use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 use jiff::Timestamp;
 
 pub use super::request_facts::Facts;
-use super::source_cluster::in_zone;
 use super::{
-    Asked, Change, Denial, Verdict, fixed, known, known_all, name, namespace, open_zone,
+    Asked, Change, Denial, Verdict, beside, fixed, known, known_all, name, namespace, open_zone,
     source_cluster,
 };
 use crate::protection::{MOST_DISKS, disks, policy};
@@ -57,7 +56,7 @@ pub fn judge(asked: &Asked<ProtectionRequest>, facts: &Facts) -> Verdict {
 fn create(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
     protocol(new, facts)?;
     let zone = open_zone(&facts.zone, namespace(&new.metadata))?;
-    in_zone(&new.spec.source_cluster, zone)?;
+    super::in_zone("spec.sourceCluster", &new.spec.source_cluster, zone)?;
     only_request(new, facts)?;
     few_disks(new, facts)
 }
@@ -66,10 +65,7 @@ fn create(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
 fn protocol(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
     let spec = &new.spec;
     if spec.replication_protocol == Protocol::A {
-        let what = format!(
-            "the ProtectionZone of namespace {}",
-            namespace(&new.metadata)
-        );
+        let what = beside(&new.metadata, "ProtectionZone");
         let zone = known(&facts.zone, &what)?;
         if !zone.is_some_and(|z| z.has_gate("ReplicationProtocolA")) {
             let message = "ReplicationProtocolA is not supported yet";
@@ -86,10 +82,7 @@ fn protocol(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
 
 /// PR-5. A request that was refused holds nothing and does not keep out the one that corrects it.
 fn only_request(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
-    let what = format!(
-        "the ProtectionRequests of namespace {}",
-        namespace(&new.metadata)
-    );
+    let what = beside(&new.metadata, "ProtectionRequests");
     let holds = |other: &&ProtectionRequest| {
         let status = other.status.as_ref();
         let refused = status

@@ -22,29 +22,17 @@
 //!
 //! Each of these passes with a warning.
 
+use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
-use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
 
 use super::request_facts::Facts;
-use super::{Denial, Requester, Reviewed, any_zone, known, known_all, name, namespace};
+use super::{
+    Denial, Requester, Reviewed, any_zone, beside, in_zone, known, known_all, name, namespace,
+};
 use crate::group;
 
 const REFUSAL: &str = "spec.sourceCluster can only be changed by a FailoverRequest";
-
-/// PR-4.
-pub(super) fn in_zone(cluster: &str, zone: &ProtectionZone) -> Result<(), Denial> {
-    let all = zone.cluster_names();
-    if all.contains(&cluster) {
-        return Ok(());
-    }
-    let message = format!(
-        "spec.sourceCluster \"{cluster}\" is not a cluster of ProtectionZone {}",
-        name(&zone.metadata)
-    );
-    Err(Denial::invalid("spec.sourceCluster", message)
-        .help(format!("Set it to {}.", all.join(" or "))))
-}
 
 /// Judges a change of the field.
 pub(super) fn judge(
@@ -71,7 +59,7 @@ pub(super) fn judge(
         )));
     }
     let zone = any_zone(&facts.zone, namespace(&old.metadata))?;
-    in_zone(&new.spec.source_cluster, zone)?;
+    in_zone("spec.sourceCluster", &new.spec.source_cluster, zone)?;
     let stray = !zone
         .cluster_names()
         .contains(&old.spec.source_cluster.as_str());
@@ -119,7 +107,7 @@ fn group_in_need(
     new: &ProtectionRequest,
     facts: &Facts,
 ) -> Result<bool, Denial> {
-    let of = |kind: &str| format!("the {kind} of namespace {}", namespace(&old.metadata));
+    let of = |kind: &str| beside(&old.metadata, kind);
     // A request without a group has no other members, whatever the requests are.
     let groups = known_all(&facts.groups, &of("ProtectionGroups"))?;
     let mine: Vec<_> = groups

@@ -4,7 +4,7 @@ use farshore_common::{Seen, words};
 use farshore_site_recovery_api::policy_settings::PolicySettings;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone};
 
-use super::{Asked, Change, Denial, Verdict, known, known_all, name, namespace};
+use super::{Asked, Change, Denial, Verdict, beside, known, known_all, name};
 use crate::protection::policy::governing;
 
 /// What decides which policy governs a request.
@@ -18,7 +18,7 @@ pub struct Facts {
 
 impl Facts {
     fn policy_of(&self, request: &ProtectionRequest) -> Result<Option<&str>, Denial> {
-        let of = |kind: &str| format!("the {kind} of namespace {}", namespace(&request.metadata));
+        let of = |kind: &str| beside(&request.metadata, kind);
         let zone = known(&self.zone, &of("ProtectionZone"))?;
         let policies = known_all(&self.policies, &of("DRBDReplicationPolicies"))?;
         let policy = zone.and_then(|zone| governing(policies, zone, request));

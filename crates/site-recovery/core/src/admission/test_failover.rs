@@ -16,7 +16,8 @@ use farshore_site_recovery_api::{ProtectionGroup, TestFailover};
 use super::failover_request::{already_active, existing_group};
 use super::protection_group::locked;
 use super::{
-    Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, known, known_all, name, namespace,
+    Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, beside, known, known_all, name,
+    namespace,
 };
 
 /// What the answers depend on. Creation: all of them. The rest: none.
@@ -86,10 +87,7 @@ fn create(new: &TestFailover, facts: &Facts) -> Result<(), Denial> {
         return Err(Denial::forbidden("spec.protectionGroupRef.name", message)
             .help("Create the test when that failover has ended."));
     }
-    let what = format!(
-        "the TestFailovers of namespace {}",
-        namespace(&new.metadata)
-    );
+    let what = beside(&new.metadata, "TestFailovers");
     let runs = |t: &&TestFailover| {
         let phase = t.status.as_ref().and_then(|s| s.phase);
         t.spec.protection_group_ref.name == *named

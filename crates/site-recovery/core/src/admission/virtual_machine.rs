@@ -19,6 +19,7 @@
 //! off by hand; that is the way out when the ProtectionRequest is lost, and the refusal of a deletion says
 //! so.
 
+use farshore_common::object::path;
 use farshore_common::{Cause, Seen};
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::annotations;
@@ -89,7 +90,7 @@ fn guarded(vm: &Value, facts: &Facts, rules: impl FnOnce() -> Result<(), Denial>
             Ok(()),
             vec![format!(
                 "cannot check whether VirtualMachine {} is protected by Site Recovery ({why}); the change is allowed unchecked",
-                title(vm)
+                path(vm)
             )],
         ),
     }
@@ -108,7 +109,7 @@ fn update(old: &Value, new: &Value, facts: &Facts) -> Verdict {
         if let Some(field) = moved {
             let message = format!(
                 "VirtualMachine {} is protected by Site Recovery: node placement cannot be changed",
-                title(old)
+                path(old)
             );
             return Err(Denial::forbidden(
                 &format!("spec.template.spec.{field}"),
@@ -174,7 +175,7 @@ fn replicated_volumes(old: &Value, new: &Value, facts: &Facts) -> Result<(), Den
         if replicated && !after.contains(volume) && !is_out {
             let message = format!(
                 "VirtualMachine {} is protected by Site Recovery: replicated volumes cannot be changed; unprotect it first",
-                title(old)
+                path(old)
             );
             return Err(Denial::forbidden("spec.template.spec.volumes", message));
         }
@@ -199,14 +200,14 @@ fn added(old: &Value, new: &Value) -> Vec<String> {
 
 /// VM-4. `vm` is what stands there, or shall.
 fn start(vm: &Value, facts: &Facts) -> Result<(), Denial> {
-    let what = format!("the DRBDResource of VirtualMachine {}", title(vm));
+    let what = format!("the DRBDResource of VirtualMachine {}", path(vm));
     // While it is staged, the VM runs on its own disks whatever the role.
     let own_disks = |r: &DRBDResource| r.spec.initial_source && Options::of(r).staged;
     match known(&facts.resource, &what)? {
         Some(resource) if resource.spec.role == Role::Secondary && !own_disks(resource) => {
             let message = format!(
                 "VirtualMachine {} is a standby; it can only be started by a failover",
-                title(vm)
+                path(vm)
             );
             Err(Denial::forbidden("spec", message).help(format!(
                 "Create a FailoverRequest to {} on the hub, in namespace {}.",
@@ -222,20 +223,11 @@ fn start(vm: &Value, facts: &Facts) -> Result<(), Denial> {
 fn no_deletion(vm: &Value) -> Denial {
     let message = format!(
         "VirtualMachine {} is protected by Site Recovery; delete its ProtectionRequest first",
-        title(vm)
+        path(vm)
     );
     let owner = disks::owner(vm).unwrap_or("of this VM");
     Denial::forbidden("", message).help(format!(
         "ProtectionRequest {owner} is on the hub. If the hub is permanently lost, remove this VM's DRBDResource and the annotation {}.",
         annotations::PROTECTED_BY
     ))
-}
-
-/// `namespace/name` of an object.
-pub(super) fn title(object: &Value) -> String {
-    let part = |field: &str| {
-        let value = object.get("metadata").and_then(|m| m.get(field));
-        value.and_then(Value::as_str).unwrap_or_default()
-    };
-    format!("{}/{}", part("namespace"), part("name"))
 }

@@ -16,7 +16,7 @@ use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::zone::{Distribution, ZoneCluster};
 use farshore_site_recovery_api::zone_settings::gates::{ADOPT_SITE_GROUPS, HUB_ON_SITE};
 
-use super::{Asked, Change, Denial, Verdict, fixed, known, name, namespace};
+use super::{Asked, Change, Denial, Verdict, beside, fixed, known, name, namespace};
 use crate::zone::network::Cidr;
 
 /// Gates that the product asks for.
@@ -167,10 +167,7 @@ fn update(old: &ProtectionZone, new: &ProtectionZone, facts: &Facts) -> Result<(
 }
 
 fn requests(zone: &ProtectionZone, facts: &Facts) -> Result<usize, Denial> {
-    let what = format!(
-        "the ProtectionRequests of namespace {}",
-        namespace(&zone.metadata)
-    );
+    let what = beside(&zone.metadata, "ProtectionRequests");
     Ok(known(&facts.requests, &what)?.copied().unwrap_or(0))
 }
 

@@ -117,8 +117,7 @@ impl ZoneObjects {
                 state(f),
                 None | Some(FailoverState::Pending | FailoverState::Blocked)
             );
-            let made = f.metadata.creation_timestamp.as_ref().map(|t| t.0);
-            (waits, made, &f.metadata.name)
+            (waits, crate::age(&f.metadata))
         })
     }
 }

@@ -309,9 +309,7 @@ pub fn arriving<'a>(
 
 /// Requests take their turns by creationTimestamp, then by name.
 pub(super) fn turn(request: &FailoverRequest) -> (Option<Timestamp>, &str) {
-    let meta = &request.metadata;
-    let created = meta.creation_timestamp.as_ref().map(|t| t.0);
-    (created, meta.name.as_deref().unwrap_or_default())
+    crate::age(&request.metadata)
 }
 
 /// The request whose turn is first of those that wait, if that is before this one. One that is being deleted has given up

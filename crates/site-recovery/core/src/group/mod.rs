@@ -9,10 +9,7 @@ use farshore_site_recovery_api::meta::labels::MIRROR;
 
 /// Whether a group is a mirror of one on the hub.
 pub fn is_mirror(group: &ProtectionGroup) -> bool {
-    let labels = group.metadata.labels.as_ref();
-    labels
-        .and_then(|all| all.get(MIRROR))
-        .is_some_and(|value| value == "true")
+    farshore_common::meta::label(&group.metadata, MIRROR) == "true"
 }
 
 /// The label selector of mirrors.

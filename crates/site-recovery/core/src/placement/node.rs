@@ -58,10 +58,7 @@ fn keep(seen: &Observed, bound: &str, decision: &mut Decision) -> NewCondition {
             Cause::of(refs::node(&seen.cluster, bound), "no longer exists"),
         )
         .advise("Bring it back under this name, or unprotect the VM and protect it again")
-        .run(format!(
-            "kubectl --context {} get nodes",
-            shell(&seen.cluster)
-        ));
+        .run(get_nodes(seen));
         return NewCondition::met(reasons::BOUND, message);
     };
     let current = local.map(|l| &l.address);
@@ -215,11 +212,10 @@ fn wait(seen: &Observed, cause: String, node: Option<&str>) -> String {
             Cause::from(cause).about(refs::node(&seen.cluster, node)),
         )
         .into(),
-        None => Problem::new(fact, cause)
-            .run(format!(
-                "kubectl --context {} get nodes",
-                shell(&seen.cluster)
-            ))
-            .into(),
+        None => Problem::new(fact, cause).run(get_nodes(seen)).into(),
     }
+}
+
+fn get_nodes(seen: &Observed) -> String {
+    format!("kubectl --context {} get nodes", shell(&seen.cluster))
 }

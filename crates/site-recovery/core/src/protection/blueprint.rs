@@ -126,7 +126,7 @@ fn missing(wanted: &Value, found: &Value, path: &str, paths: &mut Vec<String>) {
 }
 
 /// Pins a VM to the node with this label `kubernetes.io/hostname`.
-pub(super) fn pin_node(vm: &mut Value, node: &str) {
+pub(crate) fn pin_node(vm: &mut Value, node: &str) {
     let path = ["spec", "template", "spec", "nodeSelector", HOSTNAME];
     vm::set(vm, &path, json!(node));
 }

@@ -105,12 +105,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     let synced = health.trouble.is_none() && drbd_volumes::all_reported(ctx, &volumes);
     let down = conditions::is_true(&decision.status.conditions, condition::VM_STOPPED);
     let moved = swapped && !downtime::is_held(machine) && !down;
-    let standby = ctx
-        .t
-        .vm
-        .present()
-        .is_some_and(|vm| disks::owner(vm) == Some(&ctx.owner()));
-    let standby = standby && health::frontend_ready(ctx.t) && labelled;
+    let standby = staging::has_standby(ctx) && health::frontend_ready(ctx.t) && labelled;
     phase(ctx, decision, &health, synced && moved && standby, machine);
     if let Some(dependencies) = dependencies {
         recoverable::report(ctx, decision, &dependencies);

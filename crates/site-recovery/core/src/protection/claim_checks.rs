@@ -8,6 +8,7 @@ use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt;
 use serde_json::Value;
 
 use super::context::RequestContext;
@@ -202,11 +203,7 @@ fn disk(
     let Some(found) = ctx.s.claim(claim) else {
         return not_ready("does not exist");
     };
-    let import = found
-        .metadata
-        .annotations
-        .as_ref()
-        .and_then(|a| a.get(IMPORT_PHASE));
+    let import = found.annotations().get(IMPORT_PHASE);
     if import.is_some_and(|phase| phase != "Succeeded") {
         return not_ready("is still being imported");
     }

@@ -9,6 +9,7 @@ use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, VmRef, names};
 use jiff::Timestamp;
+use kube::ResourceExt;
 
 use super::Step;
 use super::{Decision, Observed, SETTLED, Side, WAITING, is_half_adopted, policy, zone_refusal};
@@ -198,13 +199,8 @@ impl<'a> RequestContext<'a> {
             .into_iter()
             .filter_map(|side| side.resource.present());
         self.chosen().is_some()
-            && resources.any(|r| {
-                r.metadata
-                    .annotations
-                    .as_ref()
-                    .and_then(|a| a.get(annotations::RESOLVE_SPLIT_BRAIN))
-                    == self.chosen()
-            })
+            && resources
+                .any(|r| r.annotations().get(annotations::RESOLVE_SPLIT_BRAIN) == self.chosen())
     }
 
     fn chosen(&self) -> Option<&String> {
@@ -217,14 +213,10 @@ impl<'a> RequestContext<'a> {
     /// and a guest that got half of it would find disks of two histories. Once the target was chosen, its disks
     /// follow one after the other.
     fn follows_in_part(&self) -> bool {
-        let sides = [self.s, self.t].map(|side| side.resource.present());
-        let told = self.choice_is_passed_on();
-        let status = sides[1].and_then(|r| r.status.as_ref());
         // The side that finds it first may hang up before the other has.
-        let mut statuses = sides.into_iter().filter_map(|r| r?.status.as_ref());
-        !told
-            && statuses.any(|s| s.split_brain == Some(true))
-            && status.is_some_and(|s| {
+        (self.s.is_split() || self.t.is_split())
+            && !self.choice_is_passed_on()
+            && self.t.status().is_some_and(|s| {
                 let follows =
                     |v: &DRBDVolumeStatusEntry| v.connection_state == ConnectionState::Connected;
                 s.volumes.iter().any(follows) && !s.volumes.iter().all(follows)
@@ -252,9 +244,7 @@ impl<'a> RequestContext<'a> {
     }
 
     fn is_told(&self, annotation: &str) -> bool {
-        let all = self.seen.request.metadata.annotations.as_ref();
-        all.and_then(|a| a.get(annotation))
-            .is_some_and(|v| v == "true")
+        meta::annotation(&self.seen.request.metadata, annotation) == "true"
     }
 
     /// Sets a condition of the status.
@@ -296,8 +286,7 @@ impl<'a> RequestContext<'a> {
 
     /// Namespace of the request.
     pub fn namespace(&self) -> &'a str {
-        let namespace = &self.seen.request.metadata.namespace;
-        namespace.as_deref().unwrap_or_default()
+        meta::namespace(&self.seen.request.metadata)
     }
 
     /// The command that sets an annotation of this request.

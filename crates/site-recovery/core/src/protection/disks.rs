@@ -55,34 +55,31 @@ pub fn creator(vm: &Value) -> Option<&str> {
     vm::annotation(vm, annotations::CREATED_BY)
 }
 
+/// A volume as a VM has it that runs from its replicated disk.
+fn on_frontend(volume: &ProtectedVolume) -> vm::Volume {
+    vm::Volume {
+        name: volume.name.clone(),
+        source: Source::Claim(names::frontend_pvc(&volume.pvc)),
+    }
+}
+
 /// Whether every replicated volume of the VM runs from its replicated disk.
 pub fn is_swapped(vm: &Value, replicated: &[ProtectedVolume]) -> bool {
     let volumes = vm::volumes(vm);
     let mut named = replicated.iter().filter(|r| !volumes::is_state(r));
-    named.all(|r| {
-        let frontend = Source::Claim(names::frontend_pvc(&r.pvc));
-        volumes
-            .iter()
-            .any(|v| v.name == r.name && v.source == frontend)
-    })
+    named.all(|r| volumes.contains(&on_frontend(r)))
 }
 
 /// Whether any replicated volume of the VM runs from its replicated disk.
 pub fn is_swapped_in_part(vm: &Value, replicated: &[ProtectedVolume]) -> bool {
     let volumes = vm::volumes(vm);
-    replicated.iter().any(|r| {
-        let frontend = Source::Claim(names::frontend_pvc(&r.pvc));
-        volumes
-            .iter()
-            .any(|v| v.name == r.name && v.source == frontend)
-    })
+    replicated.iter().any(|r| volumes.contains(&on_frontend(r)))
 }
 
 /// Whether a running VM has the claim behind one of its replicated disks: what it writes there passes DRBD by.
 pub fn runs_beside(instance: &Value, replicated: &[ProtectedVolume]) -> bool {
-    let volumes = instance.pointer("/spec/volumes").and_then(Value::as_array);
     let is_backing = |claim: &String| replicated.iter().any(|r| r.pvc == *claim);
-    vm::volumes_of(volumes.map_or(&[], Vec::as_slice))
+    vm::attached(instance)
         .iter()
         .any(|v| matches!(&v.source, Source::Claim(claim) if is_backing(claim)))
 }
@@ -103,10 +100,7 @@ pub fn unreplicated(
     for volume in named.iter().chain(&running) {
         let clause = match &volume.source {
             Source::Claim(claim) => {
-                let copied = replicated
-                    .iter()
-                    .any(|r| r.name == volume.name && names::frontend_pvc(&r.pvc) == *claim);
-                if copied {
+                if replicated.iter().any(|r| on_frontend(r) == *volume) {
                     continue;
                 }
                 // KubeVirt takes a disk out of a running VM only if it was plugged into that.
@@ -231,13 +225,7 @@ pub(super) fn forget_templates(vm: &mut Value) {
 /// Brings a VM back to what it was before protection, as far as protection changed it.
 pub fn restore(vm: &mut Value) {
     if let Some(kept) = Originals::of(vm) {
-        if let Some(Value::Array(volumes)) = vm.pointer_mut("/spec/template/spec/volumes") {
-            for volume in volumes {
-                if let Some(before) = kept.volumes.iter().find(|k| k["name"] == volume["name"]) {
-                    *volume = before.clone();
-                }
-            }
-        }
+        put_back(vm, &kept.volumes);
         if !kept.data_volume_templates.is_empty() {
             let mut templates = kept.data_volume_templates.clone();
             if let Some(Value::Array(own)) = vm.pointer("/spec/dataVolumeTemplates") {
@@ -308,16 +296,20 @@ pub fn without_left(vm: &Value, held: &[&str]) -> Value {
     if left.is_empty() {
         return new;
     }
-    if let Some(Value::Array(volumes)) = new.pointer_mut("/spec/template/spec/volumes") {
-        for volume in volumes {
-            if let Some(own) = left.iter().find(|k| k["name"] == volume["name"]) {
-                *volume = own.clone();
-            }
-        }
-    }
+    put_back(&mut new, &left);
     kept.volumes = stay;
     kept.write_to(&mut new);
     new
+}
+
+/// Replaces the volumes of these names with their originals.
+fn put_back(vm: &mut Value, originals: &[Value]) {
+    let volumes = vm.pointer_mut("/spec/template/spec/volumes");
+    for volume in volumes.and_then(Value::as_array_mut).into_iter().flatten() {
+        if let Some(own) = originals.iter().find(|k| k["name"] == volume["name"]) {
+            *volume = own.clone();
+        }
+    }
 }
 
 #[cfg(test)]

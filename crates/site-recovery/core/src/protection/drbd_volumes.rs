@@ -15,31 +15,21 @@ pub(crate) fn missing_views(ctx: &RequestContext, volumes: &[ProtectedVolume]) -
     if ctx.seen.request.metadata.deletion_timestamp.is_some() {
         return Vec::new();
     }
-    let there = |view: &DRBDVolume| {
-        let mut all = ctx.seen.drbd_volumes.iter();
-        all.any(|v| v.metadata.name == view.metadata.name)
-    };
-    volumes
+    let missing = volumes
         .iter()
         .enumerate()
-        .map(|(index, volume)| drbd_volume(ctx, index, volume))
-        .filter(|view| !there(view))
-        .map(|view| Step::CreateDrbdVolume {
-            volume: Box::new(view),
-        })
-        .collect()
+        .filter(|(index, _)| live(ctx, *index).is_none());
+    let views = missing.map(|(index, volume)| Box::new(drbd_volume(ctx, index, volume)));
+    Vec::from_iter(views.map(|volume| Step::CreateDrbdVolume { volume }))
 }
 
 /// The DRBDVolumes whose disk was grown since.
 pub(crate) fn grown_views(ctx: &RequestContext, volumes: &[ProtectedVolume]) -> Vec<Step> {
     let mut steps = Vec::new();
     for (index, volume) in volumes.iter().enumerate() {
-        let name = name_of(ctx, index);
-        let mut all = ctx.seen.drbd_volumes.iter();
-        let live = all.find(|v| v.metadata.name.as_deref() == Some(&name));
-        if live.is_some_and(|v| v.spec.size_bytes < volume.size_bytes) {
+        if live(ctx, index).is_some_and(|v| v.spec.size_bytes < volume.size_bytes) {
             steps.push(Step::GrowDrbdVolume {
-                name,
+                name: name_of(ctx, index),
                 size_bytes: volume.size_bytes,
             });
         }
@@ -82,12 +72,9 @@ pub(crate) fn reports(ctx: &RequestContext, health: &Health) -> Vec<Step> {
     let settled = crate::is_replicated(&ctx.seen.request);
     for (index, volume) in health.volumes.iter().enumerate() {
         let name = name_of(ctx, index);
-        let live = ctx
-            .seen
-            .drbd_volumes
-            .iter()
-            .find(|v| v.metadata.name.as_deref() == Some(&name));
-        let Some(live) = live else { continue };
+        let Some(live) = live(ctx, index) else {
+            continue;
+        };
         let old = live.status.clone().unwrap_or_default();
         let mut new = old.clone();
         let was_synced = settled
@@ -125,16 +112,16 @@ pub(crate) fn reports(ctx: &RequestContext, health: &Health) -> Vec<Step> {
 
 /// Whether every volume's DRBDVolume has reported its full sync: the gate of the swap.
 pub(crate) fn all_reported(ctx: &RequestContext, volumes: &[ProtectedVolume]) -> bool {
-    !volumes.is_empty()
-        && (0..volumes.len()).all(|index| {
-            let name = name_of(ctx, index);
-            ctx.seen.drbd_volumes.iter().any(|v| {
-                v.metadata.name.as_deref() == Some(&name)
-                    && v.status.as_ref().and_then(|s| s.phase) == Some(DRBDVolumePhase::Synced)
-            })
-        })
+    let phase = |index| live(ctx, index)?.status.as_ref()?.phase;
+    !volumes.is_empty() && (0..volumes.len()).all(|i| phase(i) == Some(DRBDVolumePhase::Synced))
 }
 
 fn name_of(ctx: &RequestContext, index: usize) -> String {
     names::drbd_volume(&ctx.resource, i32::try_from(index).unwrap_or(i32::MAX))
+}
+
+/// The DRBDVolume of the volume at this index, if it exists.
+fn live<'a>(ctx: &RequestContext<'a>, index: usize) -> Option<&'a DRBDVolume> {
+    let (name, mut all) = (name_of(ctx, index), ctx.seen.drbd_volumes.iter());
+    all.find(|v| v.metadata.name.as_ref() == Some(&name))
 }

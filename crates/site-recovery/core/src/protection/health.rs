@@ -13,7 +13,7 @@ use farshore_site_recovery_api::protection_request::{DiskStates, ProtectedVolume
 use super::{Side, roles};
 use crate::drbd::volume_lost;
 use crate::placement::reasons;
-use crate::refs;
+use crate::{refs, replication};
 
 /// Health of a pair.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,7 +48,7 @@ pub struct Degradation {
 /// The way out for a pair whose source is gone. The source is never recreated, because its data would be taken for the
 /// newest. A replica that is UpToDate can take its place.
 fn source_gone(target: &str, t: &Side) -> String {
-    let status = t.resource.present().and_then(|r| r.status.as_ref());
+    let status = t.status();
     let disk = status.and_then(|s| s.disk_state);
     if disk == Some(DiskState::UpToDate) && status.is_some_and(|s| s.split_brain != Some(true)) {
         format!(
@@ -183,10 +183,7 @@ pub fn of(
             ..volume.clone()
         });
     }
-    let split_brain = [primary, standby]
-        .into_iter()
-        .flatten()
-        .any(|r| r.status.as_ref().and_then(|s| s.split_brain) == Some(true));
+    let split_brain = s.is_split() || t.is_split();
     let mut health = Health {
         volumes: seen,
         percent,
@@ -218,8 +215,7 @@ pub(super) fn bypass(cluster: &str, side: &Side) -> Option<Cause> {
 
 /// Whether the side's agent has stopped reporting, so that the status of its DRBDResource may be stale.
 pub(super) fn is_agent_down(side: &Side) -> bool {
-    conditions::get(side.conditions(), resource_condition::AGENT_READY)
-        .is_some_and(|c| c.status == "False")
+    side.resource.present().is_some_and(replication::is_stale)
 }
 
 /// What is broken between a side's VM and its disks: the agent, a claim, the anchor. Steps in progress are no fault.
@@ -345,22 +341,14 @@ fn trouble(
         return Some(trouble);
     }
     if !roles::seen(&s.resource, Role::Primary, epoch) {
-        let role = s
-            .resource
-            .present()
-            .and_then(|r| r.status.as_ref()?.role)
-            .unwrap_or(Role::Unknown);
+        let role = s.status().and_then(|s| s.role).unwrap_or(Role::Unknown);
         let cause = match role {
             Role::Primary => format!("DRBD on {source} has not confirmed role epoch {epoch}"),
             role => format!("DRBD on {source} is {role} instead of Primary"),
         };
         return Some(Degradation::new(condition::NOT_PRIMARY, cause, s, ""));
     }
-    if let Some(until) = t
-        .resource
-        .present()
-        .and_then(|r| r.status.as_ref()?.held_until.as_ref())
-    {
+    if let Some(until) = t.status().and_then(|s| s.held_until.as_ref()) {
         let cause = format!("replication to {target} is held for the snapshots of a TestFailover");
         return Some(Degradation::new(
             condition::HELD_FOR_SNAPSHOTS,
@@ -419,13 +407,13 @@ fn trouble(
 
 /// Whether a side answers and says that it does not hear its peer.
 fn is_disconnected(side: &Side) -> bool {
-    let status = side.resource.present().and_then(|r| r.status.as_ref());
+    let status = side.status();
     status.is_some_and(|s| !s.volumes.is_empty()) && !says_connected(side)
 }
 
 /// Whether a side reports all its volumes, and all as connected.
 fn says_connected(side: &Side) -> bool {
-    let status = side.resource.present().and_then(|r| r.status.as_ref());
+    let status = side.status();
     let volumes = status.map(|s| s.volumes.as_slice()).unwrap_or_default();
     let connected = |v: &DRBDVolumeStatusEntry| v.connection_state == ConnectionState::Connected;
     !volumes.is_empty() && volumes.iter().all(connected)
@@ -470,15 +458,7 @@ fn leaving((source, s): (&str, &Side), (target, t): (&str, &Side)) -> Option<Deg
 
 /// Whether the frontend PVCs of a side are ready for a VM.
 pub fn frontend_ready(side: &Side) -> bool {
-    side.resource
-        .present()
-        .and_then(|r| r.status.as_ref())
-        .is_some_and(|s| {
-            farshore_common::conditions::is_true(
-                &s.conditions,
-                farshore_site_recovery_api::conditions::resource::FRONTEND_READY,
-            )
-        })
+    conditions::is_true(side.conditions(), resource_condition::FRONTEND_READY)
 }
 
 /// Whether a side is bound to a node and knows its address.

@@ -249,7 +249,7 @@ fn give_back(ctx: &RequestContext, decision: &mut Decision, machine: &Value) -> 
 }
 
 /// Writes a VM, if that changes anything and nothing else is written to it in this look.
-fn patch(
+pub(super) fn patch(
     cluster: &str,
     decision: &mut Decision,
     (old, new): (&Value, &Value),

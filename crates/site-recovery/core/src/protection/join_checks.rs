@@ -45,9 +45,7 @@ pub(super) fn in_use(ctx: &RequestContext, pvc: &str) -> bool {
     let Some(instance) = ctx.s.vmi.present() else {
         return ctx.s.vmi.unknown().is_some();
     };
-    let volumes = instance.pointer("/spec/volumes").and_then(Value::as_array);
-    let volumes = vm::volumes_of(volumes.map_or(&[], Vec::as_slice));
-    volumes
+    vm::attached(instance)
         .iter()
         .any(|v| v.source == Source::Claim(pvc.into()))
 }

@@ -7,6 +7,7 @@ use farshore_common::{Cause, Note, Problem, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::annotations;
+use kube::ResourceExt;
 
 use super::context::RequestContext;
 use super::health::{self, Health};
@@ -18,10 +19,8 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision, health: &Hea
     let named = ctx
         .seen
         .request
-        .metadata
-        .annotations
-        .as_ref()
-        .and_then(|a| a.get(annotations::REPLACE_NODE));
+        .annotations()
+        .get(annotations::REPLACE_NODE);
     let standby = health::node(ctx.t);
     if let Some(named) = named
         && ctx.t.resource.unknown().is_none()

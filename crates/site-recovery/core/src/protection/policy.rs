@@ -21,14 +21,9 @@ pub fn default_of<'a>(
     policies: &'a [DRBDReplicationPolicy],
     zone: &str,
 ) -> Option<&'a DRBDReplicationPolicy> {
-    let name = |p: &DRBDReplicationPolicy| p.metadata.name.clone().unwrap_or_default();
-    policies
-        .iter()
-        .filter(|p| p.spec.is_default)
-        .min_by_key(|p| {
-            let created = p.metadata.creation_timestamp.as_ref().map(|t| t.0);
-            (name(p) != names::default_policy(zone), created, name(p))
-        })
+    let own = names::default_policy(zone);
+    let defaults = policies.iter().filter(|p| p.spec.is_default);
+    defaults.min_by_key(|&p| (meta::name(&p.metadata) != own, crate::age(&p.metadata)))
 }
 
 /// The policy whose parameters a request gets.

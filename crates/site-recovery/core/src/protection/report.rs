@@ -18,7 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 /// What each side of a split brain has that the other lacks: who chooses gives one of the two up.
 fn split_writes(ctx: &RequestContext) -> String {
     let side = |(cluster, side): (&str, &Side)| {
-        let told = side.resource.present().and_then(|r| r.status.as_ref());
+        let told = side.status();
         match told.and_then(|s| s.out_of_sync_bytes) {
             Some(differs) => format!("cluster {cluster} {}", words::bytes(differs)),
             None => format!("cluster {cluster} an unknown amount"),

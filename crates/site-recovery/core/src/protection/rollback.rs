@@ -38,7 +38,7 @@ pub(super) fn due(
             Some(ctx.about_vm(ctx.source, ctx.seen.trouble.clone()?))
         }
         (Stage::Stopped, lasted) if lasted >= TIMEOUT && !syncs => {
-            let status = ctx.s.resource.present().and_then(|r| r.status.as_ref());
+            let status = ctx.s.status();
             let message = status.and_then(|s| s.message.as_deref());
             let cause = match message.map(crate::message::without_command) {
                 Some(message) => format!("DRBD on {} did not come up: {message}", ctx.source),

@@ -19,7 +19,7 @@ use super::{
     namespace, recoverable, resource, roles, standby, state, strict, validate,
 };
 use crate::placement::BYPASS_CLEARED;
-use crate::{refs, run_state, vm};
+use crate::{refs, run_state};
 use farshore_site_recovery_api::conditions::resource::BYPASSED;
 use serde_json::json;
 
@@ -166,16 +166,8 @@ fn mark_again(ctx: &RequestContext, decision: &mut Decision) {
     if ctx.s.vmi.present().is_some() {
         run_state::finish_start(&mut new, ctx.guest());
     }
-    let cluster: String = ctx.source.into();
-    let is_written = |s: &Step| matches!(s, Step::PatchVm { cluster: of, .. } if *of == cluster);
-    if let Some(patch) = vm::patch(machine, &new).filter(|_| !decision.steps.iter().any(is_written))
-    {
-        decision.steps.push(Step::PatchVm {
-            cluster,
-            purpose: "mark it as protected again",
-            patch,
-        });
-    }
+    let purpose = "mark it as protected again";
+    join::patch(ctx.source, decision, (machine, &new), purpose);
 }
 
 /// The VM is on its replicated disks again, and DRBD does not know what was written beside it. The copy is made anew with
@@ -188,7 +180,7 @@ fn resync_after_bypass(
     epoch: i64,
 ) {
     let (source, cluster) = (ctx.source, ctx.target);
-    let own = ctx.s.resource.present().and_then(|r| r.status.as_ref());
+    let own = ctx.s.status();
     let is_whole = own.is_some_and(|s| s.disk_state == Some(DiskState::UpToDate))
         && roles::seen(&ctx.s.resource, Role::Primary, epoch)
         && !health.split_brain;
@@ -305,7 +297,7 @@ fn replace_target(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
 /// looked at leaves the word as it is.
 fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
     let mut waits = Vec::new();
-    let told = ctx.s.resource.present().and_then(|r| r.status.as_ref());
+    let told = ctx.s.status();
     for (index, volume) in health.volumes.iter_mut().enumerate() {
         if ctx.s.claim(&volume.pvc).is_none() {
             return;
@@ -363,7 +355,7 @@ fn report_two_instances(ctx: &RequestContext, decision: &mut Decision, epoch: i6
     let alone = ctx.t.mirrored.present() == Some(&false);
     decision.steps.extend(ctx.halt_standby().filter(|_| alone));
     // A site that lost its power returns with the objects of its last moment. One that lived on has seen its peer go.
-    let status = ctx.t.resource.present().and_then(|r| r.status.as_ref());
+    let status = ctx.t.status();
     let lived_on = !ctx.t.node_lost
         && status.is_some_and(|s| {
             s.role == Some(Role::Primary) && s.connection_state != Some(ConnectionState::Connected)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use farshore_common::{Cause, Seen};
 use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::{Deserialize, Serialize};
@@ -117,10 +118,19 @@ impl Side {
         self.pvcs.get(name)?.present()
     }
 
+    /// The status of the DRBDResource.
+    pub(super) fn status(&self) -> Option<&DRBDResourceStatus> {
+        self.resource.present()?.status.as_ref()
+    }
+
+    /// Whether DRBD reports a split brain here.
+    pub(super) fn is_split(&self) -> bool {
+        self.status().is_some_and(|s| s.split_brain == Some(true))
+    }
+
     /// The conditions of the DRBDResource.
     pub(super) fn conditions(&self) -> &[Condition] {
-        let status = self.resource.present().and_then(|r| r.status.as_ref());
-        status.map_or(&[], |s| &s.conditions)
+        self.status().map_or(&[], |s| &s.conditions)
     }
 
     /// The options of the DRBDResource.

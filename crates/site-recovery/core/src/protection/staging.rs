@@ -3,6 +3,7 @@
 //! The source's DRBDResource is created staged, and its agent measures the disks. Then the target's is created, staged
 //! too. When both agents are prepared, the standby VM is created and DRBD comes up on the target. Only then may the VM stop.
 
+use farshore_common::object::items;
 use farshore_common::{Cause, Problem, conditions, words};
 use farshore_site_recovery_api::conditions::resource as resource_condition;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
@@ -101,7 +102,7 @@ pub(super) fn is_prepared(cluster: &str, side: &Side) -> bool {
         && health::fault(cluster, side).is_none()
 }
 
-fn has_standby(ctx: &RequestContext) -> bool {
+pub(super) fn has_standby(ctx: &RequestContext) -> bool {
     ctx.t
         .vm
         .present()
@@ -207,13 +208,8 @@ pub(super) fn progress(ctx: &RequestContext) -> Problem {
 pub(super) fn busy(ctx: &RequestContext, vm: &Value) -> Option<Cause> {
     let busy = |cause: String| Some(ctx.about_vm(ctx.source, cause));
     let vmi = ctx.s.vmi.present();
-    if vmi.is_some_and(|vmi| {
-        let conditions = vmi.pointer("/status/conditions").and_then(Value::as_array);
-        conditions
-            .into_iter()
-            .flatten()
-            .any(|c| c["type"] == "Paused" && c["status"] == "True")
-    }) {
+    let is_paused = |c: &Value| c["type"] == "Paused" && c["status"] == "True";
+    if vmi.is_some_and(|vmi| items(&vmi["status"]["conditions"]).any(is_paused)) {
         return busy(format!("the VM is paused on cluster {}", ctx.source));
     }
     let migrating = vmi
@@ -235,10 +231,7 @@ pub(super) fn busy(ctx: &RequestContext, vm: &Value) -> Option<Cause> {
         ("snapshotInProgress", "a snapshot"),
         ("restoreInProgress", "a restore"),
     ] {
-        let name = vm
-            .get("status")
-            .and_then(|s| s.get(field))
-            .and_then(Value::as_str);
+        let name = vm["status"][field].as_str();
         if let Some(name) = name.filter(|n| !n.is_empty()) {
             return busy(format!("{what} of the VM is in progress ({name})"));
         }

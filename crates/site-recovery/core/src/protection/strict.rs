@@ -72,7 +72,7 @@ fn one_copy(ctx: &RequestContext, health: &Health) -> Option<(String, &'static s
         return Some((cause, "it reconnects"));
     }
     let (name, (cluster, disk)) = below(DiskState::UpToDate)?;
-    let source = ctx.s.resource.present().and_then(|r| r.status.as_ref());
+    let source = ctx.s.status();
     let mut volumes = source.iter().flat_map(|s| &s.volumes);
     let is_blocked = volumes.any(|v| v.replication_state == ReplicationState::WFBitMapS);
     let until = match is_blocked {
@@ -109,7 +109,7 @@ pub(super) fn report(ctx: &RequestContext, decision: &mut Decision, health: &Hea
     let is_suspended = mode.is_some_and(|c| c.reason == resource_condition::SUSPENDED)
         || health.connected == Some(false);
     // The agents of earlier releases let writes continue while the peer is connected.
-    let source = ctx.s.resource.present().and_then(|r| r.status.as_ref());
+    let source = ctx.s.status();
     let mut volumes = source.iter().flat_map(|s| &s.volumes);
     let continues =
         !is_suspended && volumes.any(|v| v.disk_state.min(v.peer_disk_state) < DiskState::UpToDate);

@@ -282,10 +282,7 @@ pub(crate) fn cannot_begin(ctx: &RequestContext) -> Option<(&'static str, Proble
 }
 
 fn is_split(ctx: &RequestContext) -> bool {
-    [ctx.s, ctx.t].into_iter().any(|side| {
-        let status = side.resource.present().and_then(|r| r.status.as_ref());
-        status.is_some_and(|s| s.split_brain == Some(true))
-    })
+    ctx.s.is_split() || ctx.t.is_split()
 }
 
 /// What the other conditions say stays true while the pair is taken apart.
@@ -552,7 +549,7 @@ fn lost<'a>(
     side: &Side,
     other: &Side,
 ) -> Option<String> {
-    let status = side.resource.present().and_then(|r| r.status.as_ref());
+    let status = side.status();
     let up = conditions::get(side.conditions(), resource_condition::UP);
     if up.is_some_and(|c| c.reason == resource_condition::DISK_IMAGE_LOST) {
         return Some("a disk.img is gone".into());
@@ -632,10 +629,7 @@ fn release_standby_vm(ctx: &RequestContext) -> Result<Option<Vec<Step>>, Box<Wai
                 "Stop it".into(),
             );
         }
-        if standby
-            .pointer("/metadata/deletionTimestamp")
-            .is_none_or(Value::is_null)
-        {
+        if !farshore_common::object::is_deleted(standby) {
             return Ok(Some(vec![Step::DeleteVm {
                 cluster: ctx.target.into(),
             }]));

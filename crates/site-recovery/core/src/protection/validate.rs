@@ -19,7 +19,7 @@ use super::{
     Decision, MOST_DISKS, MOVING, SETTLED, backing, claim_checks, disks, health, ports, roles,
     staging, state, volumes,
 };
-use crate::vm;
+use crate::{age, vm};
 
 /// Reason of a standby that is called old and was seen running.
 const STANDBY_RUNS: &str = "StandbyRuns";
@@ -265,10 +265,6 @@ fn machine<'a>(ctx: &RequestContext<'a>) -> Result<&'a Value, Verdict> {
 
 /// The request that holds this VM: one that has ports for it, or is older.
 fn protected_by_another(ctx: &RequestContext, vm: &Value) -> Option<String> {
-    let age = |r: &farshore_site_recovery_api::ProtectionRequest| {
-        let created = r.metadata.creation_timestamp.as_ref().map(|t| t.0);
-        (created, r.metadata.name.clone())
-    };
     let other = ctx.seen.others.iter().find(|other| {
         let holds = other.status.as_ref().is_some_and(|s| !s.volumes.is_empty());
         // A request that was refused holds nothing and must not keep out the one that corrects it.
@@ -276,7 +272,7 @@ fn protected_by_another(ctx: &RequestContext, vm: &Value) -> Option<String> {
             .status
             .as_ref()
             .is_some_and(|s| s.phase == Some(ProtectionPhase::Failed));
-        let earlier = !refused && age(other) < age(&ctx.seen.request);
+        let earlier = !refused && age(&other.metadata) < age(&ctx.seen.request.metadata);
         other.vm() == ctx.vm && (holds || earlier)
     });
     if let Some(other) = other {

@@ -7,6 +7,7 @@
 use farshore_common::conditions::Truth;
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::test_failover::{Isolation, NetworkIsolation};
+use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::objects::POLICY;
@@ -21,12 +22,7 @@ const DNS_PORTS: [i32; 2] = [53, 5353];
 
 /// Whether every node's network is known to enforce NetworkPolicies.
 pub(super) fn is_enforced(ctx: &TestContext) -> bool {
-    let served = |n: &k8s_openapi::api::core::v1::Node| {
-        n.metadata
-            .annotations
-            .as_ref()
-            .is_some_and(|a| a.contains_key(OVN_NODE))
-    };
+    let served = |n: &k8s_openapi::api::core::v1::Node| n.annotations().contains_key(OVN_NODE);
     let nodes = ctx.seen.target.nodes.present();
     nodes.is_some_and(|all| !all.is_empty() && all.iter().all(served))
 }

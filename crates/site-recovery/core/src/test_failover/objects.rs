@@ -1,27 +1,19 @@
 //! The objects that a test has created on its cluster, found by their label.
 
+use farshore_common::ObjectRef;
 use farshore_common::kind::{Kind, kind};
+use farshore_common::object::{name, namespace};
 use farshore_site_recovery_api::meta::labels;
 use serde_json::Value;
 
-/// Holds all that a test makes but the snapshots.
-pub const NAMESPACE: Kind = kind("v1", "Namespace", "namespaces");
-/// A copy's disk.
-pub const CLAIM: Kind = kind("v1", "PersistentVolumeClaim", "persistentvolumeclaims");
+/// Stands in for the account of a VM's `serviceAccount` volume. It goes with the namespace, and is never listed.
+pub use farshore_common::kind::SERVICE_ACCOUNT as ACCOUNT;
+pub use farshore_common::kind::{JOB, NAMESPACE, PERSISTENT_VOLUME_CLAIM as CLAIM};
+
+pub use crate::kinds::{INSTANCE, VM};
+
 /// Isolation.
 pub const POLICY: Kind = kind("networking.k8s.io/v1", "NetworkPolicy", "networkpolicies");
-/// A copy.
-pub const VM: Kind = kind("kubevirt.io/v1", "VirtualMachine", "virtualmachines");
-/// A copy that runs; KubeVirt makes it, with the labels of the copy's template.
-pub const INSTANCE: Kind = kind(
-    "kubevirt.io/v1",
-    "VirtualMachineInstance",
-    "virtualmachineinstances",
-);
-/// Stands in for the account of a VM's `serviceAccount` volume. It goes with the namespace, and is never listed.
-pub const ACCOUNT: Kind = kind("v1", "ServiceAccount", "serviceaccounts");
-/// Verifies the copies.
-pub const JOB: Kind = kind("batch/v1", "Job", "jobs");
 /// A snapshot of a standby disk, and its like in the test's namespace.
 pub const SNAPSHOT: Kind = kind(
     "snapshot.storage.k8s.io/v1",
@@ -35,7 +27,8 @@ pub const CONTENT: Kind = kind(
     "volumesnapshotcontents",
 );
 
-/// All of them, in the order in which they are read.
+/// All that a test makes, in the order in which they are read. Its namespace holds all but the snapshots. KubeVirt makes the
+/// instances, with the labels of the test VMs' templates.
 pub const KINDS: [Kind; 8] = [
     NAMESPACE, POLICY, CLAIM, VM, INSTANCE, JOB, SNAPSHOT, CONTENT,
 ];
@@ -77,11 +70,7 @@ impl TestObjects {
 
 /// `Kind namespace/name`.
 pub fn title(object: &Value) -> String {
-    let (kind, name) = (text(object, "/kind"), text(object, "/metadata/name"));
-    match text(object, "/metadata/namespace") {
-        "" => format!("{kind} {name}"),
-        namespace => format!("{kind} {namespace}/{name}"),
-    }
+    ObjectRef::new(text(object, "/kind"), namespace(object), name(object)).to_string()
 }
 
 /// A text of an object by its path; empty when there is none.

@@ -12,9 +12,6 @@ use crate::drbd::options::{Options, Origin};
 use crate::message;
 use crate::new_condition::NewCondition;
 
-/// By this label KubeVirt finds the state of a VM.
-pub(super) const LABEL: &str = "persistent-state-for";
-
 /// The volume that holds the state.
 pub(super) fn volume(resource: &DRBDResource) -> Option<&DRBDVolumeSpec> {
     let options = Options::of(resource);

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use farshore_common::conditions::{self, whole_second};
-use farshore_common::object::items;
 use farshore_common::{quantity, words};
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
@@ -21,8 +20,9 @@ use crate::drbd::options::Options;
 use crate::group::local::complaint;
 use crate::needs::{self, Need};
 use crate::new_condition::NewCondition;
-use crate::placement::{self, HOSTNAME};
-use crate::protection::disks;
+use crate::placement;
+use crate::protection::blueprint::pin_node;
+use crate::protection::{STATE_LABEL, disks};
 use crate::vm;
 
 /// Pods of a namespace with this label start only on a user-defined network.
@@ -182,7 +182,7 @@ fn disks_of(
         let mut mode = volume.volume_mode;
         if is_state {
             of_content["annotations"][ALLOW_MODE_CHANGE] = json!("true");
-            of_claim["labels"][state::LABEL] = json!(of.name);
+            of_claim["labels"][STATE_LABEL] = json!(of.name);
             mode = VolumeMode::Filesystem;
         }
         // A class may have rounded the replica up, and nothing smaller is restored from its snapshot.
@@ -270,22 +270,9 @@ fn copy(ctx: &TestContext, of: &VmRef, resource: &DRBDResource, standby: &Value)
         .collect();
     let mut copy = disks::detached(standby, &claims);
     set_apart(&mut copy);
-    let volumes = copy
-        .pointer_mut("/spec/template/spec/volumes")
-        .and_then(Value::as_array_mut);
-    let originals = items(&standby["spec"]["template"]["spec"]["volumes"]);
-    for (volume, original) in volumes.into_iter().flatten().zip(originals) {
-        if original["persistentVolumeClaim"]["readOnly"] == true {
-            volume["persistentVolumeClaim"]["readOnly"] = json!(true);
-        }
-    }
     // Node-local storage restores a snapshot only on its own node.
     if let Some(node) = placement::hostname(resource) {
-        vm::set(
-            &mut copy,
-            &["spec", "template", "spec", "nodeSelector", HOSTNAME],
-            json!(node),
-        );
+        pin_node(&mut copy, node);
     }
     copy["metadata"]["name"] = json!(ctx.copy(of));
     copy["metadata"]["namespace"] = json!(ctx.namespace);

@@ -10,12 +10,7 @@ pub fn pending(live: &Value, excused: usize) -> Option<String> {
     if !matches!(kind, "Deployment" | "DaemonSet") {
         return None;
     }
-    let metadata = &live["metadata"];
-    let name = format!(
-        "{kind} {}/{}",
-        metadata["namespace"].as_str().unwrap_or_default(),
-        metadata["name"].as_str().unwrap_or_default()
-    );
+    let name = format!("{kind} {}", farshore_common::object::path(live));
     if number("/status/observedGeneration").unwrap_or(0)
         < number("/metadata/generation").unwrap_or(1)
     {

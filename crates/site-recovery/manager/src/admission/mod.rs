@@ -73,11 +73,6 @@ async fn rpo_event(asked: Asked<farshore_site_recovery_api::RPOEvent>) -> Verdic
     admission::rpo_event::judge(&asked)
 }
 
-/// A fact that the verdict does not depend on.
-fn unasked<T>() -> Seen<T> {
-    Seen::Unknown("it was not read".into())
-}
-
 /// Looks at the hub, and at the workload clusters through it.
 struct Look {
     hub: Hub,

@@ -7,17 +7,13 @@ use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
 use super::{Look, unasked};
 
 pub(super) async fn answer(look: &Look, asked: Asked<DRBDReplicationPolicy>) -> Verdict {
-    judge(&asked, &facts(look, &asked).await)
-}
-
-async fn facts(look: &Look, asked: &Asked<DRBDReplicationPolicy>) -> Facts {
     let mut facts = Facts {
         ours: look.ours.clone(),
         zone: unasked(),
         policies: unasked(),
     };
     if asked.passes() || look.ours.has(&asked.by) {
-        return facts;
+        return judge(&asked, &facts);
     }
     let (was, is) = match &asked.change {
         Change::Create { new } => (false, new.spec.is_default),
@@ -31,5 +27,5 @@ async fn facts(look: &Look, asked: &Asked<DRBDReplicationPolicy>) -> Facts {
     if is && !was {
         facts.policies = look.all().await;
     }
-    facts
+    judge(&asked, &facts)
 }

@@ -8,10 +8,6 @@ use kube::ResourceExt;
 use super::{Look, unasked};
 
 pub(super) async fn answer(look: &Look, asked: Asked<ProtectionGroup>) -> Verdict {
-    judge(&asked, &facts(look, &asked).await)
-}
-
-async fn facts(look: &Look, asked: &Asked<ProtectionGroup>) -> Facts {
     let mut facts = Facts {
         zone: unasked(),
         requests: unasked(),
@@ -19,7 +15,7 @@ async fn facts(look: &Look, asked: &Asked<ProtectionGroup>) -> Facts {
         failover: unasked(),
     };
     if asked.passes() {
-        return facts;
+        return judge(&asked, &facts);
     }
     match &asked.change {
         Change::Create { .. } => {
@@ -38,5 +34,5 @@ async fn facts(look: &Look, asked: &Asked<ProtectionGroup>) -> Facts {
         }
         Change::Delete { .. } => {}
     }
-    facts
+    judge(&asked, &facts)
 }

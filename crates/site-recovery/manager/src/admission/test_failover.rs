@@ -7,10 +7,6 @@ use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
 use super::{Look, unasked};
 
 pub(super) async fn answer(look: &Look, asked: Asked<TestFailover>) -> Verdict {
-    judge(&asked, &facts(look, &asked).await)
-}
-
-async fn facts(look: &Look, asked: &Asked<TestFailover>) -> Facts {
     let mut facts = Facts {
         ours: look.ours.clone(),
         group: unasked(),
@@ -22,5 +18,5 @@ async fn facts(look: &Look, asked: &Asked<TestFailover>) -> Facts {
         (facts.group, facts.tests, facts.failover) =
             futures::future::join3(look.one(group), look.all(), look.failover(group)).await;
     }
-    facts
+    judge(&asked, &facts)
 }

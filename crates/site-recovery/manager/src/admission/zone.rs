@@ -8,30 +8,18 @@ use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
 use super::{Look, unasked};
 
 pub(super) async fn answer(look: &Look, asked: Asked<ProtectionZone>) -> Verdict {
-    judge(&asked, &facts(look, &asked).await)
-}
-
-async fn facts(look: &Look, asked: &Asked<ProtectionZone>) -> Facts {
-    let mut facts = Facts {
-        requests: unasked(),
+    let networks = |z: &ProtectionZone| -> Vec<_> {
+        let clusters = z.spec.clusters.iter();
+        clusters.map(|c| c.replication_network.clone()).collect()
     };
-    if asked.passes() {
-        return facts;
-    }
-    match &asked.change {
-        Change::Create { .. } => {}
-        Change::Update { old, new } => {
-            let network = |z: &ProtectionZone| -> Vec<_> {
-                let clusters = z.spec.clusters.iter();
-                clusters.map(|c| c.replication_network.clone()).collect()
-            };
-            if network(old) != network(new) {
-                facts.requests = look.all::<ProtectionRequest>().await.map(Vec::len);
-            }
-        }
-        Change::Delete { .. } => {
-            facts.requests = look.all::<ProtectionRequest>().await.map(Vec::len);
-        }
-    }
-    facts
+    let matters = match &asked.change {
+        Change::Create { .. } => false,
+        Change::Update { old, new } => networks(old) != networks(new),
+        Change::Delete { .. } => true,
+    };
+    let requests = match matters && !asked.passes() {
+        true => look.all::<ProtectionRequest>().await.map(Vec::len),
+        false => unasked(),
+    };
+    judge(&asked, &Facts { requests })
 }

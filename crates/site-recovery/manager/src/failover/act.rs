@@ -1,7 +1,7 @@
 //! Runs the steps of a failover, in order. A step whose object has changed since it was read ends the round.
 
 use farshore_common::kind::{JOB, NODE, POD};
-use farshore_common::object::{self, text};
+use farshore_common::object;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
@@ -100,13 +100,10 @@ async fn run(
                 return Ok(());
             };
             let pods = cluster.json(POD, &vm.namespace);
-            let selector = format!(
-                "kubevirt.io/created-by={}",
-                text(&instance["metadata"]["uid"])
-            );
+            let selector = format!("kubevirt.io/created-by={}", object::uid(&instance));
             for pod in pods.list(&selector).await? {
                 // With 0 the pod would vanish before its processes have ended.
-                let uid = text(&pod["metadata"]["uid"]);
+                let uid = object::uid(&pod);
                 pods.delete_within(object::name(&pod), uid, Some(1)).await?;
             }
             Ok(())

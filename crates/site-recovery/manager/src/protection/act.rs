@@ -77,14 +77,10 @@ impl Actor<'_> {
         );
         let vm = self.seen.request.vm();
         match step {
-            Step::AddFinalizer => {
+            Step::AddFinalizer | Step::RemoveFinalizer => {
+                let wanted = matches!(step, Step::AddFinalizer);
                 requests
-                    .set_finalizer(request, finalizers::UNPROTECT, true)
-                    .await
-            }
-            Step::RemoveFinalizer => {
-                requests
-                    .set_finalizer(request, finalizers::UNPROTECT, false)
+                    .set_finalizer(request, finalizers::UNPROTECT, wanted)
                     .await
             }
             Step::Forget { annotation } => {

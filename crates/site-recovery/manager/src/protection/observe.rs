@@ -222,10 +222,8 @@ pub async fn observe(
     let gone = seen.sides.values().any(|s| s.resource.is_absent());
     let source = seen.request.spec.source_cluster.clone();
     let has_returned = reachable.len() == 2 && protection::is_half_adopted(&seen.request);
-    if needs.validating || needs.building || gone || has_returned {
+    if needs.validating || needs.building || needs.added || gone || has_returned {
         claims::all(&mut seen, &reachable, needs.validating).await;
-    } else if needs.added {
-        claims::all(&mut seen, &reachable, false).await;
     } else if needs.settled || needs.changing_roles {
         claims::in_use(&mut seen, &reachable, needs.settled).await;
     }

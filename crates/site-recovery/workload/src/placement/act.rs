@@ -48,14 +48,10 @@ async fn run(
     let claims = cx.local::<Value>(PERSISTENT_VOLUME_CLAIM, &namespace);
     let pods = cx.local::<Value>(POD, &namespace);
     match step {
-        Step::AddFinalizer => {
+        Step::AddFinalizer | Step::RemoveFinalizer => {
+            let wanted = matches!(step, Step::AddFinalizer);
             resources
-                .set_finalizer(metadata, finalizers::PLACEMENT, true)
-                .await
-        }
-        Step::RemoveFinalizer => {
-            resources
-                .set_finalizer(metadata, finalizers::PLACEMENT, false)
+                .set_finalizer(metadata, finalizers::PLACEMENT, wanted)
                 .await
         }
         Step::Bind {

@@ -6,6 +6,7 @@ use farshore_common::{Note, Problem, Seen, words};
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::conditions::group as condition;
 use farshore_site_recovery_api::protection_group::{DesiredState, GroupMember};
+use kube::ResourceExt;
 use serde_json::json;
 
 use super::members::Member;
@@ -35,12 +36,7 @@ fn only_in(these: &[GroupMember], others: &[GroupMember]) -> Vec<String> {
 impl Hub<'_> {
     fn is_inherited(&self, mirror: &ProtectionGroup) -> bool {
         let group = &self.seen.group;
-        match mirror
-            .metadata
-            .annotations
-            .as_ref()
-            .and_then(|all| all.get(GROUP_UID))
-        {
+        match mirror.annotations().get(GROUP_UID) {
             Some(uid) => group.metadata.uid.as_ref() != Some(uid),
             // Release 0.1.0 wrote no UID, but always a status before a mirror.
             None => group.status.as_ref().is_none_or(|status| {

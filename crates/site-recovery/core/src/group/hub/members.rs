@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::conditions;
+use farshore_common::{conditions, meta};
 use farshore_site_recovery_api::conditions::{group as condition, request};
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::protection_group::GroupMember;
@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 
 use super::{FAILOVER_ACTIVE, Hub};
+use crate::age;
 use crate::by_member::ByMember;
 use crate::failover::lock;
 
@@ -97,33 +98,19 @@ pub fn locked_by(
 
 impl<'a> Hub<'a> {
     pub(super) fn members(&self) -> Vec<Member<'a>> {
-        let age = |g: &ProtectionGroup| {
-            let created = g.metadata.creation_timestamp.as_ref().map(|t| t.0);
-            (created, g.metadata.name.clone())
-        };
         let seen = self.seen;
         let (known, mut named_before) = (ByMember::new(&seen.requests), BTreeSet::new());
         let member = |spec: &'a GroupMember| {
             let request = known.get(spec).map(|request| &**request);
             let older = seen.others.iter().find(|other| {
                 // A group that was refused for its name holds nobody.
-                let refused = other
-                    .metadata
-                    .name
-                    .as_deref()
-                    .is_some_and(|n| !names::fits_label(n));
-                !refused
+                names::fits_label(meta::name(&other.metadata))
                     && holds_members(other)
-                    && age(other) < age(&seen.group)
+                    && age(&other.metadata) < age(&seen.group.metadata)
                     && request.is_some_and(|r| contains(other, r))
             });
-            let named = match (&spec.protection_request_ref, &spec.vm_ref) {
-                (Some(name), _) => format!("ProtectionRequest {name}"),
-                (_, Some(vm)) => format!("VirtualMachine {vm}"),
-                _ => "a member without a name".into(),
-            };
             Member {
-                named,
+                named: crate::by_member::title(spec),
                 spec,
                 request,
                 taken_by: older.and_then(|o| o.metadata.name.clone()),

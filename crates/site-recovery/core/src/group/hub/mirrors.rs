@@ -104,11 +104,8 @@ impl<'a> Hub<'a> {
     }
 
     fn zone_name(&self) -> &'a str {
-        self.seen
-            .zone
-            .as_ref()
-            .and_then(|z| z.metadata.name.as_deref())
-            .unwrap_or_default()
+        let zone = self.seen.zone.as_ref();
+        zone.map_or("", |z| farshore_common::meta::name(&z.metadata))
     }
 
     fn new_mirror(&self, members: &[GroupMember], state: DesiredState) -> ProtectionGroup {
