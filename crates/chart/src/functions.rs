@@ -21,7 +21,10 @@ pub(crate) fn functions() -> FuncMap {
     map
 }
 
-fn args<'a, const N: usize>(name: &str, args: &'a [Value]) -> gotmpl::Result<&'a [Value; N]> {
+pub(crate) fn args<'a, const N: usize>(
+    name: &str,
+    args: &'a [Value],
+) -> gotmpl::Result<&'a [Value; N]> {
     args.try_into()
         .map_err(|_| TemplateError::Exec(format!("{name} takes {N} arguments, not {}", args.len())))
 }

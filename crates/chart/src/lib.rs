@@ -10,6 +10,7 @@ pub mod record;
 mod render;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use serde_json::Value;
 
@@ -32,11 +33,8 @@ struct Embedded;
 /// the zone's kubeconfig authenticates as, and its rights.
 pub fn zone_access() -> Result<Vec<Value>, ChartError> {
     let text = include_str!("../charts/zone-access.yaml");
-    serde_saphyr::from_multiple(text).map_err(|error| ChartError::File {
-        chart: "zone-access".into(),
-        file: "zone-access.yaml".into(),
-        why: error.to_string(),
-    })
+    serde_saphyr::from_multiple(text)
+        .map_err(|why| unusable("zone-access", "zone-access.yaml", &why))
 }
 
 /// A chart: its metadata, its default values and its templates.
@@ -65,32 +63,30 @@ pub struct Release {
     pub namespace: String,
 }
 
-/// Why a chart gave no manifests.
+impl Release {
+    /// The release of this name in a namespace.
+    pub fn new(namespace: &str, name: &str) -> Self {
+        Self {
+            name: name.into(),
+            namespace: namespace.into(),
+        }
+    }
+}
+
+/// `namespace/name`.
+impl Display for Release {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.name)
+    }
+}
+
+/// Why a chart gave no manifests: it is unknown, a file is unusable, or a template failed, as for want of a required value.
 #[derive(Debug, thiserror::Error)]
-pub enum ChartError {
-    /// There is no such chart in this program.
-    #[error("this program contains no chart named {0}")]
-    NotFound(String),
-    /// A file of the chart cannot be read.
-    #[error("chart {chart}: {file} is not usable: {why}")]
-    File {
-        /// Name of the chart.
-        chart: String,
-        /// Path inside the chart.
-        file: String,
-        /// What is wrong.
-        why: String,
-    },
-    /// A template failed, for instance for want of a required value.
-    #[error("chart {chart}: {file} does not render with these values: {why}")]
-    Template {
-        /// Name of the chart.
-        chart: String,
-        /// Path inside the chart.
-        file: String,
-        /// What is wrong.
-        why: String,
-    },
+#[error("{0}")]
+pub struct ChartError(String);
+
+fn unusable(chart: &str, file: &str, why: &dyn Display) -> ChartError {
+    ChartError(format!("chart {chart}: {file} is not usable: {why}"))
 }
 
 impl Chart {
@@ -105,38 +101,26 @@ impl Chart {
 
     /// A chart of this program, by name.
     pub fn embedded(name: &str) -> Result<Self, ChartError> {
-        let file = |why: String, file: &str| ChartError::File {
-            chart: name.into(),
-            file: file.into(),
-            why,
+        let missing = || ChartError(format!("this program contains no chart named {name}"));
+        let text = |file: &str| -> Result<String, ChartError> {
+            let data = Embedded::get(&format!("{name}/{file}")).ok_or_else(missing)?;
+            String::from_utf8(data.data.into_owned()).map_err(|why| unusable(name, file, &why))
         };
-        let prefix = format!("{name}/");
-        let mut files = BTreeMap::new();
-        for path in Embedded::iter().filter(|path| path.starts_with(&prefix)) {
-            let inside = path[prefix.len()..].to_owned();
-            let data = Embedded::get(&path)
-                .map(|file| file.data.into_owned())
-                .unwrap_or_default();
-            let text = String::from_utf8(data).map_err(|e| file(e.to_string(), &inside))?;
-            files.insert(inside, text);
+        let yaml = |file: &str| -> Result<Value, ChartError> {
+            serde_saphyr::from_str(&text(file)?).map_err(|why| unusable(name, file, &why))
+        };
+        let (metadata, values) = (yaml("Chart.yaml")?, yaml("values.yaml")?);
+        let mut templates = BTreeMap::new();
+        for path in Embedded::iter().filter(|it| it.starts_with(&format!("{name}/templates/"))) {
+            let inside = &path[name.len() + 1..];
+            templates.insert(inside.to_owned(), text(inside)?);
         }
-        let Some(metadata) = files.remove("Chart.yaml") else {
-            return Err(ChartError::NotFound(name.into()));
-        };
-        let metadata: Value =
-            serde_saphyr::from_str(&metadata).map_err(|e| file(e.to_string(), "Chart.yaml"))?;
-        let values = files.remove("values.yaml").unwrap_or_else(|| "{}".into());
-        let values: Value =
-            serde_saphyr::from_str(&values).map_err(|e| file(e.to_string(), "values.yaml"))?;
         let field = |key: &str| metadata[key].as_str().unwrap_or_default().to_owned();
         Ok(Self {
             name: field("name"),
             version: field("version"),
             app_version: field("appVersion"),
-            templates: files
-                .into_iter()
-                .filter(|(path, _)| path.starts_with("templates/"))
-                .collect(),
+            templates,
             values,
             metadata,
         })

@@ -17,6 +17,8 @@ use serde_json::{Value, json};
 
 use crate::{Chart, Release};
 
+/// The status of the revision that runs.
+const DEPLOYED: &str = "deployed";
 /// Type of the Secrets.
 const TYPE: &str = "helm.sh/release.v1";
 /// Largest record that is read, unpacked, in bytes: more than a Secret can hold of text.
@@ -31,25 +33,6 @@ pub enum Driver {
     Secret,
     /// Helm 2's way, which Helm 3 and 4 still offer.
     ConfigMap,
-}
-
-/// What has become of a revision.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Status {
-    /// It is what runs.
-    Deployed,
-    /// A later revision runs.
-    Superseded,
-}
-
-impl Status {
-    /// As Helm writes it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Deployed => "deployed",
-            Self::Superseded => "superseded",
-        }
-    }
 }
 
 /// One revision of a release.
@@ -90,7 +73,7 @@ impl Record {
                 "last_deployed": at,
                 "deleted": "",
                 "description": "Install complete",
-                "status": Status::Deployed.as_str(),
+                "status": DEPLOYED,
             },
             "chart": {
                 "metadata": chart.metadata,
@@ -114,10 +97,10 @@ impl Record {
         self
     }
 
-    /// The same revision with another status.
+    /// The same revision once a later one runs.
     #[must_use]
-    pub fn with(mut self, status: Status) -> Self {
-        self.0["info"]["status"] = status.as_str().into();
+    pub fn superseded(mut self) -> Self {
+        self.0["info"]["status"] = "superseded".into();
         self
     }
 
@@ -128,7 +111,7 @@ impl Record {
 
     /// Whether it is what runs.
     pub fn is_deployed(&self) -> bool {
-        self.0["info"]["status"] == Status::Deployed.as_str()
+        self.status() == DEPLOYED
     }
 
     /// Its status in Helm's words, which include `failed`, `uninstalled` and `pending-upgrade`.

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use gotmpl::parse::{DefineNode, ListNode, Parser};
 use gotmpl::{Template, TemplateError};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::{Chart, ChartError, Release, functions, order};
 
@@ -16,10 +16,11 @@ pub(crate) fn render(
     release: &Release,
     values: &Value,
 ) -> Result<Vec<Value>, ChartError> {
-    let failed = |file: &str, why: String| ChartError::Template {
-        chart: chart.name.clone(),
-        file: file.into(),
-        why,
+    let failed = |file: &str, why: String| {
+        let chart = &chart.name;
+        ChartError(format!(
+            "chart {chart}: {file} does not render with these values: {why}"
+        ))
     };
     let context = gotmpl::to_value(&context(chart, release, values))
         .map_err(|e| failed("values", e.to_string()))?;
@@ -28,12 +29,7 @@ pub(crate) fn render(
     let slot: Arc<OnceLock<Template>> = Arc::default();
     let included: Weak<OnceLock<Template>> = Arc::downgrade(&slot);
     let include = move |args: &[gotmpl::Value]| {
-        let [name, data] = args else {
-            return Err(TemplateError::Exec(format!(
-                "include takes 2 arguments, not {}",
-                args.len()
-            )));
-        };
+        let [name, data] = functions::args("include", args)?;
         let set = included.upgrade();
         let template = set
             .as_ref()
@@ -92,26 +88,18 @@ fn context(chart: &Chart, release: &Release, values: &Value) -> Value {
 
 /// `over` laid over `base` as Helm does it: maps are merged, anything else is replaced, null removes.
 pub fn merged(base: &Value, over: &Value) -> Value {
-    match (base, over) {
-        (Value::Object(base), Value::Object(over)) => {
-            let mut result = base.clone();
-            for (key, value) in over {
-                match (value, base.get(key)) {
-                    (Value::Null, _) => {
-                        result.remove(key);
-                    }
-                    (value, Some(old)) => {
-                        result.insert(key.clone(), merged(old, value));
-                    }
-                    (value, None) => {
-                        result.insert(key.clone(), value.clone());
-                    }
-                }
-            }
-            Value::Object(result)
-        }
-        (_, over) => over.clone(),
+    let (Value::Object(base), Value::Object(fields)) = (base, over) else {
+        return over.clone();
+    };
+    let mut result = base.clone();
+    for (key, value) in fields {
+        let old = base.get(key).unwrap_or(&Value::Null);
+        match value {
+            Value::Null => result.remove(key),
+            _ => result.insert(key.clone(), merged(old, value)),
+        };
     }
+    Value::Object(result)
 }
 
 /// Lays one release's values over another's. Unlike [`merged`] it keeps a null, which must still remove the chart's default.
@@ -126,18 +114,9 @@ pub fn overlay(base: &mut Value, over: &Value) {
 
 /// Sets what makes Helm take an object for part of the release.
 fn mark(manifest: &mut Value, release: &Release) {
-    let mut put = |field: &str, key: &str, value: &str| {
-        let metadata = &mut manifest["metadata"];
-        if !metadata[field].is_object() {
-            metadata[field] = Value::Object(Map::new());
-        }
-        metadata[field][key] = value.into();
-    };
-    put("labels", "app.kubernetes.io/managed-by", "Helm");
-    put("annotations", "meta.helm.sh/release-name", &release.name);
-    put(
-        "annotations",
-        "meta.helm.sh/release-namespace",
-        &release.namespace,
-    );
+    let marks = json!({
+        "labels": { "app.kubernetes.io/managed-by": "Helm" },
+        "annotations": { "meta.helm.sh/release-name": release.name, "meta.helm.sh/release-namespace": release.namespace },
+    });
+    overlay(&mut manifest["metadata"], &marks);
 }

@@ -4,7 +4,7 @@ use std::io::Read;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use farshore_chart::record::{Record, Status};
+use farshore_chart::record::Record;
 use farshore_chart::{Chart, MANAGER_CONTROL_PLANE, Release};
 use serde_json::{Value, json};
 
@@ -113,7 +113,7 @@ fn a_later_revision_keeps_the_day_of_the_first() {
     let release = as_helm_reads(&two.secret());
     assert_eq!(release["info"]["description"], "Upgrade complete");
     assert_eq!(release["info"]["first_deployed"], AT);
-    let one = one.with(Status::Superseded);
+    let one = one.superseded();
     assert!(two.is_deployed() && !one.is_deployed());
     assert_eq!(one.secret()["metadata"]["labels"]["status"], "superseded");
     assert!(

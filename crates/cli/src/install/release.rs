@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use farshore_chart::record::{Record, Status};
+use farshore_chart::record::Record;
 use farshore_chart::{Chart, Release, merged};
 use farshore_common::object::{items, label, name, namespace};
 use farshore_common::words;
@@ -431,7 +431,7 @@ impl Change {
             .deployed()
             .filter(|it| Some(it.revision()) != newest)
         {
-            let stored = old.clone().with(Status::Superseded).stored_by(driver);
+            let stored = old.clone().superseded().stored_by(driver);
             rest::patch(client, &rest::path_of(&stored), &stored).await?;
         }
         for object in last {

@@ -10,10 +10,11 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use farshore_common::Seen;
+use farshore_common::{Seen, meta};
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::frame::Objects;
 use farshore_runtime::{Clock, secret};
+use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_core::zone::Site;
 use farshore_site_recovery_core::zone::certificate::{
@@ -50,27 +51,20 @@ const NEXT_KEY: &str = "next.key";
 /// What was remembered of a look: the next pair's authority, and since when it is trusted.
 pub type Trusted = Option<(String, Timestamp)>;
 
-/// The zone whose certificate it is.
-pub struct Owner<'a> {
-    /// Its name.
-    pub zone: &'a str,
-    /// Its namespace.
-    pub namespace: &'a str,
-}
-
-/// Looks at the certificate of a site's stack and takes the next step. Returns what came of it and, unless
-/// it failed, the bundle that the stack's webhooks are to be verified with, as `caBundle` has it.
+/// Looks at the certificate of a site's stack and takes the next step. Returns what came of it, and
+/// the bundle that the stack's webhooks are to be verified with, as `caBundle` has it.
 pub async fn ensure(
     client: &ClusterClient,
     site: &Site,
-    owner: &Owner<'_>,
+    zone: &ProtectionZone,
     clock: &Clock,
     trusted: &mut Trusted,
-) -> (Certificate, Option<String>) {
-    let service = Service::of(site, owner.namespace);
+) -> Result<(Certificate, String), String> {
+    let (namespace, zone) = meta::namespace_and_name(&zone.metadata);
+    let service = Service::of(site, namespace);
     let secrets = client.objects::<Secret>(&service.namespace);
     let secret = seen(secrets.get(SECRET).await);
-    let name = certificate::configuration(site, owner.zone);
+    let name = certificate::configuration(site, zone);
     let configuration = seen(
         client
             .objects::<ValidatingWebhookConfiguration>("")
@@ -93,52 +87,40 @@ pub async fn ensure(
         _ => Vec::new(),
     };
     let good = |until, done| Certificate::Good { until, done };
+    let renewing = |until, done| Certificate::Renewing { until, done };
     let (outcome, keep, pairs) = match decision {
-        Decision::Leave(why) => return (Certificate::Failed(why), None),
-        Decision::Keep { until } => return (good(until, None), Some(known.base64(&bundle))),
-        Decision::Wait { until } => {
-            let outcome = Certificate::Renewing { until, done: None };
-            return (outcome, Some(known.base64(&bundle)));
-        }
+        Decision::Leave(why) => return Err(why),
+        Decision::Keep { until } => return Ok((good(until, None), known.base64(&bundle))),
+        Decision::Wait { until } => return Ok((renewing(until, None), known.base64(&bundle))),
         Decision::Drop { until, keep } => (good(until, None), keep, Pairs::Same),
         Decision::Switch { until, keep } => {
             (good(until, Some(Done::Switched)), keep, Pairs::NextServed)
         }
-        Decision::Issue { why, keep } => match made(&observed.service, site, owner, clock, now) {
-            Ok((pair, until)) => {
-                let (done, keep) = (Some(Done::Issued(why)), known.with(&pair, keep));
-                (good(until, done), keep, Pairs::Served(pair))
-            }
-            Err(why) => return (Certificate::Failed(why), None),
-        },
+        Decision::Issue { why, keep } => {
+            let (pair, until) = made(&observed.service, site, zone, clock, now)?;
+            let (done, keep) = (Some(Done::Issued(why)), known.with(&pair, keep));
+            (good(until, done), keep, Pairs::Served(pair))
+        }
         Decision::Stage { why, until, keep } => {
-            match made(&observed.service, site, owner, clock, now) {
-                Ok((pair, _)) => {
-                    let done = Some(Done::Staged(why));
-                    let keep = known.with(&pair, keep);
-                    let outcome = Certificate::Renewing { until, done };
-                    (outcome, keep, Pairs::Next(pair))
-                }
-                Err(why) => return (Certificate::Failed(why), None),
-            }
+            let (pair, _) = made(&observed.service, site, zone, clock, now)?;
+            let (done, keep) = (Some(Done::Staged(why)), known.with(&pair, keep));
+            (renewing(until, done), keep, Pairs::Next(pair))
         }
     };
     let live = secret.present();
-    let data = pairs.data(live, known.pem(&keep));
-    match write(&secrets, live, owner.zone, data).await {
-        Ok(()) => (outcome, Some(known.base64(&keep))),
-        Err(error) => (Certificate::Failed(error.to_string()), None),
-    }
+    let written = write(&secrets, live, zone, pairs.data(live, known.pem(&keep))).await;
+    written.map_err(|error| error.to_string())?;
+    Ok((outcome, known.base64(&keep)))
 }
 
 /// Removes the certificate of a site's stack, if it is this zone's.
-pub async fn remove(client: &ClusterClient, site: &Site, owner: &Owner<'_>) -> Result<()> {
-    let namespace = Service::of(site, owner.namespace).namespace;
+pub async fn remove(client: &ClusterClient, site: &Site, zone: &ProtectionZone) -> Result<()> {
+    let namespace = Service::of(site, meta::namespace(&zone.metadata)).namespace;
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret",
         "metadata": { "name": SECRET, "namespace": namespace },
     });
-    manifests::uninstall(client, &[secret], owner.zone).await
+    manifests::uninstall(client, &[secret], &zone.name_any()).await
 }
 
 fn seen<T>(read: Result<Option<T>>) -> Seen<T> {
@@ -165,35 +147,21 @@ enum Pairs {
 
 impl Pairs {
     fn data(self, live: Option<&Secret>, bundle: String) -> BTreeMap<String, ByteString> {
-        let bytes = |text: String| ByteString(text.into_bytes());
-        let mut data: BTreeMap<String, ByteString> = BTreeMap::new();
-        let mut copy = |from: &str, to: &str| {
-            let value = live.and_then(|live| live.data.as_ref()?.get(from).cloned());
-            data.extend(value.map(|value| (to.to_owned(), value)));
+        let bytes = |text: String| Some(ByteString(text.into_bytes()));
+        let new = |pair: Pair| [pair.certificate, pair.key].map(bytes);
+        let stored = |key: &str| live?.data.as_ref()?.get(key).cloned();
+        let keys = [[CERTIFICATE, KEY], [NEXT_CERTIFICATE, NEXT_KEY]];
+        let [served, next] = keys.map(|pair| pair.map(stored));
+        let pairs = match self {
+            Self::Same => [served, next],
+            Self::NextServed => [next, [None, None]],
+            Self::Served(pair) => [new(pair), [None, None]],
+            Self::Next(pair) => [served, new(pair)],
         };
-        match self {
-            Self::Same => {
-                for key in [CERTIFICATE, KEY, NEXT_CERTIFICATE, NEXT_KEY] {
-                    copy(key, key);
-                }
-            }
-            Self::NextServed => {
-                copy(NEXT_CERTIFICATE, CERTIFICATE);
-                copy(NEXT_KEY, KEY);
-            }
-            Self::Served(pair) => {
-                data.insert(CERTIFICATE.into(), bytes(pair.certificate));
-                data.insert(KEY.into(), bytes(pair.key));
-            }
-            Self::Next(pair) => {
-                copy(CERTIFICATE, CERTIFICATE);
-                copy(KEY, KEY);
-                data.insert(NEXT_CERTIFICATE.into(), bytes(pair.certificate));
-                data.insert(NEXT_KEY.into(), bytes(pair.key));
-            }
-        }
-        data.insert(BUNDLE.into(), bytes(bundle));
-        data
+        let all = keys.into_iter().flatten().zip(pairs.into_iter().flatten());
+        let all = all.chain([(BUNDLE, bytes(bundle))]);
+        all.filter_map(|(key, value)| Some((key.to_owned(), value?)))
+            .collect()
     }
 }
 
@@ -326,15 +294,8 @@ impl Known {
 }
 
 fn pem(der: &[u8]) -> String {
-    let text = BASE64_STANDARD.encode(der);
-    let mut pem = String::from("-----BEGIN CERTIFICATE-----\n");
-    for (n, letter) in text.chars().enumerate() {
-        if n > 0 && n % 64 == 0 {
-            pem.push('\n');
-        }
-        pem.push(letter);
-    }
-    pem + "\n-----END CERTIFICATE-----\n"
+    let lines = String::from_iter(der.chunks(48).map(|it| BASE64_STANDARD.encode(it) + "\n"));
+    format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n")
 }
 
 fn fingerprint(der: &[u8]) -> String {
@@ -412,12 +373,12 @@ impl Keys {
 fn made(
     service: &Service,
     site: &Site,
-    owner: &Owner<'_>,
+    zone: &str,
     clock: &Clock,
     now: Timestamp,
 ) -> Result<(Pair, Timestamp), String> {
     let keys = if clock.is_virtual() {
-        let label = format!("{} {site} {} {now}", owner.zone, service.host());
+        let label = format!("{zone} {site} {} {now}", service.host());
         Keys::Seed(secret::generate(clock, &label).map_err(|e| e.to_string())?)
     } else {
         Keys::System

@@ -1,8 +1,10 @@
 //! The exclusivity claim: two annotations on the product's namespace of a workload cluster, written
 //! with optimistic concurrency and taken from another holder only by a confirmed hand-over.
 
+use farshore_common::meta;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_site_recovery_core::zone::hand_over::Record;
 use farshore_site_recovery_core::zone::{self, Claim};
@@ -18,12 +20,19 @@ const TRIES: usize = 5;
 /// Who claims.
 pub struct Owner<'a> {
     /// Name of the zone.
-    pub zone: &'a str,
+    zone: &'a str,
     /// UID of its namespace.
-    pub namespace_uid: &'a str,
+    namespace_uid: &'a str,
 }
 
-impl Owner<'_> {
+impl<'a> Owner<'a> {
+    pub fn new(zone: &'a ProtectionZone, namespace_uid: &'a str) -> Self {
+        Self {
+            zone: meta::name(&zone.metadata),
+            namespace_uid,
+        }
+    }
+
     /// The annotations of its claim, for a merge patch.
     fn annotations(&self, record: &Record) -> Value {
         let mut all = record.annotations();
@@ -31,6 +40,13 @@ impl Owner<'_> {
         all[annotations::OWNER_ZONE] = json!(self.zone);
         all
     }
+}
+
+/// The claim on a cluster and its record, as the zone in the namespace with this UID sees them.
+pub fn read(live: &Namespace, namespace_uid: &str) -> (Claim, Record) {
+    let terminating = live.metadata.deletion_timestamp.is_some();
+    let claim = zone::claim(live.annotations(), terminating, namespace_uid);
+    (claim, Record::of(live.annotations()))
 }
 
 /// Claims a cluster if it is free; creates the namespace if there is none. Returns whose the claim
@@ -61,11 +77,7 @@ pub async fn take(
                     )
                     .await?,
             ),
-            Some(mut live) => match zone::claim(
-                live.annotations(),
-                live.metadata.deletion_timestamp.is_some(),
-                owner.namespace_uid,
-            ) {
+            Some(mut live) => match read(&live, owner.namespace_uid).0 {
                 Claim::Free => {
                     namespaces
                         .patch(&mut live.metadata, json!({"metadata": metadata}))
@@ -89,9 +101,8 @@ pub async fn replace(
     let namespaces = client.objects::<Namespace>("");
     retry_on_conflict(|| async {
         let mut live = namespaces.require(WORKLOAD_NAMESPACE).await?;
-        let terminating = live.metadata.deletion_timestamp.is_some();
-        let claim = zone::claim(live.annotations(), terminating, owner.namespace_uid);
-        if (&claim, &Record::of(live.annotations())) != seen {
+        let (claim, stored) = read(&live, owner.namespace_uid);
+        if (&claim, &stored) != seen {
             return Err(ReconcileError::new(format!(
                 "the claim on cluster {} has just changed",
                 client.name

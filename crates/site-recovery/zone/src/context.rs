@@ -22,14 +22,11 @@ use crate::agents::Renewals;
 use crate::certificate::Trusted;
 use crate::cycles::Cycles;
 use crate::values::StackValues;
-use crate::wanted::{Wanted, Webhooks};
+use crate::wanted::Wanted;
 use crate::{Result, crds};
 
 /// What a stack is rendered from: the zone's name and namespace, the site, and whether that is OpenShift.
 type StackOf = (String, String, Site, bool);
-
-/// A stack, with the webhooks and the zone's values that it was rendered with.
-type Rendered = (Webhooks, Value, Arc<Wanted>);
 
 #[derive(Clone)]
 pub struct Zones {
@@ -45,7 +42,7 @@ pub struct State {
     pub needed: BTreeSet<Permission>,
     pub values: StackValues,
     /// What was rendered, by site.
-    pub stacks: Mutex<BTreeMap<StackOf, Rendered>>,
+    pub stacks: Mutex<BTreeMap<StackOf, Arc<Wanted>>>,
     /// What is remembered of certificates that are being renewed, by namespace of the zone.
     pub trusted: Mutex<BTreeMap<(String, Site), Trusted>>,
     /// For what reason and since when a zone fails, by its UID.

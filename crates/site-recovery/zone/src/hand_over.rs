@@ -67,10 +67,7 @@ pub async fn record(client: &ClusterClient, observed: &Observed, cluster: &Clust
         &cluster.details.record,
         hand_over::record(observed, cluster),
     );
-    let owner = Owner {
-        zone: &observed.zone.name_any(),
-        namespace_uid: &observed.namespace_uid,
-    };
+    let owner = Owner::new(&observed.zone, &observed.namespace_uid);
     match cluster.claim() {
         Some(Claim::Held) if *old == new => Ok(()),
         Some(claim) => claim::replace(client, &owner, (claim, old), (&owner, &new)).await,
@@ -81,19 +78,12 @@ pub async fn record(client: &ClusterClient, observed: &Observed, cluster: &Clust
 /// Writes the newer hub into our claim, so that the cluster refuses this hub even while the other is unreachable.
 pub async fn yield_to_successor(seen: &Seen, name: &str) -> Result<()> {
     let observed = &seen.observed;
-    let cluster = observed.clusters.iter().find(|c| c.name == name);
-    let (Some(cluster), Some(client), Some(successor)) = (
-        cluster,
-        seen.clients.get(name),
-        hand_over::successor(observed),
-    ) else {
+    let successor = hand_over::successor(observed);
+    let Some(((cluster, client), successor)) = seen.connected(name).zip(successor) else {
         return Ok(());
     };
-    let zone = &observed.zone.name_any();
-    let [own, newer] = [&observed.namespace_uid, &successor.holder].map(|uid| Owner {
-        zone,
-        namespace_uid: uid,
-    });
+    let own = Owner::new(&observed.zone, &observed.namespace_uid);
+    let newer = Owner::new(&observed.zone, &successor.holder);
     let record = hand_over::yielded(observed, cluster, &successor);
     let old = (&Claim::Held, &cluster.details.record);
     claim::replace(client, &own, old, (&newer, &record)).await

@@ -19,7 +19,6 @@ mod probe;
 mod reconcile;
 mod release;
 mod removal;
-mod stack;
 mod values;
 mod wanted;
 

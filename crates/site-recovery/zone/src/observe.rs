@@ -8,7 +8,7 @@ use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::zone_settings::{ZoneLimits, ZoneSettings};
 use farshore_site_recovery_core::kinds::POLICY;
-use farshore_site_recovery_core::zone::{Claim, Observed};
+use farshore_site_recovery_core::zone::{Claim, Cluster, Observed};
 use futures::future::try_join_all;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
@@ -26,6 +26,14 @@ pub struct Seen {
     pub clients: BTreeMap<String, ClusterClient>,
     /// Of the agents that are alive.
     pub leases: BTreeMap<String, Vec<Lease>>,
+}
+
+impl Seen {
+    /// A cluster, if it has a client.
+    pub fn connected(&self, name: &str) -> Option<(&Cluster, &ClusterClient)> {
+        let cluster = self.observed.clusters.iter().find(|c| c.name == name);
+        cluster.zip(self.clients.get(name))
+    }
 }
 
 impl Zones {

@@ -8,21 +8,12 @@ use farshore_site_recovery_api::replication_policy::{
     DRBDReplicationPolicy, DRBDReplicationPolicySpec,
 };
 use farshore_site_recovery_api::{ProtectionZone, names};
-use farshore_site_recovery_core::zone::conclude::Policy;
 use kube::{Resource, ResourceExt};
 
 use crate::Result;
 
-/// Creates the policy, if there is none.
-pub async fn ensure(client: &ClusterClient, zone: &ProtectionZone) -> Policy {
-    match try_ensure(client, zone).await {
-        Ok(true) => Policy::Ready,
-        Ok(false) => Policy::NotDefault,
-        Err(error) => Policy::Failed(error.to_string()),
-    }
-}
-
-async fn try_ensure(client: &ClusterClient, zone: &ProtectionZone) -> Result<bool> {
+/// Creates the policy, if there is none. Returns whether it is the default.
+pub async fn ensure(client: &ClusterClient, zone: &ProtectionZone) -> Result<bool> {
     let api = client.objects::<DRBDReplicationPolicy>(&zone.namespace().unwrap_or_default());
     let name = names::default_policy(&zone.name_any());
     if let Some(live) = api.get(&name).await? {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_common::kind::{Kind, NODE, SECRET, kind};
+use farshore_common::kind::{Kind, NODE, SECRET, SELF_ACCESS_REVIEW, kind};
 use farshore_common::object::{self, items, text};
 use farshore_common::{Cause, CauseKind};
 use farshore_runtime::failure::timed_out;
@@ -16,9 +16,9 @@ use farshore_site_recovery_core::zone::hand_over::Record;
 use farshore_site_recovery_core::zone::nodes::Node;
 use farshore_site_recovery_core::zone::permissions::Permission;
 use farshore_site_recovery_core::zone::probe::{
-    Answer, Apis, Credential, ProbeResults, Scc, judge,
+    Answer, Apis, Credential, Facts, ProbeResults, Scc, judge,
 };
-use farshore_site_recovery_core::zone::{self, Claim, Cluster, Details, Fault};
+use farshore_site_recovery_core::zone::{Claim, Cluster, Details, Fault};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::authorization::v1::ResourceRule;
 use k8s_openapi::api::core::v1::Namespace;
@@ -28,11 +28,6 @@ use serde_json::{Value, json};
 use crate::context::Zones;
 use crate::{Result, credential};
 
-const ACCESS_REVIEW: Kind = kind(
-    "authorization.k8s.io/v1",
-    "SelfSubjectAccessReview",
-    "selfsubjectaccessreviews",
-);
 const RULES_REVIEW: Kind = kind(
     "authorization.k8s.io/v1",
     "SelfSubjectRulesReview",
@@ -62,15 +57,21 @@ pub fn reference(zone: &ProtectionZone, cluster: &ZoneCluster) -> ClusterRef {
     ClusterRef::stored(&cluster.name, &zone.metadata, &at.name, &at.key)
 }
 
+/// The identity of a cluster that the zone has reached before.
+pub fn known_uid<'a>(zone: &'a ProtectionZone, spec: &ZoneCluster) -> Option<&'a String> {
+    let mut probed = zone.status.as_ref()?.clusters.iter();
+    probed.find(|c| c.name == spec.name)?.cluster_uid.as_ref()
+}
+
+fn verdict(zone: &ProtectionZone, spec: &ZoneCluster, of: &ProbeResults) -> Result<Facts, Fault> {
+    let namespace = zone.namespace().unwrap_or_default();
+    judge(&spec.name, &namespace, &spec.kubeconfig_secret_ref.name, of)
+}
+
 async fn connect(zones: &Zones, zone: &ProtectionZone, spec: &ZoneCluster) -> Result<Connected> {
     let at = &spec.kubeconfig_secret_ref;
     let cluster = reference(zone, spec);
-    let known = zone
-        .status
-        .iter()
-        .flat_map(|s| &s.clusters)
-        .find(|c| c.name == spec.name);
-    if let Some(uid) = known.and_then(|c| c.cluster_uid.as_ref()) {
+    if let Some(uid) = known_uid(zone, spec) {
         zones.expect_identity(cluster.clone(), uid);
     }
     let secret: Option<Value> = zones
@@ -120,12 +121,7 @@ pub async fn look(
         not_after: credential::not_after(&kubeconfig),
         user: credential::account(&kubeconfig),
         uid: results.told_uid(),
-        probe: judge(
-            &spec.name,
-            &zone.namespace().unwrap_or_default(),
-            &spec.kubeconfig_secret_ref.name,
-            &results,
-        ),
+        probe: verdict(zone, spec, &results),
         details,
     };
     Ok((cluster, client))
@@ -160,17 +156,8 @@ pub async fn look_at_claim(
             looked.denied = Some(denied(client, &required).await);
         }
     }
-    let judged = judge(
-        &spec.name,
-        &zone.namespace().unwrap_or_default(),
-        &spec.kubeconfig_secret_ref.name,
-        &looked,
-    );
+    let judged = verdict(zone, spec, &looked);
     Ok((judged.map(|facts| facts.claim), client))
-}
-
-fn passed<T>(answer: &Option<Answer<T>>) -> bool {
-    matches!(answer, Some(Answer::Given(_)))
 }
 
 async fn ask(
@@ -184,7 +171,7 @@ async fn ask(
         answer(client.at("/version").await)
             .map(|info| text(&info.unwrap_or_default()["gitVersion"]).into()),
     );
-    if !passed(&looked.version) {
+    if !matches!(looked.version, Some(Answer::Given(_))) {
         return details;
     }
     looked.denied = Some(denied(client, needed).await.map(|denied| {
@@ -230,11 +217,7 @@ async fn ask(
 }
 
 async fn claim(client: &ClusterClient, namespace_uid: &str) -> Answer<(Claim, Record)> {
-    let of = |ns: Namespace| {
-        let terminating = ns.metadata.deletion_timestamp.is_some();
-        let claim = zone::claim(ns.annotations(), terminating, namespace_uid);
-        (claim, Record::of(ns.annotations()))
-    };
+    let of = |ns: Namespace| crate::claim::read(&ns, namespace_uid);
     answer(client.objects("").get(WORKLOAD_NAMESPACE).await)
         .map(|found| found.map_or((Claim::Free, Record::default()), of))
 }
@@ -290,20 +273,10 @@ async fn allowed(
     permission: &Permission,
     name: Option<&str>,
 ) -> Result<bool> {
-    let Permission {
-        group,
-        resource,
-        subresource,
-        verb,
-    } = permission;
-    let attributes = json!({"group": group, "resource": resource, "subresource": subresource, "verb": verb, "name": name.unwrap_or_default()});
-    Ok(review(
-        client,
-        ACCESS_REVIEW,
-        json!({"resourceAttributes": attributes}),
-    )
-    .await?["allowed"]
-        == true)
+    // A permission has the field names of a review's attributes.
+    let mut spec = json!({"resourceAttributes": permission});
+    spec["resourceAttributes"]["name"] = name.unwrap_or_default().into();
+    Ok(review(client, SELF_ACCESS_REVIEW, spec).await?["allowed"] == true)
 }
 
 async fn review(client: &ClusterClient, kind: Kind, spec: Value) -> Result<Value> {

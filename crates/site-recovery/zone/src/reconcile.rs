@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_chart::ChartError;
 use farshore_common::conditions;
 use farshore_runtime::failure::timed_out;
 use farshore_runtime::frame::{ClusterClient, Pace, lock};
@@ -13,7 +12,9 @@ use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::conditions::zone as types;
 use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_core::zone::certificate::Certificate;
-use farshore_site_recovery_core::zone::conclude::{self, Conclusion, Crds, Outcomes, Stack};
+use farshore_site_recovery_core::zone::conclude::{
+    self, Conclusion, Crds, Outcomes, Policy, Stack,
+};
 use farshore_site_recovery_core::zone::{self, Claim, Cluster, Observed, Site, Step, settings};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Namespace;
@@ -22,8 +23,8 @@ use kube::ResourceExt;
 use crate::claim::{self, Owner};
 use crate::context::Zones;
 use crate::observe::Seen;
-use crate::wanted::{self, Wanted, Webhooks};
-use crate::{Result, agents, certificate, hand_over, policy, stack};
+use crate::wanted::{self, Inputs, Wanted};
+use crate::{Result, agents, certificate, hand_over, policy, release};
 
 /// Time for all that is done on one cluster: some 40 requests in a row, each perhaps seconds late. A cluster that
 /// becomes unreachable fails sooner, at the timeout of one request.
@@ -70,21 +71,13 @@ pub async fn reconcile(zones: &Zones, mut zone: ProtectionZone) -> Result<Requeu
     if deleted && !zone.spec.paused {
         return zones.remove(zone, &own).await;
     }
-    if zone.spec.paused {
-        return zones
-            .finish(
-                zone.clone(),
-                conclude::paused(&Observed::of(zone), zones.now()),
-            )
-            .await;
-    }
-    if zone::namespace_fault(&namespace, &zone.name_any()).is_some() {
-        return zones
-            .finish(
-                zone.clone(),
-                zone::conclude(&Observed::of(zone), &Outcomes::default(), zones.now()),
-            )
-            .await;
+    if zone.spec.paused || zone::namespace_fault(&namespace, &zone.name_any()).is_some() {
+        let observed = Observed::of(zone);
+        let conclusion = match observed.zone.spec.paused {
+            true => conclude::paused(&observed, zones.now()),
+            false => zone::conclude(&observed, &Outcomes::default(), zones.now()),
+        };
+        return zones.finish(observed.zone, conclusion).await;
     }
     zones
         .add_finalizer(&mut zone, finalizers::ZONE_CLEANUP)
@@ -134,22 +127,22 @@ async fn annotate(client: &ClusterClient, seen: &Seen, cluster: &Cluster) -> Res
     }
 }
 
+async fn give_back(client: &ClusterClient, owner: &Owner<'_>) -> Result<Claim, String> {
+    let given = claim::give_back(client, owner, false).await;
+    given.map(|()| Claim::Free).map_err(|why| why.to_string())
+}
+
 impl Zones {
     async fn act(&self, seen: &Seen, steps: &[Step]) -> Outcomes {
         let mut outcomes = Outcomes::default();
-        let owner = Owner {
-            zone: &seen.observed.zone.name_any(),
-            namespace_uid: &seen.observed.namespace_uid,
-        };
+        let zone = &seen.observed.zone;
+        let owner = Owner::new(zone, &seen.observed.namespace_uid);
         for step in steps {
             match step {
                 Step::Claim(names) => outcomes.claims = self.claim(seen, &owner, names).await,
                 Step::GiveBack(name) => {
                     if let Some(client) = seen.clients.get(name) {
-                        let result = claim::give_back(client, &owner, false)
-                            .await
-                            .map(|()| Claim::Free)
-                            .map_err(|error| error.to_string());
+                        let result = give_back(client, &owner).await;
                         outcomes.claims.insert(name.clone(), result);
                     }
                 }
@@ -161,40 +154,34 @@ impl Zones {
                 Step::ApplyCrds(_) | Step::Certify(_) | Step::Deploy(_) | Step::CreatePolicy => {}
             }
         }
-        let lost = outcomes
-            .claims
-            .values()
-            .any(|claim| *claim != Ok(Claim::Held));
-        if lost && !seen.observed.deployed() {
+        let mut lost = outcomes.claims.clone();
+        lost.retain(|_, claim| *claim != Ok(Claim::Held));
+        if !lost.is_empty() && !seen.observed.deployed() {
             return outcomes;
         }
         // What is done on one cluster is independent of the others.
-        let sites: Vec<&Site> = steps
-            .iter()
-            .filter_map(|step| match step {
-                Step::ApplyCrds(Site::Cluster(name))
-                    if outcomes
-                        .claims
-                        .get(name)
-                        .is_some_and(|claim| *claim != Ok(Claim::Held)) =>
-                {
-                    None
-                }
-                Step::ApplyCrds(site) => Some(site),
-                _ => None,
-            })
-            .collect();
-        for (site, crds, certificate, stack) in
-            join_all(sites.iter().map(|site| self.provision(seen, site))).await
-        {
+        let mut sites: Vec<&Site> = Vec::new();
+        for step in steps {
+            match step {
+                Step::ApplyCrds(Site::Cluster(name)) if lost.contains_key(name) => {}
+                Step::ApplyCrds(site) => sites.push(site),
+                _ => {}
+            }
+        }
+        let provisioned = join_all(sites.iter().map(|site| self.provision(seen, site))).await;
+        for (site, (crds, deployed)) in sites.into_iter().zip(provisioned) {
             outcomes.crds.insert(site.clone(), crds);
-            outcomes
-                .certificates
-                .extend(certificate.map(|certificate| (site.clone(), certificate)));
-            outcomes.stacks.extend(stack.map(|stack| (site, stack)));
+            if let Some((certificate, stack)) = deployed {
+                outcomes.certificates.insert(site.clone(), certificate);
+                outcomes.stacks.insert(site.clone(), stack);
+            }
         }
         if steps.contains(&Step::CreatePolicy) {
-            outcomes.policy = Some(policy::ensure(&self.home(), &seen.observed.zone).await);
+            outcomes.policy = Some(match policy::ensure(&self.home(), zone).await {
+                Ok(true) => Policy::Ready,
+                Ok(false) => Policy::NotDefault,
+                Err(error) => Policy::Failed(error.to_string()),
+            });
         }
         outcomes
     }
@@ -210,8 +197,7 @@ impl Zones {
         let mut results: BTreeMap<String, Result<Claim, String>> = BTreeMap::new();
         let mut taken = Vec::new();
         for name in names {
-            let cluster = seen.observed.clusters.iter().find(|c| c.name == *name);
-            let Some((cluster, client)) = cluster.zip(seen.clients.get(name)) else {
+            let Some((cluster, client)) = seen.connected(name) else {
                 continue;
             };
             let record = zone::hand_over::record(&seen.observed, cluster);
@@ -230,11 +216,7 @@ impl Zones {
             if !held {
                 if !seen.observed.deployed() {
                     for (name, client) in taken {
-                        let result = claim::give_back(client, owner, false)
-                            .await
-                            .map(|()| Claim::Free)
-                            .map_err(|error| error.to_string());
-                        results.insert(name.clone(), result);
+                        results.insert(name.clone(), give_back(client, owner).await);
                     }
                 }
                 break;
@@ -243,23 +225,18 @@ impl Zones {
         results
     }
 
-    async fn provision(
-        &self,
-        seen: &Seen,
-        site: &Site,
-    ) -> (Site, Crds, Option<Certificate>, Option<Stack>) {
+    async fn provision(&self, seen: &Seen, site: &Site) -> (Crds, Option<(Certificate, Stack)>) {
         let client = match site {
             Site::Hub => Some(self.home()),
             Site::Cluster(name) => seen.clients.get(name).cloned(),
         };
         let Some(client) = client else {
-            let why = Crds::Failed("it has no usable kubeconfig".into());
-            return (site.clone(), why, None, None);
+            return (Crds::Failed("it has no usable kubeconfig".into()), None);
         };
         let work = async {
             let crds = self.state.definitions.outcome(&client).await;
             if matches!(crds, Crds::Failed(_)) {
-                return (crds, None, None);
+                return (crds, None);
             }
             let (certificate, bundle) = self.certify(&client, seen, site).await;
             let wanted = self.wanted(&seen.observed, site, bundle);
@@ -267,23 +244,20 @@ impl Zones {
             let now = self.now();
             let cluster = cluster_of(&seen.observed, site);
             let excused = cluster.map_or(0, settings::without_module);
-            let stack = stack::install(&client, wanted, &zone, excused, now).await;
+            let stack = match wanted {
+                Ok(wanted) => release::install(&client, &wanted, &zone, excused, now).await,
+                Err(error) => Err(error),
+            };
+            let stack = stack.unwrap_or_else(|error| Stack::Failed(error.to_string()));
             if let Some(cluster) = cluster
                 && let Err(error) = annotate(&client, seen, cluster).await
             {
                 tracing::warn!(cluster = cluster.name, %error, "cannot annotate the claim or the agents' Leases; retrying");
             }
-            (crds, Some(certificate), Some(stack))
+            (crds, Some((certificate, stack)))
         };
-        match tokio::time::timeout(SITE_LIMIT, work).await {
-            Ok((crds, certificate, stack)) => (site.clone(), crds, certificate, stack),
-            Err(_) => (
-                site.clone(),
-                Crds::Failed(timed_out(SITE_LIMIT).into()),
-                None,
-                None,
-            ),
-        }
+        let done = tokio::time::timeout(SITE_LIMIT, work).await;
+        done.unwrap_or_else(|_| (Crds::Failed(timed_out(SITE_LIMIT).into()), None))
     }
 
     /// The certificate of a site's webhooks, and what they are to be verified with.
@@ -294,18 +268,16 @@ impl Zones {
         site: &Site,
     ) -> (Certificate, Option<String>) {
         let zone = &seen.observed.zone;
-        let (name, namespace) = (zone.name_any(), zone.namespace().unwrap_or_default());
-        let owner = certificate::Owner {
-            zone: &name,
-            namespace: &namespace,
-        };
-        let key = (namespace.clone(), site.clone());
+        let key = (zone.namespace().unwrap_or_default(), site.clone());
         let all = || lock(&self.state.trusted);
         let mut trusted = all().remove(&key).flatten();
         let result =
-            certificate::ensure(client, site, &owner, &self.process().clock, &mut trusted).await;
+            certificate::ensure(client, site, zone, &self.process().clock, &mut trusted).await;
         all().insert(key, trusted);
-        result
+        match result {
+            Ok((certificate, bundle)) => (certificate, Some(bundle)),
+            Err(why) => (Certificate::Failed(why), None),
+        }
     }
 
     fn wanted(
@@ -313,7 +285,7 @@ impl Zones {
         observed: &Observed,
         site: &Site,
         bundle: Option<String>,
-    ) -> Result<Arc<Wanted>, ChartError> {
+    ) -> Result<Arc<Wanted>> {
         let zone = observed.zone.name_any();
         let namespace = observed.zone.namespace().unwrap_or_default();
         let cluster = cluster_of(observed, site);
@@ -328,31 +300,24 @@ impl Zones {
         // without webhooks.
         let known = stacks.get(&key);
         let bundle = bundle
-            .or_else(|| known.map(|(webhooks, ..)| webhooks.bundle.clone()))
+            .or_else(|| known.map(|known| known.inputs.bundle.clone()))
             .unwrap_or_else(|| wanted::NO_BUNDLE.to_owned());
-        let webhooks = Webhooks {
-            enabled: self.state.values.has_webhooks(),
+        let inputs = Inputs {
+            openshift,
+            asked,
+            webhooks: self.state.values.has_webhooks(),
             bundle,
             trusts: match cluster {
                 Some(cluster) => cluster.user.clone(),
                 None => Some(self.process().namespace.clone()),
             },
         };
-        if let Some((.., wanted)) = known.filter(|known| known.0 == webhooks && known.1 == asked) {
+        if let Some(wanted) = known.filter(|known| known.inputs == inputs) {
             return Ok(wanted.clone());
         }
-        let wanted = Arc::new(match site {
-            Site::Hub => wanted::manager(&key.0, &key.1, &webhooks, &self.state.values)?,
-            Site::Cluster(name) => wanted::workload(
-                &key.0,
-                name,
-                openshift,
-                &webhooks,
-                &asked,
-                &self.state.values,
-            )?,
-        });
-        stacks.insert(key, (webhooks, asked, wanted.clone()));
+        let wanted =
+            wanted::render(&observed.zone, site, inputs, &self.state.values).map(Arc::new)?;
+        stacks.insert(key, wanted.clone());
         Ok(wanted)
     }
 

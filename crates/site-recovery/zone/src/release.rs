@@ -1,10 +1,13 @@
-//! Helm's record of what a stack consists of: `helm list`, `helm get manifest` and `helm uninstall` work on
-//! what the controller installed, and an upgrade takes away what the new chart has no more.
+//! Installs a stack as a Helm release: `helm list`, `helm get manifest` and `helm uninstall` work on what the controller
+//! installed, and an upgrade takes away what the new chart has no more.
 
-use farshore_chart::record::{Record, RecordError, Status};
+use farshore_chart::record::{Record, RecordError};
 use farshore_common::kind::SECRET;
+use farshore_common::object::{name, path, text};
 use farshore_runtime::frame::{ClusterClient, Objects};
 use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_core::zone::conclude::Stack;
+use farshore_site_recovery_core::zone::rollout;
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -17,14 +20,37 @@ fn unreadable(error: RecordError) -> ReconcileError {
     ))
 }
 
-/// Keeps the record of a release whose objects have been applied: a new revision where it differs from
-/// the last one, after the objects that only the last one has were deleted.
-pub async fn keep(
+/// Applies the manifests whose live object is not as wanted, keeps Helm's record of them, and looks how
+/// far the roll-out has come. It does not wait for `excused` agents.
+pub async fn install(
     client: &ClusterClient,
     wanted: &Wanted,
     zone: &str,
+    excused: usize,
     now: Timestamp,
-) -> Result<()> {
+) -> Result<Stack> {
+    let all = &wanted.manifests;
+    for manifest in all {
+        client.of_manifest(manifest).ensure(manifest).await?;
+    }
+    let mut pending = Vec::new();
+    for manifest in all.iter().filter(|m| m.pointer("/spec/template").is_some()) {
+        let kind = text(&manifest["kind"]);
+        match client.of_manifest(manifest).get(name(manifest)).await? {
+            Some(live) => pending.extend(rollout::pending(&live, excused)),
+            None => pending.push(format!("{kind} {} was deleted", path(manifest))),
+        }
+    }
+    keep(client, wanted, zone, now).await?;
+    Ok(match pending.is_empty() {
+        true => Stack::Running,
+        false => Stack::Pending(pending),
+    })
+}
+
+/// Keeps the record of a release whose objects have been applied: a new revision where it differs from
+/// the last one, after the objects that only the last one has were deleted.
+async fn keep(client: &ClusterClient, wanted: &Wanted, zone: &str, now: Timestamp) -> Result<()> {
     let mut revisions = revisions(client, wanted).await?;
     let new = Record::first(
         &wanted.chart,
@@ -52,7 +78,7 @@ pub async fn keep(
         let wanted = match age {
             0 if kept.found => continue,
             0 => kept.record,
-            _ if kept.record.is_deployed() => kept.record.with(Status::Superseded),
+            _ if kept.record.is_deployed() => kept.record.superseded(),
             _ => continue,
         };
         let secret = wanted.secret();
@@ -104,15 +130,10 @@ async fn revisions(client: &ClusterClient, wanted: &Wanted) -> Result<Vec<Kept>>
 /// The objects of an earlier revision that the new one does not have.
 fn gone(earlier: &[Value], new: &[Value]) -> Vec<Value> {
     let identity = |manifest: &Value| {
-        let group = manifest["apiVersion"].as_str().unwrap_or_default();
-        let group = group.split_once('/').map_or("", |(group, _)| group);
-        let metadata = &manifest["metadata"];
-        (
-            group.to_owned(),
-            manifest["kind"].clone(),
-            metadata["namespace"].clone(),
-            metadata["name"].clone(),
-        )
+        let (group, _) = text(&manifest["apiVersion"])
+            .split_once('/')
+            .unwrap_or_default();
+        (group.to_owned(), manifest["kind"].clone(), path(manifest))
     };
     let stays = |manifest: &&Value| new.iter().any(|n| identity(n) == identity(manifest));
     earlier.iter().filter(|m| !stays(m)).cloned().collect()

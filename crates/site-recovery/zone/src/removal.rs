@@ -9,14 +9,13 @@ use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, TestFailover,
 };
 use farshore_site_recovery_core::zone::removal::{self, Cluster, DeletedZone, Step};
-use farshore_site_recovery_core::zone::settings::ANCHOR_PRIORITY_CLASS;
 use farshore_site_recovery_core::zone::{Claim, Site};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
-use serde_json::json;
 
 use crate::claim::{self, Owner};
 use crate::context::Zones;
+use crate::wanted::Inputs;
 use crate::{Result, certificate, manifests, probe, release, wanted};
 
 const MANAGER_FINALIZERS: [&str; 4] = [
@@ -48,38 +47,29 @@ impl Zones {
         self.report(&mut zone, &removal.status, &removal.notes)
             .await?;
         let name = zone.name_any();
-        let owner = Owner {
-            zone: &name,
-            namespace_uid: &namespace_uid,
-        };
-        let certified = certificate::Owner {
-            zone: &name,
-            namespace: &namespace,
-        };
         let client = |cluster: &String| {
             clients.get(cluster).ok_or_else(|| {
                 ReconcileError::new(format!("cluster {cluster} has no usable kubeconfig"))
             })
         };
-        let (hub, webhooks, values) = (self.home(), wanted::Webhooks::any(), &self.state.values);
-        // With all that a stack can have.
-        let asked = json!({"anchor": {"priorityClassName": ANCHOR_PRIORITY_CLASS, "createPriorityClass": true}});
+        let hub = self.home();
         for step in &removal.steps {
             match step {
                 Step::Uninstall(site) => {
-                    let (client, wanted) = match site {
-                        Site::Hub => (&hub, wanted::manager(&name, &namespace, &webhooks, values)),
-                        Site::Cluster(cluster) => (
-                            client(cluster)?,
-                            wanted::workload(&name, cluster, true, &webhooks, &asked, values),
-                        ),
+                    let client = match site {
+                        Site::Hub => &hub,
+                        Site::Cluster(cluster) => client(cluster)?,
                     };
-                    let wanted = wanted.map_err(|e| ReconcileError::new(e.to_string()))?;
+                    let wanted =
+                        wanted::render(&zone, site, Inputs::everything(), &self.state.values)?;
                     manifests::uninstall(client, &wanted.manifests, &name).await?;
-                    certificate::remove(client, site, &certified).await?;
+                    certificate::remove(client, site, &zone).await?;
                     release::forget(client, &wanted).await?;
                 }
-                Step::Release(cluster) => claim::give_back(client(cluster)?, &owner, true).await?,
+                Step::Release(cluster) => {
+                    let owner = Owner::new(&zone, &namespace_uid);
+                    claim::give_back(client(cluster)?, &owner, true).await?;
+                }
                 Step::ReleaseObjects => {
                     self.release::<ProtectionRequest>(&namespace).await?;
                     self.release::<ProtectionGroup>(&namespace).await?;
@@ -113,17 +103,12 @@ impl Zones {
         unfinished.extend(self.unfinished::<FailoverRequest>(namespace).await?);
         unfinished.extend(self.unfinished::<TestFailover>(namespace).await?);
         unfinished.extend(self.unfinished::<ProtectionGroup>(namespace).await?);
-        let touched = |name: &str| {
-            let status = zone.status.as_ref();
-            status.is_some_and(|s| {
-                s.clusters
-                    .iter()
-                    .any(|c| c.name == name && c.cluster_uid.is_some())
-            })
-        };
         let mut clusters = Vec::new();
         let mut clients = BTreeMap::new();
-        for spec in zone.spec.clusters.iter().filter(|c| touched(&c.name)) {
+        for spec in &zone.spec.clusters {
+            if probe::known_uid(zone, spec).is_none() {
+                continue;
+            }
             let (claim, client) = probe::look_at_claim(self, zone, spec, namespace_uid).await?;
             let replicas = match (&claim, &client) {
                 (Ok(Claim::Foreign { .. }) | Err(_), _) | (_, None) => 0,

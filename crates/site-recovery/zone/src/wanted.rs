@@ -4,9 +4,15 @@
 use farshore_chart::{
     Chart, ChartError, MANAGER_CONTROL_PLANE, Release, WORKLOAD_CONTROL_PLANE, merged,
 };
+use farshore_common::meta;
+use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
+use farshore_site_recovery_core::zone::Site;
+use farshore_site_recovery_core::zone::settings::ANCHOR_PRIORITY_CLASS;
 use serde_json::{Value, json};
 
+use crate::Result;
 use crate::values::StackValues;
 
 /// Release of the manager's chart.
@@ -14,25 +20,30 @@ const MANAGER_RELEASE: &str = "site-recovery-manager";
 /// Release of the workload chart.
 const WORKLOAD_RELEASE: &str = "site-recovery";
 
-/// The admission webhooks of a stack.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Webhooks {
-    /// Whether it has any.
-    pub enabled: bool,
+/// What a stack is rendered from, beside its zone, its site and the controller's values.
+#[derive(PartialEq, Eq)]
+pub struct Inputs {
+    /// Whether it has admission webhooks.
+    pub webhooks: bool,
     /// What they are verified with, as `caBundle` has it.
     pub bundle: String,
     /// Namespace of this controller, whose default policy is not refused; on a workload cluster, the user that the
     /// zone's manager is there, where that is known.
     pub trusts: Option<String>,
+    pub openshift: bool,
+    /// The values of a workload cluster that follow from the zone's spec.
+    pub asked: Value,
 }
 
-impl Webhooks {
-    /// All that there can be, where only the names of a stack's objects matter.
-    pub fn any() -> Self {
+impl Inputs {
+    /// With all that a stack can have, where only the names of its objects matter.
+    pub fn everything() -> Self {
         Self {
-            enabled: true,
+            webhooks: true,
             bundle: NO_BUNDLE.into(),
             trusts: None,
+            openshift: true,
+            asked: json!({"anchor": {"priorityClassName": ANCHOR_PRIORITY_CLASS, "createPriorityClass": true}}),
         }
     }
 }
@@ -42,6 +53,7 @@ pub const NO_BUNDLE: &str = "Cg==";
 
 /// What is to be installed.
 pub struct Wanted {
+    pub inputs: Inputs,
     /// The chart.
     pub chart: Chart,
     /// Its release.
@@ -52,60 +64,38 @@ pub struct Wanted {
     pub manifests: Vec<Value>,
 }
 
-impl Wanted {
-    fn of(chart: &str, release: Release, values: Value) -> Result<Self, ChartError> {
-        let chart = Chart::embedded(chart)?;
-        Ok(Self {
-            manifests: chart.render(&release, &values)?,
-            chart,
-            release,
-            values,
-        })
-    }
-}
-
-/// The manager of a zone.
-pub fn manager(
-    zone: &str,
-    namespace: &str,
-    webhooks: &Webhooks,
+/// The stack of a site: the zone's manager on the hub, or a cluster's workload control plane.
+pub fn render(
+    zone: &ProtectionZone,
+    site: &Site,
+    inputs: Inputs,
     given: &StackValues,
-) -> Result<Wanted, ChartError> {
-    let release = Release {
-        name: MANAGER_RELEASE.into(),
-        namespace: namespace.into(),
+) -> Result<Wanted> {
+    let (namespace, name) = meta::namespace_and_name(&zone.metadata);
+    let webhook = json!({ "enabled": inputs.webhooks, "caBundle": inputs.bundle });
+    let mut own = json!({ "zone": { "name": name }, "webhook": webhook });
+    let (chart, release, values) = match site {
+        Site::Hub => {
+            own["webhook"]["controllerNamespace"] = json!(inputs.trusts);
+            let release = Release::new(namespace, MANAGER_RELEASE);
+            (MANAGER_CONTROL_PLANE, release, given.of_manager(&own))
+        }
+        Site::Cluster(cluster) => {
+            own["cluster"] = json!({ "name": cluster });
+            own["openshift"] = inputs.openshift.into();
+            own["webhook"]["managerUsers"] = inputs.trusts.as_deref().unwrap_or_default().into();
+            let release = Release::new(WORKLOAD_NAMESPACE, WORKLOAD_RELEASE);
+            let values = given.of_workload(&merged(&inputs.asked, &own));
+            (WORKLOAD_CONTROL_PLANE, release, values)
+        }
     };
-    let values = json!({ "zone": { "name": zone }, "webhook": {
-        "enabled": webhooks.enabled, "caBundle": webhooks.bundle, "controllerNamespace": webhooks.trusts,
-    } });
-    Wanted::of(MANAGER_CONTROL_PLANE, release, given.of_manager(&values))
-}
-
-/// The stack of a workload cluster. `asked` are the values that follow from the zone's spec.
-pub fn workload(
-    zone: &str,
-    cluster: &str,
-    openshift: bool,
-    webhooks: &Webhooks,
-    asked: &Value,
-    given: &StackValues,
-) -> Result<Wanted, ChartError> {
-    let release = Release {
-        name: WORKLOAD_RELEASE.into(),
-        namespace: WORKLOAD_NAMESPACE.into(),
-    };
-    let values = json!({
-        "zone": { "name": zone },
-        "cluster": { "name": cluster },
-        "openshift": openshift,
-        "webhook": {
-            "enabled": webhooks.enabled, "caBundle": webhooks.bundle,
-            "managerUsers": webhooks.trusts.as_deref().unwrap_or_default(),
-        },
-    });
-    Wanted::of(
-        WORKLOAD_CONTROL_PLANE,
+    let failed = |error: ChartError| ReconcileError::new(error.to_string());
+    let chart = Chart::embedded(chart).map_err(failed)?;
+    Ok(Wanted {
+        manifests: chart.render(&release, &values).map_err(failed)?,
+        inputs,
+        chart,
         release,
-        given.of_workload(&merged(asked, &values)),
-    )
+        values,
+    })
 }
