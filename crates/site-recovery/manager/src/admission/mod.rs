@@ -19,7 +19,7 @@ use farshore_runtime::webhook::{FACT_LIMIT, Webhooks};
 use farshore_site_recovery_api::{
     ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names,
 };
-use farshore_site_recovery_core::admission::{self, Asked, OwnIdentities, Verdict};
+use farshore_site_recovery_core::admission::{self, Asked, OwnIdentities, Verdict, unasked};
 use farshore_site_recovery_core::group;
 use farshore_site_recovery_core::kinds::VM;
 use k8s_openapi::api::coordination::v1::Lease;

@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use farshore_common::conditions::{self, Truth};
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
