@@ -91,15 +91,27 @@ pub(super) fn of_change(
     Some(event)
 }
 
-/// The note of a record.
-pub(super) fn note(event: &RPOEvent) -> Note {
-    let reason = event.spec.event_type.as_str();
-    match event.spec.event_type {
-        RpoEventType::RPORecovered | RpoEventType::ReplicationRestored => {
-            Note::normal(reason, &event.spec.message)
+/// The note of a record. What a test failover causes is recorded too, but it is expected, and so no warning.
+pub(super) fn note(seen: &Observed, after: &Status, event: &RPOEvent) -> Note {
+    let (reason, message) = (event.spec.event_type.as_str(), &event.spec.message);
+    match event.spec.new_status {
+        RpoStatus::Compliant => Note::normal(reason, message),
+        RpoStatus::AtRisk | RpoStatus::Violated
+            if is_tested(seen, after, event.spec.timestamp.0) =>
+        {
+            let cause = "A test failover holds replication for its snapshots.";
+            Note::normal(reason, format!("{message} {cause}"))
         }
-        _ => Note::warning(reason, &event.spec.message),
+        _ => Note::warning(reason, message),
     }
+}
+
+/// Whether a test failover holds replication, and each VM that it does not hold is in sync or catching up.
+fn is_tested(seen: &Observed, after: &Status, now: Timestamp) -> bool {
+    let mut all = seen.members.iter().zip(&after.vms);
+    seen.unresolved.is_empty()
+        && seen.members.iter().any(|m| vm::is_held(seen, m, now))
+        && all.all(|(m, state)| vm::is_held(seen, m, now) || vm::is_connected(state))
 }
 
 /// Whether an existing record is that of the same change: it was made before the process died.

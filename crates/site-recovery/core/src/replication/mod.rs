@@ -110,7 +110,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     set_stale(&mut status, seen, now);
     set_healthy(&mut status, seen, now);
     let event = event::of_change(seen, &before, &status, now);
-    let notes = event.iter().map(event::note).collect();
+    let notes = Vec::from_iter(event.iter().map(|it| event::note(seen, &status, it)));
     let seconds = u64::try_from(seen.monitor.spec.polling_interval_seconds).unwrap_or(15);
     Decision {
         status,

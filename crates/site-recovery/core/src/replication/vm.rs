@@ -74,6 +74,15 @@ pub(super) fn unobserved(seen: &Observed, member: &ProtectionRequest) -> Option<
     }
 }
 
+/// Whether a test failover holds the replication of a VM. The agent reports the end of a hold after it is taken back.
+pub(super) fn is_held(seen: &Observed, member: &ProtectionRequest, now: Timestamp) -> bool {
+    let standby = Report::of(seen, member, false).current().flatten();
+    standby.is_some_and(|resource| {
+        let reported = resource.status.iter().flat_map(|s| &s.held_until);
+        reported.chain(&resource.spec.held_until).any(|t| t.0 > now)
+    })
+}
+
 /// Looks at a VM; `before` is what the status says of it.
 pub(super) fn look(
     seen: &Observed,

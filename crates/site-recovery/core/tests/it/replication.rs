@@ -167,6 +167,29 @@ fn the_rpo_rises_while_the_link_is_down_and_each_change_is_told_once() {
 }
 
 #[test]
+fn a_hold_for_a_test_is_recorded_and_is_no_warning() {
+    // The VMs that are held, of two that are disconnected, and until when.
+    for (held, until, is_warning) in [(2, 60, false), (1, 60, true), (0, 60, true), (2, 10, true)] {
+        let mut monitor = Monitor::new(0);
+        monitor.poll();
+        monitor.link(false);
+        let Some(Seen::Present(standby)) = monitor.seen.clusters.get_mut("west") else {
+            unreachable!()
+        };
+        for resource in standby.values_mut().take(held) {
+            Arc::make_mut(resource).spec.held_until = Some(farshore_common::meta::time(at(until)));
+        }
+        let decision = monitor.poll();
+        assert_eq!(decision.status.rpo_status, Some(RpoStatus::Violated));
+        assert_eq!(monitor.types(), [RpoEventType::RPOViolated]);
+        assert_eq!(
+            decision.notes[0].warning, is_warning,
+            "{held} until {until}"
+        );
+    }
+}
+
+#[test]
 fn after_a_restart_the_agents_tell_since_when() {
     let mut monitor = Monitor::new(60);
     monitor.poll();
