@@ -7,8 +7,6 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_client::rest;
 use farshore_common::text::is_name;
 use farshore_runtime::frame::kubeconfig;
-use http::header::CONTENT_TYPE;
-use http::{Method, Request};
 use kube::{Client, Resource};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

@@ -6,19 +6,22 @@ use std::sync::Arc;
 use axum::extract::{FromRequestParts, RawPathParams};
 use farshore_api::names;
 use farshore_common::text::is_name;
+use farshore_runtime::dry_run;
+use farshore_workloads::board::objects::path_in;
 use http::request::Parts;
 
 use serde_json::{Value, json};
 
 use crate::Console;
 use farshore_workloads::board::operations::REQUESTED_BY;
-use farshore_workloads::board::rows::GapCause;
+use farshore_workloads::board::rows::{Engine, GapCause};
 
 use crate::error::{ApiError, Result};
-use crate::hub::Hub;
+use crate::hub::{self, Hub, Kind};
 use crate::live::{self, Snapshot};
 use crate::login::Caller;
 
+#[derive(Clone)]
 pub struct Call {
     pub console: Arc<Console>,
     pub caller: Caller,
@@ -52,13 +55,17 @@ impl Call {
         }
     }
 
-    /// The same request with other names in its path, for a handler that works on a part of it.
-    pub(super) fn with(&self, names: [(&str, &str); 2]) -> Self {
+    /// The call that the engine's own route would get for the plan or workload with this id.
+    pub(super) fn about(&self, engine: Engine, id: &str) -> Self {
+        let (namespace, name) = path_in(id).split_once('/').unwrap_or_default();
+        let zone = namespace.strip_prefix("dr-").unwrap_or(namespace);
+        let names = match engine {
+            Engine::SiteRecovery => [("zone", zone), ("group", name)],
+            _ => [("namespace", namespace), ("name", name)],
+        };
         Self {
-            console: self.console.clone(),
-            caller: self.caller.clone(),
-            request: self.request.clone(),
             names: names.map(|(key, name)| (key.into(), name.into())).into(),
+            ..self.clone()
         }
     }
 
@@ -77,6 +84,44 @@ impl Call {
             "" => self.name("namespace").into(),
             zone => names::zone_namespace(zone),
         }
+    }
+
+    /// The name of the group, or other object, that the path is about.
+    fn object_name(&self) -> &str {
+        match self.name("name") {
+            "" => self.name("group"),
+            name => name,
+        }
+    }
+
+    /// The object that the path names.
+    pub async fn get<K: Kind>(&self) -> Result<K> {
+        self.hub().get(&self.namespace(), self.object_name()).await
+    }
+
+    /// Creates an object in the path's namespace.
+    pub async fn create<K: Kind>(&self, metadata: Value, spec: Value) -> Result<Vec<Value>> {
+        let new = json!({"metadata": metadata, "spec": spec});
+        Ok(vec![self.hub().create::<K>(&self.namespace(), new).await?])
+    }
+
+    /// Patches the object that the path names.
+    pub async fn patch<K: Kind>(&self, patch: Value) -> Result<Vec<Value>> {
+        let (namespace, name) = (self.namespace(), self.object_name());
+        Ok(vec![self.hub().patch::<K>(&namespace, name, &patch).await?])
+    }
+
+    /// Deletes it.
+    pub async fn delete<K: Kind>(&self) -> Result<Vec<Value>> {
+        let (namespace, name) = (self.namespace(), self.object_name());
+        Ok(vec![self.hub().delete::<K>(&namespace, name).await?])
+    }
+
+    /// The warnings of the hub's webhooks for a request about that object, which is not created.
+    pub async fn dry_run<K: Kind>(&self, spec: Value) -> Result<Vec<String>> {
+        let new = json!({"metadata": self.metadata(self.object_name()), "spec": spec});
+        let path = hub::collection::<K>(Some(&self.namespace()))?;
+        Ok(dry_run::warnings(&self.hub().client, &path, &hub::typed::<K>(new)).await?)
     }
 
     /// The board, with the path's namespace on it if the user may see that.

@@ -4,7 +4,6 @@ use farshore_api::failover_request::FailoverType;
 use farshore_api::meta::annotations::FAILBACK;
 use farshore_api::test_failover::NetworkIsolation;
 use farshore_api::{FailoverRequest, ProtectionGroup, TestFailover, names};
-use farshore_runtime::dry_run;
 use farshore_site_recovery_core::failover::plan::for_display;
 use farshore_workloads::assess::Severity;
 use farshore_workloads::assess::site_recovery::assess;
@@ -16,7 +15,6 @@ use super::Call;
 use super::endpoints::Written;
 use super::plan::{Plan, Planned, snapshot_if_ready};
 use crate::error::{ApiError, Result};
-use crate::hub::{collection, typed};
 use farshore_workloads::board::operations::TESTED_SPEC;
 use farshore_workloads::board::rows::{Group, Member};
 use farshore_workloads::board::{Board, tested_spec};
@@ -64,7 +62,7 @@ impl Failover {
     }
 
     /// The name contains the time, so a double click creates one request.
-    fn request(&self, call: &Call) -> Value {
+    fn metadata(&self, call: &Call) -> Value {
         let group = call.name("group");
         let ending = format!(
             "-{}-{}",
@@ -79,27 +77,20 @@ impl Failover {
         if self.failback {
             metadata["annotations"][FAILBACK] = json!("true");
         }
-        json!({"metadata": metadata, "spec": {
-            "protectionGroupRef": {"name": group}, "targetCluster": self.target_cluster, "failoverType": self.failover_type,
+        metadata
+    }
+
+    fn spec(&self, call: &Call) -> Value {
+        json!({
+            "protectionGroupRef": {"name": call.name("group")}, "targetCluster": self.target_cluster, "failoverType": self.failover_type,
             "force": self.force, "queue": self.queue, "reason": self.reason,
-        }})
+        })
     }
 }
 
 /// The zone's manager answers a dry run with its plan.
 pub async fn plan(call: Call, asked: Failover) -> Result<Plan> {
-    let (path, mut request) = (
-        collection::<FailoverRequest>(Some(&call.namespace()))?,
-        asked.request(&call),
-    );
-    request["metadata"] = call.metadata(call.name("group"));
-    let lines = dry_run::warnings(
-        &call.hub().client,
-        &path,
-        &typed::<FailoverRequest>(request),
-    )
-    .await?;
-    let mut found = assess(&lines);
+    let mut found = assess(&call.dry_run::<FailoverRequest>(asked.spec(&call)).await?);
     for finding in found
         .findings
         .iter_mut()
@@ -109,13 +100,9 @@ pub async fn plan(call: Call, asked: Failover) -> Result<Plan> {
         (finding.severity, finding.message) = (Severity::Refused, for_display(&finding.message));
     }
     let mut plan = Plan::from(found);
-    plan.destructive |= asked.force || asked.failover_type == FailoverType::Unplanned;
-
-    if let Some(downtime) = plan
-        .downtime
-        .as_mut()
-        .filter(|_| asked.failover_type == FailoverType::Unplanned)
-    {
+    let is_unplanned = asked.failover_type == FailoverType::Unplanned;
+    plan.destructive |= asked.force || is_unplanned;
+    if let Some(downtime) = plan.downtime.as_mut().filter(|_| is_unplanned) {
         *downtime += " An unreachable source can add a few seconds.";
     }
     let is_it = |group: &&Group| {
@@ -179,43 +166,28 @@ fn each_vm(board: &Board, group: &Group, asked: &Failover) -> Vec<Planned> {
 
 pub async fn start(call: Call, asked: Failover) -> Result<Written> {
     // Without webhooks, the hub would take a request for a group that does not exist.
-    call.hub()
-        .get::<ProtectionGroup>(&call.namespace(), call.name("group"))
-        .await?;
-    Ok(vec![
-        call.hub()
-            .create::<FailoverRequest>(&call.namespace(), asked.request(&call))
-            .await?,
-    ])
+    call.get::<ProtectionGroup>().await?;
+    let (metadata, spec) = (asked.metadata(&call), asked.spec(&call));
+    call.create::<FailoverRequest>(metadata, spec).await
 }
 
 pub async fn abort(call: Call) -> Result<Written> {
     let patch = json!({"spec": {"abort": true}});
-    Ok(vec![
-        call.hub()
-            .patch::<FailoverRequest>(&call.namespace(), call.name("name"), &patch)
-            .await?,
-    ])
+    call.patch::<FailoverRequest>(patch).await
 }
 
 pub async fn start_test(call: Call, asked: Test) -> Result<Written> {
     let group = call.name("group");
-    let tested: ProtectionGroup = call.hub().get(&call.namespace(), group).await?;
+    let tested: ProtectionGroup = call.get().await?;
     let mut metadata = call.metadata(&format!("{group}-test"));
     metadata["annotations"][TESTED_SPEC] = tested_spec(&tested.spec).into();
     let spec = json!({"protectionGroupRef": {"name": group}, "ttlSeconds": asked.ttl_seconds, "networkIsolation": asked.network_isolation});
-    let test = json!({"metadata": metadata, "spec": spec});
-    Ok(vec![
-        call.hub()
-            .create::<TestFailover>(&call.namespace(), test)
-            .await?,
-    ])
+    call.create::<TestFailover>(metadata, spec).await
 }
 
 /// The object stays, for its report.
 pub async fn end_test(call: Call) -> Result<Written> {
-    let (namespace, name) = (call.namespace(), call.name("name"));
-    let test: TestFailover = call.hub().get(&namespace, name).await?;
+    let (test, name) = (call.get::<TestFailover>().await?, call.name("name"));
     if test.spec.protection_group_ref.name != call.name("group") {
         return Err(ApiError::not_found(format!(
             "Test failover {name} belongs to group {}.",
@@ -223,9 +195,5 @@ pub async fn end_test(call: Call) -> Result<Written> {
         )));
     }
     let patch = json!({"metadata": {"uid": test.metadata.uid}, "spec": {"cleanup": true}});
-    Ok(vec![
-        call.hub()
-            .patch::<TestFailover>(&namespace, name, &patch)
-            .await?,
-    ])
+    call.patch::<TestFailover>(patch).await
 }

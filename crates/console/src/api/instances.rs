@@ -41,7 +41,7 @@ response_types! {
     }
 }
 
-async fn enabled(call: &Call) -> Result<Vec<Schedule>> {
+pub async fn schedules(call: Call) -> Result<Vec<Schedule>> {
     let all: Vec<DisasterPolicy> = call.hub().list(Some(&call.namespace()), "").await?;
     let enabled = all.iter().filter(|p| p.spec.state == PolicyState::Enabled);
     let row = |policy: &DisasterPolicy| Schedule {
@@ -50,10 +50,6 @@ async fn enabled(call: &Call) -> Result<Vec<Schedule>> {
         schedule: policy.spec.schedule.clone(),
     };
     Ok(enabled.map(row).collect())
-}
-
-pub async fn schedules(call: Call) -> Result<Vec<Schedule>> {
-    enabled(&call).await
 }
 
 /// The hub would accept each of these mistakes, and the instance would never sync.
@@ -68,7 +64,7 @@ pub async fn create(call: Call, asked: NewInstance) -> Result<Written> {
         ));
     }
     hub.get_global::<DisasterConfig>(&asked.config).await?;
-    let schedules = enabled(&call).await?;
+    let schedules = schedules(call.clone()).await?;
     for (name, type_) in [
         (&asked.data_sync_policy, PolicyType::DataSync),
         (&asked.resource_sync_policy, PolicyType::ResourceSync),
@@ -89,11 +85,10 @@ pub async fn create(call: Call, asked: NewInstance) -> Result<Written> {
             )));
         }
     }
-    let instance = json!({"metadata": {"name": asked.name}, "spec": {
+    let metadata = json!({"name": asked.name});
+    let spec = json!({
         "config": asked.config, "namespaces": asked.namespaces,
         "dataSyncPolicy": asked.data_sync_policy, "resourceSyncPolicy": asked.resource_sync_policy,
-    }});
-    Ok(vec![
-        hub.create::<DisasterInstance>(&place, instance).await?,
-    ])
+    });
+    call.create::<DisasterInstance>(metadata, spec).await
 }

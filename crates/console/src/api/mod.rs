@@ -94,10 +94,10 @@ fn table() -> Endpoints {
     api.ask("/ramen/applications/{namespace}/{name}/plan", "Plan the failover or relocation of an application and its group", ramen::plan);
     api.change(Method::POST, "/ramen/actions", "Fail applications over, or relocate them", ramen::start);
 
-    api.read("/plans", "List recovery plans with their steps and readiness", recovery::lists::plans);
+    api.read("/plans", "List recovery plans with their steps and readiness", read::plans);
     api.ask("/plans/{namespace}/{name}/dry-run", "Show what a run of a recovery plan would do", recovery::dry_run::of);
     api.change(Method::POST, "/plans/{namespace}/{name}/runs", "Start a run of a recovery plan", recovery::start::create);
-    api.read("/runs", "List the runs of recovery plans, newest first", recovery::lists::runs);
+    api.read("/runs", "List the runs of recovery plans, newest first", read::runs);
     api.read("/runs/{namespace}/{name}", "Get a run with its steps", recovery::run::get);
     api.remove("/runs/{namespace}/{name}", "Abort a run", recovery::run::abort);
     api.change(Method::POST, "/runs/{namespace}/{name}/approvals", "Approve a step of a run", recovery::run::approve);

@@ -2,7 +2,6 @@
 
 use farshore_api::{GROUP, ramen, testudo};
 use farshore_client::rest;
-use http::Method;
 use serde_json::json;
 
 use super::Call;

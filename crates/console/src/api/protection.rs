@@ -3,6 +3,7 @@
 use farshore_api::protection_group::DesiredState;
 use farshore_api::protection_request::SyncMode;
 use farshore_api::{ProtectionGroup, ProtectionRequest, names};
+use farshore_workloads::board::is_member;
 use http::StatusCode;
 use kube::ResourceExt;
 use schemars::JsonSchema;
@@ -93,23 +94,15 @@ pub async fn protect(call: Call, asked: Protection) -> Result<Written> {
         "vmNamespace": asked.vm_namespace, "vmName": asked.vm_name, "sourceCluster": asked.source_cluster,
         "syncMode": asked.sync_mode, "copyDependencies": asked.copy_dependencies,
     });
-    Ok(vec![
-        call.hub()
-            .create::<ProtectionRequest>(&namespace, json!({"metadata": metadata, "spec": spec}))
-            .await?,
-    ])
+    call.create::<ProtectionRequest>(metadata, spec).await
 }
 
 pub async fn unprotect(call: Call) -> Result<Written> {
-    let (namespace, name) = (call.namespace(), call.name("name"));
-    let request: ProtectionRequest = call.hub().get(&namespace, name).await?;
+    let (request, namespace) = (call.get::<ProtectionRequest>().await?, call.namespace());
     let groups: Vec<ProtectionGroup> = call.hub().list(Some(&namespace), "").await?;
     let has_it = |group: &&ProtectionGroup| {
-        let (members, _) = farshore_site_recovery_core::failover::resolve_members(
-            group,
-            std::slice::from_ref(&request),
-        );
-        group.metadata.deletion_timestamp.is_none() && !members.is_empty()
+        let mut members = group.spec.members.iter();
+        group.metadata.deletion_timestamp.is_none() && members.any(|it| is_member(it, &request))
     };
     if let Some(group) = groups.iter().find(has_it) {
         let message = format!(
@@ -119,61 +112,39 @@ pub async fn unprotect(call: Call) -> Result<Written> {
         );
         return Err(ApiError::conflict(message));
     }
-    Ok(vec![
-        call.hub()
-            .delete::<ProtectionRequest>(&namespace, name)
-            .await?,
-    ])
+    call.delete::<ProtectionRequest>().await
 }
 
 pub async fn create_group(call: Call, asked: NewGroup) -> Result<Written> {
-    let group = json!({"metadata": {"name": asked.name}, "spec": spec(&asked.members, asked.rpo_target_seconds)});
-    Ok(vec![
-        call.hub()
-            .create::<ProtectionGroup>(&call.namespace(), group)
-            .await?,
-    ])
+    let metadata = json!({"name": asked.name});
+    let spec = spec(&asked.members, asked.rpo_target_seconds);
+    call.create::<ProtectionGroup>(metadata, spec).await
 }
 
 pub async fn change_group(call: Call, asked: GroupChange) -> Result<Written> {
-    let (namespace, name) = (call.namespace(), call.name("group"));
-    let changed = || {
-        ApiError::conflict(format!(
-            "Group {name} was changed in the meantime. Reload it and try again."
-        ))
-    };
+    let name = call.name("group");
     // A new status changes the resourceVersion too.
     for _ in 0..3 {
-        let group: ProtectionGroup = call.hub().get(&namespace, name).await?;
+        let group: ProtectionGroup = call.get().await?;
         if group.metadata.generation != Some(asked.generation) {
             break;
         }
         let patch = json!({"metadata": {"resourceVersion": group.resource_version()}, "spec": spec(&asked.members, asked.rpo_target_seconds)});
-        match call
-            .hub()
-            .patch::<ProtectionGroup>(&namespace, name, &patch)
-            .await
-        {
+        match call.patch::<ProtectionGroup>(patch).await {
             Err(error) if error.is(StatusCode::CONFLICT) => {}
-            written => return Ok(vec![written?]),
+            written => return written,
         }
     }
-    Err(changed())
+    Err(ApiError::conflict(format!(
+        "Group {name} was changed in the meantime. Reload it and try again."
+    )))
 }
 
 pub async fn set_state(call: Call, asked: GroupState) -> Result<Written> {
     let patch = json!({"spec": {"desiredState": asked.desired_state}});
-    Ok(vec![
-        call.hub()
-            .patch::<ProtectionGroup>(&call.namespace(), call.name("group"), &patch)
-            .await?,
-    ])
+    call.patch::<ProtectionGroup>(patch).await
 }
 
 pub async fn delete_group(call: Call) -> Result<Written> {
-    Ok(vec![
-        call.hub()
-            .delete::<ProtectionGroup>(&call.namespace(), call.name("group"))
-            .await?,
-    ])
+    call.delete::<ProtectionGroup>().await
 }

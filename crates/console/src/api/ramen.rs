@@ -37,39 +37,21 @@ pub struct Move {
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Moves {
-    action: Action,
-    target_cluster: String,
+    pub(super) action: Action,
+    pub(super) target_cluster: String,
     /// DRPlacementControls as `namespace/name`, as listed in the plan.
-    applications: Vec<String>,
-}
-
-impl Move {
-    pub(super) fn failover(target_cluster: String) -> Self {
-        Self {
-            action: Action::Failover,
-            target_cluster,
-        }
-    }
-}
-
-impl Moves {
-    pub(super) fn failover(target_cluster: String, applications: Vec<String>) -> Self {
-        Self {
-            action: Action::Failover,
-            target_cluster,
-            applications,
-        }
-    }
+    pub(super) applications: Vec<String>,
 }
 
 pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
-    let drpc: DRPlacementControl = call.hub().get(&call.namespace(), call.name("name")).await?;
-    named(&asked.target_cluster)?;
-    let (action, target) = (asked.action, &*asked.target_cluster);
-    let (request, summary) = (
-        Request { action, target },
-        BoardSummary::of(&call, &id_of(&drpc)).await,
-    );
+    plan_of(call, asked.action, &asked.target_cluster).await
+}
+
+pub(super) async fn plan_of(call: Call, action: Action, target: &str) -> Result<Plan> {
+    let drpc: DRPlacementControl = call.get().await?;
+    let request = Request { action, target };
+    named(target)?;
+    let summary = BoardSummary::of(&call, &id_of(&drpc)).await;
     let (objects, caution) = related(call.hub(), &drpc).await?;
     let mut plan = match ramen::assess(&objects, &drpc, request, &summary.unreachable()) {
         Ok(found) => Plan::from(found),

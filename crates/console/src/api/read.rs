@@ -5,6 +5,8 @@ use farshore_api::meta::labels;
 use farshore_api::replication_group_status::RpoStatus;
 use farshore_api::testudo::{DataSync, DisasterInstance};
 use farshore_api::{ProtectionGroup, RPOEvent, ReplicationGroupStatus, names};
+use farshore_workloads::board::plans::PlanRow;
+use farshore_workloads::board::runs::Run;
 use http::StatusCode;
 use kube::ResourceExt;
 
@@ -19,7 +21,8 @@ use farshore_workloads::board::Board;
 use farshore_workloads::board::history::{self, Stretch};
 use farshore_workloads::board::operations::{Details, Operation, Sort};
 use farshore_workloads::board::rows::{
-    Application, Component, Event, GapCause, GlobalGroup, Group, Instance, Pair, Subject, Vm, Zone,
+    Application, Component, Event, Gap, GapCause, GlobalGroup, Group, Instance, Pair, Subject, Vm,
+    Zone,
 };
 
 /// The query parameters of a list of operations.
@@ -46,27 +49,38 @@ pub async fn stream(call: Call) -> Result<Response> {
 }
 
 /// A list cannot show gaps, so one that is stale, or empty for lack of a permission, is an error.
+pub fn ensure_complete(gaps: &[Gap], is_empty: bool) -> Result<()> {
+    gaps.iter().try_for_each(|gap| match gap.cause {
+        GapCause::Unreachable => Err(ApiError::unavailable(&gap.message)),
+        GapCause::Forbidden if is_empty => Err(ApiError::forbidden(&gap.message)),
+        _ => Ok(()),
+    })
+}
+
 async fn rows<T: Clone>(call: &Call, pick: impl Fn(&Board) -> Vec<&T>) -> Result<Vec<T>> {
     let snapshot = call.snapshot().await?;
     let (board, zone) = (&snapshot.board, call.name("zone"));
-    let gap = |cause: GapCause| {
-        board
-            .gaps
-            .iter()
-            .find(|gap| gap.cause == cause)
-            .map(|gap| &gap.message)
-    };
     let found: Vec<T> = pick(board).into_iter().cloned().collect();
-    match (gap(GapCause::Unreachable), gap(GapCause::Forbidden)) {
-        (Some(why), _) => Err(ApiError::unavailable(why)),
-        (_, Some(why)) if found.is_empty() && (zone.is_empty() || board.zones.is_empty()) => {
-            Err(ApiError::forbidden(why))
-        }
-        _ if zone.is_empty() || board.zones.iter().any(|known| known.name == zone) => Ok(found),
-        _ => Err(ApiError::not_found(format!(
+    let is_empty = found.is_empty() && (zone.is_empty() || board.zones.is_empty());
+    ensure_complete(&board.gaps, is_empty)?;
+    match zone.is_empty() || board.zones.iter().any(|known| known.name == zone) {
+        true => Ok(found),
+        false => Err(ApiError::not_found(format!(
             "Zone {zone} does not exist, or you may not read it. See /api/v1/zones."
         ))),
     }
+}
+
+pub async fn plans(call: Call) -> Result<Vec<PlanRow>> {
+    let board = &call.snapshot().await?.board;
+    ensure_complete(&board.plan_gaps, board.plans.is_empty())?;
+    Ok(board.plans.clone())
+}
+
+pub async fn runs(call: Call) -> Result<Vec<Run>> {
+    let board = &call.snapshot().await?.board;
+    ensure_complete(&board.plan_gaps, board.runs.is_empty())?;
+    Ok(board.runs.clone())
 }
 
 pub async fn overview(call: Call) -> Result<Vec<Subject>> {
@@ -102,17 +116,8 @@ pub async fn zones(call: Call) -> Result<Vec<Zone>> {
 }
 
 pub async fn zone(call: Call) -> Result<Zone> {
-    let found = rows(&call, |board| {
-        board
-            .zones
-            .iter()
-            .filter(|zone| zone.namespace == call.namespace())
-            .collect()
-    })
-    .await?;
-    found
-        .into_iter()
-        .next()
+    let (namespace, mut all) = (call.namespace(), zones(call).await?.into_iter());
+    all.find(|zone| zone.namespace == namespace)
         .ok_or_else(|| ApiError::not_found("The zone is not in its required namespace, dr-<name>."))
 }
 
@@ -205,10 +210,7 @@ pub async fn rpo_of_group(call: Call) -> Result<Vec<Stretch>> {
     {
         // It is made a moment after its group.
         Err(error) if error.is(StatusCode::NOT_FOUND) => {
-            return hub
-                .get::<ProtectionGroup>(&namespace, group)
-                .await
-                .map(|_| Vec::new());
+            return call.get::<ProtectionGroup>().await.map(|_| Vec::new());
         }
         found => found?,
     };
@@ -237,7 +239,7 @@ pub async fn rpo_of_group(call: Call) -> Result<Vec<Stretch>> {
 }
 
 pub async fn rpo_of_instance(call: Call) -> Result<Vec<Stretch>> {
-    let instance: DisasterInstance = call.hub().get(&call.namespace(), call.name("name")).await?;
+    let instance: DisasterInstance = call.get().await?;
     let Some(name) = instance.status.and_then(|status| status.data_sync_name) else {
         return Ok(Vec::new());
     };

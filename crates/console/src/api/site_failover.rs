@@ -5,6 +5,7 @@ use std::time::Duration;
 use farshore_api::{ramen as ramen_api, testudo as testudo_api};
 use farshore_common::words;
 use farshore_plan_api::plan::Mode;
+use farshore_workloads::board::objects::path_in;
 use futures::future::join;
 use futures::{StreamExt, stream};
 use schemars::JsonSchema;
@@ -15,17 +16,17 @@ use super::endpoints::{Batch, Written};
 use super::failover::{self, Failover};
 use super::plan::Plan;
 use super::ramen::{self, Moves};
-use super::recovery::dry_run::{self, DryRunRequest};
+use super::recovery::dry_run;
 use super::recovery::engine_checks::{self, EngineChecks};
 use super::recovery::start::{self, NewRun};
 use super::testudo::{self, InstanceOperation};
-use super::unplanned::{self, place};
+use super::unplanned;
 use super::{Call, permissions};
 use crate::error::{ApiError, Result};
 use farshore_workloads::board::Board;
 use farshore_workloads::board::outages::Recovery;
 use farshore_workloads::board::plans::PlanRow;
-use farshore_workloads::board::rows::{Engine, GapCause};
+use farshore_workloads::board::rows::Engine;
 use farshore_workloads::response_types;
 
 /// Recoveries that are planned or requested at a time.
@@ -71,10 +72,7 @@ response_types! {
 }
 
 fn recoveries<'a>(board: &'a Board, cluster: &str) -> Result<&'a [Recovery]> {
-    let mut gaps = board.gaps.iter();
-    if let Some(gap) = gaps.find(|gap| gap.cause == GapCause::Unreachable) {
-        return Err(ApiError::unavailable(&gap.message));
-    }
+    super::read::ensure_complete(&board.gaps, false)?;
     let outage = board.outages.iter().find(|outage| outage.id == cluster);
     outage.map(|outage| &*outage.recoveries).ok_or_else(|| {
         ApiError::conflict(format!(
@@ -177,7 +175,7 @@ fn about(call: &Call, recovery: &Recovery) -> Call {
         Engine::Plans => &recovery.id,
         _ => &recovery.workloads[0],
     };
-    unplanned::about(call, recovery.engine, id)
+    call.about(recovery.engine, id)
 }
 
 async fn plan_of(call: &Call, recovery: &Recovery) -> Result<Plan> {
@@ -186,7 +184,8 @@ async fn plan_of(call: &Call, recovery: &Recovery) -> Result<Plan> {
     // The plans of Testudo and Ramen only read, so they would not find a missing permission.
     let needs = match recovery.engine {
         Engine::Plans => {
-            let dry_run = dry_run::without_engines(&own, DryRunRequest::unplanned(target)).await?;
+            let dry_run =
+                dry_run::without_engines(&own, Mode::Unplanned, Some(target.as_str())).await?;
             return Ok(dry_run.into());
         }
         Engine::SiteRecovery => None,
@@ -250,9 +249,13 @@ async fn request(call: &Call, recovery: &Recovery, reason: Option<String>) -> Re
             testudo::start(own, InstanceOperation::forced(call.name("cluster"))).await
         }
         Engine::Ramen => {
-            let paths = recovery.workloads.iter().map(|id| place(id));
-            let paths = paths.map(|(namespace, name)| format!("{namespace}/{name}"));
-            ramen::start(own, Moves::failover(target, paths.collect())).await
+            let paths = recovery.workloads.iter().map(|id| path_in(id).to_owned());
+            let moves = Moves {
+                action: ramen_api::Action::Failover,
+                target_cluster: target,
+                applications: paths.collect(),
+            };
+            ramen::start(own, moves).await
         }
     }
 }

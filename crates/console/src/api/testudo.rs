@@ -64,7 +64,7 @@ async fn instance(call: &Call, asked: &InstanceOperation) -> Result<DisasterInst
     if asked.lossless && asked.operation_type != OperationType::Failover {
         return Err(ApiError::invalid("lossless applies only to a failover."));
     }
-    let instance: DisasterInstance = call.hub().get(&call.namespace(), call.name("name")).await?;
+    let instance: DisasterInstance = call.get().await?;
     match instance.roles() {
         Some((primary, _)) if primary == asked.primary_cluster => Ok(instance),
         Some((primary, _)) => Err(ApiError::conflict(format!(
@@ -108,34 +108,21 @@ pub async fn start(call: Call, asked: InstanceOperation) -> Result<Written> {
     if asked.lossless {
         spec["lossless"] = true.into();
     }
-    let operation = json!({"metadata": call.metadata(&format!("{name}-{what}")), "spec": spec});
-    Ok(vec![
-        call.hub()
-            .create::<DisasterOperation>(&call.namespace(), operation)
-            .await?,
-    ])
+    let metadata = call.metadata(&format!("{name}-{what}"));
+    call.create::<DisasterOperation>(metadata, spec).await
 }
 
 pub async fn start_drill(call: Call, asked: Drill) -> Result<Written> {
     let name = call.name("name");
     let spec = json!({"instanceName": name, "namespaceMapping": asked.namespace_mapping, "confirmed": true});
-    let tested: DisasterInstance = call.hub().get(&call.namespace(), name).await?;
+    let tested: DisasterInstance = call.get().await?;
     let mut metadata = call.metadata(&format!("{name}-drill"));
     metadata["annotations"][TESTED_SPEC] = tested_spec(&tested.spec).into();
-    let drill = json!({"metadata": metadata, "spec": spec});
-    Ok(vec![
-        call.hub()
-            .create::<DisasterDrill>(&call.namespace(), drill)
-            .await?,
-    ])
+    call.create::<DisasterDrill>(metadata, spec).await
 }
 
 /// The object stays, for its report.
 pub async fn end_drill(call: Call) -> Result<Written> {
     let patch = json!({"spec": {"cleanup": true}});
-    Ok(vec![
-        call.hub()
-            .patch::<DisasterDrill>(&call.namespace(), call.name("name"), &patch)
-            .await?,
-    ])
+    call.patch::<DisasterDrill>(patch).await
 }

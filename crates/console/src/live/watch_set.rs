@@ -108,9 +108,10 @@ impl WatchSet {
 
     /// Adds the objects of some engines, and returns what is missing of them.
     fn collect(&self, include: fn(Engine) -> bool, objects: &mut HubObjects) -> Missing {
-        let (mut forbidden, mut partial, mut unreadable) =
-            (Vec::new(), BTreeSet::new(), Vec::new());
-        let mut outage = self.outage.clone();
+        let mut missing = Missing {
+            outage: self.outage.clone(),
+            ..Missing::default()
+        };
         let sources = self.sources.iter().enumerate();
         for (index, (_, source)) in sources.filter(|(_, (engine, _))| include(*engine)) {
             let mut caches = self.caches.range((index, None)..(index + 1, None));
@@ -121,41 +122,35 @@ impl WatchSet {
                     .collect(),
                 _ => vec![wide],
             };
-            if shown.is_empty()
-                && !source.is_optional()
-                && !forbidden.contains(&source.resource.plural)
-            {
-                forbidden.push(source.resource.plural.clone());
+            let (kind, plural) = (&source.resource.kind, &source.resource.plural);
+            if shown.is_empty() && !source.is_optional() && !missing.forbidden.contains(plural) {
+                missing.forbidden.push(plural.clone());
             }
             for ((_, namespace), cache) in shown {
-                partial.extend(namespace);
+                missing.partial.extend(namespace.clone());
                 if let Access::Stale(why) = &cache.access {
-                    outage.get_or_insert_with(|| why.clone());
+                    missing.outage.get_or_insert_with(|| why.clone());
                 }
                 for (name, object) in &cache.objects {
                     match object {
                         Ok(object) => objects.add(object.clone()),
-                        Err(_) => unreadable.push(format!("{} {name}", source.resource.kind)),
+                        Err(_) => missing.unreadable.push(format!("{kind} {name}")),
                     }
                 }
             }
         }
-        Missing {
-            outage,
-            forbidden,
-            partial: partial.into_iter().cloned().collect(),
-            unreadable,
-        }
+        missing
     }
 }
 
 /// What some watches cannot show.
+#[derive(Default)]
 struct Missing {
     outage: Option<String>,
     /// Kinds.
     forbidden: Vec<String>,
     /// The namespaces that are watched in place of all.
-    partial: Vec<String>,
+    partial: BTreeSet<String>,
     /// Objects.
     unreadable: Vec<String>,
 }
@@ -163,62 +158,41 @@ struct Missing {
 impl Missing {
     /// Moves `last_read` on unless there is an outage.
     fn gaps(self, last_read: &mut Option<Timestamp>, now: Timestamp) -> Vec<Gap> {
-        let Self {
-            outage,
-            forbidden,
-            partial,
-            unreadable,
-        } = self;
-        if outage.is_none() {
+        let mut gaps = Vec::new();
+        let mut add = |cause: GapCause, message: String| {
+            let id = format!("{cause:?}");
+            gaps.push(Gap { id, cause, message });
+        };
+        if let Some(why) = self.outage {
+            let age = last_read.map_or("No data has been read yet".into(), |at| {
+                format!("The data shown is from {}", moment(at))
+            });
+            let retry = "The console keeps retrying. Run: kubectl get --raw /readyz";
+            add(GapCause::Unreachable, format!("{why} {age}. {retry}"));
+        } else {
             *last_read = Some(now);
         }
-        let age = last_read.map_or("No data has been read yet".into(), |at| {
-            format!("The data shown is from {}", moment(at))
-        });
-        let some = |names: &[String], say: &dyn Fn(String) -> String| {
-            (!names.is_empty()).then(|| say(list(names)))
-        };
-        let gaps = [
-            (
-                GapCause::Unreachable,
-                outage.map(|why| {
-                    format!(
-                        "{why} {age}. The console keeps retrying. Run: kubectl get --raw /readyz"
-                    )
-                }),
-            ),
-            (
-                GapCause::Forbidden,
-                some(&forbidden, &|kinds| {
-                    format!(
-                        "You lack the permission to list and watch {kinds}, so they are not shown. Enter a namespace in which you have it, or ask an administrator of the hub for the role farshore-console-viewer."
-                    )
-                }),
-            ),
-            (
-                GapCause::Partial,
-                some(&partial, &|names| {
-                    format!(
-                        "You lack the permission to list across namespaces, so only {names} is shown. An operator that is down in another namespace is not detected."
-                    )
-                }),
-            ),
-            (
-                GapCause::Unreadable,
-                some(&unreadable, &|names| {
-                    format!(
-                        "Cannot read {names}. Use the same version for the console and the operators."
-                    )
-                }),
-            ),
-        ];
-        let gap = |(cause, message): (GapCause, Option<String>)| {
-            Some(Gap {
-                id: format!("{cause:?}"),
-                message: message?,
-                cause,
-            })
-        };
-        gaps.into_iter().filter_map(gap).collect()
+        if !self.forbidden.is_empty() {
+            let message = format!(
+                "You lack the permission to list and watch {}, so they are not shown. Enter a namespace in which you have it, or ask an administrator of the hub for the role farshore-console-viewer.",
+                list(&self.forbidden)
+            );
+            add(GapCause::Forbidden, message);
+        }
+        if !self.partial.is_empty() {
+            let message = format!(
+                "You lack the permission to list across namespaces, so only {} is shown. An operator that is down in another namespace is not detected.",
+                list(&Vec::from_iter(self.partial))
+            );
+            add(GapCause::Partial, message);
+        }
+        if !self.unreadable.is_empty() {
+            let message = format!(
+                "Cannot read {}. Use the same version for the console and the operators.",
+                list(&self.unreadable)
+            );
+            add(GapCause::Unreadable, message);
+        }
+        gaps
     }
 }

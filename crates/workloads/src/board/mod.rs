@@ -137,6 +137,12 @@ impl Board {
         lost.map(|site| site.name.as_str()).collect()
     }
 
+    /// The global group of the application with this id.
+    pub fn global_group_of(&self, id: &str) -> Option<&String> {
+        let own = self.applications.iter().find(|row| row.subject.id == id);
+        own?.group.as_ref()
+    }
+
     fn subjects_mut(&mut self) -> impl Iterator<Item = &mut Subject> {
         (self.groups.iter_mut().map(|row| &mut row.subject))
             .chain(self.vms.iter_mut().map(|row| &mut row.subject))

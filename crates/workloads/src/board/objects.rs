@@ -65,3 +65,8 @@ pub fn id<K: Resource<DynamicType = ()>>(namespace: &str, name: &str) -> String 
 pub fn id_of<K: Resource<DynamicType = ()>>(object: &K) -> String {
     id::<K>(namespace_of(object), &object.name_any())
 }
+
+/// The `<namespace>/<name>` of an id.
+pub fn path_in(id: &str) -> &str {
+    id.split_once('/').map_or("", |(_, path)| path)
+}

@@ -186,9 +186,7 @@ impl<'a> Loss<'a> {
 
     fn of_workload(&mut self, subject: &'a Subject) -> Recovery {
         let (board, target) = (self.board, subject.standby_cluster.as_ref());
-        let mut applications = board.applications.iter();
-        let application = applications.find(|row| row.subject.id == subject.id);
-        if let Some(group) = application.and_then(|row| row.group.as_ref()) {
+        if let Some(group) = board.global_group_of(&subject.id) {
             let members = board.applications.iter();
             let members = members.filter(|row| row.group.as_ref() == Some(group));
             let members = Vec::from_iter(members.map(|row| &row.subject));

@@ -16,7 +16,7 @@ use super::start::NewRun;
 use crate::api::Call;
 use crate::api::plan::Plan;
 use crate::error::{ApiError, Result};
-use crate::hub;
+
 use farshore_workloads::board::runs::RunStep;
 use farshore_workloads::response_types;
 
@@ -33,15 +33,6 @@ pub struct DryRunRequest {
     /// One of the plan's sites. The default is the primary for a failback, the standby for a test, and else the recovery site.
     #[serde(default)]
     target_cluster: Option<String>,
-}
-
-impl DryRunRequest {
-    pub(in crate::api) fn unplanned(target_cluster: String) -> Self {
-        Self {
-            mode: Mode::Unplanned,
-            target_cluster: Some(target_cluster),
-        }
-    }
 }
 
 response_types! {
@@ -74,7 +65,7 @@ response_types! {
 }
 
 pub async fn of(call: Call, asked: DryRunRequest) -> Result<DryRun> {
-    let mut dry_run = without_engines(&call, asked).await?;
+    let mut dry_run = without_engines(&call, asked.mode, asked.target_cluster.as_deref()).await?;
     if dry_run.mode == Mode::Unplanned {
         let deadline = Instant::now() + ENGINE_TIMEOUT;
         let found = engine_checks::of(&call, &dry_run.target_cluster, deadline).await;
@@ -83,34 +74,22 @@ pub async fn of(call: Call, asked: DryRunRequest) -> Result<DryRun> {
     Ok(dry_run)
 }
 
-pub(in crate::api) async fn without_engines(call: &Call, asked: DryRunRequest) -> Result<DryRun> {
-    let (hub, namespace) = (call.hub(), call.namespace());
-    let plan: RecoveryPlan = hub.get(&namespace, call.name("name")).await?;
-    let (target, now) = (asked.target_cluster.as_deref(), call.console.clock.now());
-    let found = decide(&hub.client, |facts| {
-        preview(&plan, asked.mode, target, facts, now)
-    })
-    .await;
+pub async fn without_engines(call: &Call, mode: Mode, target: Option<&str>) -> Result<DryRun> {
+    let plan: RecoveryPlan = call.get().await?;
+    let (hub, now) = (&call.hub().client, call.console.clock.now());
+    let found = decide(hub, |facts| preview(&plan, mode, target, facts, now)).await;
     let mut dry_run = DryRun::of(&plan, found.map_err(|why| ApiError::invalid(why + "."))?);
-    let refusal = refusal(call, &dry_run).await?;
-    dry_run.blockers.extend(refusal);
-    Ok(dry_run)
-}
-
-/// Why the hub would not accept the run. Its webhook checks the user's permissions for every step.
-async fn refusal(call: &Call, dry_run: &DryRun) -> Result<Option<String>> {
     let run = NewRun {
-        mode: dry_run.mode,
+        mode,
         target_cluster: dry_run.target_cluster.clone(),
         plan_generation: dry_run.plan_generation,
         reason: None,
     };
-    let run = hub::typed::<RecoveryRun>(run.manifest(call));
-    let path = hub::collection::<RecoveryRun>(Some(&call.namespace()))?;
-    let answer = farshore_runtime::dry_run::warnings(&call.hub().client, &path, &run).await;
-    Ok(answer
-        .err()
-        .map(|error| sentence(&ApiError::from(error).message)))
+    // The hub's webhook checks the user's permissions for every step.
+    if let Err(refusal) = call.dry_run::<RecoveryRun>(run.spec(call)).await {
+        dry_run.blockers.push(sentence(&refusal.message));
+    }
+    Ok(dry_run)
 }
 
 impl DryRun {

@@ -43,7 +43,7 @@ pub(in crate::api) async fn of(call: &Call, target: &str, deadline: Instant) -> 
 
 async fn ask(call: &Call, target: &str, found: &mut EngineChecks) -> Result<()> {
     let (hub, snapshot) = (call.hub(), call.snapshot().await?);
-    let plan: RecoveryPlan = hub.get(&call.namespace(), call.name("name")).await?;
+    let plan: RecoveryPlan = call.get().await?;
     // The dry run reports an invalid plan.
     let Ok(resolved) = decide(&hub.client, |facts| resolve(&plan.spec, facts)).await else {
         return Ok(());
@@ -74,9 +74,7 @@ fn moving<'a>(board: &'a Board, steps: &'a [Step], target: &str) -> Vec<(&'a Ste
             .iter()
             .filter(|subject| named.contains(&subject.id))
         {
-            let mut applications = board.applications.iter();
-            let application = applications.find(|row| row.subject.id == subject.id);
-            let group = application.and_then(|row| row.group.as_ref());
+            let group = board.global_group_of(&subject.id);
             if subject
                 .active_cluster
                 .as_ref()
@@ -94,7 +92,7 @@ async fn engine_plan(call: &Call, board: &Board, subject: &Subject, target: &str
     if let Some(down) = board.operator_down(subject.engine, &subject.namespace) {
         return Ok(Plan::blocked(down));
     }
-    let own = unplanned::about(call, subject.engine, &subject.id);
+    let own = call.about(subject.engine, &subject.id);
     let source = subject.active_cluster.as_deref().unwrap_or_default();
     unplanned::plan(own, subject.engine, source, target).await
 }

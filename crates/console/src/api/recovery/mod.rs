@@ -2,7 +2,6 @@
 
 pub mod dry_run;
 pub(super) mod engine_checks;
-pub mod lists;
 mod refusal;
 pub mod run;
 pub mod start;

@@ -2,7 +2,7 @@
 
 use farshore_common::admission::Change;
 use farshore_plan_api::RecoveryRun;
-use farshore_plan_api::run::{Action, GivenApproval, State, User};
+use farshore_plan_api::run::{GivenApproval, User};
 use farshore_plan_core::{Facts, admission};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -47,7 +47,7 @@ response_types! {
 }
 
 pub async fn get(call: Call) -> Result<RunProgress> {
-    let run: RecoveryRun = call.hub().get(&call.namespace(), call.name("name")).await?;
+    let run: RecoveryRun = call.get().await?;
     let waiting = waiting_steps(&run);
     let mut approvals = Vec::new();
     if !waiting.is_empty() {
@@ -76,10 +76,7 @@ fn open_approval(run: &RecoveryRun, step: &str, user: &User) -> OpenApproval {
 }
 
 async fn change(call: Call, spec: Value) -> Result<Written> {
-    let (namespace, patch) = (call.namespace(), json!({"spec": spec}));
-    let name = call.name("name");
-    let changed = call.hub().patch::<RecoveryRun>(&namespace, name, &patch);
-    Ok(vec![changed.await?])
+    call.patch::<RecoveryRun>(json!({"spec": spec})).await
 }
 
 /// The webhook keeps the earlier approvals, which this patch would replace.

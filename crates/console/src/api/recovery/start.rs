@@ -25,24 +25,22 @@ pub struct NewRun {
 }
 
 impl NewRun {
-    pub(super) fn manifest(&self, call: &Call) -> Value {
-        let (plan, mode) = (call.name("name"), self.mode.as_str().to_lowercase());
-        let spec = json!({
-            "planRef": {"name": plan}, "planGeneration": self.plan_generation, "mode": self.mode,
-            "targetCluster": self.target_cluster, "reason": self.reason,
-        });
-        json!({"metadata": call.metadata(&format!("{plan}-{mode}")), "spec": spec})
+    pub(super) fn spec(&self, call: &Call) -> Value {
+        json!({
+            "planRef": {"name": call.name("name")}, "planGeneration": self.plan_generation,
+            "mode": self.mode, "targetCluster": self.target_cluster, "reason": self.reason,
+        })
     }
 }
 
 pub async fn create(call: Call, asked: NewRun) -> Result<Written> {
-    let (hub, namespace) = (call.hub(), call.namespace());
-    let plan: RecoveryPlan = hub.get(&namespace, call.name("name")).await?;
+    let plan: RecoveryPlan = call.get().await?;
     if plan.metadata.generation != Some(asked.plan_generation) {
         return Err(ApiError::conflict(
             "The plan has changed since the dry run. Review the new dry run, and try again.",
         ));
     }
-    let run = asked.manifest(&call);
-    Ok(vec![hub.create::<RecoveryRun>(&namespace, run).await?])
+    let (name, mode) = (call.name("name"), asked.mode.as_str().to_lowercase());
+    let (metadata, spec) = (call.metadata(&format!("{name}-{mode}")), asked.spec(&call));
+    call.create::<RecoveryRun>(metadata, spec).await
 }
