@@ -234,6 +234,14 @@ pub struct Approval {
     pub groups: Vec<String>,
 }
 
+impl Probe {
+    /// Its host or VM, with the port.
+    pub fn address(&self) -> String {
+        let host = self.host.as_deref().or(self.vm.as_deref());
+        format!("{}:{}", host.unwrap_or_default(), self.port)
+    }
+}
+
 impl Approval {
     /// Its users, and then its groups as `group <name>`.
     pub fn owners(&self) -> Vec<String> {
@@ -291,6 +299,18 @@ pub struct Check {
     /// The problem, its cause and its fix. Of a check that passes: a note, such as what it could not verify.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
+}
+
+impl Check {
+    /// `step` is empty for a check of the whole plan.
+    pub fn new(step: &str, name: &str, result: CheckResult, message: String) -> Self {
+        Self {
+            step: step.into(),
+            name: name.into(),
+            result,
+            message,
+        }
+    }
 }
 
 string_enum! {

@@ -9,7 +9,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::plan::{Check, Fingerprint, Mode, Prediction, RecoveryPlanSpec};
+use crate::plan::{Approval, Check, Fingerprint, Mode, Prediction, RecoveryPlanSpec};
 
 /// Executes a RecoveryPlan once, with the permissions of the user who created the run. When it has ended, it is the record.
 /// Only paused, abort and approvals can change.
@@ -270,6 +270,12 @@ impl RecoveryRun {
     /// Its phase; None before the operator has seen it.
     pub fn phase(&self) -> Option<Phase> {
         self.status.as_ref()?.phase
+    }
+
+    /// The terms of an approval, in its copy of the plan.
+    pub fn approval(&self, step: &str) -> Option<&Approval> {
+        let mut steps = self.status.as_ref()?.plan.as_ref()?.steps.iter();
+        steps.find(|it| it.name == step)?.approval.as_ref()
     }
 
     /// Its actions.

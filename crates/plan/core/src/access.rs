@@ -41,19 +41,19 @@ pub(crate) fn to_run(step: &Step, namespace: &str, mode: Mode, target: &Site) ->
     let mut needed = Vec::from_iter(to_get(step));
     needed.extend(site_namespace(step).and(to_use(target, namespace)));
     for (_, key) in workloads(step) {
-        let is_group = key.kind == GROUP;
+        let (test, failover) = match key.kind == GROUP {
+            true => (TEST, FAILOVER),
+            false => (DRILL, OPERATION),
+        };
         let (kind, verbs): (_, &[_]) = match mode {
             Mode::Test if key.kind == DRPC => continue,
             _ if key.kind == DRPC => {
                 needed.push(("patch", key));
                 continue;
             }
-            Mode::Test => (if is_group { TEST } else { DRILL }, &["create", "delete"]),
-            Mode::Unplanned => (if is_group { FAILOVER } else { OPERATION }, &["create"]),
-            _ => (
-                if is_group { FAILOVER } else { OPERATION },
-                &["create", "patch"],
-            ),
+            Mode::Test => (test, &["create", "delete"]),
+            Mode::Unplanned => (failover, &["create"]),
+            _ => (failover, &["create", "patch"]),
         };
         needed.extend(
             verbs

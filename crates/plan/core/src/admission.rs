@@ -24,6 +24,10 @@ fn refusal(reason: Reason, field: &str, why: impl AsRef<str>) -> Refusal {
     }
 }
 
+fn invalid(field: &str, why: impl AsRef<str>) -> Refusal {
+    refusal(Reason::Invalid, field, why)
+}
+
 fn add(path: &str, value: Value) -> Value {
     json!({ "op": "add", "path": path, "value": value })
 }
@@ -53,7 +57,7 @@ pub fn plan(change: &Change<RecoveryPlan>, user: &User, facts: &Facts) -> Admiss
         }
         Change::Create { new } | Change::Update { new, .. } => {
             let spec = &new.spec;
-            validate::plan(spec).map_err(|why| refusal(Reason::Invalid, &why.field, why.why))?;
+            validate::plan(spec).map_err(|why| invalid(&why.field, why.why))?;
             let needed = access::to_plan(spec, meta::namespace(&new.metadata));
             authorize(user, &needed, "spec", facts)?;
             let is_restored = matches!(change, Change::Create { .. })
@@ -104,41 +108,26 @@ fn create(new: &RecoveryRun, user: &User, facts: &Facts) -> Admission {
         return Err(refusal(Reason::Forbidden, "spec.requestedBy", why));
     }
     if !spec.approvals.is_empty() {
-        return Err(refusal(
-            Reason::Invalid,
+        return Err(invalid(
             "spec.approvals",
             "approve a step when the run waits for it",
         ));
     }
     let key = Key::new(PLAN, namespace, &spec.plan_ref.name);
     let field = "spec.planRef.name";
-    let found = match farshore_common::text::is_name(&key.name) {
-        true => facts.get::<RecoveryPlan>(&key),
-        false => Seen::Absent,
-    };
-    let plan = match found {
+    let plan = match facts.get_named::<RecoveryPlan>(&key) {
         Seen::Present(plan) => plan,
         Seen::Absent => {
-            return Err(refusal(
-                Reason::Invalid,
-                field,
-                format!("{} does not exist", key.object()),
-            ));
+            return Err(invalid(field, format!("{} does not exist", key.object())));
         }
         Seen::Unknown(cause) => return Err(refusal(Reason::Unavailable, field, cause.to_string())),
     };
     let resolved = graph::resolve(&plan.spec, facts);
-    let resolved = resolved.map_err(|why| {
-        refusal(
-            Reason::Invalid,
-            field,
-            format!("the plan is invalid: {why}"),
-        )
-    })?;
+    let resolved = resolved.map_err(|why| invalid(field, format!("the plan is invalid: {why}")))?;
     let target = run::target(&resolved, spec.mode, spec.target_cluster.as_deref(), facts).map_err(
         |message| Refusal {
             message,
-            ..refusal(Reason::Invalid, "spec.targetCluster", "")
+            ..invalid("spec.targetCluster", "")
         },
     )?;
     let steps = resolved.steps.iter().filter(|step| is_in(step, spec.mode));
@@ -165,18 +154,13 @@ fn update(old: &RecoveryRun, new: &RecoveryRun, user: &User) -> Admission {
         ..spec.clone()
     };
     if fixed(&old.spec) != fixed(&new.spec) {
-        return Err(refusal(
-            Reason::Invalid,
+        return Err(invalid(
             "spec",
             "only paused, abort and approvals can change",
         ));
     }
     if old.spec.abort && !new.spec.abort {
-        return Err(refusal(
-            Reason::Invalid,
-            "spec.abort",
-            "cannot be taken back",
-        ));
+        return Err(invalid("spec.abort", "cannot be taken back"));
     }
     if old.has_ended() && old.spec != new.spec {
         let what = if old.spec.mode == Mode::Test {
@@ -184,11 +168,7 @@ fn update(old: &RecoveryRun, new: &RecoveryRun, user: &User) -> Admission {
         } else {
             "run"
         };
-        return Err(refusal(
-            Reason::Invalid,
-            "spec",
-            format!("the {what} has ended"),
-        ));
+        return Err(invalid("spec", format!("the {what} has ended")));
     }
     // A merge patch replaces the list, so earlier approvals are put back.
     let mut approvals = old.spec.approvals.clone();
@@ -218,17 +198,8 @@ fn may_approve(run: &RecoveryRun, step: &str, user: &User, field: &str) -> Resul
         .tasks()
         .iter()
         .any(|task| task.name == name && task.state == State::Running);
-    let mut steps = run
-        .status
-        .iter()
-        .flat_map(|s| &s.plan)
-        .flat_map(|plan| &plan.steps);
-    let approval = steps
-        .find(|own| own.name == step)
-        .and_then(|own| own.approval.as_ref());
-    let Some(approval) = approval.filter(|_| waits) else {
-        return Err(refusal(
-            Reason::Invalid,
+    let Some(approval) = run.approval(step).filter(|_| waits) else {
+        return Err(invalid(
             field,
             format!("step {step:?} is not waiting for an approval"),
         ));

@@ -38,15 +38,12 @@ pub fn readiness<'a>(
     checks.extend(sites::checks(plan, target, facts));
     for step in &plan.steps {
         if steps::locations(step, facts).contains(&target.name) {
-            checks.push(Check {
-                step: step.name.clone(),
-                name: "Location".into(),
-                result: CheckResult::Warning,
-                message: format!(
-                    "It runs on {}, and other workloads of the plan do not. Run a failover or a failback of the plan.",
-                    target.name
-                ),
-            });
+            let message = format!(
+                "It runs on {}, and other workloads of the plan do not. Run a failover or a failback of the plan.",
+                target.name
+            );
+            let check = Check::new(&step.name, "Location", CheckResult::Warning, message);
+            checks.push(check);
         }
     }
     (target, checks)
@@ -132,12 +129,8 @@ pub fn of_workloads(namespace: &str, facts: &Facts, now: Timestamp) -> Vec<(Key,
     for (kind, field) in kinds {
         let listed = facts.list::<Value>(kind, namespace);
         if let Some(cause) = listed.unknown() {
-            let check = Check {
-                step: String::new(),
-                name: "Exists".into(),
-                result: CheckResult::Unknown,
-                message: format!("Cannot list {}: {cause}.", kind.plural),
-            };
+            let message = format!("Cannot list {}: {cause}.", kind.plural);
+            let check = Check::new("", "Exists", CheckResult::Unknown, message);
             all.push((Key::new(kind, namespace, ""), vec![check]));
         }
         // A site that hosts the hub has mirrors too. Only the hub's groups have clusters.

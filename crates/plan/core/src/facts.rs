@@ -4,6 +4,7 @@ use std::ops::{Deref, DerefMut};
 
 use farshore_common::hub::Hub;
 use farshore_common::kind::Kind;
+use farshore_common::text::is_name;
 use farshore_common::{ObjectRef, Seen, kinds};
 use farshore_plan_api::plan::{self, SecretRef, Site};
 use serde::de::DeserializeOwned;
@@ -181,6 +182,14 @@ impl DerefMut for Facts {
 impl Facts {
     pub(crate) fn get<T: DeserializeOwned>(&self, key: &Key) -> Seen<T> {
         self.ask(Query::Get(key.clone()))
+    }
+
+    /// As [`Self::get`], for a name that nothing has validated.
+    pub(crate) fn get_named<T: DeserializeOwned>(&self, key: &Key) -> Seen<T> {
+        match is_name(&key.name) {
+            true => self.get(key),
+            false => Seen::Absent,
+        }
     }
 
     pub(crate) fn list<T: DeserializeOwned>(&self, kind: Kind, namespace: &str) -> Seen<Vec<T>> {

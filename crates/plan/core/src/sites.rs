@@ -195,36 +195,28 @@ pub(crate) fn checks(plan: &RecoveryPlanSpec, target: &Site, facts: &Facts) -> V
     let mut all = Vec::new();
     let sites = [&plan.recovery, &plan.primary].into_iter();
     for Site { name, .. } in sites.filter(|site| site.kubeconfig_secret_ref.is_some()) {
-        let unverified = format!("Not verified that the Secret for {name} reaches it");
-        all.push(match identity(plan, name, facts) {
-            Identity::Wrong(cause) => ("Site", CheckResult::Warning, misdirected(name, cause)),
-            Identity::Unrecorded => {
-                let message = format!("{unverified}: no engine knows its UID.");
-                ("Site", CheckResult::Passed, message)
-            }
-            Identity::Denied(cause) => (
-                "Site",
-                CheckResult::Passed,
-                format!("{unverified}: {cause}."),
-            ),
+        let unverified = |why: &str| {
+            let message = format!("Not verified that the Secret for {name} reaches it: {why}.");
+            (CheckResult::Passed, message)
+        };
+        let (result, message) = match identity(plan, name, facts) {
+            Identity::Wrong(cause) => (CheckResult::Warning, misdirected(name, cause)),
+            Identity::Unrecorded => unverified("no engine knows its UID"),
+            Identity::Denied(cause) => unverified(&cause.to_string()),
             // The condition Copied reports a site that cannot be read.
             Identity::Confirmed | Identity::Unknown(_) => continue,
-        });
+        };
+        all.push(Check::new("", "Site", result, message));
     }
     if plan
         .steps
         .iter()
         .any(|step| !step.dr_placement_controls.is_empty())
     {
-        all.extend(pods_check(target, facts).map(|(result, message)| ("Pods", result, message)));
+        let pods = pods_check(target, facts);
+        all.extend(pods.map(|(result, message)| Check::new("", "Pods", result, message)));
     }
-    let check = |(name, result, message): (&str, _, _)| Check {
-        step: String::new(),
-        name: name.into(),
-        result,
-        message,
-    };
-    all.into_iter().map(check).collect()
+    all
 }
 
 /// Ramen does not report an application's pods, so a run reads them itself.

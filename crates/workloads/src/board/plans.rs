@@ -140,12 +140,8 @@ fn of_reason(given: &str) -> Verdict {
 
 /// Without its copies on the sites, a plan is lost with the hub. So that is in the list too.
 fn checks(status: &RecoveryPlanStatus) -> Vec<Check> {
-    let copied = unmet(&status.conditions, &[condition::COPIED]).map(|found| Check {
-        step: String::new(),
-        name: condition::COPIED.into(),
-        result: CheckResult::Warning,
-        message: found.message.clone(),
-    });
+    let copied = unmet(&status.conditions, &[condition::COPIED])
+        .map(|it| Check::new("", &it.type_, CheckResult::Warning, it.message.clone()));
     let mut all = Vec::from_iter(status.checks.iter().cloned().chain(copied));
     all.sort_by_key(|check| check.result);
     all
@@ -221,12 +217,8 @@ pub(super) fn workloads(objects: &HubObjects, step: &Step) -> Vec<String> {
 /// A Job's template is left out: it may hold a credential.
 fn step(step: &Step) -> PlanStep {
     let description = if let Some(probe) = &step.probe {
-        let host = probe.host.as_ref().or(probe.vm.as_ref());
-        let address = format!("{}:{}", host.map_or("", String::as_str), probe.port);
-        match probe.http {
-            Some(_) => format!("HTTP probe of {address}"),
-            None => format!("TCP probe of {address}"),
-        }
+        let protocol = if probe.http.is_some() { "HTTP" } else { "TCP" };
+        format!("{protocol} probe of {}", probe.address())
     } else if let Some(job) = &step.job {
         match &job.namespace {
             Some(namespace) => format!("Job on the target, in {namespace}"),

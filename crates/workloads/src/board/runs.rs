@@ -110,13 +110,7 @@ pub fn waiting_steps(run: &RecoveryRun) -> Vec<&str> {
 
 /// What the plan's author asks the approvers of a step to check.
 pub fn approval_message<'a>(run: &'a RecoveryRun, step: &str) -> Option<&'a str> {
-    let mut steps = run.status.as_ref()?.plan.as_ref()?.steps.iter();
-    steps
-        .find(|it| it.name == step)?
-        .approval
-        .as_ref()?
-        .message
-        .as_deref()
+    run.approval(step)?.message.as_deref()
 }
 
 impl Run {

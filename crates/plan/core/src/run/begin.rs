@@ -38,24 +38,14 @@ pub(crate) fn target<'a>(
 
 pub(super) fn begin(run: &RecoveryRun, facts: &Facts, out: &mut Decision, now: Timestamp) {
     out.status.start_time.get_or_insert(MicroTime(now));
-    if run.spec.abort || run.metadata.deletion_timestamp.is_some() {
-        return end::end(
-            out,
-            run,
-            Phase::Aborted,
-            "Aborted before it began.".into(),
-            now,
-        );
-    }
-    if let Err(why) = lay_out(run, facts, out) {
-        end::end(
-            out,
-            run,
-            Phase::Failed,
-            format!("Nothing was changed: {why}."),
-            now,
-        );
-    }
+    let (phase, message) = if run.spec.abort || run.metadata.deletion_timestamp.is_some() {
+        (Phase::Aborted, "Aborted before it began.".into())
+    } else if let Err(why) = lay_out(run, facts, out) {
+        (Phase::Failed, format!("Nothing was changed: {why}."))
+    } else {
+        return;
+    };
+    end::end(out, run, phase, message, now);
 }
 
 fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), String> {

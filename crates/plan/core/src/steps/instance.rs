@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::hold::HELD;
-use farshore_common::{Seen, conditions, meta};
+use farshore_common::{conditions, meta};
 use farshore_plan_api::RUN;
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
@@ -14,8 +14,7 @@ use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
 use serde_json::{Value, json};
 
 use super::request::{
-    Context, Finding, Halt, Outcome, Running, Scope, condition, no_loss, quote, unreadable,
-    with_command,
+    Context, Finding, Halt, Outcome, Running, Scope, condition, no_loss, quote, with_command,
 };
 use crate::facts::{DRILL, Facts, INSTANCE, Key, OPERATION};
 
@@ -269,19 +268,8 @@ fn reprotect(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
 
 /// Whether the former primary may be overwritten, by the failover that made it one. That may be an earlier run's.
 fn left_nothing_behind(cx: &Context, at: &ObjectRef, instance: &DisasterInstance) -> Outcome<()> {
-    let all = match cx
-        .scope
-        .facts
-        .list::<DisasterOperation>(OPERATION, &at.namespace)
-    {
-        Seen::Unknown(cause) => {
-            return Err(Halt::Wait(unreadable(
-                &Key::new(OPERATION, &at.namespace, "*"),
-                cause,
-            )));
-        }
-        all => all.present().cloned().unwrap_or_default(),
-    };
+    let all = cx.scope.list::<DisasterOperation>(OPERATION, &at.namespace);
+    let all = all.map_err(Halt::Wait)?;
     let status = instance.status.clone().unwrap_or_default();
     let began = |op: &DisasterOperation| op.status.as_ref()?.start_time.clone();
     // One from before the last reprotect says nothing about a later failover, whose operation may have been deleted.

@@ -34,12 +34,7 @@ pub(crate) fn checks(scope: &Scope, step: &Step) -> Vec<Check> {
     } else {
         job::checks(scope, step)
     };
-    let check = |(name, result, message): request::Finding| Check {
-        step: step.name.clone(),
-        name: name.into(),
-        result,
-        message,
-    };
+    let check = |(name, result, message)| Check::new(&step.name, name, result, message);
     findings.into_iter().map(check).collect()
 }
 

@@ -103,6 +103,15 @@ impl Scope<'_> {
         })
     }
 
+    /// The objects of a kind in a namespace, or in all; or the message that they cannot be read.
+    pub fn list<T: DeserializeOwned>(&self, kind: Kind, namespace: &str) -> Result<Vec<T>, String> {
+        match self.facts.list(kind, namespace) {
+            Seen::Present(all) => Ok(all),
+            Seen::Absent => Ok(Vec::new()),
+            Seen::Unknown(cause) => Err(unreadable(&Key::new(kind, namespace, "*"), cause)),
+        }
+    }
+
     /// The site that the workloads leave.
     pub fn source(&self) -> &str {
         match self.target.name == self.plan.primary.name {

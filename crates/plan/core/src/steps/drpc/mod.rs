@@ -129,12 +129,8 @@ fn action(scope: &Scope) -> DrAction {
 fn sites(scope: &Scope, key: &Key, drpc: &DRPlacementControl) -> Finding {
     let name = drpc.spec.dr_policy_ref.name.as_deref().unwrap_or_default();
     let policy = Key::new(DR_POLICY, "", name);
-    let found = match farshore_common::text::is_name(name) {
-        true => scope.facts.get::<DRPolicy>(&policy),
-        false => Seen::Absent,
-    };
     let elsewhere = Vec::from_iter(drpc.placed_on().filter(|on| *on != scope.source()));
-    match found {
+    match scope.facts.get_named::<DRPolicy>(&policy) {
         Seen::Present(policy) if elsewhere.is_empty() => {
             let clusters = policy.spec.dr_clusters.iter();
             scope.sites(key, &Vec::from_iter(clusters.map(String::as_str)))
@@ -149,12 +145,9 @@ fn sites(scope: &Scope, key: &Key, drpc: &DRPlacementControl) -> Finding {
 
 /// A global group acts only when all of its members ask for the same.
 fn whole_groups(scope: &Scope, all: &[ObjectRef], groups: &[String]) -> Finding {
-    let others = match scope.facts.list::<DRPlacementControl>(DRPC, "") {
-        Seen::Unknown(cause) => {
-            let message = unreadable(&Key::new(DRPC, "", "*"), cause);
-            return ("GlobalGroup", CheckResult::Unknown, message);
-        }
-        listed => listed.present().cloned().unwrap_or_default(),
+    let others = match scope.list::<DRPlacementControl>(DRPC, "") {
+        Ok(all) => all,
+        Err(message) => return ("GlobalGroup", CheckResult::Unknown, message),
     };
     let is_missing = |other: &&DRPlacementControl| {
         let (namespace, name) = meta::namespace_and_name(&other.metadata);

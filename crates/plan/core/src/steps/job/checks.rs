@@ -35,19 +35,13 @@ pub(in crate::steps) fn checks(scope: &Scope, step: &Step) -> Vec<Finding> {
     if let Some((site, _)) = &key.site {
         let namespace = key.beside(NAMESPACE, "", &key.namespace);
         let found = scope.facts.get::<Value>(&namespace);
-        let unknown = |cause| {
-            (
-                "DryRun",
-                CheckResult::Unknown,
-                unreadable(&namespace, cause),
-            )
-        };
         has_namespace = match (sites::identity(scope.plan, site, scope.facts), found) {
             (Identity::Wrong(cause), _) => {
                 return vec![("Site", CheckResult::Failed, sites::misdirected(site, cause))];
             }
             (_, Seen::Unknown(cause)) | (Identity::Unknown(cause), _) => {
-                return vec![unknown(cause)];
+                let message = unreadable(&namespace, cause);
+                return vec![("DryRun", CheckResult::Unknown, message)];
             }
             (_, found) => !found.is_absent(),
         };
@@ -101,6 +95,11 @@ pub(super) fn obstacle(scope: &Scope, key: &Key, job: &Value) -> Option<String> 
     let failed = |(result, message): Verdict| (result == CheckResult::Failed).then_some(message);
     failed(references(scope, key, job, Earlier::default()))
         .or_else(|| failed(admission(scope, key, job)))
+}
+
+fn unpermitted(place: &Key, what: &str) -> String {
+    let fix = sites::grant(place.site_name());
+    format!("Not verified, for lack of a permission: {what}. {fix}")
 }
 
 fn refused(what: &str, cause: &Cause) -> Verdict {
@@ -292,13 +291,9 @@ fn references(scope: &Scope, place: &Key, job: &Value, earlier: Earlier) -> Verd
             format!("Not verified: the keys of {}.", words::list(&all)),
         )
     }));
-    verdicts.extend(listed(denied).map(|all| {
-        let (all, fix) = (words::list(&all), sites::grant(place.site_name()));
-        (
-            CheckResult::Warning,
-            format!("Not verified, for lack of a permission: {all}. {fix}"),
-        )
-    }));
+    verdicts.extend(
+        listed(denied).map(|all| (CheckResult::Warning, unpermitted(place, &words::list(&all)))),
+    );
     let worst = verdicts.iter().map(|(result, _)| *result).min();
     let messages = Vec::from_iter(verdicts.into_iter().map(|(_, message)| message));
     (worst.unwrap_or(CheckResult::Passed), messages.join(" "))
@@ -320,12 +315,10 @@ fn admission(scope: &Scope, place: &Key, job: &Value) -> Verdict {
             let problem = Problem::new("Cannot check the Job's pod", cause);
             (CheckResult::Unknown, problem.into())
         }
-        _ => {
-            let fix = sites::grant(place.site_name());
-            let message =
-                format!("Not verified, for lack of a permission: the pod's admission. {fix}");
-            (CheckResult::Passed, message)
-        }
+        _ => (
+            CheckResult::Passed,
+            unpermitted(place, "the pod's admission"),
+        ),
     }
 }
 
@@ -376,9 +369,7 @@ fn probe_target(scope: &Scope, place: &Key, probe: &Probe, earlier: Earlier) -> 
             (CheckResult::Warning, message)
         }
         Err(cause) if cause.kind == CauseKind::Forbidden => {
-            let fix = sites::grant(place.site_name());
-            let message = format!("Not verified, for lack of a permission: {object}. {fix}");
-            (CheckResult::Passed, message)
+            (CheckResult::Passed, unpermitted(place, &object.to_string()))
         }
         Err(cause) => (CheckResult::Unknown, unreadable(&key, cause)),
     })

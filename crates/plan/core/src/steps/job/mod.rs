@@ -68,11 +68,7 @@ fn address(cx: &Context, job: &Key) -> Outcome {
     let Some(vm) = cx.step.probe.as_ref().and_then(|probe| probe.vm.as_ref()) else {
         return Ok(String::new());
     };
-    let key = Key {
-        kind: VMI,
-        name: vm.clone(),
-        ..job.clone()
-    };
+    let key = job.beside(VMI, &job.namespace, vm);
     let instance = cx.earlier::<Value>(&key)?.unwrap_or_default();
     match text(&instance["status"]["interfaces"][0]["ipAddress"]) {
         "" => Err(Halt::Wait(format!("{} has no address.", key.object()))),
@@ -87,15 +83,10 @@ fn condition<'a>(job: &'a Job, type_: &str) -> Option<&'a JobCondition> {
 
 /// How messages name the step's work.
 fn title(cx: &Context, key: &Key) -> String {
-    let Some(probe) = &cx.step.probe else {
-        return key.object().to_string();
-    };
-    let host = probe.host.as_ref().or(probe.vm.as_ref());
-    format!(
-        "the probe of {}:{}",
-        host.map_or("", String::as_str),
-        probe.port
-    )
+    match &cx.step.probe {
+        Some(probe) => format!("the probe of {}", probe.address()),
+        None => key.object().to_string(),
+    }
 }
 
 fn kubectl(key: &Key, arguments: &str) -> String {
