@@ -10,6 +10,7 @@ use farshore_api::testudo::{
 };
 use farshore_common::{meta, words};
 use farshore_workloads::assess::testudo::{Request, assess};
+use kube::Resource;
 use serde_json::{Value, json};
 
 use super::inventory::Inventory;
@@ -29,22 +30,20 @@ fn instances<'a>(
         .collect()
 }
 
-fn with_subject(object: &Object, mut spec: Value) -> Value {
+/// A new operation or drill of an instance or group. `what` becomes a part of its name.
+fn request<K: Resource<DynamicType = ()>>(object: &Object, what: &str, mut spec: Value) -> Write {
     let field = match object.kind {
         Kind::DisasterGroup => "groupName",
         _ => "instanceName",
     };
     spec[field] = json!(object.name);
-    spec
+    let metadata = generated(&object.namespace, &object.name, what);
+    Write::Create(manifest::<K>(metadata, spec))
 }
 
 fn operation(object: &Object, what: OperationType, mut spec: Value) -> Write {
     spec["operationType"] = json!(what);
-    let metadata = generated(&object.namespace, &object.name, what.as_str());
-    Write::Create(manifest::<DisasterOperation>(
-        metadata,
-        with_subject(object, spec),
-    ))
+    request::<DisasterOperation>(object, what.as_str(), spec)
 }
 
 pub fn failover(
@@ -279,13 +278,7 @@ pub fn drill(inventory: &Inventory, object: &Object) -> Proposal {
         ));
     }
     let spec = json!({ "namespaceMapping": mapping, "confirmed": true, "waitUntilReady": true });
-    let metadata = generated(&object.namespace, &object.name, "drill");
-    proposal
-        .writes
-        .push(Write::Create(manifest::<DisasterDrill>(
-            metadata,
-            with_subject(object, spec),
-        )));
+    proposal.writes = vec![request::<DisasterDrill>(object, "drill", spec)];
     proposal.next = Some((cleanup, "The copy stays until you remove it.".into()));
     proposal
 }

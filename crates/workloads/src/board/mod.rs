@@ -171,10 +171,7 @@ impl Board {
                 && subject.active_cluster == Some(cluster)
                 && subject.verdict.health > Health::Critical
             {
-                subject.verdict = Verdict {
-                    state: SITE_UNREACHABLE.into(),
-                    ..verdict
-                };
+                subject.verdict = verdict.named(SITE_UNREACHABLE);
             }
         }
     }

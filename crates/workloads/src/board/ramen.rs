@@ -133,10 +133,7 @@ fn verdict(objects: &HubObjects, drpc: &DRPlacementControl) -> Verdict {
         return verdict.by(unavailable);
     }
     if let Some(lost) = lost {
-        return Verdict {
-            state: SITE_UNREACHABLE.into(),
-            ..lost
-        };
+        return lost.named(SITE_UNREACHABLE);
     }
     match (unmet(all, &[PEER_READY]), unmet(all, &[PROTECTED])) {
         (Some(lacks), _) => Health::Warning.is(NOT_PROTECTED).by(lacks),

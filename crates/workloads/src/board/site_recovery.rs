@@ -20,6 +20,7 @@ use farshore_common::{Problem, words};
 use farshore_site_recovery_core::drbd::skew::Skew;
 use farshore_site_recovery_core::explain::{symptom, unreachable_since};
 use farshore_site_recovery_core::zone::access::{kubeconfig_fault, left_out_since};
+use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::objects::{id_of, namespace_of};
@@ -120,29 +121,26 @@ fn site(objects: &HubObjects, zone: &ProtectionZone, name: &str) -> Site {
         objects.within(namespace),
     );
     let nodes = probe.nodes_ready.zip(probe.nodes_total);
+    let lost = |since: Timestamp, cause: &str, advice: &str, command: String| {
+        let problem = Problem::new(format!("The state of the VMs on {name} is unknown"), cause);
+        let message = problem.advise(advice).run(command).to_string();
+        let verdict = Health::Critical.is("Unreachable");
+        verdict.because(message).since(since)
+    };
     let verdict = match (missed, nodes) {
         _ if let Some(since) = left_out_since(zone, name) => {
-            let what = format!("The state of the VMs on {name} is unknown");
-            let problem = Problem::new(what, "the hub was rebuilt without it")
-                .advise("When it is back, add it")
-                .run(format!("pgctl recover --from {}", both_clusters(zone)));
-            let verdict = Health::Critical.is("Unreachable");
-            verdict.because(problem.to_string()).since(since)
+            let cause = "the hub was rebuilt without it";
+            let recover = format!("pgctl recover --from {}", both_clusters(zone));
+            lost(since, cause, "When it is back, add it", recover)
         }
         _ if kubeconfig_fault(zone, name).is_some() => {
             Health::Warning.is("Not usable").because(probe.message)
         }
         (Some(since), _) => {
-            let cause = probe
-                .message
-                .unwrap_or_else(|| "the hub cannot reach its API server".into());
-            let problem = Problem::new(format!("The state of the VMs on {name} is unknown"), cause)
-                .advise("Failover is not automatic")
-                .run(format!("kubectl --context {name} get --raw /readyz"));
-            Health::Critical
-                .is("Unreachable")
-                .because(problem.to_string())
-                .since(since)
+            let cause = probe.message.as_deref();
+            let cause = cause.unwrap_or("the hub cannot reach its API server");
+            let check = format!("kubectl --context {name} get --raw /readyz");
+            lost(since, cause, "Failover is not automatic", check)
         }
         _ if probe.message.is_some() => Health::Warning.is("Not usable").because(probe.message),
         (_, None) => Health::Unknown.is("Not probed yet"),
@@ -240,22 +238,12 @@ impl<'a> ZoneView<'a> {
 
     /// What the loss of a site means to something that is active on `active`.
     fn by_sites(&self, active: Option<&str>) -> Option<Verdict> {
-        let of = |site: &Site| {
-            let is_home = Some(site.name.as_str()) == active;
-            Verdict {
-                health: if is_home {
-                    Health::Critical
-                } else {
-                    Health::Warning
-                },
-                state: if is_home {
-                    SITE_UNREACHABLE
-                } else {
-                    STANDBY_UNREACHABLE
-                }
-                .into(),
-                ..site.verdict.clone()
-            }
+        let of = |site: &Site| match Some(site.name.as_str()) == active {
+            true => site.verdict.clone().named(SITE_UNREACHABLE),
+            false => Verdict {
+                health: Health::Warning,
+                ..site.verdict.clone().named(STANDBY_UNREACHABLE)
+            },
         };
         self.lost().map(of).min_by_key(|verdict| verdict.health)
     }
@@ -273,10 +261,7 @@ impl<'a> ZoneView<'a> {
         let site = self
             .lost()
             .find(|site| moves().any(|o| o.target_cluster.as_ref() == Some(&site.name)))?;
-        Some(Verdict {
-            state: "Target unreachable".into(),
-            ..site.verdict.clone()
-        })
+        Some(site.verdict.clone().named("Target unreachable"))
     }
 
     fn subject(&self, id: String, name: String, active: Option<&str>) -> Subject {
@@ -312,19 +297,12 @@ impl<'a> ZoneView<'a> {
         let unrecoverable = unmet(conditions, &[RECOVERABLE]).is_some_and(|c| c.status == "False");
         let own = || match (phase, symptom::request(request)) {
             (Protected, None) => Health::Ok.is(phase),
-            (Protected | Degraded | Failed, why) => {
-                let state = if phase == Protected && unrecoverable {
-                    "Not recoverable"
-                } else if phase == Protected {
-                    "Standby not ready"
-                } else {
-                    phase.as_str()
-                };
-                why.map_or(Health::Warning.is(state), |why| {
-                    Health::Warning.is(state).by(why)
-                })
+            (Protected, Some(why)) if unrecoverable => {
+                Health::Warning.is("Not recoverable").by(why)
             }
-            (_, why) => why.map_or(Health::Busy.is(phase), |why| Health::Busy.is(phase).by(why)),
+            (Protected, Some(why)) => Health::Warning.is("Standby not ready").by(why),
+            (Degraded | Failed, why) => Health::Warning.is(phase).by_any(why),
+            (_, why) => Health::Busy.is(phase).by_any(why),
         };
         let verdict = harm
             .or_else(|| self.by_sites(active))
@@ -497,8 +475,7 @@ fn own_problem(
             if let Some(stale) = figures.and_then(|f| met(&f.conditions, &[STALE])) {
                 return Some(Health::Unknown.is("Stale").by(stale));
             }
-            let word = monitor.status.as_ref().and_then(|status| status.rpo_status);
-            let verdict = match word {
+            let verdict = match figures.and_then(|f| f.rpo_status) {
                 Some(RpoStatus::Violated) => Health::Warning.is("RPO violated"),
                 Some(RpoStatus::AtRisk) => Health::Warning.is("RPO at risk"),
                 _ => Health::Unknown.is("RPO unknown"),
@@ -506,7 +483,7 @@ fn own_problem(
             return symptom::replication(monitor).map(|why| verdict.by(why));
         }
     };
-    Some(told.map_or(verdict.clone(), |why| verdict.by(why)))
+    Some(verdict.by_any(told))
 }
 
 /// `in_doubt`: something has happened that its phase may not show yet.

@@ -69,10 +69,7 @@ fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
     let health = match (state, lost, met(conditions, &[condition::ROLE_DRIFT])) {
         (FsmState::FailingOver | FsmState::FailingBack, ..) => Health::Busy,
         (_, Some(lost), _) => {
-            return Verdict {
-                state: SITE_UNREACHABLE.into(),
-                ..lost
-            };
+            return lost.named(SITE_UNREACHABLE);
         }
         (_, _, Some(drift)) => {
             let state = match &*drift.reason {
@@ -177,10 +174,8 @@ fn by_configs(objects: &HubObjects, name: &str) -> Verdict {
 }
 
 fn site(objects: &HubObjects, name: &str) -> Site {
-    let Some(status) = objects
-        .find::<Cluster>("", name)
-        .and_then(|cluster| cluster.status.clone())
-    else {
+    let cluster = objects.find::<Cluster>("", name);
+    let Some(status) = cluster.and_then(|it| it.status.clone()) else {
         let verdict = by_configs(objects, name);
         return Site {
             name: name.into(),
@@ -188,9 +183,7 @@ fn site(objects: &HubObjects, name: &str) -> Site {
             facts: Vec::new(),
         };
     };
-    let is_left_out = objects
-        .find("", name)
-        .is_some_and(super::left_out::by_testudo);
+    let is_left_out = cluster.is_some_and(super::left_out::by_testudo);
     let verdict = match status.status.unwrap_or(ClusterPhase::Pending) {
         ClusterPhase::Ready => Health::Ok.is("Reachable"),
         ClusterPhase::NotReady if is_left_out || status.reason.as_deref() == Some(UNREACHABLE) => {

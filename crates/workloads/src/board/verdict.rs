@@ -45,6 +45,16 @@ impl Health {
 }
 
 impl Verdict {
+    /// The same cause under another label, as when a workload shows what has happened to its site.
+    pub(crate) fn named(mut self, state: &str) -> Self {
+        self.state = state.into();
+        self
+    }
+
+    pub(crate) fn by_any(self, trouble: Option<impl Into<Symptom>>) -> Self {
+        trouble.into_iter().fold(self, Self::by)
+    }
+
     pub(crate) fn because(self, message: impl Into<Option<String>>) -> Self {
         Self {
             message: message.into(),

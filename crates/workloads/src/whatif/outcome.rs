@@ -122,7 +122,6 @@ pub struct Outcome {
     /// What happens to it.
     pub effects: Vec<String>,
     pub data_loss: DataLoss,
-
     /// None without a failover, or without an earlier one.
     pub time: Option<Estimate>,
     pub causes: Vec<Cause>,
@@ -149,7 +148,6 @@ impl Outcome {
             verdict: Verdict::Unaffected,
             effects: Vec::new(),
             data_loss: DataLoss::None,
-
             time: None,
             causes: Vec::new(),
             preparations: Vec::new(),
@@ -166,7 +164,7 @@ impl Outcome {
 
     /// Adds a cause in our own words.
     pub fn cause(&mut self, verdict: Option<Verdict>, object: &str, message: impl Into<String>) {
-        self.add(verdict, object, None, message.into());
+        self.add(verdict, Finding::new(Severity::Warning, object, message));
     }
 
     /// Adds a condition of an object as a cause, also one that it does not have yet.
@@ -178,40 +176,31 @@ impl Outcome {
         type_: &str,
     ) {
         let found = Finding::quoting(Severity::Warning, object, all, type_);
-        self.add(verdict, object, found.condition, found.message);
+        self.add(verdict, found);
     }
 
     /// Adds what an assessment of its failover has found.
     pub(super) fn report(&mut self, findings: Vec<Finding>) {
-        for found in findings {
+        for mut found in findings {
             let verdict = match found.severity {
                 Severity::Refused | Severity::Stalls => Some(Verdict::Blocked),
                 Severity::Incomplete => Some(Verdict::Incomplete),
                 Severity::Unknown => Some(Verdict::Unknown),
                 Severity::Warning => None,
             };
-            self.add(
-                verdict,
-                &self.workload.clone(),
-                found.condition,
-                found.message,
-            );
+            found.object.clone_from(&self.workload);
+            self.add(verdict, found);
         }
     }
 
-    fn add(
-        &mut self,
-        verdict: Option<Verdict>,
-        object: &str,
-        condition: Option<String>,
-        message: String,
-    ) {
+    /// The verdict replaces the severity.
+    fn add(&mut self, verdict: Option<Verdict>, found: Finding) {
         self.verdict = self.verdict.min(verdict.unwrap_or(self.verdict));
         let cause = Cause {
             verdict,
-            condition,
-            message,
-            objects: vec![object.into()],
+            condition: found.condition,
+            message: found.message,
+            objects: vec![found.object],
         };
         merge(&mut self.causes, cause);
     }

@@ -53,12 +53,10 @@ pub fn add_places(objects: &HubObjects, hub_uid: Option<&str>, places: &mut Plac
 pub fn judge(objects: &HubObjects, lost: &Lost, now: Timestamp) -> Vec<Outcome> {
     let (mut outcomes, mut grouped) = (Vec::new(), BTreeSet::new());
     // A site that hosts the hub has mirrors too.
-    for group in objects.all().filter(|group| !is_mirror(group)) {
-        let requests = objects.all::<ProtectionRequest>().filter(|request| {
-            request.metadata.namespace == group.metadata.namespace
-                && group.spec.members.iter().any(|m| is_member(m, request))
-        });
-        let vms = Vec::from_iter(requests);
+    for group in objects.all::<ProtectionGroup>().filter(|it| !is_mirror(it)) {
+        let mut vms =
+            Vec::from_iter(objects.within::<ProtectionRequest>(namespace(&group.metadata)));
+        vms.retain(|vm| group.spec.members.iter().any(|it| is_member(it, vm)));
         grouped.extend(vms.iter().map(|vm| title(vm)));
         outcomes.push(workload(objects, Some(group), &vms, lost, now));
     }
@@ -117,9 +115,7 @@ fn workload(
         return out.unknown("The group has no protected VM.");
     };
     let (place, primary) = (namespace(&first.metadata), &*first.spec.source_cluster);
-    let zone = objects
-        .all::<ProtectionZone>()
-        .find(|z| namespace(&z.metadata) == place);
+    let zone = objects.within::<ProtectionZone>(place).next();
     let standby = zone.and_then(|zone| match &zone.spec.clusters[..] {
         [one, other] | [other, one] if one.name == primary => Some(&*other.name),
         _ => None,

@@ -49,10 +49,9 @@ impl OperationRecord for DRPlacementControl {
         );
         let ended = status.progression == Some(Progression::Completed);
         let back = conditions::get(all, AVAILABLE).filter(|said| said.reason == ROLLED_BACK);
-        let names = if action == Action::Failover {
-            &FAILOVER[..]
-        } else {
-            &RELOCATE[..]
+        let (title, names) = match action {
+            Action::Failover => ("Failover", &FAILOVER[..]),
+            Action::Relocate => ("Relocation", &RELOCATE[..]),
         };
         let at = match &status.primary {
             _ if ended => names.len(),
@@ -111,11 +110,6 @@ impl OperationRecord for DRPlacementControl {
                 None,
                 Some("The time of the last sync was not recorded.".into()),
             ),
-        };
-        let title = if action == Action::Failover {
-            "Failover"
-        } else {
-            "Relocation"
         };
         let operation = Operation::of(self, Engine::Ramen, Sort::Failover, title, id_of(self));
         let (ended, state) =
