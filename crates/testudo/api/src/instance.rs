@@ -7,6 +7,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::config::DisasterConfig;
 use super::operation_type::OperationType;
 use super::restore_policy::RestorePolicy;
 
@@ -255,6 +256,27 @@ impl DisasterInstance {
     /// A failover without its source loses the writes after this time.
     pub fn recovery_point(&self) -> Option<Timestamp> {
         Some(self.status.as_ref()?.rpo.as_ref()?.recovery_point.0)
+    }
+
+    /// The warning for syncs that have no DisasterPolicy, neither its own nor the config's. Testudo has no RPO target: it
+    /// reports an instance as Protected at any age, until a sync fails or is paused.
+    pub fn unscheduled(&self, config: &DisasterConfig) -> Option<String> {
+        let (own, default) = (&self.spec, &config.spec);
+        let lacks = |names: [&Option<String>; 2]| names.into_iter().flatten().all(String::is_empty);
+        let data = lacks([&own.data_sync_policy, &default.data_sync_policy]);
+        let resources = lacks([&own.resource_sync_policy, &default.resource_sync_policy]);
+        let (what, fields) = match (data, resources) {
+            (true, true) => (
+                "data and resources",
+                "dataSyncPolicy and spec.resourceSyncPolicy",
+            ),
+            (true, false) => ("data", "dataSyncPolicy"),
+            (false, true) => ("resources", "resourceSyncPolicy"),
+            (false, false) => return None,
+        };
+        Some(format!(
+            "No schedule syncs its {what}. It stays Protected however old the standby is. Set spec.{fields}."
+        ))
     }
 
     /// The operation whose turn it is.

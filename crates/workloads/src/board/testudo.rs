@@ -1,14 +1,12 @@
 //! Testudo's instances, and the clusters that they live on.
 
 use farshore_api::testudo::app_backup::PODS_MAY_BE_FROZEN;
-use farshore_api::testudo::app_restore::Part;
 use farshore_api::testudo::cluster::ClusterPhase;
 use farshore_api::testudo::config::ConfigPhase;
 use farshore_api::testudo::instance::{FsmState, StandbyLock, condition, reason};
 use farshore_api::testudo::{Cluster, DisasterConfig, DisasterInstance};
 use farshore_common::text::shell;
 use farshore_common::{conditions, words};
-use farshore_testudo_core::instance::policy_name;
 use kube::ResourceExt;
 
 use super::objects::{id, id_of, namespace_of};
@@ -81,11 +79,13 @@ fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
             return Health::Critical.is(state).by(drift);
         }
         (FsmState::Protected, ..) => {
+            let config = objects.find::<DisasterConfig>("", &instance.spec.config);
+            let unscheduled = config.and_then(|config| instance.unscheduled(config));
             let incomplete = instance.incomplete_standby();
             return match (met(conditions, &[PODS_MAY_BE_FROZEN]), incomplete) {
                 (Some(frozen), _) => Health::Warning.is("Pods may be frozen").by(frozen),
                 (_, Some(incomplete)) => Health::Warning.is("Not recoverable").by(incomplete),
-                (None, None) => Health::Ok.is(state).because(unscheduled(objects, instance)),
+                (None, None) => Health::Ok.is(state).because(unscheduled),
             };
         }
         (FsmState::Pending | FsmState::Initializing, ..) => Health::Busy,
@@ -103,24 +103,6 @@ fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
         .is(state)
         .because(status.and_then(|status| status.message.clone()))
         .since(since)
-}
-
-/// Testudo has no RPO target: it reports an instance as Protected at any age, until a sync fails or is paused.
-fn unscheduled(objects: &HubObjects, instance: &DisasterInstance) -> Option<String> {
-    let config = objects.find::<DisasterConfig>("", &instance.spec.config)?;
-    let lacks = |part| policy_name(instance, config, part).is_none();
-    let (what, fields) = match (lacks(Part::Data), lacks(Part::Resources)) {
-        (true, true) => (
-            "data and resources",
-            "dataSyncPolicy and spec.resourceSyncPolicy",
-        ),
-        (true, false) => ("data", "dataSyncPolicy"),
-        (false, true) => ("resources", "resourceSyncPolicy"),
-        (false, false) => return None,
-    };
-    Some(format!(
-        "No schedule syncs its {what}. It stays Protected however old the standby is. Set spec.{fields}."
-    ))
 }
 
 fn pair(objects: &HubObjects, config: &DisasterConfig) -> Pair {

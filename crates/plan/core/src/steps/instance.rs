@@ -10,13 +10,13 @@ use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_testudo_api::drill::DrillState;
 use farshore_testudo_api::instance::{self, FsmState};
 use farshore_testudo_api::operation::{self, OperationState, OperationType};
-use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
+use farshore_testudo_api::{DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation};
 use serde_json::{Value, json};
 
 use super::request::{
     Context, Finding, Halt, Outcome, Running, Scope, condition, no_loss, quote, with_command,
 };
-use crate::facts::{DRILL, Facts, INSTANCE, Key, OPERATION};
+use crate::facts::{CONFIG, DRILL, Facts, INSTANCE, Key, OPERATION};
 
 const NOT_ISOLATED: &str = "Not tested: a Testudo drill has no network isolation. To accept that, set testWithoutIsolation on the step.";
 
@@ -67,6 +67,11 @@ pub(super) fn checks(scope: &Scope, step: &Step, at: &ObjectRef) -> Vec<Finding>
             if_unrecoverable,
         ),
     ]);
+    // A run would work without a schedule, so this check passes with a note.
+    let config = Key::new(CONFIG, "", &instance.spec.config);
+    let config = scope.facts.get_named::<DisasterConfig>(&config);
+    let unscheduled = config.present().and_then(|it| instance.unscheduled(it));
+    findings.extend(unscheduled.map(|note| ("Schedule", CheckResult::Passed, note)));
     findings
 }
 
