@@ -68,9 +68,9 @@ response_types! {
         /// What is missing of `plans` and `runs`. It does not concern the other collections.
         pub plan_gaps: Vec<Gap>,
         pub outages: Vec<Outage>,
-        /// The ids of the pairs that another hub manages.
+        /// The pairs that another hub manages, by their ids, with the verdict of their workloads.
         #[serde(skip)]
-        superseded: BTreeSet<String>,
+        superseded: BTreeMap<String, Verdict>,
     }
 }
 
@@ -119,11 +119,9 @@ impl Board {
     /// Why nothing on this hub updates a workload's status, or acts on a request.
     pub fn stale(&self, subject: &Subject) -> Option<&str> {
         let down = self.operator_down(subject.engine, &subject.namespace);
-        let superseded = self
-            .superseded
-            .contains(&subject.pair)
-            .then_some(superseded::MESSAGE);
-        superseded.or(down.map(String::as_str))
+        let superseded = self.superseded.get(&subject.pair);
+        let why = superseded.and_then(|it| it.message.as_ref());
+        why.or(down).map(String::as_str)
     }
 
     /// The clusters of a pair that its own engine cannot reach.

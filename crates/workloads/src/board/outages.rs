@@ -102,7 +102,7 @@ impl<'a> Loss<'a> {
     fn of(board: &'a Board, cluster: &'a str) -> Self {
         let is_affected = |subject: &&Subject| {
             subject.active_cluster.as_deref() == Some(cluster)
-                && !board.superseded.contains(&subject.pair)
+                && !board.superseded.contains_key(&subject.pair)
                 && (subject.engine != Engine::SiteRecovery || is_lost(board, subject, cluster))
         };
         let affected = board.subjects().into_iter().filter(is_affected);

@@ -4,34 +4,59 @@ use farshore_api::ProtectionZone;
 use farshore_api::conditions::zone::CLUSTER_ALREADY_CLAIMED;
 use farshore_api::ramen::DRCluster;
 use farshore_api::testudo::DisasterConfig;
+use farshore_api::zone::{ProtectionZoneStatus, ZonePhase};
 use farshore_common::hub::SUPERSEDED;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::objects::id_of;
-use super::rows::{Engine, Pair};
+use super::rows::{Engine, Exposure, Pair};
 use super::{Board, Health, HubObjects};
 
-pub(super) const MESSAGE: &str = "Another hub manages the clusters, so the statuses here are stale. Use that hub, or take them over if it is lost.";
-const STATE: &str = "Taken over";
+const MESSAGE: &str = "Another hub manages the clusters, so the statuses here are stale. Use that hub, or take them over if it is lost.";
 
 pub(super) fn show(objects: &HubObjects, board: &mut Board) {
     for pair in &mut board.pairs {
-        if let Some(claim) = claim(objects, pair) {
-            let sites = pair.sites.iter_mut().map(|site| &mut site.verdict);
-            for verdict in sites.chain([&mut pair.link]) {
-                *verdict = Health::Warning.is(STATE).by(claim);
-            }
-            board.superseded.insert(pair.id.clone());
+        let mut zones = objects.all::<ProtectionZone>();
+        let zone = zones.find(|it| id_of(*it) == pair.id);
+        let zone = zone.and_then(|it| it.status.as_ref());
+        let Some(claim) = claim(objects, pair, zone) else {
+            continue;
+        };
+        let own = match zone.is_some_and(awaits_hand_over) {
+            true => Health::Unknown.is("Awaiting hand-over").by(claim),
+            false => Health::Unknown.is("Taken over").because(MESSAGE.to_owned()),
+        };
+        let sites = pair.sites.iter_mut().map(|site| &mut site.verdict);
+        for verdict in sites.chain([&mut pair.link]) {
+            *verdict = Health::Warning.is(&own.state).by(claim);
         }
+        board.superseded.insert(pair.id.clone(), own);
     }
     let pairs = board.superseded.clone();
-    for subject in board.subjects_mut().filter(|it| pairs.contains(&it.pair)) {
-        subject.verdict = Health::Unknown.is(STATE).because(MESSAGE.to_owned());
-        subject.exposure = super::rows::Exposure::Unknown;
+    for subject in board.subjects_mut() {
+        if let Some(verdict) = pairs.get(&subject.pair) {
+            (subject.verdict, subject.exposure) = (verdict.clone(), Exposure::Unknown);
+        }
     }
 }
 
-fn claim<'a>(objects: &'a HubObjects, pair: &Pair) -> Option<&'a Condition> {
+/// Whether the other hub is the earlier one. A zone that has once been deployed is Degraded and not Failed, and it yields
+/// every cluster that it reaches to a newer hub.
+fn awaits_hand_over(zone: &ProtectionZoneStatus) -> bool {
+    let probed = || {
+        zone.clusters
+            .iter()
+            .filter(|it| it.reachable && it.message.is_none())
+    };
+    let holds_one = probed().any(|it| it.lease_held) && probed().any(|it| !it.lease_held);
+    zone.phase == Some(ZonePhase::Failed) || holds_one
+}
+
+fn claim<'a>(
+    objects: &'a HubObjects,
+    pair: &Pair,
+    zone: Option<&'a ProtectionZoneStatus>,
+) -> Option<&'a Condition> {
     let of = |all: &'a [Condition]| {
         let is_claim =
             |it: &&Condition| [CLUSTER_ALREADY_CLAIMED, SUPERSEDED].contains(&&*it.reason);
@@ -41,12 +66,7 @@ fn claim<'a>(objects: &'a HubObjects, pair: &Pair) -> Option<&'a Condition> {
             .find(|it| it.type_ != farshore_common::hub::COPIED)
     };
     match pair.engine {
-        Engine::SiteRecovery => {
-            let zone = objects
-                .all::<ProtectionZone>()
-                .find(|it| id_of(*it) == pair.id)?;
-            of(&zone.status.as_ref()?.conditions)
-        }
+        Engine::SiteRecovery => of(&zone?.conditions),
         Engine::Testudo => {
             let config = objects.find::<DisasterConfig>("", &pair.name)?;
             of(&config.status.as_ref()?.conditions)

@@ -633,3 +633,26 @@ fn an_instance_without_a_schedule_is_healthy_and_says_that_its_standby_ages() {
         assert_eq!(fact, expected.as_deref());
     }
 }
+
+#[test]
+fn a_zone_is_taken_over_only_on_the_hub_that_has_lost_its_claims() {
+    // East is claimed by another hub.
+    for (phase, holds_west, reaches_west, state) in [
+        ("Failed", false, true, "Awaiting hand-over"),
+        ("Degraded", true, true, "Awaiting hand-over"),
+        ("Degraded", false, true, "Taken over"),
+        ("Degraded", true, false, "Taken over"),
+    ] {
+        let board = board(&zone(|of| {
+            let zone = &mut of["zone"];
+            zone["phase"] = json!(phase);
+            zone["conditions"][0] = condition("Ready", "False");
+            zone["conditions"][0]["reason"] = json!("ClusterAlreadyClaimed");
+            zone["clusters"][0]["leaseHeld"] = json!(false);
+            zone["clusters"][1]["leaseHeld"] = json!(holds_west);
+            zone["clusters"][1]["reachable"] = json!(reaches_west);
+        }));
+        let verdict = &board.groups[0].subject.verdict;
+        assert_eq!((verdict.health, &*verdict.state), (Health::Unknown, state));
+    }
+}
