@@ -17,4 +17,5 @@ mod terminal;
 mod testudo;
 mod tools;
 mod upgrade;
+mod verdicts;
 mod whatif;

@@ -10,3 +10,4 @@ mod plans;
 mod protection;
 mod security;
 mod support;
+mod verdicts;

@@ -4,3 +4,4 @@
 
 mod assess;
 mod board;
+mod cases;
