@@ -5,6 +5,7 @@ pub mod host;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use farshore_client::rest;
 use farshore_common::text::is_name;
 use farshore_runtime::kubeconfig::local;
 use farshore_runtime::rejection::{Rejection, classify};
@@ -61,6 +62,14 @@ impl Access {
         })
     }
 
+    /// Another context of the same kubeconfig.
+    pub fn with_context(&self, context: &str) -> Self {
+        Self {
+            kubeconfig: self.kubeconfig.clone(),
+            context: Some(context.into()),
+        }
+    }
+
     /// The kubeconfig, with all its contexts.
     pub fn file(&self) -> Result<Kubeconfig, ConnectError> {
         let own = || local::read(&local::files(self.kubeconfig.as_deref()));
@@ -107,6 +116,12 @@ impl Cluster {
     pub fn server(&self) -> String {
         let url = self.config.cluster_url.to_string();
         url.trim_end_matches('/').into()
+    }
+
+    /// See [`rest::identity`]. An error names this cluster.
+    pub async fn uid(&self) -> anyhow::Result<String> {
+        let uid = rest::identity(&self.client).await;
+        uid.map_err(|error| self.failed(error))
     }
 
     /// Adds the next step and the exit code to the error of a request to this cluster. Other errors stay as they are.

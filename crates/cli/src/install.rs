@@ -17,12 +17,13 @@ pub mod webhook;
 use std::time::Duration;
 
 use anyhow::Context;
-use farshore_chart::{Chart, Release, overlay};
+use farshore_chart::{Release, overlay};
+use farshore_common::hub::rebuild::Operator;
 use serde_json::Value;
 
 use self::component::Component;
 pub use self::objects::namespace;
-use self::release::{Change, Options, Target};
+use self::release::{Change, Target};
 use self::site::{Place, Site};
 use crate::cluster::Cluster;
 
@@ -30,42 +31,25 @@ use crate::cluster::Cluster;
 const CRD_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Installs an operator on a hub that is rebuilt. It can be repeated after an interruption.
-pub async fn chart(
-    cluster: &Cluster,
-    chart: &str,
-    release: &Release,
-    values: &Value,
-) -> anyhow::Result<()> {
-    let change = plan(cluster, chart, release, values).await?;
+pub async fn chart(hub: &Cluster, operator: &Operator) -> anyhow::Result<()> {
+    let change = plan(hub, operator).await?;
     Box::pin(change.apply(CRD_TIMEOUT)).await
 }
 
-/// What [`chart`] would write, or why it would refuse. `release` is for a hub that has none of this chart. One that it has gets
-/// a new revision, with `values` over its own.
-pub async fn plan(
-    cluster: &Cluster,
-    chart: &str,
-    release: &Release,
-    values: &Value,
-) -> anyhow::Result<Change> {
+/// What [`chart`] would write, or why it would refuse. A hub that has a release of this chart gets a new revision, with the
+/// operator's values over its own.
+pub async fn plan(hub: &Cluster, operator: &Operator) -> anyhow::Result<Change> {
+    let (chart, values) = (operator.chart, &operator.values);
     let mut components = Component::ALL.into_iter();
     let component = components.find(|it| it.package().chart == chart);
     let component = component.with_context(|| format!("{chart} is no chart of the hub"))?;
+    let (place, cluster) = (Place::new("hub", None), hub.clone());
     let target = Target {
-        site: Site {
-            place: Place::new("hub", None),
-            cluster: cluster.clone(),
-        },
-        component,
-        package: component.package(),
-        chart: Chart::embedded(chart)?,
-        new: release.clone(),
-    };
-    let options = Options {
+        new: Release::new(&operator.namespace, operator.release),
         // These operators read their objects and Secrets only in their own namespace.
         keep_namespace: matches!(component, Component::Testudo | Component::Ramen),
-        reset_values: false,
         adopt: true,
+        ..Target::usual(Site { place, cluster }, component, component.package())?
     };
     let over = |mut earlier: Value| {
         if values.is_object() {
@@ -73,5 +57,5 @@ pub async fn plan(
         }
         earlier
     };
-    Box::pin(Change::plan(target, &options, over)).await
+    Box::pin(Change::plan(target, over)).await
 }

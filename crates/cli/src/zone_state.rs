@@ -7,7 +7,6 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_api::meta::{MANAGER_LEASE, labels};
 use farshore_api::zone::ZoneCluster;
 use farshore_api::{DRBDResource, ProtectionZone};
-use farshore_common::object::text;
 use farshore_common::{Cause, CauseKind, ObjectRef, Seen, lease};
 use farshore_runtime::Connector;
 use farshore_runtime::failure::{cause_of, timed_out};
@@ -15,6 +14,7 @@ use farshore_site_recovery_core::explain::{ClusterObjects, ZoneObjects};
 use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Secret;
 use kube::{Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -100,11 +100,7 @@ pub async fn connect(
             .during(&secret)
             .about(secret)
     };
-    let path = format!(
-        "{}/{namespace}/secrets/{}",
-        rest::NAMESPACES,
-        reference.name
-    );
+    let path = rest::path::<Secret>(&namespace, &reference.name);
     let secret = rest::get(hub, &path)
         .await
         .map_err(|error| unusable(cause_of(&error).into()))?;
@@ -120,8 +116,9 @@ pub async fn connect(
     if let Some(known) = probes
         .find(|probe| probe.name == cluster.name)
         .and_then(|probe| probe.cluster_uid.as_ref())
-        && let Ok(system) = bounded(rest::get(&client, "/api/v1/namespaces/kube-system")).await
-        && text(&system["metadata"]["uid"]) != known
+        && bounded(rest::identity(&client))
+            .await
+            .is_ok_and(|uid| uid != *known)
     {
         return Err(unusable(format!(
             "the kubeconfig leads to another cluster than {}",

@@ -2,7 +2,7 @@
 
 use farshore_common::Seen;
 use farshore_plan_core::{Facts, Query};
-use farshore_runtime::{dry_run, failure};
+use farshore_runtime::dry_run;
 use futures::{StreamExt, stream};
 use kube::Client;
 use serde_json::Value;
@@ -35,7 +35,7 @@ async fn answer(hub: &Client, query: &Query) -> Seen<Value> {
     let Some(path) = query.key().path() else {
         return Seen::Absent;
     };
-    let answer = match query {
+    rest::seen(match query {
         Query::Get(_) => rest::get(hub, &path).await,
         Query::List(_) => rest::list(hub, &path).await.map(Into::into),
         Query::Warnings(_, manifest) => {
@@ -44,10 +44,5 @@ async fn answer(hub: &Client, query: &Query) -> Seen<Value> {
             warnings.map(Into::into)
         }
         _ => return Seen::Unknown("only the operator checks this".into()),
-    };
-    match answer {
-        Ok(found) => Seen::Present(found),
-        Err(kube::Error::Api(status)) if status.code == 404 => Seen::Absent,
-        Err(error) => Seen::Unknown(failure::cause_of(&error)),
-    }
+    })
 }

@@ -1,12 +1,14 @@
 //! Requests to an API server, in JSON. Unlike `kube::Api`, they are compiled once and not for each kind.
 
+use farshore_common::Seen;
 use farshore_common::object::{self, text};
+use farshore_runtime::failure::cause_of;
 use futures::future::BoxFuture;
 use http::Method;
 use http::header::CONTENT_TYPE;
 use kube::{Client, Resource};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 pub type Response<'a, T = Value> = BoxFuture<'a, kube::Result<T>>;
 
@@ -50,13 +52,13 @@ fn send<'a>(
     client: &'a Client,
     method: Method,
     path: &str,
-    content: &str,
+    format: &str,
     body: Option<&Value>,
 ) -> Response<'a> {
     let request = http::Request::builder()
         .method(method)
         .uri(path)
-        .header(CONTENT_TYPE, content);
+        .header(CONTENT_TYPE, format!("application/{format}"));
     let request = request.body(body.map(Value::to_string).unwrap_or_default().into_bytes());
     Box::pin(async move {
         client
@@ -66,7 +68,7 @@ fn send<'a>(
 }
 
 pub fn get<'a>(client: &'a Client, path: &str) -> Response<'a> {
-    send(client, Method::GET, path, "application/json", None)
+    send(client, Method::GET, path, "json", None)
 }
 
 /// `None` if the server reports that the object does not exist.
@@ -77,31 +79,69 @@ pub async fn get_opt(client: &Client, path: &str) -> kube::Result<Option<Value>>
     }
 }
 
+/// `None` for any 404, also that of an API that is not served, which is plain text.
+pub fn found<T>(response: kube::Result<T>) -> kube::Result<Option<T>> {
+    match response {
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
+        response => response.map(Some),
+    }
+}
+
+/// A 404 is absent, and any other error is unknown.
+pub fn seen<T>(response: kube::Result<T>) -> Seen<T> {
+    match found(response) {
+        Ok(found) => found.map_or(Seen::Absent, Seen::Present),
+        Err(error) => Seen::Unknown(cause_of(&error)),
+    }
+}
+
+/// The UID of the namespace kube-system, by which a cluster is known.
+pub async fn identity(client: &Client) -> kube::Result<String> {
+    let system = get(client, "/api/v1/namespaces/kube-system").await?;
+    Ok(object::uid(&system).into())
+}
+
+/// Whether a user, or else the client's own, is allowed what these `resourceAttributes` describe.
+pub async fn allowed(client: &Client, user: Option<&str>, what: Value) -> kube::Result<bool> {
+    let mut review =
+        json!({ "apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview" });
+    review["spec"]["resourceAttributes"] = what;
+    if let Some(user) = user {
+        (review["kind"], review["spec"]["user"]) = ("SubjectAccessReview".into(), user.into());
+    }
+    Ok(create_manifest(client, &review).await?["status"]["allowed"] == true)
+}
+
 pub async fn list(client: &Client, path: &str) -> kube::Result<Vec<Value>> {
     let items = get(client, path).await?.get_mut("items").map(Value::take);
     serde_json::from_value(items.unwrap_or_default()).map_err(kube::Error::SerdeError)
 }
 
 pub fn create<'a>(client: &'a Client, path: &str, object: &Value) -> Response<'a> {
-    send(client, Method::POST, path, "application/json", Some(object))
+    send(client, Method::POST, path, "json", Some(object))
+}
+
+/// Creates an object in the [`collection_of`] its manifest.
+pub fn create_manifest<'a>(client: &'a Client, manifest: &Value) -> Response<'a> {
+    create(client, &collection_of(manifest), manifest)
 }
 
 /// A merge patch.
 pub fn patch<'a>(client: &'a Client, path: &str, patch: &Value) -> Response<'a> {
-    send(
-        client,
-        Method::PATCH,
-        path,
-        "application/merge-patch+json",
-        Some(patch),
-    )
+    send(client, Method::PATCH, path, "merge-patch+json", Some(patch))
 }
 
 /// Replaces the whole status of the object at `path`, whatever its resourceVersion.
 pub fn replace_status<'a>(client: &'a Client, path: &str, status: &Value) -> Response<'a> {
-    let patch = serde_json::json!([{ "op": "add", "path": "/status", "value": status }]);
-    let (path, content) = (format!("{path}/status"), "application/json-patch+json");
-    send(client, Method::PATCH, &path, content, Some(&patch))
+    let patch = json!([{ "op": "add", "path": "/status", "value": status }]);
+    let path = format!("{path}/status");
+    send(
+        client,
+        Method::PATCH,
+        &path,
+        "json-patch+json",
+        Some(&patch),
+    )
 }
 
 /// A server-side apply.
@@ -110,21 +150,15 @@ pub fn apply<'a>(client: &'a Client, path: &str, object: &Value) -> Response<'a>
         client,
         Method::PATCH,
         path,
-        "application/apply-patch+yaml",
+        "apply-patch+yaml",
         Some(object),
     )
 }
 
 /// `preconditions` may hold a `uid` and a `resourceVersion`.
 pub fn delete<'a>(client: &'a Client, path: &str, preconditions: Option<Value>) -> Response<'a> {
-    let options = serde_json::json!({ "preconditions": preconditions });
-    send(
-        client,
-        Method::DELETE,
-        path,
-        "application/json",
-        Some(&options),
-    )
+    let options = json!({ "preconditions": preconditions });
+    send(client, Method::DELETE, path, "json", Some(&options))
 }
 
 /// An object as its type, without `managedFields`.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use farshore_common::object::text;
 use farshore_common::{Cause, Seen};
-use farshore_runtime::failure::{cause_of, timed_out};
+use farshore_runtime::failure::timed_out;
 use http_body_util::BodyExt;
 use jiff::Timestamp;
 use kube::Client;
@@ -20,12 +20,8 @@ pub type List = Seen<Vec<Value>>;
 
 /// The result of a request, within the timeout. A 404 is absent.
 pub async fn look<T>(request: impl Future<Output = kube::Result<T>>) -> Seen<T> {
-    match tokio::time::timeout(TIMEOUT, request).await {
-        Ok(Ok(value)) => Seen::Present(value),
-        Ok(Err(kube::Error::Api(status))) if status.code == 404 => Seen::Absent,
-        Ok(Err(error)) => Seen::Unknown(cause_of(&error)),
-        Err(_) => Seen::Unknown(timed_out(TIMEOUT)),
-    }
+    let response = tokio::time::timeout(TIMEOUT, request).await;
+    response.map_or_else(|_| Seen::Unknown(timed_out(TIMEOUT)), rest::seen)
 }
 
 pub async fn get(client: &Client, path: &str) -> Seen<Value> {

@@ -99,8 +99,8 @@ impl History {
 pub fn downgrade(installed: &str, chart: &Chart, release: &Release) -> Option<String> {
     (parse_version(installed) > parse_version(&chart.version)).then(|| {
         format!(
-            "release {}/{} has version {installed}, and this program has {}. Use a newer release of this program",
-            release.namespace, release.name, chart.version
+            "release {release} has version {installed}, and this program has {}. Use a newer release of this program",
+            chart.version
         )
     })
 }

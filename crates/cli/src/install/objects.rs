@@ -56,7 +56,7 @@ impl<'a> Objects<'a> {
             version => format!("/apis/{version}"),
         };
         if !self.served.contains_key(&api) {
-            let found = get_if_served(self.client, &api).await?.unwrap_or_default();
+            let found = rest::found(rest::get(self.client, &api).await)?.unwrap_or_default();
             self.served.insert(api.clone(), found);
         }
         let resource = items(&self.served[&api]["resources"])
@@ -86,22 +86,15 @@ impl Object {
         }
     }
 
-    /// Whether applying the manifest would change the object. The server is asked, because it adds defaults.
-    pub async fn differs(&self, client: &Client) -> kube::Result<bool> {
-        let (Some(path), Some(live)) = (&self.path, &self.live) else {
+    /// Whether applying the manifest would change the object. The server is asked, because it adds defaults. Fails if it would
+    /// refuse the manifest.
+    pub async fn dry_run(&self, client: &Client) -> kube::Result<bool> {
+        let Some(path) = &self.path else {
             return Ok(true);
         };
         let path = format!("{path}?{AS_HELM}&dryRun=All");
-        Ok(content(&rest::apply(client, &path, &self.manifest).await?) != content(live))
-    }
-
-    /// Fails if the server would refuse the manifest.
-    pub async fn validate(&self, client: &Client) -> kube::Result<()> {
-        if let Some(path) = &self.path {
-            let path = format!("{path}?{AS_HELM}&dryRun=All");
-            rest::apply(client, &path, &self.manifest).await?;
-        }
-        Ok(())
+        let applied = rest::apply(client, &path, &self.manifest).await?;
+        Ok(Some(content(&applied)) != self.live.as_ref().map(content))
     }
 
     /// Whether Helm wrote it without a server-side apply, as Helm 3 does.
@@ -130,10 +123,7 @@ impl Object {
             return Ok(());
         };
         let same = json!({ "uid": live["metadata"]["uid"] });
-        match rest::delete(client, path, Some(same)).await {
-            Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
-            deleted => deleted.map(drop),
-        }
+        rest::found(rest::delete(client, path, Some(same)).await).map(drop)
     }
 }
 
@@ -145,14 +135,6 @@ pub async fn namespace(cluster: &Cluster, name: &str) -> kube::Result<()> {
         // Who may not make namespaces may have been given this one.
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 409) => Ok(()),
         made => made.map(drop),
-    }
-}
-
-/// As [`rest::get_opt`], but also `None` for an API that is not served, whose 404 is plain text.
-pub async fn get_if_served(client: &Client, path: &str) -> kube::Result<Option<Value>> {
-    match rest::get(client, path).await {
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
-        found => found.map(Some),
     }
 }
 

@@ -16,10 +16,8 @@ use crate::rest;
 
 /// The release that an object belongs to.
 pub fn of(object: &Value) -> Option<Release> {
-    let release = Release {
-        name: annotation(object, "meta.helm.sh/release-name").into(),
-        namespace: annotation(object, "meta.helm.sh/release-namespace").into(),
-    };
+    let mark = |part: &str| annotation(object, &format!("meta.helm.sh/release-{part}"));
+    let release = Release::new(mark("namespace"), mark("name"));
     (is_name(&release.name) && is_name(&release.namespace)).then_some(release)
 }
 

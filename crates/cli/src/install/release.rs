@@ -29,10 +29,7 @@ pub struct Target {
     pub chart: Chart,
     /// The release to create if the cluster has none of this chart.
     pub new: Release,
-}
-
-pub struct Options {
-    /// Refuse a release in another namespace than that of [`Target::new`].
+    /// Refuse a release in another namespace than that of `new`.
     pub keep_namespace: bool,
     pub reset_values: bool,
     /// Take over objects that belong to no release, such as what is left of plain manifests.
@@ -47,7 +44,7 @@ pub struct Change {
     pub values: Value,
     /// The HelmRelease with which Flux manages it.
     pub flux: Option<String>,
-    manifests: Vec<Value>,
+    pub manifests: Vec<Value>,
     /// CRDs and objects that are missing or differ.
     crds: Vec<Object>,
     writes: Vec<Object>,
@@ -57,15 +54,25 @@ pub struct Change {
     record: Option<Record>,
 }
 
-/// A release that exists, or whose name is free.
-struct Found {
-    release: Release,
-    history: History,
-    /// The release of another chart that this chart's objects name. Release 0.1.0 left them so on a hub that is a site.
-    misnamed: Option<Release>,
-}
+/// A release that exists or whose name is free, and its history. The last is the release of another chart that this chart's
+/// objects name: release 0.1.0 left them so on a hub that is a site.
+type Found = (Release, History, Option<Release>);
 
 impl Target {
+    /// With the usual release, and the earlier values.
+    pub fn usual(site: Site, component: Component, package: Package) -> anyhow::Result<Self> {
+        Ok(Self {
+            site,
+            component,
+            package,
+            chart: Chart::embedded(package.chart)?,
+            new: Release::new(package.namespace, package.release),
+            keep_namespace: false,
+            reset_values: false,
+            adopt: false,
+        })
+    }
+
     fn refused(&self, why: impl std::fmt::Display) -> anyhow::Error {
         let (chart, cluster) = (self.package.chart, &self.site.cluster.name);
         Exit::Refused.because(format!(
@@ -73,18 +80,14 @@ impl Target {
         ))
     }
 
-    async fn find(&self, installed: &Installed, options: &Options) -> anyhow::Result<Found> {
+    async fn find(&self, installed: &Installed) -> anyhow::Result<Found> {
         let client = &self.site.cluster.client;
-        let marked = installed.release(&self.new.namespace, options.keep_namespace);
+        let marked = installed.release(&self.new.namespace, self.keep_namespace);
         let mut misnamed = None;
         if let Some(release) = marked.map_err(|why| self.refused(why))? {
             let history = History::read(client, &release).await?;
             if history.chart().is_none_or(|it| it == self.chart.name) {
-                return Ok(Found {
-                    release,
-                    history,
-                    misnamed,
-                });
+                return Ok((release, history, misnamed));
             }
             if let Some(deployment) = installed.deployment(&release) {
                 let (home, own) = (&release.namespace, name(deployment));
@@ -99,10 +102,7 @@ impl Target {
         let home = &misnamed.as_ref().unwrap_or(&self.new).namespace;
         let mut candidates = Vec::new();
         for name in [&self.new.name, self.package.release, self.package.chart] {
-            let release = Release {
-                name: name.into(),
-                namespace: home.clone(),
-            };
+            let release = Release::new(home, name);
             let history = History::read(client, &release).await?;
             candidates.push((release, history));
         }
@@ -120,21 +120,16 @@ impl Target {
                 self.new.name
             ))
         })?;
-        Ok(Found {
-            release,
-            history,
-            misnamed,
-        })
+        Ok((release, history, misnamed))
     }
 
     /// The refusal of a change to an operator whose values are unknown.
     fn without_record(&self, release: &Release, flux: Option<&str>) -> anyhow::Error {
-        let Release { name, namespace } = release;
         let way = flux.map_or("Upgrade it the way it was installed".into(), |it| {
             format!("Flux manages it: edit the HelmRelease {it}")
         });
         self.refused(format!(
-            "release {namespace}/{name} has objects, but no current Helm record in its namespace, so its values are unknown and would be lost. {way}. To replace all of its values, give each again and add --reset-values"
+            "release {release} has objects, but no current Helm record in its namespace, so its values are unknown and would be lost. {way}. To replace all of its values, give each again and add --reset-values"
         ))
     }
 
@@ -165,20 +160,12 @@ fn helm_release(object: &Value) -> Option<String> {
 
 impl Change {
     /// `values` makes the release's values from its earlier ones.
-    pub async fn plan(
-        target: Target,
-        options: &Options,
-        values: impl FnOnce(Value) -> Value,
-    ) -> anyhow::Result<Self> {
+    pub async fn plan(target: Target, values: impl FnOnce(Value) -> Value) -> anyhow::Result<Self> {
         let mut installed = Installed::read(&target.site.cluster.client, target.package).await?;
-        if options.adopt {
+        if target.adopt {
             installed.ignore_deployments_outside(&target.new.namespace);
         }
-        let Found {
-            release,
-            history,
-            misnamed,
-        } = target.find(&installed, options).await?;
+        let (release, history, misnamed) = target.find(&installed).await?;
         let chart = &target.chart;
         let newer = installed
             .versions()
@@ -193,10 +180,10 @@ impl Change {
             let is_of_flux = |all: Vec<Value>| all.iter().any(|it| helm_release(it) == flux);
             flux.is_none() || record.manifests().is_ok_and(is_of_flux)
         });
-        let lacks_record = current.is_none() && !options.reset_values;
+        let lacks_record = current.is_none() && !target.reset_values;
         let are_values_unknown = lacks_record && deployment.is_some();
 
-        let earlier = current.filter(|_| !options.reset_values);
+        let earlier = current.filter(|_| !target.reset_values);
         let own = earlier.map(Record::values).filter(|it| it.is_object());
         let own = values(own.cloned().unwrap_or_else(|| json!({})));
         let all = merged(&chart.values, &own);
@@ -239,30 +226,23 @@ impl Change {
             history,
             record,
         };
-        change.compare(options.adopt, misnamed.as_ref()).await?;
+        change.compare(misnamed.as_ref()).await?;
+        let (target, release) = (&change.target, &change.release);
         // Without a Deployment, objects that stay as they are can be those of an interrupted installation.
-        let overwrites = !options.adopt
-            && misnamed.is_none()
-            && change.writes.iter().any(|it| it.live.is_some());
-        let Self {
-            target,
-            release,
-            flux,
-            ..
-        } = &change;
+        let overwrites =
+            !target.adopt && misnamed.is_none() && change.writes.iter().any(|it| it.live.is_some());
         if are_values_unknown && change.has_writes() {
-            return Err(target.without_record(release, flux.as_deref()));
+            return Err(target.without_record(release, change.flux.as_deref()));
         }
         if lacks_record && overwrites {
             return Err(target.refused(format!(
-                "release {}/{} has objects, but neither a Deployment nor a Helm record, as after an installation that did not finish. Repeat this command with all values and --reset-values",
-                release.namespace, release.name
+                "release {release} has objects, but neither a Deployment nor a Helm record, as after an installation that did not finish. Repeat this command with all values and --reset-values"
             )));
         }
         Ok(change)
     }
 
-    async fn compare(&mut self, adopt: bool, misnamed: Option<&Release>) -> anyhow::Result<()> {
+    async fn compare(&mut self, misnamed: Option<&Release>) -> anyhow::Result<()> {
         let (target, home) = (&self.target, &self.release.namespace);
         let client = &target.site.cluster.client;
         let mut objects = Objects::new(client);
@@ -270,7 +250,7 @@ impl Change {
         if target.component != Component::SiteRecovery {
             for crd in items(&(target.package.crds)()) {
                 let crd = objects.read(crd, home).await?;
-                if crd.differs(client).await? {
+                if crd.live.is_none() || crd.dry_run(client).await? {
                     self.crds.push(crd);
                 }
             }
@@ -279,7 +259,7 @@ impl Change {
         let may_write = |live: &Value| match owner::of(live) {
             Some(other) if Some(&other) == misnamed => target.package.has(live),
             Some(_) => is_own(live),
-            None => adopt,
+            None => target.adopt,
         };
         let mut seen = Vec::new();
         for manifest in &self.manifests {
@@ -305,14 +285,8 @@ impl Change {
             );
             // A dry run does not show the fields that a new revision removes from such an object.
             let is_converted = self.record.is_some() && object.is_client_side();
-            if object.live.is_none() {
-                match object.validate(client).await {
-                    // Its namespace does not exist yet.
-                    Err(kube::Error::Api(status)) if status.code == 404 => {}
-                    validated => validated?,
-                }
-            }
-            if object.differs(client).await? || is_converted {
+            // The namespace of a new object may not exist yet.
+            if rest::found(object.dry_run(client).await)? != Some(false) || is_converted {
                 self.writes.push(object);
             }
         }
@@ -341,11 +315,8 @@ impl Change {
     }
 
     fn title(&self) -> String {
-        let Release { name, namespace } = &self.release;
-        format!(
-            "release {namespace}/{name} on {}",
-            self.target.site.cluster.name
-        )
+        let cluster = &self.target.site.cluster.name;
+        format!("release {} on {cluster}", self.release)
     }
 
     pub fn is_new(&self) -> bool {
@@ -356,37 +327,45 @@ impl Change {
         !(self.crds.is_empty() && self.writes.is_empty())
     }
 
-    /// One line, such as `release disaster-system/testudo on the hub installed (…)`.
-    pub fn outcome(&self) -> String {
-        let verb = match &self.record {
+    fn result(&self) -> &'static str {
+        match &self.record {
             Some(_) if self.is_new() => "installed",
             Some(_) => "upgraded",
             None if self.has_writes() => "repaired",
             None => "unchanged",
-        };
-        let revision = self.record.as_ref().or(self.history.last());
-        let Chart { name, version, .. } = &self.target.chart;
-        let revision = revision.map_or("no Helm record".into(), |it| {
-            format!("revision {}", it.revision())
-        });
+        }
+    }
+
+    /// The revision that is deployed afterwards.
+    fn revision(&self) -> Option<u64> {
+        Some(self.record.as_ref().or(self.history.last())?.revision())
+    }
+
+    /// One line, such as `release disaster-system/testudo on the hub installed (…)`.
+    pub fn outcome(&self) -> String {
+        let (Chart { name, version, .. }, verb) = (&self.target.chart, self.result());
+        let revision = self.revision().map(|it| format!("revision {it}"));
+        let revision = revision.as_deref().unwrap_or("no Helm record");
         format!("{} {verb} ({name} {version}, {revision})", self.title())
     }
 
-    /// A line for each write.
-    pub fn details(&self) -> Vec<String> {
-        let writes = self.crds.iter().chain(&self.writes).map(|object| {
-            let verb = if object.live.is_some() {
-                "update"
-            } else {
-                "create"
-            };
-            format!("{verb} {}", object.title())
+    /// Each write: its verb and its object.
+    pub fn details(&self) -> impl Iterator<Item = (&'static str, &Object)> {
+        let writes = self.crds.iter().chain(&self.writes);
+        let writes = writes.map(|it| (it.live.as_ref().map_or("create", |_| "update"), it));
+        writes.chain(self.deletions.iter().map(|it| ("delete", it)))
+    }
+
+    /// The outcome and the writes, for scripts. It has no values, which may be secret.
+    pub fn json(&self) -> Value {
+        let changes = self.details().map(|(verb, Object { manifest, .. })| {
+            json!({ "action": verb, "kind": manifest["kind"], "namespace": namespace(manifest), "name": name(manifest) })
         });
-        let deletions = self
-            .deletions
-            .iter()
-            .map(|it| format!("delete {}", it.title()));
-        writes.chain(deletions).collect()
+        json!({
+            "cluster": self.target.site.place.name, "namespace": self.release.namespace, "name": self.release.name,
+            "chart": self.target.chart.name, "version": self.target.chart.version, "revision": self.revision(),
+            "result": self.result(), "changes": Value::from_iter(changes),
+        })
     }
 
     /// The record follows the objects: until it is written, the earlier one still names what must be deleted. Only a new
@@ -408,7 +387,7 @@ impl Change {
         let (last, first): (Vec<_>, Vec<_>) = self.writes.iter().partition(is_last);
         // Else the record would keep a value that the server refuses, and a webhook might be left without its pod.
         for object in &last {
-            object.validate(client).await?;
+            object.dry_run(client).await?;
         }
         for object in first {
             object.apply(client).await?;
@@ -419,17 +398,12 @@ impl Change {
         let driver = self.history.driver();
         if let Some(stored) = self.record.as_ref().map(|it| it.stored_by(driver)) {
             // Not applied: of two installations at once, one must fail.
-            rest::create(client, &rest::collection_of(&stored), &stored).await?;
+            rest::create_manifest(client, &stored).await?;
         }
-        let newest = self
-            .record
-            .as_ref()
-            .or(self.history.last())
-            .map(Record::revision);
         for old in self
             .history
             .deployed()
-            .filter(|it| Some(it.revision()) != newest)
+            .filter(|it| Some(it.revision()) != self.revision())
         {
             let stored = old.clone().superseded().stored_by(driver);
             rest::patch(client, &rest::path_of(&stored), &stored).await?;

@@ -55,6 +55,11 @@ pub fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
     all.find(|c| c["type"] == kind).unwrap_or(&Value::Null)
 }
 
+/// The images of a workload's containers.
+pub fn images(workload: &Value) -> impl Iterator<Item = &str> {
+    items(&workload["spec"]["template"]["spec"]["containers"]).map(|it| text(&it["image"]))
+}
+
 /// Why a workload lacks a ready pod. `pods` may include those of others.
 pub fn obstacle(workload: &Value, pods: &[Value]) -> Option<String> {
     let selector = workload["spec"]["selector"]["matchLabels"].as_object()?;

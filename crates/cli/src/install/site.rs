@@ -88,8 +88,7 @@ pub async fn connect(flags: &[SiteFlag], hub: &Access) -> anyhow::Result<Vec<Sit
         if sites.iter().any(|site| site.place.name == *name) {
             return Err(Exit::Usage.because(format!("--site {name} is given twice")));
         }
-        let mut access = hub.clone();
-        access.context = Some(context.clone());
+        let access = hub.with_context(context);
         let cluster = access.connect(&format!("cluster {name}")).await;
         let advice = format!("To use another context, write --site {name}=CONTEXT");
         sites.push(Site {

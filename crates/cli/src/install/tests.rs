@@ -1,6 +1,7 @@
 //! Releases on an API server without operators.
 
 use farshore_apiserver::ApiServer;
+use farshore_chart::Chart;
 use farshore_chart::record::{Driver, Record};
 use serde_json::json;
 
@@ -25,10 +26,13 @@ fn hub() -> Package {
     Component::Ramen.package()
 }
 
-fn release(name: &str) -> Release {
-    Release {
-        name: name.into(),
-        namespace: "ramen-system".into(),
+fn operator(namespace: &str, values: &Value) -> Operator {
+    Operator {
+        chart: "ramen-hub",
+        name: "ramen-hub",
+        release: "ramen-hub",
+        namespace: namespace.into(),
+        values: values.clone(),
     }
 }
 
@@ -43,23 +47,16 @@ async fn install(
     values: Value,
     reset_values: bool,
 ) -> anyhow::Result<String> {
-    let target = Target {
-        site: Site {
-            place: Place::default(),
-            cluster: cluster.clone(),
-        },
-        component: Component::Ramen,
-        package,
-        chart: Chart::embedded(package.chart)?,
-        new: release(package.release),
+    let site = Site {
+        place: Place::default(),
+        cluster: cluster.clone(),
     };
-    let options = Options {
-        keep_namespace: false,
+    let target = Target {
         reset_values,
-        adopt: false,
+        ..Target::usual(site, Component::Ramen, package)?
     };
     let over = |earlier| farshore_chart::merged(&earlier, &values);
-    let change = Box::pin(Change::plan(target, &options, over)).await?;
+    let change = Box::pin(Change::plan(target, over)).await?;
     Box::pin(change.apply(CRD_TIMEOUT)).await?;
     Ok(change.outcome())
 }
@@ -127,14 +124,10 @@ async fn a_rebuilt_hub_continues_its_release_and_gets_the_deployment_last() {
     delete(&cluster, DEPLOYMENT).await;
 
     let copy = json!({"image": {"registry": "later.example"}});
-    let elsewhere = Release {
-        namespace: "other".into(),
-        ..release("ramen-hub")
-    };
-    let refused = chart(&cluster, "ramen-hub", &elsewhere, &copy).await;
+    let refused = chart(&cluster, &operator("other", &copy)).await;
     assert_eq!(Exit::of(&refused.unwrap_err()), Exit::Refused);
     for _ in 0..2 {
-        chart(&cluster, "ramen-hub", &release("ramen-hub"), &copy)
+        chart(&cluster, &operator("ramen-system", &copy))
             .await
             .unwrap();
     }
@@ -169,7 +162,7 @@ async fn only_a_rebuilt_hub_takes_over_what_plain_manifests_have_left() {
     .await;
     let refused = install(&cluster, hub(), direct(), true).await;
     assert_eq!(Exit::of(&refused.unwrap_err()), Exit::Refused);
-    chart(&cluster, "ramen-hub", &release("ramen-hub"), &direct())
+    chart(&cluster, &operator("ramen-system", &direct()))
         .await
         .unwrap();
     assert_eq!(
@@ -288,7 +281,8 @@ async fn both_charts_under_one_name_are_separated_once_the_deployment_is_deleted
     let cluster = cluster();
     install(&cluster, hub(), direct(), false).await.unwrap();
     let site = Chart::embedded(RAMEN_SITE.chart).unwrap();
-    for manifest in site.render(&release("ramen"), &direct()).unwrap() {
+    let release = Release::new("ramen-system", "ramen");
+    for manifest in site.render(&release, &direct()).unwrap() {
         let path = rest::path_of(&manifest) + "?fieldManager=helm";
         rest::apply(&cluster.client, &path, &manifest)
             .await

@@ -1,14 +1,13 @@
-//! `--grant-access`: the ServiceAccounts of Testudo and of plans on a site, and their tokens on the hub.
+//! The ServiceAccounts on a site and their tokens on the hub: those of `--grant-access`, and of Ramen's transport `direct`.
 
-use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_common::object::{name, namespace};
+use farshore_api::ramen::meta::labels::CLUSTER_ACCESS;
+use farshore_common::object::{self, name, namespace};
 use serde_json::{Value, json};
 
 use crate::install::component::Component;
-use crate::install::objects::get_if_served;
 use crate::install::release::Change;
 use crate::install::site::Site;
-use crate::tsrctl::token;
+use crate::tsrctl::account;
 use crate::{install, rest};
 
 /// Where the installation guide puts the plans and their Secrets.
@@ -75,7 +74,7 @@ impl<'a> Grant<'a> {
     async fn find_velero(&mut self) -> anyhow::Result<()> {
         let (site, api) = (self.site, farshore_api::testudo::API_VERSION);
         let path = format!("/apis/{api}/clusters/{}", site.place.name);
-        let cluster = get_if_served(&self.hub.cluster.client, &path).await?;
+        let cluster = rest::found(rest::get(&self.hub.cluster.client, &path).await)?;
         let path = "/apis/apps/v1/deployments?fieldSelector=metadata.name%3Dvelero";
         let found = rest::list(&site.cluster.client, path).await;
         let found = found.map_err(|error| site.cluster.failed(error))?;
@@ -101,14 +100,15 @@ impl<'a> Grant<'a> {
         name(&self.secret)
     }
 
+    pub fn json(&self) -> Value {
+        let credential = if self.is_stored { "kept" } else { "created" };
+        json!({ "component": self.component.name(), "cluster": self.site.place.name, "credential": credential })
+    }
+
     pub fn outcome(&self) -> String {
         let credential = match self.is_stored {
             true => "its credential is kept".into(),
-            false => format!(
-                "its token is in Secret {}/{}",
-                namespace(&self.secret),
-                self.secret_name()
-            ),
+            false => format!("its token is in Secret {}", object::path(&self.secret)),
         };
         let (component, site) = (self.component.name(), &self.site.place.name);
         format!("access of {component} to cluster {site} granted; {credential}")
@@ -117,31 +117,44 @@ impl<'a> Grant<'a> {
     /// Comes before the operator's upgrade, because a new version may need more permissions.
     pub async fn apply(&self) -> anyhow::Result<()> {
         let site = &self.site.cluster;
-        let applied = async {
-            for manifest in &self.manifests {
-                if manifest["kind"] == "Role" {
-                    install::namespace(site, namespace(manifest)).await?;
-                }
-                let path = rest::path_of(manifest) + "?fieldManager=kubectl-dr&force=true";
-                rest::apply(&site.client, &path, manifest).await?;
-            }
-            kube::Result::<()>::Ok(())
-        };
-        applied.await.map_err(|error| site.failed(error))
+        for role in self.manifests.iter().filter(|it| it["kind"] == "Role") {
+            let made = install::namespace(site, namespace(role)).await;
+            made.map_err(|error| site.failed(error))?;
+        }
+        account::apply(site, &self.manifests, "kubectl-dr").await
     }
 
     /// Stores a new token, unless the hub has a credential. The administrator's access is never stored.
     pub async fn store(&self) -> anyhow::Result<()> {
-        let accounts = self.manifests.iter();
-        let mut accounts = accounts.filter(|it| it["kind"] == "ServiceAccount");
-        let Some(account) = accounts.next().filter(|_| !self.is_stored) else {
+        let is_account = |it: &&Value| it["kind"] == "ServiceAccount" && !self.is_stored;
+        let Some(it) = self.manifests.iter().find(is_account) else {
             return Ok(());
         };
-        let file = token(&self.site.cluster, namespace(account), name(account)).await?;
+        let file = account::kubeconfig(&self.site.cluster, namespace(it), name(it)).await?;
         let (hub, mut secret) = (&self.hub.cluster, self.secret.clone());
-        secret["data"] = json!({ "kubeconfig": BASE64_STANDARD.encode(file) });
+        secret["data"] = json!({ "kubeconfig": file });
         install::namespace(hub, namespace(&secret)).await?;
-        rest::create(&hub.client, &rest::collection_of(&secret), &secret).await?;
+        rest::create_manifest(&hub.client, &secret).await?;
         Ok(())
     }
+}
+
+/// Whether the release of Ramen's hub reaches the sites with kubeconfigs.
+pub fn is_direct(hub: &Change) -> bool {
+    hub.values["transport"] == "direct"
+}
+
+/// Stores a token of the ServiceAccount that Ramen's chart creates on a site for the hub, unless the Secret exists.
+pub async fn store_for_ramen(hub: &Change, site: &Change) -> anyhow::Result<()> {
+    let (client, from) = (&hub.target.site.cluster.client, &site.target.site);
+    let metadata = json!({ "name": from.place.name, "namespace": hub.release.namespace, "labels": { CLUSTER_ACCESS: "true" } });
+    let mut secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata });
+    let stored = rest::get_opt(client, &rest::path_of(&secret)).await?;
+    if stored.is_none() {
+        let file =
+            account::kubeconfig(&from.cluster, &site.release.namespace, "ramen-hub-access").await?;
+        secret["data"] = json!({ "kubeconfig": file });
+        rest::create_manifest(client, &secret).await?;
+    }
+    Ok(())
 }

@@ -2,26 +2,25 @@
 //! clusters before the first write.
 
 mod access;
-mod ramen;
 mod testudo;
 mod values;
 mod zone;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_chart::{Chart, Release};
-use farshore_common::object::text;
+use serde_json::{Value, json};
 
 use self::access::{Grant, PLANS_NAMESPACE};
 use self::values::Setting;
 use self::zone::Zone;
 use crate::cluster::{Access, name};
 use crate::exit::Exit;
-use crate::install::component::{Component, RAMEN_SITE};
-use crate::install::release::{Change, Options, Target};
+use crate::install::component::{Component, Package, RAMEN_SITE};
+use crate::install::release::{Change, Target};
 use crate::install::site::{self, Site, SiteFlag};
-use crate::{check, output, rest, time};
+use crate::output::Format;
+use crate::{check, output, time};
 
 /// Install or upgrade engines, recovery plans and the console, as Helm releases
 #[derive(clap::Args)]
@@ -69,6 +68,9 @@ pub struct Args {
     /// How long to wait for each release, and for the zone
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = time::duration)]
     timeout: Duration,
+    /// Output format
+    #[arg(short, long, default_value = "table", value_name = "FORMAT")]
+    output: Format,
 }
 
 const EXAMPLES: &str = "Examples:
@@ -115,41 +117,30 @@ impl Args {
 
     /// The hub's charts, and then Ramen's on each site.
     async fn targets(&self, hub: &Site, sites: &[Site]) -> anyhow::Result<Vec<Target>> {
-        let sites = if self.has(Component::Ramen) {
-            sites
-        } else {
-            &[]
-        };
-        // Both of Ramen's releases are usually called `ramen`.
-        let is_hub_a_site = is_among(hub, sites).await?;
-        let chosen = BTreeSet::from_iter(self.components.iter().copied());
-        let on_hub = chosen.into_iter().map(|it| (hub, it, it.package()));
-        let all = on_hub.chain(
-            sites
-                .iter()
-                .map(|site| (site, Component::Ramen, RAMEN_SITE)),
-        );
-        all.map(|(site, component, package)| {
-            let name = match is_hub_a_site && package.chart == Component::Ramen.package().chart {
-                true => package.chart,
-                false => package.release,
-            };
-            Ok(Target {
-                site: site.clone(),
-                component,
-                package,
-                chart: Chart::embedded(package.chart)?,
-                new: Release {
-                    name: name.into(),
-                    namespace: self
-                        .namespace
-                        .as_deref()
-                        .unwrap_or(package.namespace)
-                        .into(),
-                },
+        let target = |site: &Site, component: Component, package: Package| {
+            let home = self.namespace.as_deref().unwrap_or(package.namespace);
+            anyhow::Ok(Target {
+                new: Release::new(home, package.release),
+                keep_namespace: self.namespace.is_some(),
+                reset_values: self.reset_values,
+                ..Target::usual(site.clone(), component, package)?
             })
-        })
-        .collect()
+        };
+        let (mut on_hub, mut on_sites, mut is_hub_a_site) = (Vec::new(), Vec::new(), false);
+        for site in sites.iter().filter(|_| self.has(Component::Ramen)) {
+            // Two contexts can reach one cluster at different addresses.
+            is_hub_a_site |= site.cluster.uid().await? == hub.cluster.uid().await?;
+            on_sites.push(target(site, Component::Ramen, RAMEN_SITE)?);
+        }
+        for component in Component::ALL.into_iter().filter(|it| self.has(*it)) {
+            let mut target = target(hub, component, component.package())?;
+            // Both of Ramen's releases are usually called `ramen`.
+            if is_hub_a_site && component == Component::Ramen {
+                target.new.name = target.package.chart.into();
+            }
+            on_hub.push(target);
+        }
+        Ok(on_hub.into_iter().chain(on_sites).collect())
     }
 
     /// Refuses a setting that no chart has, or that one would misread.
@@ -174,18 +165,13 @@ impl Args {
         )?;
         self.check_settings(&settings)?;
         let sites = site::connect(&self.site, access).await?;
-        let options = Options {
-            keep_namespace: self.namespace.is_some(),
-            reset_values: self.reset_values,
-            adopt: false,
-        };
         if !self.skip_checks {
             check::before_install(hub, &sites, &self.components).await?;
         }
         let mut changes = Vec::<Change>::new();
         for target in self.targets(hub, &sites).await? {
             let needs_access =
-                target.package.chart == RAMEN_SITE.chart && changes.iter().any(ramen::is_direct);
+                target.package.chart == RAMEN_SITE.chart && changes.iter().any(access::is_direct);
             let (cluster, defaults) = (target.site.cluster.clone(), target.chart.values.clone());
             let component = target.component;
             let values = |earlier| {
@@ -195,7 +181,7 @@ impl Args {
                 }
                 own
             };
-            let change = Change::plan(target, &options, values).await;
+            let change = Change::plan(target, values).await;
             changes.push(change.map_err(|error| cluster.failed(error))?);
         }
         for flux in changes.iter().filter_map(|it| it.flux.as_ref()) {
@@ -214,9 +200,28 @@ impl Args {
             }
         }
         match self.dry_run {
-            true => output::print(&preview(&changes, &grants, zone.as_ref())),
-            false => self.apply(&changes, &grants, zone.as_ref(), hub).await,
+            true => self.print(&preview(&changes, &grants, zone.as_ref()))?,
+            false => self.apply(&changes, &grants, zone.as_ref(), hub).await?,
         }
+        let result = json!({
+            "dryRun": self.dry_run,
+            "releases": Value::from_iter(changes.iter().map(Change::json)),
+            "access": Value::from_iter(grants.iter().map(Grant::json)),
+            "zone": zone.as_ref().map(Zone::json),
+        });
+        match self.output {
+            Format::Json | Format::Yaml => self.output.print(&result, ""),
+            Format::Table | Format::Wide => Ok(()),
+        }
+    }
+
+    /// For a script, text is progress: stdout has only the one document at the end.
+    fn print(&self, text: &str) -> anyhow::Result<()> {
+        match self.output {
+            Format::Json | Format::Yaml => output::note(text),
+            Format::Table | Format::Wide => output::print(text)?,
+        }
+        Ok(())
     }
 
     async fn apply(
@@ -232,25 +237,25 @@ impl Args {
         for grant in grants {
             grant.apply().await?;
         }
-        let direct = changes.iter().find(|change| ramen::is_direct(change));
+        let direct = changes.iter().find(|change| access::is_direct(change));
         for change in changes {
             let applied = change.apply(self.timeout).await;
             applied.map_err(|error| change.target.site.cluster.failed(error))?;
-            output::print(&change.outcome())?;
+            self.print(&change.outcome())?;
             if let Some(hub) = direct.filter(|_| change.target.package.chart == RAMEN_SITE.chart) {
-                ramen::store_credential(hub, change).await?;
+                access::store_for_ramen(hub, change).await?;
             }
         }
         for grant in grants {
             grant.store().await?;
-            output::print(&grant.outcome())?;
+            self.print(&grant.outcome())?;
         }
         for change in changes.iter().filter(|_| !self.no_wait) {
             change.await_ready(self.timeout).await?;
         }
         if let Some(zone) = zone {
             zone.create().await?;
-            output::print(&zone.outcome())?;
+            self.print(&zone.outcome())?;
             zone.await_ready(self.timeout).await?;
         }
         for step in changes.iter().filter_map(|change| self.next_step(change)) {
@@ -262,7 +267,7 @@ impl Args {
             && let [primary, standby] = of_testudo[..]
             && !(primary.is_registered && standby.is_registered)
         {
-            output::print(&testudo::next_commands(release, [primary, standby]))?;
+            self.print(&testudo::next_commands(release, [primary, standby]))?;
         }
         let state = if self.no_wait {
             "The operators are starting"
@@ -313,27 +318,13 @@ impl Args {
     }
 }
 
-/// Whether the hub is one of the sites. Two contexts can reach one cluster at different addresses.
-async fn is_among(hub: &Site, sites: &[Site]) -> anyhow::Result<bool> {
-    let uid = async |site: &Site| {
-        let path = format!("{}/kube-system", rest::NAMESPACES);
-        let system = rest::get(&site.cluster.client, &path).await;
-        let system = system.map_err(|error| site.cluster.failed(error))?;
-        anyhow::Ok(text(&system["metadata"]["uid"]).to_owned())
-    };
-    for site in sites {
-        if uid(site).await? == uid(hub).await? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
 fn preview(changes: &[Change], grants: &[Grant<'_>], zone: Option<&Zone<'_>>) -> String {
     let mut lines = Vec::new();
     for change in changes {
         lines.push(format!("{} (dry run)", change.outcome()));
-        lines.extend(change.details().iter().map(|line| format!("  {line}")));
+        for (verb, object) in change.details() {
+            lines.push(format!("  {verb} {}", object.title()));
+        }
     }
     lines.extend(
         grants

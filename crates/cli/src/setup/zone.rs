@@ -3,16 +3,15 @@
 use std::time::Duration;
 
 use farshore_api::conditions::zone::{MODULE_MISSING, READY};
-use farshore_api::meta::{KUBECONFIG_KEY, WORKLOAD_NAMESPACE, annotations};
+use farshore_api::meta::KUBECONFIG_KEY;
 use farshore_api::{ProtectionZone, names};
-use farshore_common::object::{annotation, items, text};
+use farshore_common::object::{items, text};
 use serde_json::{Value, json};
 
 use crate::exit::Exit;
-use crate::install::objects::get_if_served;
 use crate::install::rollout::condition;
 use crate::install::site::Site;
-use crate::tsrctl::{Credential, account, identity, store_credential};
+use crate::tsrctl::{Credential, account, identity, probe, store_credential};
 use crate::wait::{self, Progress, line};
 use crate::{install, rest};
 
@@ -31,22 +30,13 @@ impl<'a> Zone<'a> {
     /// Only reads.
     pub async fn plan(name: &'a str, hub: &'a Site, sites: &'a [Site]) -> anyhow::Result<Self> {
         let home = names::zone_namespace(name);
-        let stored = get_if_served(
-            &hub.cluster.client,
-            &rest::path::<ProtectionZone>(&home, name),
-        )
-        .await?;
+        let path = rest::path::<ProtectionZone>(&home, name);
+        let stored = rest::found(rest::get(&hub.cluster.client, &path).await)?;
         let mut known = Vec::new();
         for site in sites {
-            let ours = format!("{}/{WORKLOAD_NAMESPACE}", rest::NAMESPACES);
-            let read = futures::try_join!(
-                identity(&site.cluster),
-                rest::get_opt(&site.cluster.client, &ours)
-            );
-            let (uid, ours) = read.map_err(|error| site.cluster.failed(error))?;
-            let ours = ours.unwrap_or_default();
-            let claim = annotation(&ours, annotations::OWNER_ZONE);
-            if let Some(why) = conflict(name, stored.as_ref(), &site.place.name, &uid, claim) {
+            let read = futures::try_join!(identity(&site.cluster), probe::claim(&site.cluster));
+            let (uid, claim) = read.map_err(|error| site.cluster.failed(error))?;
+            if let Some(why) = conflict(name, stored.as_ref(), &site.place.name, &uid, &claim) {
                 return Err(Exit::Refused.because(format!("nothing was changed: {why}")));
             }
             known.push((site, uid));
@@ -67,6 +57,10 @@ impl<'a> Zone<'a> {
                 })
             }),
         })
+    }
+
+    pub fn json(&self) -> Value {
+        json!({ "name": self.name, "result": if self.exists { "unchanged" } else { "created" } })
     }
 
     pub fn outcome(&self) -> String {
@@ -99,12 +93,7 @@ impl<'a> Zone<'a> {
             store_credential(hub, &site.cluster, None, &credential).await?;
         }
         if !self.exists {
-            rest::create(
-                &hub.client,
-                &rest::collection_of(&self.object),
-                &self.object,
-            )
-            .await?;
+            rest::create_manifest(&hub.client, &self.object).await?;
         }
         Ok(())
     }

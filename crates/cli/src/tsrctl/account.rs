@@ -8,13 +8,14 @@ use std::time::Duration;
 use anyhow::Context;
 use farshore_common::{object, words};
 use farshore_runtime::rejection::{Rejection, classify};
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::ServiceAccount;
 
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::kubeconfig::{Kubeconfig, NAMESPACE};
+use super::kubeconfig::{Kubeconfig, NAMESPACE, endpoint_of};
 use super::probe;
-use super::source::AS_ADMINISTRATOR;
 use crate::cluster::Cluster;
 use crate::exit::{Exit, advise};
 use crate::zone_state::secret_value;
@@ -22,6 +23,8 @@ use crate::{output, rest, time};
 
 /// Name of the ServiceAccount in `charts/zone-access.yaml`.
 pub const DEFAULT: &str = "site-recovery";
+/// The default lifetime of a token, in seconds.
+pub const YEAR: u64 = 365 * 86_400;
 /// Time for a cluster's caches and controllers to learn of what was just written.
 const SETTLING: Duration = Duration::from_secs(10);
 
@@ -44,12 +47,9 @@ pub fn manifests(account: &str) -> anyhow::Result<Vec<Value>> {
         if manifest["kind"] == "ServiceAccount" {
             manifest["metadata"]["name"] = account.into();
         } else if manifest["kind"] == "ClusterRoleBinding" {
-            let own = if account == DEFAULT {
-                String::new()
-            } else {
-                format!("-{account}")
-            };
-            manifest["metadata"]["name"] = format!("site-recovery-zone{own}").into();
+            if account != DEFAULT {
+                manifest["metadata"]["name"] = format!("site-recovery-zone-{account}").into();
+            }
             manifest["subjects"] = subjects.clone();
         }
     }
@@ -69,9 +69,14 @@ pub fn manifests(account: &str) -> anyhow::Result<Vec<Value>> {
 
 /// Makes the account, or brings its rights up to this version's.
 pub async fn grant(admin: &Cluster, account: &str) -> anyhow::Result<()> {
-    for manifest in manifests(account)? {
-        let path = rest::path_of(&manifest) + "?fieldManager=tsrctl&force=true";
-        let applied = rest::apply(&admin.client, &path, &manifest).await;
+    apply(admin, &manifests(account)?, "tsrctl").await
+}
+
+/// Applies the manifests of an account and its permissions.
+pub async fn apply(admin: &Cluster, manifests: &[Value], manager: &str) -> anyhow::Result<()> {
+    for manifest in manifests {
+        let path = rest::path_of(manifest) + &format!("?fieldManager={manager}&force=true");
+        let applied = rest::apply(&admin.client, &path, manifest).await;
         applied.map_err(|e| admin.failed(e))?;
     }
     Ok(())
@@ -129,15 +134,9 @@ let token = secret_value(&secret, "token");
             })
             .await;
         }
-        let request = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {
-            "expirationSeconds": self.lifetime,
-            "boundObjectRef": { "apiVersion": "v1", "kind": "Secret", "name": bound_to }}});
-        let path = path(&format!("serviceaccounts/{}/token", self.account));
-        let response = rest::create(&issuer.client, &path, &request).await?;
-        response["status"]["token"]
-            .as_str()
-            .map(Into::into)
-            .context("the cluster returned no token")
+        let secret = json!({ "apiVersion": "v1", "kind": "Secret", "name": bound_to });
+        let spec = json!({ "expirationSeconds": self.lifetime, "boundObjectRef": secret });
+        token(issuer, NAMESPACE, self.account, spec).await
     }
 
     async fn test(&self, new: &Kubeconfig, issuer: &Cluster) -> anyhow::Result<()> {
@@ -148,7 +147,7 @@ let token = secret_value(&secret, "token");
                 Exit::Refused.because(format!("missing permissions: {}", words::list(&missing)))
             );
         }
-        if probe::identity(&zone).await.map_err(|e| zone.failed(e))? != self.uid {
+        if zone.uid().await? != self.uid {
             return Err(Exit::Refused.because(format!(
                 "{} is not {}. Check --server",
                 zone.server(),
@@ -157,6 +156,22 @@ let token = secret_value(&secret, "token");
         }
         Ok(())
     }
+}
+
+async fn token(site: &Cluster, home: &str, account: &str, spec: Value) -> anyhow::Result<String> {
+    let path = rest::path::<ServiceAccount>(home, account) + "/token";
+    let request =
+        json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": spec });
+    let response = rest::create(&site.client, &path, &request).await?;
+    let token = response["status"]["token"].as_str();
+    Ok(token.context("the cluster returned no token")?.into())
+}
+
+/// A kubeconfig with a new token of another engine's ServiceAccount, as a Secret's data.
+pub async fn kubeconfig(site: &Cluster, home: &str, account: &str) -> anyhow::Result<ByteString> {
+    let token = token(site, home, account, json!({ "expirationSeconds": YEAR })).await;
+    let token = token.map_err(|error| site.failed(error))?;
+    Ok(ByteString(Kubeconfig::new(&endpoint_of(site), &token).0))
 }
 
 async fn settled<T>(ask: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Result<T> {
@@ -179,11 +194,8 @@ fn path(below: &str) -> String {
 /// Revokes the tokens that are bound to these Secrets.
 pub async fn revoke(cluster: &Cluster, bound_to: &[String]) -> anyhow::Result<()> {
     for name in bound_to {
-        match rest::delete(&cluster.client, &path(&format!("secrets/{name}")), None).await {
-            Err(kube::Error::Api(status)) if status.code == 404 => {}
-            Err(error) => return Err(cluster.failed(error)),
-            Ok(_) => {}
-        }
+        let deleted = rest::delete(&cluster.client, &path(&format!("secrets/{name}")), None).await;
+        rest::found(deleted).map_err(|error| cluster.failed(error))?;
     }
     Ok(())
 }
@@ -222,29 +234,4 @@ pub fn irrevocable(old: &Kubeconfig) -> String {
         "the old credential cannot be revoked, because tsrctl did not create it (expires: {}). To invalidate it sooner, delete its account",
         old.expiry()
     )
-}
-
-/// The cluster as the stored credential opens it, for a command that was given no administrator's access.
-pub async fn as_itself(stored: &Kubeconfig, cluster: &str) -> anyhow::Result<Cluster> {
-    let own = stored
-        .connect(cluster)
-        .map_err(|e| advise(&e, AS_ADMINISTRATOR))?;
-    match probe::identity(&own).await.map_err(anyhow::Error::from) {
-        Ok(_) => Ok(own),
-        Err(error) if probe::is_rejected(&error) => {
-            Err(advise(&rejected(stored, cluster), AS_ADMINISTRATOR))
-        }
-        Err(error) => Err(own.failed(error)),
-    }
-}
-
-/// Why a cluster does not accept the stored credential.
-pub fn rejected(stored: &Kubeconfig, cluster: &str) -> anyhow::Error {
-    let why = match stored.expires().filter(|at| time::since(*at) > 0) {
-        Some(at) => format!("it expired at {at}"),
-        None => "it was revoked or belongs to another cluster".into(),
-    };
-    Exit::Refused.because(format!(
-        "cluster {cluster} rejects the stored credential: {why}"
-    ))
 }

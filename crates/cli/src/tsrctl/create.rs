@@ -1,5 +1,6 @@
 //! `zone-credential create`.
 
+use farshore_common::object::{self, text};
 use farshore_common::words;
 
 use serde_json::json;
@@ -50,18 +51,14 @@ impl Create {
         let slot = store.slot(cluster, self.secret_name.as_ref()).await?;
         let (name, namespace) = (&slot.name, &store.namespace);
         self.check(&store, &slot)?;
-        store.may(hub, "create", &slot).await?;
+        store.may("create", &slot).await?;
         let admin = self.source.connect(access, cluster).await?;
-        let uid = store.confirm(cluster, &admin, hub).await?;
+        let uid = store.confirm(cluster, &admin).await?;
         if self.dry_run {
             let items = account::manifests(&self.service_account)?;
             let lines = items.iter().map(|item| {
-                let [kind, name] = [&item["kind"], &item["metadata"]["name"]]
-                    .map(|v| v.as_str().unwrap_or_default());
-                format!(
-                    "{}/{name} applied on cluster {cluster} (dry run)\n",
-                    kind.to_lowercase()
-                )
+                let (kind, name) = (text(&item["kind"]).to_lowercase(), object::name(item));
+                format!("{kind}/{name} applied on cluster {cluster} (dry run)\n")
             });
             let text = format!(
                 "{}secret/{name} created in {namespace} (dry run)",

@@ -47,7 +47,7 @@ impl Delete {
                 account::irrevocable(&stored)
             )));
         }
-        store.may(hub, "delete", &slot).await?;
+        store.may("delete", &slot).await?;
         let also = if self.revoke {
             " and revoke its token"
         } else {
@@ -57,12 +57,8 @@ impl Delete {
             .ask(&format!("Delete Secret {}/{name}{also}?", store.namespace))?;
         // First, because afterwards nothing says what to revoke.
         if self.revoke {
-            let workload = if self.source.is_named() {
-                self.source.connect(access, cluster).await?
-            } else {
-                account::as_itself(&stored, cluster).await?
-            };
-            store.confirm(cluster, &workload, hub).await?;
+            let workload = self.source.or_stored(access, cluster, &stored).await?;
+            store.confirm(cluster, &workload).await?;
             account::revoke(&workload, &slot.tokens()).await?;
         }
         let as_read = json!({ "uid": secret.uid(), "resourceVersion": secret.resource_version() });

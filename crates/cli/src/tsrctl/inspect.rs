@@ -4,7 +4,6 @@ use farshore_common::words;
 use serde::Serialize;
 use serde_json::json;
 
-use super::account;
 use super::probe::{self, PermissionCheck};
 use super::store::{Slot, Store, ZoneOptions};
 use crate::cluster::{Cluster, name};
@@ -48,7 +47,7 @@ impl Inspect {
             "no credential found in {}. Run: tsrctl zone-credential create --zone {zone} --cluster NAME",
             store.namespace
         );
-        let (mut reports, mut exit) = (Vec::new(), None);
+        let (mut reports, mut problems, mut exit) = (Vec::new(), Vec::new(), None);
         for cluster in clusters {
             let slot = store.slot(&cluster, None).await?;
             let rotate = format!("tsrctl zone-credential rotate --zone {zone} --cluster {cluster}");
@@ -77,6 +76,7 @@ impl Inspect {
                 }
                 exit = exit.or(Some(Exit::of(&error)));
                 report.problem = Some(format!("{error:#}"));
+                problems.push(format!("{error:#}"));
             }
             reports.push(report);
         }
@@ -86,32 +86,17 @@ impl Inspect {
         );
         let all = self.cluster.is_some() || format == Format::Wide;
         for report in &reports {
-            let shown = report
-                .rights
-                .iter()
-                .filter(|permission| all || !permission.present);
-            let lines: String = shown
-                .map(|permission| {
-                    format!(
-                        "\n  {}  {}",
-                        if permission.present {
-                            "present"
-                        } else {
-                            "MISSING"
-                        },
-                        permission.permission
-                    )
-                })
-                .collect();
+            let mut lines = String::new();
+            for check in report.rights.iter().filter(|it| all || !it.present) {
+                let state = if check.present { "present" } else { "MISSING" };
+                lines += &format!("\n  {state}  {}", check.permission);
+            }
             if !lines.is_empty() {
                 text += &format!("\n\nPermissions on {}:{lines}", report.cluster);
             }
         }
         format.print(&json!({ "items": reports }), &text)?;
-        let problems: Vec<_> = reports
-            .into_iter()
-            .filter_map(|report| report.problem)
-            .collect();
+
         exit.map_or(Ok(()), |exit| Err(exit.because(problems.join("\n"))))
     }
 }
@@ -122,11 +107,8 @@ impl Report {
         let stored = slot.kubeconfig();
         let cluster = stored.connect(&self.cluster)?;
         let rights = probe::check_all(&cluster).await.map_err(|error| {
-            if probe::is_rejected(&error) {
-                account::rejected(&stored, &self.cluster)
-            } else {
-                cluster.failed(error)
-            }
+            let rejected = stored.rejected(&error, &self.cluster);
+            rejected.unwrap_or_else(|| cluster.failed(error))
         });
         self.reachable = Some(
             !rights
@@ -152,10 +134,7 @@ impl Report {
                 self.cluster
             ));
         }
-        let uid = probe::identity(&cluster)
-            .await
-            .map_err(|e| cluster.failed(e))?;
-        store.recognize(&self.cluster, &cluster.server(), &uid)
+        store.recognize(&self.cluster, &cluster.server(), &cluster.uid().await?)
     }
 
     fn row(&self) -> Vec<String> {

@@ -6,6 +6,8 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, host};
+use crate::exit::Exit;
+use crate::time;
 
 /// Namespace of the ServiceAccount in `charts/zone-access.yaml`.
 pub const NAMESPACE: &str = "site-recovery-access";
@@ -106,6 +108,17 @@ impl Kubeconfig {
 
     pub fn expires(&self) -> Option<Timestamp> {
         Timestamp::from_second(self.claims()?["exp"].as_i64()?).ok()
+    }
+
+    /// Why a cluster does not accept it, if that is what a request failed with.
+    pub fn rejected(&self, error: &anyhow::Error, cluster: &str) -> Option<anyhow::Error> {
+        let why = match self.expires().filter(|at| time::since(*at) > 0) {
+            Some(at) => format!("it expired at {at}"),
+            None => "it was revoked or belongs to another cluster".into(),
+        };
+        let message = format!("cluster {cluster} rejects the stored credential: {why}");
+        matches!(error.downcast_ref(), Some(kube::Error::Api(status)) if status.code == 401)
+            .then(|| Exit::Refused.because(message))
     }
 
     /// The expiry for a person: a moment, `never` or `unknown`.

@@ -17,7 +17,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 
 pub(crate) use self::kubeconfig::Kubeconfig;
 pub(crate) use self::probe::identity;
-pub(crate) use self::recovery::{Credential, store_credential, token, zone_credential};
+pub(crate) use self::recovery::{Credential, store_credential, zone_credential};
 use crate::cluster::Access;
 use crate::output::{self, Format};
 use crate::{command_line, exit};

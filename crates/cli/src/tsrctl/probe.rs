@@ -1,6 +1,7 @@
 //! Read-only checks of a cluster: its identity, our user, and our permissions.
 
-use farshore_common::object::{items, text};
+use farshore_api::meta::{WORKLOAD_NAMESPACE, annotations};
+use farshore_common::object::{annotation, items};
 use farshore_site_recovery_core::zone::permissions::{self, Permission};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
@@ -11,6 +12,7 @@ use crate::rest;
 
 /// Questions to one API server at the same time.
 const CONCURRENCY: usize = 8;
+const OPENSHIFT: &str = "security.openshift.io";
 
 /// A permission that a zone needs, and whether it has it.
 #[derive(Serialize)]
@@ -22,15 +24,20 @@ pub struct PermissionCheck {
 
 /// The UID of namespace kube-system, by which the zone knows a cluster too.
 pub async fn identity(cluster: &Cluster) -> kube::Result<String> {
-    let system = rest::get(&cluster.client, "/api/v1/namespaces/kube-system").await?;
-    Ok(text(&system["metadata"]["uid"]).into())
+    rest::identity(&cluster.client).await
+}
+
+/// The zone that has claimed the cluster; empty if none has.
+pub async fn claim(cluster: &Cluster) -> kube::Result<String> {
+    let path = format!("{}/{WORKLOAD_NAMESPACE}", rest::NAMESPACES);
+    let ours = rest::get_opt(&cluster.client, &path).await?;
+    Ok(annotation(&ours.unwrap_or_default(), annotations::OWNER_ZONE).into())
 }
 
 /// Whom the cluster takes us for; those before Kubernetes 1.28 do not tell.
 pub async fn user(cluster: &Cluster) -> Option<String> {
     let review = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview" });
-    let path = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
-    let review = rest::create(&cluster.client, path, &review).await.ok()?;
+    let review = rest::create_manifest(&cluster.client, &review).await.ok()?;
     review["status"]["userInfo"]["username"]
         .as_str()
         .map(Into::into)
@@ -43,37 +50,24 @@ pub async fn allowed(
     namespace: Option<&str>,
     name: Option<&str>,
 ) -> kube::Result<bool> {
-    let review = json!({
-        "apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview",
-        "spec": { "resourceAttributes": {
-            "group": permission.group, "resource": permission.resource, "subresource": permission.subresource, "verb": permission.verb,
-            "namespace": namespace.unwrap_or_default(), "name": name.unwrap_or_default(),
-        }},
-    });
-    let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
-    Ok(rest::create(&cluster.client, path, &review).await?["status"]["allowed"] == true)
+    // A permission has the field names of a review's attributes.
+    let mut what = json!(permission);
+    what["namespace"] = namespace.unwrap_or_default().into();
+    what["name"] = name.unwrap_or_default().into();
+    rest::allowed(&cluster.client, None, what).await
 }
 
 /// Checks each permission that the zone controller needs.
 pub async fn check_all(cluster: &Cluster) -> anyhow::Result<Vec<PermissionCheck>> {
     let needed = permissions::of_roles(&farshore_chart::zone_access()?);
-    let mut needed: Vec<_> = needed
-        .into_iter()
-        .map(|permission| (permission, None))
-        .collect();
-    let (apis, openshift) = (
-        rest::get(&cluster.client, "/apis").await?,
-        "security.openshift.io",
-    );
-    if items(&apis["groups"]).any(|group| group["name"] == openshift) {
-        needed.extend(["get", "use"].map(|verb| {
-            (
-                Permission::new(openshift, "securitycontextconstraints", verb),
-                Some("privileged"),
-            )
-        }));
+    let mut needed = Vec::from_iter(needed);
+    let apis = rest::get(&cluster.client, "/apis").await?;
+    if items(&apis["groups"]).any(|group| group["name"] == OPENSHIFT) {
+        let scc = |verb| Permission::new(OPENSHIFT, "securitycontextconstraints", verb);
+        needed.extend(["get", "use"].map(scc));
     }
-    let asked = stream::iter(needed).map(async |(permission, name)| {
+    let asked = stream::iter(needed).map(async |permission| {
+        let name = (permission.group == OPENSHIFT).then_some("privileged");
         let present = allowed(cluster, &permission, None, name).await?;
         Ok(PermissionCheck {
             permission,
@@ -90,9 +84,4 @@ pub fn missing(rights: &[PermissionCheck]) -> Vec<String> {
         .filter(|r| !r.present && r.permission.optional_for().is_none())
         .map(|r| r.permission.to_string())
         .collect()
-}
-
-/// Whether the cluster has answered that it does not accept the credential.
-pub fn is_rejected(error: &anyhow::Error) -> bool {
-    matches!(error.downcast_ref(), Some(kube::Error::Api(status)) if status.code == 401)
 }

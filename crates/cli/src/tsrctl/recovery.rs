@@ -4,7 +4,6 @@ use std::path::Path;
 
 use farshore_api::meta::labels;
 use farshore_api::names;
-use farshore_common::object::text;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::json;
@@ -14,25 +13,6 @@ use super::kubeconfig::{self, Kubeconfig};
 use super::store::{CLUSTER, CLUSTER_UID};
 use crate::cluster::Cluster;
 use crate::rest;
-
-/// A year, the default of `zone-credential create`.
-const LIFETIME: u64 = 365 * 24 * 60 * 60;
-
-/// A kubeconfig with a new token of a site's ServiceAccount.
-pub async fn token(site: &Cluster, namespace: &str, account: &str) -> anyhow::Result<Vec<u8>> {
-    let path = format!(
-        "{}/{namespace}/serviceaccounts/{account}/token",
-        rest::NAMESPACES
-    );
-    let request = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": { "expirationSeconds": LIFETIME } });
-    let issued = rest::create(&site.client, &path, &request).await;
-    let issued = issued.map_err(|error| site.failed(error))?;
-    Ok(Kubeconfig::new(
-        &kubeconfig::endpoint_of(site),
-        text(&issued["status"]["token"]),
-    )
-    .0)
-}
 
 /// The kubeconfig in a file, if it is a zone's own.
 pub fn zone_credential(file: Option<&Path>, cluster: &str) -> Option<Kubeconfig> {
@@ -75,7 +55,7 @@ pub async fn store_credential(
                 uid: wanted.uid,
                 endpoint: kubeconfig::endpoint_of(site),
                 account: account::DEFAULT,
-                lifetime: LIFETIME,
+                lifetime: account::YEAR,
             };
             request.issue(site).await?
         }

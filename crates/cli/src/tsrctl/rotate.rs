@@ -23,7 +23,6 @@ use crate::output::{self, Format};
 use crate::wait::{self, Progress};
 use crate::{rest, time};
 
-const YEAR_SECONDS: u64 = 365 * 86_400;
 const UNFINISHED: &str =
     "The new token is stored, but the old one may still be valid. Rotate again to finish.";
 
@@ -59,14 +58,10 @@ impl Rotate {
         let store = self.options.open(hub).await?;
         let slot = store.slot(cluster, None).await?;
         let before = version(store.existing(&slot)?);
-        store.may(hub, "patch", &slot).await?;
+        store.may("patch", &slot).await?;
         let old = slot.kubeconfig();
-        let issuer = if self.source.is_named() {
-            self.source.connect(access, cluster).await?
-        } else {
-            account::as_itself(&old, cluster).await?
-        };
-        let uid = store.confirm(cluster, &issuer, hub).await?;
+        let issuer = self.source.or_stored(access, cluster, &old).await?;
+        let uid = store.confirm(cluster, &issuer).await?;
         let old_works = match works(&old, cluster, &issuer, &uid).await {
             Some(works) => works,
             None => accepts(
@@ -181,7 +176,7 @@ impl Rotate {
         let lifetime = self
             .token_ttl
             .or(old.account().and(old.lifetime()))
-            .unwrap_or(YEAR_SECONDS);
+            .unwrap_or(account::YEAR);
         let request = CredentialRequest {
             cluster: &self.cluster,
             uid,
@@ -202,18 +197,11 @@ impl Rotate {
     async fn accepted(&self, hub: &Cluster, store: &Store, version: &str) -> anyhow::Result<()> {
         wait::until(hub, self.timeout, UNFINISHED, async || {
             let zone = store.read_zone(&self.options.zone).await?;
-            let mut lines = vec![
-                "The new token is tested and stored. Waiting for the zone to accept it."
-                    .to_owned()
-                    .into(),
-            ];
-            lines.extend(zone.spec.paused.then(|| {
-                "The zone is paused. Set spec.paused to false to let it accept the token."
-                    .to_owned()
-                    .into()
-            }));
+            let waiting = "The new token is tested and stored. Waiting for the zone to accept it.";
+            let paused = "The zone is paused. Set spec.paused to false to let it accept the token.";
+            let lines = std::iter::once(waiting).chain(zone.spec.paused.then_some(paused));
             Ok(Progress {
-                lines,
+                lines: lines.map(|line| line.to_owned().into()).collect(),
                 end: accepts(&zone, &self.cluster, version).then_some(()),
             })
         })
@@ -276,6 +264,6 @@ async fn write(
     let patch = json!({
         "metadata": { "resourceVersion": read, "annotations": { TO_REVOKE: to_revoke } },
         "data": { &slot.key: bytes(current), format!("{}.previous", slot.key): previous.map(bytes) }});
-    let patched = rest::patch(&store.hub, &store.path(slot), &patch).await?;
+    let patched = rest::patch(&store.hub.client, &store.path(slot), &patch).await?;
     Ok(version(&rest::typed(patched)?))
 }

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use super::kubeconfig::Kubeconfig;
+use super::probe;
 use crate::cluster::{Access, Cluster};
 use crate::exit;
 
@@ -22,16 +24,34 @@ impl Source {
 
     /// Without a flag, it is the context that has the cluster's name.
     pub async fn connect(&self, hub: &Access, cluster: &str) -> anyhow::Result<Cluster> {
-        let access = Access {
-            kubeconfig: self.source_kubeconfig.clone().or(hub.kubeconfig.clone()),
-            context: if self.is_named() {
-                self.source_context.clone()
-            } else {
-                Some(cluster.into())
+        let access = match self.is_named() {
+            true => Access {
+                kubeconfig: self.source_kubeconfig.clone().or(hub.kubeconfig.clone()),
+                context: self.source_context.clone(),
             },
+            false => hub.with_context(cluster),
         };
         let connected = access.connect(&format!("cluster {cluster}")).await;
         connected.map_err(|error| exit::advise(&error, AS_ADMINISTRATOR))
+    }
+
+    /// Without a flag, the cluster as its stored credential opens it.
+    pub async fn or_stored(
+        &self,
+        hub: &Access,
+        cluster: &str,
+        stored: &Kubeconfig,
+    ) -> anyhow::Result<Cluster> {
+        if self.is_named() {
+            return self.connect(hub, cluster).await;
+        }
+        let advise = |error: anyhow::Error| exit::advise(&error, AS_ADMINISTRATOR);
+        let own = stored.connect(cluster).map_err(advise)?;
+        let Err(error) = probe::identity(&own).await.map_err(anyhow::Error::from) else {
+            return Ok(own);
+        };
+        let rejected = stored.rejected(&error, cluster);
+        Err(rejected.map_or_else(|| own.failed(error), advise))
     }
 }
 

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::meta::{KUBECONFIG_KEY, WORKLOAD_NAMESPACE, annotations};
+use farshore_api::meta::KUBECONFIG_KEY;
 use farshore_api::zone_settings::gates::HUB_ON_SITE;
 use farshore_api::{ProtectionZone, names};
+use farshore_site_recovery_core::zone::permissions::Permission;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Client, ResourceExt};
+use kube::ResourceExt;
 
 use super::kubeconfig::Kubeconfig;
 use super::probe;
@@ -37,7 +38,7 @@ pub struct ZoneOptions {
 
 pub struct Store {
     pub namespace: String,
-    pub hub: Client,
+    pub hub: Cluster,
     /// Path of the namespace's Secrets.
     pub secrets: String,
     pub zone: Option<ProtectionZone>,
@@ -110,7 +111,9 @@ impl ZoneOptions {
         let has_gate =
             |zone: &ProtectionZone| zone.spec.feature_gates.get(HUB_ON_SITE) == Some(&true);
         let hub_on_site = self.hub_on_site || zone.as_ref().is_some_and(has_gate);
-        if zone.is_none() && !hub_on_site && is_claimed(hub).await {
+        // A cluster that a zone has claimed has the kinds of a hub too.
+        let is_claimed = async { matches!(probe::claim(hub).await, Ok(zone) if !zone.is_empty()) };
+        if zone.is_none() && !hub_on_site && is_claimed.await {
             anyhow::bail!(
                 "{} is a workload cluster, not the hub. Select the hub with --context",
                 hub.server()
@@ -121,23 +124,13 @@ impl ZoneOptions {
         let labelled = rest::all_typed(labelled)?;
         Ok(Store {
             namespace,
-            hub: hub.client.clone(),
+            hub: hub.clone(),
             secrets,
             zone,
             labelled,
             hub_on_site,
         })
     }
-}
-
-/// Whether it can be seen that a zone has claimed this cluster, which then has the kinds of a hub too.
-async fn is_claimed(cluster: &Cluster) -> bool {
-    let ours = rest::get(
-        &cluster.client,
-        &format!("{}/{WORKLOAD_NAMESPACE}", rest::NAMESPACES),
-    )
-    .await;
-    ours.is_ok_and(|ours| ours["metadata"]["annotations"][annotations::OWNER_ZONE].is_string())
 }
 
 impl Store {
@@ -147,13 +140,8 @@ impl Store {
 
     /// The zone as it is now.
     pub async fn read_zone(&self, name: &str) -> kube::Result<ProtectionZone> {
-        rest::typed(
-            rest::get(
-                &self.hub,
-                &rest::path::<ProtectionZone>(&self.namespace, name),
-            )
-            .await?,
-        )
+        let path = rest::path::<ProtectionZone>(&self.namespace, name);
+        rest::typed(rest::get(&self.hub.client, &path).await?)
     }
 
     /// The clusters that the zone names or that have a credential.
@@ -196,7 +184,7 @@ impl Store {
             .or(self.made_for(cluster).map(ResourceExt::name_any))
             .or(requested.cloned())
             .unwrap_or_else(|| format!("{cluster}-kubeconfig"));
-        let secret = rest::get_opt(&self.hub, &format!("{}/{name}", self.secrets)).await?;
+        let secret = rest::get_opt(&self.hub.client, &format!("{}/{name}", self.secrets)).await?;
         Ok(Slot {
             secret: secret.map(rest::typed).transpose()?,
             key: named.map_or(KUBECONFIG_KEY.into(), |r| r.key.clone()),
@@ -239,19 +227,12 @@ impl Store {
     }
 
     /// The identity of the cluster that is about to be changed, if it is the right one.
-    pub async fn confirm(
-        &self,
-        cluster: &str,
-        source: &Cluster,
-        hub: &Cluster,
-    ) -> anyhow::Result<String> {
-        let uid = probe::identity(source)
-            .await
-            .map_err(|e| source.failed(e))?;
+    pub async fn confirm(&self, cluster: &str, source: &Cluster) -> anyhow::Result<String> {
+        let uid = source.uid().await?;
         // Who administers one zone may not be allowed to ask the hub who it is.
         let known = if !self.hub_on_site
             && self.uid(cluster) != Some(&uid)
-            && probe::identity(hub).await.is_ok_and(|hub| hub == uid)
+            && self.hub.uid().await.is_ok_and(|hub| hub == uid)
         {
             Err(Exit::Refused.because(format!(
                 "{} is the hub, not cluster {cluster}",
@@ -265,9 +246,8 @@ impl Store {
     }
 
     /// Refuses early who could not finish on the hub what they begin on the workload cluster.
-    pub async fn may(&self, hub: &Cluster, verb: &str, slot: &Slot) -> anyhow::Result<()> {
-        let permission =
-            farshore_site_recovery_core::zone::permissions::Permission::new("", "secrets", verb);
+    pub async fn may(&self, verb: &str, slot: &Slot) -> anyhow::Result<()> {
+        let (hub, permission) = (&self.hub, Permission::new("", "secrets", verb));
         if probe::allowed(hub, &permission, Some(&self.namespace), Some(&slot.name)).await? {
             return Ok(());
         }

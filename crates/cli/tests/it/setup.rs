@@ -339,6 +339,18 @@ fn ramen_has_two_releases_on_a_hub_that_is_a_site() {
     );
     terminal.does(&install);
     assert_eq!(terminal.does(&install).matches(" unchanged").count(), 3);
+    let result = terminal.does(&format!("{install} -o json 2>/dev/null"));
+    let result: Value = serde_json::from_str(&result).unwrap();
+    let [hub, _, west] = &result["releases"].as_array().unwrap()[..] else {
+        panic!("{result}")
+    };
+    assert_eq!([&hub["name"], &hub["result"]], ["ramen-hub", "unchanged"]);
+    assert_eq!([&west["cluster"], &west["name"]], ["west", "ramen"]);
+    let planned = format!("{install} --set logLevel=debug --dry-run -o yaml 2>/dev/null");
+    says(
+        &terminal.does(&planned),
+        &["dryRun: true", "result: upgraded", "action: update"],
+    );
     let listed = terminal.does("helm --kube-context west -n ramen-system list --short");
     assert_eq!(listed, "ramen\nramen-hub\n");
     assert!(terminal.close());

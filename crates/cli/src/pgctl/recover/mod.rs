@@ -9,10 +9,8 @@ mod write;
 
 use std::time::Duration;
 
-use farshore_chart::Chart;
 use farshore_common::hub::Record;
 use farshore_common::hub::rebuild::{self, Rebuild, Situation, Step};
-use farshore_common::object::{items, text};
 use farshore_common::text::shell;
 use farshore_common::words;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -25,7 +23,7 @@ use super::session::Hub;
 use crate::cluster::{Cluster, host};
 use crate::exit::{Exit, advise};
 use crate::output::{self, Confirmation};
-use crate::tsrctl::{identity, zone_credential};
+use crate::tsrctl::zone_credential;
 use crate::{install, time, wait};
 
 const SELECT_HUB: &str =
@@ -50,7 +48,7 @@ impl Recover {
     pub async fn run(self, hub: &Hub) -> anyhow::Result<()> {
         let access = hub.access();
         let (own, sites) = futures::join!(
-            wait::bounded(&hub.cluster, async { Ok(identity(&hub.cluster).await?) }),
+            wait::bounded(&hub.cluster, hub.cluster.uid()),
             Site::all(&self.from, &access)
         );
         let (own, sites) = (own.map_err(|e| advise(&e, SELECT_HUB))?, sites?);
@@ -60,18 +58,8 @@ impl Recover {
         };
         let record =
             clusters.decide(|facts| Record::of(facts.get::<Lease>(&Record::address()).present()));
-        let named = sites.iter().map(|site| rebuild::Site {
-            name: site.cluster.name.clone(),
-            uid: site.uid.clone(),
-            has_zone_credential: zone_credential(site.file.as_deref(), &site.cluster.name)
-                .is_some(),
-        });
-        let situation = Situation {
-            hub: own,
-            record: record.await.map_err(|error| hub.failed(error))?,
-            sites: named.collect(),
-            now: host::clock().now(),
-        };
+        let record = record.await.map_err(|error| hub.failed(error))?;
+        let situation = situation(own, record, &sites);
         let planned = clusters.decide(|facts| plan::plan(facts, &situation)).await;
         let mut plan = (planned.map_err(|error| hub.failed(error))?)
             .map_err(|why| Exit::Refused.because(why))?;
@@ -158,25 +146,30 @@ impl Recover {
     }
 }
 
+/// `hub` is the UID of the cluster that becomes the hub.
+fn situation(hub: String, record: Record, sites: &[Site]) -> Situation {
+    let named = sites.iter().map(|site| rebuild::Site {
+        name: site.cluster.name.clone(),
+        uid: site.uid.clone(),
+        has_zone_credential: zone_credential(site.file.as_deref(), &site.cluster.name).is_some(),
+    });
+    Situation {
+        hub,
+        record,
+        sites: named.collect(),
+        now: host::clock().now(),
+    }
+}
+
 /// What to tell a user who has taken a site for the hub. None if the cluster is not known to be one.
 pub async fn advice_for_site(hub: &Hub) -> Option<String> {
-    let (cluster, uid) = (&hub.cluster, identity(&hub.cluster).await.ok()?);
-    let site = rebuild::Site {
-        name: cluster.name.clone(),
-        uid: uid.clone(),
-        has_zone_credential: false,
-    };
-    let situation = Situation {
-        hub: uid.clone(),
-        record: Record::default(),
-        sites: vec![site],
-        now: host::clock().now(),
-    };
+    let cluster = &hub.cluster;
     let sites = &[Site {
         cluster: cluster.clone(),
-        uid,
+        uid: cluster.uid().await.ok()?,
         file: None,
     }];
+    let situation = situation(sites[0].uid.clone(), Record::default(), sites);
     let all = Clusters {
         hub: cluster,
         sites,
@@ -212,22 +205,11 @@ async fn check_installation(hub: &Cluster, engine: &mut Rebuild) -> anyhow::Resu
     let Some(operator) = operator.filter(|_| engine.refusal.is_none()) else {
         return Ok(());
     };
-    let planned = install::plan(
-        hub,
-        operator.chart,
-        &write::release(operator),
-        &operator.values,
-    )
-    .await;
+    let planned = install::plan(hub, operator).await;
     match planned.map_err(|error| hub.failed(error)) {
         Ok(change) => {
-            let manifests =
-                Chart::embedded(operator.chart)?.render(&change.release, &change.values)?;
-            let containers = (manifests.iter())
-                .flat_map(|it| items(&it["spec"]["template"]["spec"]["containers"]));
-            engine
-                .images
-                .splice(..0, containers.map(|it| text(&it["image"]).to_owned()));
+            let images = change.manifests.iter().flat_map(install::rollout::images);
+            engine.images.splice(..0, images.map(String::from));
         }
         Err(error) if Exit::of(&error) == Exit::Unreachable => return Err(error),
         Err(error) => engine.refuse(format!("{error:#}")),

@@ -3,6 +3,7 @@
 use anyhow::Context;
 use farshore_common::hub::rebuild::{Address, Facts, Place, Query};
 use farshore_common::{Cause, CauseKind, Seen};
+use farshore_site_recovery_core::zone::permissions::Permission;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
 
@@ -63,7 +64,11 @@ impl<'a> Clusters<'a> {
                 let all = rest::list(&cluster.client, &format!("{path}?{query}")).await;
                 all.map(Value::from)
             }
-            Query::May(user, verb, _) => may(cluster, user.as_deref(), verb, address).await,
+            Query::May(user, verb, _) => {
+                let allowed =
+                    rest::allowed(&cluster.client, user.as_deref(), attributes(verb, address));
+                allowed.await.map(Value::from)
+            }
         };
         match answer {
             Ok(answer) => Ok(Seen::Present(answer)),
@@ -82,28 +87,10 @@ impl<'a> Clusters<'a> {
     }
 }
 
-async fn may(
-    cluster: &Cluster,
-    user: Option<&str>,
-    verb: &str,
-    to: &Address,
-) -> kube::Result<Value> {
+/// The `resourceAttributes` of an access review.
+fn attributes(verb: &str, to: &Address) -> Value {
     let (group, _) = to.kind.api_version.split_once('/').unwrap_or_default();
-    let (resource, subresource) = to
-        .kind
-        .plural
-        .split_once('/')
-        .unwrap_or((to.kind.plural, ""));
-    let mut review = json!({
-        "apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview",
-        "spec": { "resourceAttributes": {
-            "verb": verb, "group": group, "resource": resource, "subresource": subresource,
-            "namespace": to.namespace, "name": to.name,
-        } },
-    });
-    if let Some(user) = user {
-        (review["kind"], review["spec"]["user"]) = ("SubjectAccessReview".into(), user.into());
-    }
-    let answer = rest::create(&cluster.client, &rest::collection_of(&review), &review).await?;
-    Ok((answer["status"]["allowed"] == true).into())
+    let mut all = json!(Permission::new(group, to.kind.plural, verb));
+    (all["namespace"], all["name"]) = (json!(to.namespace), json!(to.name));
+    all
 }

@@ -8,7 +8,6 @@ use futures::future::join_all;
 use crate::cluster::{Access, Cluster};
 use crate::exit::Exit;
 use crate::output;
-use crate::tsrctl::identity;
 
 /// A site that has not responded by then counts as lost.
 const FIRST_RESPONSE: Duration = Duration::from_secs(5);
@@ -28,10 +27,7 @@ fn access(from: &str, hub: &Access) -> Access {
         .map(|(at, _)| at)
         .chain([from.len()]);
     let Some(end) = ends.rev().find(|end| Path::new(&from[..*end]).is_file()) else {
-        return Access {
-            kubeconfig: hub.kubeconfig.clone(),
-            context: Some(from.into()),
-        };
+        return hub.with_context(from);
     };
     Access {
         kubeconfig: Some(from[..end].into()),
@@ -43,7 +39,7 @@ impl Site {
     async fn connect(from: &str, hub: &Access) -> anyhow::Result<Self> {
         let access = access(from, hub);
         let cluster = access.connect(&format!("--from {from}")).await?;
-        let Ok(uid) = tokio::time::timeout(FIRST_RESPONSE, identity(&cluster)).await else {
+        let Ok(uid) = tokio::time::timeout(FIRST_RESPONSE, cluster.uid()).await else {
             return Err(Exit::Unreachable.because(format!(
                 "{} ({}) timed out after {} s",
                 cluster.name,
@@ -52,7 +48,7 @@ impl Site {
             )));
         };
         Ok(Self {
-            uid: uid.map_err(|error| cluster.failed(error))?,
+            uid: uid?,
             file: access.kubeconfig.filter(|_| access.context.is_none()),
             cluster,
         })

@@ -2,17 +2,15 @@
 
 use std::time::Duration;
 
-use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_chart::Release;
 use farshore_common::hub::Record;
-use farshore_common::hub::rebuild::{Address, Object, Operator, Place, Step, Then};
+use farshore_common::hub::rebuild::{Address, Object, Place, Step, Then};
 use farshore_common::object::annotation;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
 
 use super::read::{AT_ONCE, Clusters, path};
 use crate::exit::Exit;
-use crate::tsrctl::{Credential, store_credential, token};
+use crate::tsrctl::{Credential, account, store_credential};
 use crate::wait::{self, Progress, line};
 use crate::{install, rest};
 
@@ -25,13 +23,6 @@ pub struct Writer<'a> {
     pub epoch: i64,
     /// For each wait.
     pub timeout: Duration,
-}
-
-pub fn release(operator: &Operator) -> Release {
-    Release {
-        name: operator.release.into(),
-        namespace: operator.namespace.clone(),
-    }
 }
 
 /// Whether a kind is not served yet, or its webhook has not started.
@@ -71,7 +62,7 @@ impl Writer<'_> {
         let hub = self.clusters.hub;
         match step {
             Step::Namespace(name) => install::namespace(hub, name).await?,
-            Step::Install(it) => install::chart(hub, it.chart, &release(it), &it.values).await?,
+            Step::Install(it) => install::chart(hub, it).await?,
             Step::Create(what, objects) => self.create_all(what, objects).await?,
             Step::Hold {
                 object,
@@ -109,9 +100,9 @@ impl Writer<'_> {
                 key,
             } => {
                 let site = self.clusters.at(account.place);
-                let file = token(site, &account.namespace, &account.name).await?;
+                let file = account::kubeconfig(site, &account.namespace, &account.name).await?;
                 let mut secret = secret.clone();
-                secret.manifest["data"] = json!({ key: BASE64_STANDARD.encode(file) });
+                secret.manifest["data"] = json!({ key: file });
                 // Both sites may share one Secret, each with its own key.
                 if self.create(&secret).await?["data"][key].is_null() {
                     rest::patch(self.hub(), &path(&secret.address())?, &secret.manifest).await?;
