@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::hub::rebuild::{
-    Command, Facts, Object, Operator, Place, Rebuild, Site, Situation, Step,
+    Facts, Object, Operator, Place, Rebuild, Site, Situation, Step,
 };
 use farshore_common::hub::{self, Hub, Stored, only};
 use farshore_common::kind::{CONFIG_MAP, SECRET, SERVICE_ACCOUNT};
