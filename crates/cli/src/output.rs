@@ -94,6 +94,11 @@ pub enum Format {
 }
 
 impl Format {
+    /// Whether it is for a person.
+    pub fn is_text(self) -> bool {
+        matches!(self, Self::Table | Self::Wide)
+    }
+
     /// The value for a script, or the text for a person.
     pub fn render(self, value: &impl Serialize, text: &str) -> anyhow::Result<String> {
         let value = serde_json::to_value(value)?;

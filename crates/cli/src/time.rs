@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use jiff::{Span, SpanRelativeTo, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::cluster::host;
 use crate::exit::Exit;
@@ -47,6 +48,11 @@ pub fn since(moment: Timestamp) -> u64 {
         .as_secs()
         .try_into()
         .unwrap_or(0)
+}
+
+/// The time since a moment, as kubectl shows ages.
+pub fn age(moment: &Time) -> String {
+    short(since(moment.0))
 }
 
 #[cfg(test)]

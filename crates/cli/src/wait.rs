@@ -182,6 +182,23 @@ pub async fn until<T>(
     }
 }
 
+/// Reads as soon as the hub answers. The time until then is taken off `limit`.
+pub async fn first<T>(
+    hub: &Cluster,
+    limit: &mut Duration,
+    next: &str,
+    read: impl AsyncFn() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let began = Instant::now();
+    let poll = async || {
+        let (lines, end) = (Vec::new(), Some(read().await?));
+        Ok(Progress { lines, end })
+    };
+    let found = until(hub, *limit, next, poll).await?;
+    *limit = limit.saturating_sub(Duration::from_secs(began.elapsed().as_secs()));
+    Ok(found)
+}
+
 /// As [`until`], for an operation that continues without this program. `again` is the command that follows it again.
 pub async fn follow<T>(
     hub: &Cluster,
@@ -210,8 +227,7 @@ pub async fn watch(
     format: Format,
     show: impl AsyncFn() -> anyhow::Result<String>,
 ) -> anyhow::Result<()> {
-    let for_people = matches!(format, Format::Table | Format::Wide);
-    let mut screen = Screen::on(Term::stdout()).filter(|_| for_people);
+    let mut screen = Screen::on(Term::stdout()).filter(|_| format.is_text());
     let mut shown = String::new();
     let repeat = async {
         loop {
@@ -227,7 +243,7 @@ pub async fn watch(
                 Some(screen) => screen.draw(&format!("{now}\n{text}")),
                 None if text == shown => {}
                 None if !answered => output::note(&format!("{now} {text}")),
-                None if for_people => output::print(&format!("{now}\n{text}\n"))?,
+                None if format.is_text() => output::print(&format!("{now}\n{text}\n"))?,
                 None if format == Format::Yaml => output::print(&format!("---\n{text}"))?,
                 None => output::print(&text)?,
             }

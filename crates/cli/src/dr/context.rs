@@ -10,8 +10,7 @@ use crate::cluster::{Access, host};
 use crate::exit::{Exit, advise};
 use crate::output;
 use crate::pgctl::options::GlobalOptions;
-use crate::pgctl::session::Hub;
-use crate::pgctl::{self, Command};
+use crate::pgctl::session::{Hub, Session};
 use crate::resources::Resources;
 use crate::wait::bounded;
 
@@ -73,14 +72,9 @@ impl Context {
         Ok(inventory)
     }
 
-    /// Runs a command of `pgctl` in the namespace of an object.
-    pub async fn delegate(&self, object: &Object, command: Command) -> anyhow::Result<()> {
-        let globals = GlobalOptions {
-            zone: None,
-            namespace: Some(object.namespace.clone()),
-            ..self.scope.globals(&self.hub.access())
-        };
-        pgctl::run(globals, command).await
+    /// The zone of one of Site Recovery's objects.
+    pub async fn zone_of(&self, object: &Object) -> anyhow::Result<Session> {
+        self.hub.within(&object.namespace).session().await
     }
 
     /// The flags that narrow this command, for one that must cover the same objects.

@@ -17,10 +17,9 @@ use super::context::Context;
 use super::inventory::Inventory;
 use super::name::Name;
 use super::object::{Kind, Object};
-use super::scope::{Scope, Selector};
 use super::sites;
-use crate::cluster::{Access, reason};
-use crate::output::{self, Format};
+use crate::cluster::reason;
+use crate::output;
 use crate::{rest, time};
 
 /// In parentheses, since a site may be called `hub`.
@@ -38,10 +37,6 @@ pub struct Events {
     /// Only warnings
     #[arg(long)]
     warnings: bool,
-    #[command(flatten)]
-    selector: Selector,
-    #[command(flatten)]
-    scope: Scope,
 }
 
 #[derive(Debug, Serialize)]
@@ -204,8 +199,7 @@ impl Events {
         events.sort_by_key(|event| event.time);
     }
 
-    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
-        let cx = Context::new(access, &self.scope, &self.selector).await?;
+    pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
         let (hub, inventory) = (&cx.hub, cx.read_for(&self.names).await?);
         let roots = match inventory.find_all(&self.names, |_| true)? {
             named if named.is_empty() => inventory
@@ -215,7 +209,7 @@ impl Events {
             named => named,
         };
         let subjects = Subjects::of(&inventory, &roots);
-        let mut events = of_hub(&cx, &subjects).await?;
+        let mut events = of_hub(cx, &subjects).await?;
         let vm_namespaces = subjects.vms.iter().map(|vm| vm.0);
         let on_sites = paths(subjects.whole.iter().copied().chain(vm_namespaces));
         for (cluster, lists) in
@@ -234,7 +228,7 @@ impl Events {
             }
         }
         self.arrange(&mut events, &subjects);
-        if events.is_empty() && matches!(hub.format, Format::Table | Format::Wide) {
+        if events.is_empty() && hub.format.is_text() {
             output::note("No events found.");
             return Ok(());
         }
@@ -250,7 +244,7 @@ async fn of_hub(cx: &Context, subjects: &Subjects<'_>) -> anyhow::Result<Vec<Eve
     let paths = paths(subjects.hub_namespaces.iter().copied());
     let mut listed = Vec::new();
     for list in join_all(paths.iter().map(|path| rest::list(&hub.client, path))).await {
-        listed.extend(list.map_err(|error| hub.failed(error))?);
+        listed.extend(list?);
     }
     // Times have whole seconds, and the names of our events go on with the microseconds.
     listed.sort_by_key(|event| {
@@ -337,8 +331,6 @@ mod tests {
             names: Vec::new(),
             since: None,
             warnings: false,
-            selector: Selector::default(),
-            scope: Scope::everything(),
         };
         command.arrange(&mut events, &Subjects::of(&inventory, &[shop]));
         let order = Vec::from_iter(events.iter().map(|event| &*event.cluster));

@@ -1,26 +1,21 @@
 //! `kubectl dr explain`: the chain from an object down to the root cause of its problem.
 
 use farshore_common::problem::split_command;
-use farshore_site_recovery_core::explain::{Chain, Explanation, Link, ObjectKind};
-use farshore_workloads::board::rows::Engine;
+use farshore_site_recovery_core::explain::{Chain, Link, ObjectKind};
 use farshore_workloads::board::{Health, Verdict};
-use serde_json::json;
 
 use super::context::Context;
 use super::inventory::Inventory;
 use super::name::Name;
 use super::object::{Kind, Object};
-use super::scope::{Scope, Selector};
-use crate::cluster::Access;
-use crate::pgctl::{self, Command, InZone};
+use crate::pgctl::session::Hub;
+use crate::pgctl::{self, explain};
 
 #[derive(clap::Args)]
 pub struct Explain {
     /// A workload, plan or operation; for Site Recovery also pz/, rgs/, drbdr/, dv/ or node/NAME
     #[arg(value_name = "NAME", value_parser = subject)]
     subject: Subject,
-    #[command(flatten)]
-    scope: Scope,
 }
 
 #[derive(Clone)]
@@ -39,15 +34,14 @@ fn subject(text: &str) -> Result<Subject, String> {
 }
 
 impl Explain {
-    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
-        let explain = |object| Command::InZone(InZone::Explain { object });
+    pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
         let name = match self.subject {
             Subject::Part(part) => {
-                return pgctl::run(self.scope.globals(access), explain(part)).await;
+                let hub = Hub::connect(cx.scope.globals(&cx.hub.access())).await?;
+                return explain::run(&hub.session().await?, &part).await;
             }
             Subject::Named(name) => name,
         };
-        let cx = Context::new(access, &self.scope, &Selector::default()).await?;
         let inventory = cx.read().await?;
         let object = inventory.find(&name)?;
         let kind = match object.kind {
@@ -55,30 +49,15 @@ impl Explain {
             Kind::ProtectionRequest => ObjectKind::ProtectionRequest,
             Kind::FailoverRequest => ObjectKind::FailoverRequest,
             Kind::TestFailover => ObjectKind::TestFailover,
-            _ => return print(&cx, causes(&inventory, object)),
+            _ => {
+                let causes = causes(&inventory, object, &|words| cx.hub.command(words));
+                return explain::print(&cx.hub, causes, Vec::new());
+            }
         };
         let name = object.name.clone();
-        cx.delegate(object, explain(pgctl::object::Object { kind, name }))
-            .await
+        let part = pgctl::object::Object { kind, name };
+        explain::run(&cx.zone_of(object).await?, &part).await
     }
-}
-
-fn print(cx: &Context, mut causes: Vec<Chain>) -> anyhow::Result<()> {
-    for link in causes.iter_mut().flatten() {
-        link.look = match link.look.strip_prefix("kubectl dr ") {
-            Some(words) => cx.hub.command(words),
-            None => cx.hub.in_context(&link.look),
-        };
-    }
-    let found = match causes.is_empty() {
-        true => Explanation::Healthy,
-        false => Explanation::Unhealthy(causes.clone()),
-    };
-    let unseen: [&str; 0] = [];
-    cx.hub.print(
-        &json!({ "causes": causes, "unseen": unseen }),
-        &found.to_string(),
-    )
 }
 
 fn link(object: String, verdict: &Verdict, look: String) -> Link {
@@ -98,31 +77,24 @@ fn link(object: String, verdict: &Verdict, look: String) -> Link {
 }
 
 /// One chain for each root cause, by the hub's objects.
-fn causes(inventory: &Inventory, object: &Object) -> Vec<Chain> {
+fn causes(inventory: &Inventory, object: &Object, command: &dyn Fn(&str) -> String) -> Vec<Chain> {
     let look = match object.kind {
-        Kind::ProtectionGroup => format!("kubectl dr explain {}", object.reference),
-        Kind::RecoveryPlan => format!("kubectl dr readiness {}", object.name),
-        Kind::RecoveryRun => format!("kubectl dr run status {}", object.name),
+        Kind::ProtectionGroup => command(&format!("explain {}", object.reference)),
+        Kind::RecoveryPlan => command(&format!("readiness {}", object.name)),
+        Kind::RecoveryRun => command(&format!("run status {}", object.name)),
         _ => object.describe(),
     };
     let own = link(object.reference.clone(), &object.verdict, look);
-    let mut below = Vec::from_iter(
-        shared_causes(inventory, object)
-            .into_iter()
-            .map(|l| vec![l]),
-    );
+    let mut below = shared_causes(inventory, object);
     // What has ended is not explained by what is wrong now.
-    let subject = object
-        .parent
-        .as_ref()
-        .filter(|_| object.kind.is_operation() && !object.ended);
-    let subject = subject.and_then(|id| inventory.by_id(id));
+    let is_open = object.kind.is_operation() && !object.ended;
+    let subject = inventory.parent(object).filter(|_| is_open);
     // A group of Site Recovery ends the chain: its own explanation also reads the sites.
     let members = inventory
         .members(object)
         .filter(|member| member.vm.is_none());
     for other in members.chain(subject) {
-        below.extend(causes(inventory, other));
+        below.extend(causes(inventory, other, command));
     }
     let mut chains: Vec<Chain> = Vec::new();
     for mut chain in below {
@@ -143,48 +115,35 @@ fn causes(inventory: &Inventory, object: &Object) -> Vec<Chain> {
 }
 
 /// Its operator if that is down; else its clusters; else what joins them.
-fn shared_causes(inventory: &Inventory, object: &Object) -> Vec<Link> {
-    let (engine, cluster_kind) = match object.kind {
-        Kind::DisasterInstance => (Engine::Testudo, "clusters.testudo.softcdata.com"),
-        Kind::Drpc => (Engine::Ramen, "drclusters"),
-        Kind::RecoveryPlan => (Engine::Plans, ""),
+fn shared_causes(inventory: &Inventory, object: &Object) -> Vec<Chain> {
+    let (pair_kind, cluster_kind) = match object.kind {
+        Kind::DisasterInstance => ("DisasterConfig", "clusters.testudo.softcdata.com"),
+        Kind::Drpc => ("DRPolicy", "drclusters"),
+        Kind::RecoveryPlan => ("", ""),
         _ => return Vec::new(),
     };
-    let board = &inventory.board;
-    let is_bad = |verdict: &Verdict| matches!(verdict.health, Health::Critical | Health::Warning);
-    let down = inventory.operators(object).filter(|c| is_bad(&c.verdict));
-    let mut links = Vec::from_iter(down.map(|operator| {
-        let look = format!("kubectl -n {} get pods -o wide", operator.namespace);
-        link(
-            format!("Operator {}", operator.name),
-            &operator.verdict,
-            look,
-        )
-    }));
-    let Some(pair) = board.pairs.iter().find(|pair| pair.id == object.pair) else {
-        return links;
+    let cause = |kind: &str, name: &str, verdict: &Verdict, look: String| {
+        let is_bad = matches!(verdict.health, Health::Critical | Health::Warning);
+        is_bad.then(|| vec![link(format!("{kind} {name}"), verdict, look)])
     };
-    if links.is_empty() {
-        links.extend(
-            pair.sites
-                .iter()
-                .filter(|site| is_bad(&site.verdict))
-                .map(|site| {
-                    let look = format!("kubectl describe {cluster_kind} {}", site.name);
-                    link(format!("Cluster {}", site.name), &site.verdict, look)
-                }),
-        );
+    let mut chains = Vec::from_iter(inventory.operators(object).filter_map(|it| {
+        let look = format!("kubectl -n {} get pods -o wide", it.namespace);
+        cause("Operator", &it.name, &it.verdict, look)
+    }));
+    let pair = inventory.board.pairs.iter().find(|it| it.id == object.pair);
+    let Some(pair) = pair.filter(|_| chains.is_empty()) else {
+        return chains;
+    };
+    for site in &pair.sites {
+        let look = format!("kubectl describe {cluster_kind} {}", site.name);
+        chains.extend(cause("Cluster", &site.name, &site.verdict, look));
     }
-    if links.is_empty() && is_bad(&pair.link) {
-        let kind = if engine == Engine::Ramen {
-            "DRPolicy"
-        } else {
-            "DisasterConfig"
-        };
-        let look = format!("kubectl describe {} {}", kind.to_lowercase(), pair.name);
-        links.push(link(format!("{kind} {}", pair.name), &pair.link, look));
+    if chains.is_empty() {
+        let (kind, name) = (pair_kind.to_lowercase(), &pair.name);
+        let look = format!("kubectl describe {kind} {name}");
+        chains.extend(cause(pair_kind, name, &pair.link, look));
     }
-    links
+    chains
 }
 
 #[cfg(test)]
@@ -194,7 +153,8 @@ mod tests {
 
     fn chains(manifests: &[serde_json::Value], name: &str) -> Vec<Vec<String>> {
         let inventory = inventory(manifests);
-        let found = causes(&inventory, inventory.find(&name.parse().unwrap()).unwrap());
+        let object = inventory.find(&name.parse().unwrap()).unwrap();
+        let found = causes(&inventory, object, &|words| words.into());
         let objects = |chain: Chain| chain.into_iter().map(|link| link.object).collect();
         found.into_iter().map(objects).collect()
     }

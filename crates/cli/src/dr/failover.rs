@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::FailoverRequest;
 use farshore_common::words;
 use farshore_plan_api::plan::Mode;
 use farshore_workloads::board::outages::Recovery;
@@ -14,14 +13,13 @@ use super::inventory::Inventory;
 use super::name::Name;
 use super::object::{Kind, Object};
 use super::progress::CONCURRENCY;
-use super::proposal::{Proposal, Submission, Write, manifest, submit};
-use super::scope::{Scope, Selector};
+use super::proposal::{Proposal, Submission, Write, submit};
 use super::{plans, ramen, testudo};
-use crate::cluster::Access;
 use crate::exit::Exit;
 use crate::output;
 use crate::pgctl::failover::StartOptions;
-use crate::pgctl::{self, Command, InZone, run};
+use crate::pgctl::run;
+use crate::pgctl::session::Hub;
 
 #[derive(clap::Args)]
 #[command(group = clap::ArgGroup::new("what").args(["names", "from", "selector"]).required(true).multiple(true))]
@@ -35,8 +33,6 @@ pub struct Failover {
     /// With --from, start all workloads at once, without the order, approvals and Jobs of their recovery plans
     #[arg(long, requires = "from")]
     ignore_recovery_plans: bool,
-    #[command(flatten)]
-    selector: Selector,
     /// Cluster to fail over to [default: the standby of each]
     #[arg(long, value_name = "CLUSTER")]
     to: Option<String>,
@@ -45,8 +41,6 @@ pub struct Failover {
     dry_run: bool,
     #[command(flatten)]
     start: StartOptions,
-    #[command(flatten)]
-    scope: Scope,
 }
 
 #[derive(clap::Args)]
@@ -59,8 +53,6 @@ pub struct Failback {
     dry_run: bool,
     #[command(flatten)]
     start: StartOptions,
-    #[command(flatten)]
-    scope: Scope,
 }
 
 fn fails_over(kind: Kind) -> bool {
@@ -68,20 +60,24 @@ fn fails_over(kind: Kind) -> bool {
 }
 
 /// Refuses what cannot fail over, and flags that would have no effect.
-fn check(inventory: &Inventory, objects: &[&Object], start: &StartOptions) -> anyhow::Result<()> {
+fn check(
+    hub: &Hub,
+    inventory: &Inventory,
+    objects: &[&Object],
+    start: &StartOptions,
+) -> anyhow::Result<()> {
     let usage = |why: String| Err(Exit::Usage.because(why));
     if let Some(object) = objects.iter().find(|object| !fails_over(object.kind)) {
-        let (name, parent) = (
-            &object.reference,
-            object.parent.as_ref().and_then(|id| inventory.by_id(id)),
-        );
-        return usage(match (&object.vm, parent) {
+        let (name, zone) = (&object.reference, &object.namespace);
+        return usage(match (&object.vm, inventory.parent(object)) {
             (Some(_), Some(group)) => {
                 format!("{name} fails over with its group; name {}", group.reference)
             }
             (Some((namespace, vm)), None) => format!(
-                "{name} cannot fail over until it is in a group. Run: kubectl dr group create {vm} --vm {namespace}/{vm} -n {}",
-                object.namespace
+                "{name} cannot fail over until it is in a group. Run: {}",
+                hub.command(&format!(
+                    "group create {vm} --vm {namespace}/{vm} -n {zone}"
+                ))
             ),
             (None, _) => format!("{name} is an operation; name a workload or a plan"),
         });
@@ -136,67 +132,48 @@ fn without_members<'a>(inventory: &'a Inventory, mut objects: Vec<&'a Object>) -
 }
 
 impl Failover {
-    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
-        let cx = Context::new(access, &self.scope, &self.selector).await?;
+    pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
         let inventory = cx.read_for(&self.names).await?;
         let mut objects = match self.names.as_slice() {
-            [] => self.selected(&inventory)?,
+            [] => self.selected(&inventory),
             names => inventory.find_all(names, fails_over)?,
         };
-        let selected = objects.clone();
-        let Self {
-            from,
-            to,
-            start,
-            dry_run,
-            ignore_recovery_plans,
-            ..
-        } = self;
-        let runs = match from.as_deref().filter(|_| !ignore_recovery_plans) {
-            Some(from) => plans::take(
-                &inventory,
-                &mut objects,
-                from,
-                to.as_deref(),
-                plans::mode(&start),
-            ),
+        if objects.is_empty() {
+            let why = "no workload that could fail over is selected";
+            return Err(cx.hub.error(Exit::Error, why, "status"));
+        }
+        let (from, to, start) = (self.from.as_deref(), self.to.as_deref(), &self.start);
+        let (selected, mode) = (objects.clone(), plans::mode(start));
+        let runs = match from.filter(|_| !self.ignore_recovery_plans) {
+            Some(from) => plans::take(&inventory, &mut objects, from, to, mode),
             None => Vec::new(),
         };
         // A run takes a reason, whatever its workloads are.
         if runs.is_empty() || start.site_recovery_flag().is_some() {
-            check(&inventory, &selected, &start)?;
+            check(&cx.hub, &inventory, &selected, start)?;
         }
-        plans::warn_of_bypassed(&inventory, &objects, plans::mode(&start));
+        plans::warn_of_bypassed(&inventory, &objects, mode);
+        let request = Request {
+            hub: &cx.hub,
+            inventory: &inventory,
+            start,
+            dry_run: self.dry_run,
+        };
         match objects[..] {
             [plan] if plan.kind == Kind::RecoveryPlan => {
-                let mode = if start.is_planned() {
-                    run::Kind::Planned
-                } else {
-                    run::Kind::Unplanned
-                };
-                let to = to.or(plan.standby_cluster.clone());
-                cx.delegate(plan, start_run(plan, mode, to, start, dry_run))
-                    .await
+                let to = to.or(plan.standby_cluster.as_deref());
+                match start.is_planned() {
+                    true => request.run_plan(plan, run::Kind::Planned, to).await,
+                    false => request.run_plan(plan, run::Kind::Unplanned, to).await,
+                }
             }
             [group] if group.kind == Kind::ProtectionGroup && runs.is_empty() => {
-                let (name, to) = (group.name.clone(), target_of(group, to.as_deref())?);
-                if !dry_run {
-                    check_target(&inventory, group, &to, &start)?;
+                let (to, zone) = (target_of(group, to)?, cx.zone_of(group).await?);
+                if self.dry_run {
+                    return start.options.plan(&zone, &group.name, to).await;
                 }
-                let command = match dry_run {
-                    true => InZone::Plan(pgctl::failover::Plan {
-                        group: name,
-                        to,
-                        options: start.options,
-                    }),
-                    false => InZone::Failover(pgctl::failover::Failover {
-                        group: Some(name),
-                        to: Some(to),
-                        start,
-                        verb: None,
-                    }),
-                };
-                cx.delegate(group, Command::InZone(command)).await
+                request.check_target(group, to)?;
+                start.fail_over(&zone, &group.name, to).await
             }
             _ => {
                 let (objects, before) = (without_members(&inventory, objects.clone()), objects);
@@ -210,21 +187,12 @@ impl Failover {
                         "{name} shares a member with another group; fail them over one by one"
                     )));
                 }
-                fail_over(
-                    &cx,
-                    &inventory,
-                    &runs,
-                    &objects,
-                    to.as_deref(),
-                    &start,
-                    dry_run,
-                )
-                .await
+                request.fail_over(&runs, &objects, to).await
             }
         }
     }
 
-    fn selected<'a>(&self, inventory: &'a Inventory) -> anyhow::Result<Vec<&'a Object>> {
+    fn selected<'a>(&self, inventory: &'a Inventory) -> Vec<&'a Object> {
         let from = self.from.as_deref();
         let is_left = |vm: &&Object| {
             vm.vm.is_some() && from.is_none_or(|from| vm.active_cluster.as_deref() == Some(from))
@@ -241,66 +209,44 @@ impl Failover {
                 words::list(&vms)
             ));
         }
-        let found = select(inventory, from, self.to.as_deref());
-        anyhow::ensure!(
-            !found.is_empty(),
-            "no workload that could fail over is selected. Run: kubectl dr status"
-        );
-        Ok(found)
+        select(inventory, from, self.to.as_deref())
     }
 }
 
 impl Failback {
-    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
-        let cx = Context::new(access, &self.scope, &Selector::default()).await?;
+    pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
         let (inventory, start) = (cx.read().await?, self.start);
         let object = inventory.find_among(&self.name, fails_over)?;
-        check(&inventory, &[object], &start)?;
+        check(&cx.hub, &inventory, &[object], &start)?;
         plans::warn_of_bypassed(&inventory, &[object], Mode::Failback);
         let name = &object.reference;
         let instead = cx.hub.command(&format!("failover {name} --to CLUSTER"));
+        let request = Request {
+            hub: &cx.hub,
+            inventory: &inventory,
+            start: &start,
+            dry_run: self.dry_run,
+        };
         let home = match object.kind {
             Kind::RecoveryPlan if !start.is_planned() => {
                 let why =
                     format!("a plan's failback is always planned. Run: {instead} --type unplanned");
                 return Err(Exit::Usage.because(why));
             }
-            Kind::RecoveryPlan => {
-                return cx
-                    .delegate(
-                        object,
-                        start_run(object, run::Kind::Failback, None, start, self.dry_run),
-                    )
-                    .await;
-            }
+            Kind::RecoveryPlan => return request.run_plan(object, run::Kind::Failback, None).await,
             Kind::ProtectionGroup => {
                 if let Some(to) = &object.standby_cluster {
-                    check_target(&inventory, object, to, &start)?;
+                    request.check_target(object, to)?;
                 }
-                let failback = pgctl::failover::Failback {
-                    group: object.name.clone(),
-                    dry_run: self.dry_run,
-                    start,
-                };
-                return cx
-                    .delegate(object, Command::InZone(InZone::Failback(failback)))
-                    .await;
+                let zone = cx.zone_of(object).await?;
+                return start.fail_back(&zone, &object.name, self.dry_run).await;
             }
             Kind::Drpc => ramen::home(&inventory, object),
             _ => testudo::home(&inventory, object),
         };
         let why = match home {
             Some(home) if object.active_cluster.as_ref() != Some(&home) => {
-                return fail_over(
-                    &cx,
-                    &inventory,
-                    &[],
-                    &[object],
-                    Some(&home),
-                    &start,
-                    self.dry_run,
-                )
-                .await;
+                return request.fail_over(&[], &[object], Some(&home)).await;
             }
             Some(home) => format!("{name} is on {home}, where it began"),
             None => format!("it is not known where {name} began"),
@@ -311,164 +257,143 @@ impl Failback {
     }
 }
 
-fn start_run(
-    plan: &Object,
-    mode: run::Kind,
-    to: Option<String>,
-    start: StartOptions,
-    dry_run: bool,
-) -> Command {
-    Command::Run(run::Verb::Start(run::Start {
-        plan: plan.name.clone(),
-        mode,
-        to,
-        reason: start.options.reason,
-        dry_run,
-        confirmation: start.confirmation,
-        waiting: start.waiting,
-    }))
-}
-
-fn target_of(group: &Object, to: Option<&str>) -> anyhow::Result<String> {
-    let target = to.or(group.standby_cluster.as_deref()).map(String::from);
-    let why = || {
-        format!(
-            "{} has no active cluster yet; name the target with --to",
-            group.reference
-        )
-    };
+fn target_of<'a>(group: &'a Object, to: Option<&'a str>) -> anyhow::Result<&'a str> {
+    let (name, target) = (&group.reference, to.or(group.standby_cluster.as_deref()));
+    let why = || format!("{name} has no active cluster yet; name the target with --to");
     target.ok_or_else(|| Exit::Usage.because(why()))
 }
 
-/// The manager would wait for a lost target, and move the group if that returned in time.
-fn check_target(
-    inventory: &Inventory,
-    group: &Object,
-    to: &str,
-    start: &StartOptions,
-) -> anyhow::Result<()> {
-    if start.skip_plan || !inventory.lost_sites_of(group).contains(&to) {
-        return Ok(());
-    }
-    Err(Exit::Refused.because(format!(
-        "the target {to} of {} is unreachable. To request the failover anyway, add --skip-plan",
-        group.reference
-    )))
+/// A failover or failback as it was typed, and the hub that it is for.
+struct Request<'a> {
+    hub: &'a Hub,
+    inventory: &'a Inventory,
+    start: &'a StartOptions,
+    dry_run: bool,
 }
 
-/// Shows the plans of all, asks once, and starts them side by side.
-async fn fail_over(
-    cx: &Context,
-    inventory: &Inventory,
-    runs: &[Recovery],
-    objects: &[&Object],
-    to: Option<&str>,
-    start: &StartOptions,
-    dry_run: bool,
-) -> anyhow::Result<()> {
-    let (planned, mut proposals) = (start.is_planned(), Vec::new());
-    let members =
-        |run: &Recovery| Vec::from_iter(run.workloads.iter().filter_map(|id| inventory.by_id(id)));
-    for run in runs {
-        // The checks of an unplanned run block nothing and mostly report the lost source, so the engines are asked.
-        let asked = if planned {
-            Vec::new()
-        } else {
-            without_members(inventory, members(run))
+impl Request<'_> {
+    async fn run_plan(
+        &self,
+        plan: &Object,
+        mode: run::Kind,
+        to: Option<&str>,
+    ) -> anyhow::Result<()> {
+        let start = run::Start {
+            plan: plan.name.clone(),
+            mode,
+            to: to.map(Into::into),
+            reason: self.start.options.reason.clone(),
+            dry_run: self.dry_run,
+            confirmation: self.start.confirmation,
+            waiting: self.start.waiting,
         };
-        let own = propose(cx, inventory, &asked, run.target_cluster.as_deref(), start).await;
-        proposals.push(plans::propose(&cx.hub, inventory, run, own, start).await?);
+        start.run(&self.hub.within(&plan.namespace)).await
     }
-    proposals.extend(propose(cx, inventory, objects, to, start).await);
-    for proposal in proposals
-        .iter_mut()
-        .filter(|it| start.skip_plan && !it.writes.is_empty())
-    {
-        proposal.warnings.append(&mut proposal.blockers);
+
+    /// The manager would wait for a lost target, and move the group if that returned in time.
+    fn check_target(&self, group: &Object, to: &str) -> anyhow::Result<()> {
+        if self.start.skip_plan || !self.inventory.lost_sites_of(group).contains(&to) {
+            return Ok(());
+        }
+        Err(Exit::Refused.because(format!(
+            "the target {to} of {} is unreachable. To request the failover anyway, add --skip-plan",
+            group.reference
+        )))
     }
-    let ready = Vec::from_iter(proposals.iter().filter(|p| p.blockers.is_empty()));
-    let names = words::list_by(&ready, |proposal| proposal.workload.clone());
-    let all = runs.iter().flat_map(members).chain(objects.iter().copied());
-    let sources = BTreeSet::from_iter(all.filter_map(|object| object.active_cluster.as_deref()));
-    let lost = inventory.lost_sites();
-    if let Some(source) = sources.iter().find(|it| planned && lost.contains_key(**it)) {
-        output::note(&format!(
-            "warning: if {source} is lost, add --type unplanned."
-        ));
-    }
-    let sources = words::list(&Vec::from_iter(sources));
-    // A run that can start has this warning itself.
-    let is_warned = proposals[..runs.len()]
-        .iter()
-        .any(|it| !it.writes.is_empty());
-    if let Some(last) = proposals.last_mut().filter(|_| !planned && !is_warned) {
-        last.warnings.push(format!(
+
+    /// Shows the plans of all, asks once, and starts them side by side.
+    async fn fail_over(
+        &self,
+        runs: &[Recovery],
+        objects: &[&Object],
+        to: Option<&str>,
+    ) -> anyhow::Result<()> {
+        let (hub, inventory, start) = (self.hub, self.inventory, self.start);
+        let (planned, mut proposals) = (start.is_planned(), Vec::new());
+        let members = |run: &Recovery| {
+            Vec::from_iter(run.workloads.iter().filter_map(|id| inventory.by_id(id)))
+        };
+        for run in runs {
+            // The checks of an unplanned run block nothing and mostly report the lost source, so the engines are asked.
+            let mut asked = without_members(inventory, members(run));
+            asked.retain(|_| !planned);
+            let own = self.propose(&asked, run.target_cluster.as_deref()).await;
+            proposals.push(plans::propose(hub, inventory, run, own, start).await?);
+        }
+        proposals.extend(self.propose(objects, to).await);
+        for proposal in proposals
+            .iter_mut()
+            .filter(|it| start.skip_plan && !it.writes.is_empty())
+        {
+            proposal.warnings.append(&mut proposal.blockers);
+        }
+        let ready = Vec::from_iter(proposals.iter().filter(|p| p.blockers.is_empty()));
+        let names = words::list_by(&ready, |proposal| proposal.workload.clone());
+        let all = runs.iter().flat_map(members).chain(objects.iter().copied());
+        let sources =
+            BTreeSet::from_iter(all.filter_map(|object| object.active_cluster.as_deref()));
+        let lost = inventory.lost_sites();
+        if let Some(source) = sources.iter().find(|it| planned && lost.contains_key(**it)) {
+            output::note(&format!(
+                "warning: if {source} is lost, add --type unplanned."
+            ));
+        }
+        let sources = words::list(&Vec::from_iter(sources));
+        // A run that can start has this warning itself.
+        let is_warned = proposals[..runs.len()]
+            .iter()
+            .any(|it| !it.writes.is_empty());
+        if let Some(last) = proposals.last_mut().filter(|_| !planned && !is_warned) {
+            last.warnings.push(format!(
             "If {sources} is only disconnected, the workloads keep running there, and both sites write. Make sure that it is down."
         ));
-    }
-    let kind = if planned { "planned" } else { "unplanned" };
-    let how = Submission {
-        question: Some(format!("Fail over {names} ({kind})?")),
-        confirmation: start.confirmation,
-        waiting: start.waiting,
-        dry_run,
-        skips_blocked: !planned,
-    };
-    submit(&cx.hub, &proposals, how).await
-}
-
-async fn propose(
-    cx: &Context,
-    inventory: &Inventory,
-    objects: &[&Object],
-    to: Option<&str>,
-    start: &StartOptions,
-) -> Vec<Proposal> {
-    let proposals = stream::iter(objects).map(|object| async move {
-        let proposal = match object.kind {
-            Kind::ProtectionGroup => of_group(cx, inventory, object, to, start).await,
-            Kind::Drpc => ramen::failover(inventory, object, to, start.is_planned()),
-            _ => Ok(testudo::failover(inventory, object, to, start.is_planned())),
+        }
+        let how = Submission {
+            question: Some(format!("Fail over {names} ({})?", start.options.kind)),
+            confirmation: start.confirmation,
+            waiting: start.waiting,
+            dry_run: self.dry_run,
+            skips_blocked: !planned,
         };
-        let name = &object.reference;
-        proposal.unwrap_or_else(|error| {
-            Proposal::new(name, format!("Fail over {name}"))
-                .blocked(format!("{:#}", cx.hub.failed(error)))
-        })
-    });
-    proposals.buffered(CONCURRENCY).collect().await
-}
-
-/// The zone manager's own plan.
-async fn of_group(
-    cx: &Context,
-    inventory: &Inventory,
-    group: &Object,
-    to: Option<&str>,
-    start: &StartOptions,
-) -> anyhow::Result<Proposal> {
-    let (session, to) = (
-        cx.hub.session_in(&group.namespace).await?,
-        target_of(group, to)?,
-    );
-    check_target(inventory, group, &to, start)?;
-    let review = start.review(&session, &group.name, &to).await?;
-    let mut proposal = Proposal::new(
-        &group.reference,
-        format!("Fail over {} to {to}", group.reference),
-    );
-    proposal.steps = review.steps;
-    match review.verdict {
-        // The others would move without it.
-        Ok(Some(why)) if start.is_planned() && !start.queues() => proposal.blockers.push(why),
-        Ok(warning) => proposal.warnings.extend(warning),
-        Err(why) => proposal.blockers.push(format!("{why:#}")),
+        submit(hub, &proposals, how).await
     }
-    let (metadata, spec) = (json!(review.request.metadata), json!(review.request.spec));
-    proposal
-        .writes
-        .push(Write::Create(manifest::<FailoverRequest>(metadata, spec)));
-    Ok(proposal)
+
+    async fn propose(&self, objects: &[&Object], to: Option<&str>) -> Vec<Proposal> {
+        let (inventory, planned) = (self.inventory, self.start.is_planned());
+        let proposals = stream::iter(objects).map(|object| async move {
+            let proposal = match object.kind {
+                Kind::ProtectionGroup => self.of_group(object, to).await,
+                Kind::Drpc => ramen::failover(inventory, object, to, planned),
+                _ => Ok(testudo::failover(inventory, object, to, planned)),
+            };
+            let name = &object.reference;
+            proposal.unwrap_or_else(|error| {
+                Proposal::new(name, format!("Fail over {name}"))
+                    .blocked(format!("{:#}", self.hub.failed(error)))
+            })
+        });
+        proposals.buffered(CONCURRENCY).collect().await
+    }
+
+    /// The zone manager's own plan.
+    async fn of_group(&self, group: &Object, to: Option<&str>) -> anyhow::Result<Proposal> {
+        let session = self.hub.session_in(&group.namespace).await?;
+        let (name, to, start) = (&group.reference, target_of(group, to)?, self.start);
+        self.check_target(group, to)?;
+        let review = start.review(&session, &group.name, to).await?;
+        let mut proposal = Proposal::new(name, format!("Fail over {name} to {to}"));
+        proposal.steps = review.steps;
+        match review.verdict {
+            // The others would move without it.
+            Ok(Some(why)) if start.is_planned() && !start.options.queue => {
+                proposal.blockers.push(why)
+            }
+            Ok(warning) => proposal.warnings.extend(warning),
+            Err(why) => proposal.blockers.push(format!("{why:#}")),
+        }
+        proposal.writes.push(Write::Create(json!(review.request)));
+        Ok(proposal)
+    }
 }
 
 #[cfg(test)]

@@ -79,6 +79,11 @@ impl Inventory {
             .map_or_else(|| format!("{kind}/{path}"), |it| it.reference.clone())
     }
 
+    /// A VM's group, or what an operation acts on.
+    pub fn parent(&self, of: &Object) -> Option<&Object> {
+        self.by_id(of.parent.as_ref()?)
+    }
+
     pub fn members<'a>(&'a self, of: &'a Object) -> impl Iterator<Item = &'a Object> {
         of.members.iter().filter_map(|id| self.by_id(id))
     }

@@ -35,7 +35,8 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
-use self::scope::Scope;
+use self::context::Context;
+use self::scope::{Scope, Selector};
 use crate::cluster::Access;
 use crate::output::{self, Format};
 use crate::pgctl::{self, InZone};
@@ -93,42 +94,24 @@ kubectl dr events shop --since 1h
 kubectl dr wait shop --for protected --timeout 5m
 kubectl dr wait di/shop --for rpo=30s
 kubectl dr wait plan/shop --for completed
-kubectl dr whatif --lose site east
-kubectl dr recover --context west --from west --dry-run
-kubectl dr readiness
-kubectl dr run list
-kubectl dr run start shop --mode test --wait
-kubectl dr run status shop
-kubectl dr run approve shop
-kubectl dr run pause shop
-kubectl dr run resume shop --wait
-kubectl dr run abort shop --wait
-kubectl dr zone list
-kubectl dr zone create metro --primary east --dr west --wait
-kubectl dr zone take-over metro --wait
-kubectl dr zone delete metro --wait
-kubectl dr group list
-kubectl dr group show shop
-kubectl dr group create shop --vm db01,web01 --in-order
-kubectl dr group add shop --vm cache01 --start-order 1
-kubectl dr group remove shop --vm cache01
-kubectl dr group start shop --wait
-kubectl dr group stop shop --wait
-kubectl dr group delete shop
-kubectl dr vm list -o wide
-kubectl dr vm replace-node shop/db01 --wait
-kubectl dr node evacuate east-1 --cluster east
-kubectl dr split-brain resolve shop/db01 --keep west --wait
-kubectl dr abort shop --wait
-kubectl dr plan shop --to west
-kubectl dr completion bash
-kubectl dr version";
+kubectl dr recover --context west --from west --dry-run";
 
-// A command of `pgctl`, with the flags that are global there.
+// A command, with the flags that are global in `pgctl`.
 #[derive(clap::Args)]
 struct WithArgs<T: clap::Args> {
     #[command(flatten)]
     args: T,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+// The same for a command that also selects by labels.
+#[derive(clap::Args)]
+struct WithSelector<T: clap::Args> {
+    #[command(flatten)]
+    args: T,
+    #[command(flatten)]
+    selector: Selector,
     #[command(flatten)]
     scope: Scope,
 }
@@ -147,25 +130,26 @@ struct WithVerb<T: Subcommand> {
 enum Command {
     /// Show all workloads, the worst first, and what is not protected
     #[command(alias = "get")]
-    Status(status::Status),
+    Status(WithSelector<status::Status>),
     /// Protect VMs, namespaces or an application
-    Protect(protect::Protect),
+    Protect(WithArgs<protect::Protect>),
     /// Stop protecting workloads; they keep their data
-    Unprotect(unprotect::Unprotect),
+    Unprotect(WithArgs<unprotect::Unprotect>),
     /// Fail workloads or a plan over to the other cluster
-    Failover(failover::Failover),
+    Failover(WithSelector<failover::Failover>),
     /// Fail a workload or a plan back to the cluster that it came from
-    Failback(failover::Failback),
+    Failback(WithArgs<failover::Failback>),
     /// Start a test copy on the standby cluster; production keeps running
-    Test(test_failover::Test),
+    Test(WithArgs<test_failover::Test>),
     /// Find the root cause of a problem
-    Explain(explain::Explain),
+    Explain(WithArgs<explain::Explain>),
     /// Show the clusters, their workloads, VMs and disks as a tree
-    Tree(tree::Tree),
+    #[command(mut_arg("output", |arg| arg.help("Output format; wide also shows all that is healthy")))]
+    Tree(WithSelector<tree::Tree>),
     /// List the events of the hub and the sites in one time order
-    Events(events::Events),
+    Events(WithSelector<events::Events>),
     /// Wait until workloads are protected, or an operation has completed
-    Wait(wait::Wait),
+    Wait(WithSelector<wait::Wait>),
     /// Show what a loss would do, without changing anything
     Whatif(WithArgs<pgctl::whatif::WhatIf>),
     /// Rebuild a lost hub from the sites that are left, on any cluster
@@ -208,7 +192,8 @@ enum Command {
 }
 
 pub(crate) fn command() -> clap::Command {
-    command_line::with_examples(Cli::command(), "kubectl ", EXAMPLES)
+    let examples = pgctl::examples(pgctl::plugin::DR, EXAMPLES);
+    command_line::with_examples(Cli::command(), "kubectl ", &examples)
 }
 
 /// Runs the command line of this process. kubectl asks for completions through a link named `kubectl_complete-dr`.
@@ -229,7 +214,7 @@ pub async fn main() -> ExitCode {
 
 async fn run_offline(bundle: &Path, cli: Cli) -> anyhow::Result<()> {
     let is_one_reading = match &cli.command {
-        Command::Status(status) => !status.watch,
+        Command::Status(status) => !status.args.watch,
         Command::Check(check) => check.is_one_reading(),
         Command::Tree(_) | Command::Explain(_) | Command::Events(_) => true,
         Command::Whatif(_) | Command::Readiness(_) => true,
@@ -263,23 +248,42 @@ fn verb_first(mut arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }
 
-async fn run(
-    Cli {
-        access, command, ..
-    }: Cli,
-) -> anyhow::Result<()> {
+impl<T: clap::Args> WithArgs<T> {
+    async fn run(
+        self,
+        access: &Access,
+        verb: impl AsyncFnOnce(T, &Context) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let cx = Context::new(access, &self.scope, &Selector::default()).await?;
+        verb(self.args, &cx).await.map_err(|it| cx.hub.failed(it))
+    }
+}
+
+impl<T: clap::Args> WithSelector<T> {
+    async fn run(
+        self,
+        access: &Access,
+        verb: impl AsyncFnOnce(T, &Context) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let cx = Context::new(access, &self.scope, &self.selector).await?;
+        verb(self.args, &cx).await.map_err(|it| cx.hub.failed(it))
+    }
+}
+
+async fn run(cli: Cli) -> anyhow::Result<()> {
     use pgctl::Command as Pgctl;
-    let (scope, command) = match command {
-        Command::Status(status) => return status.run(&access).await,
-        Command::Protect(protect) => return protect.run(&access).await,
-        Command::Unprotect(unprotect) => return unprotect.run(&access).await,
-        Command::Failover(failover) => return failover.run(&access).await,
-        Command::Failback(failback) => return failback.run(&access).await,
-        Command::Test(test) => return test.run(&access).await,
-        Command::Explain(explain) => return explain.run(&access).await,
-        Command::Tree(tree) => return tree.run(&access).await,
-        Command::Events(events) => return events.run(&access).await,
-        Command::Wait(wait) => return wait.run(&access).await,
+    let access = cli.access;
+    let (scope, command) = match cli.command {
+        Command::Status(it) => return it.run(&access, status::Status::run).await,
+        Command::Protect(it) => return it.run(&access, protect::Protect::run).await,
+        Command::Unprotect(it) => return it.run(&access, unprotect::Unprotect::run).await,
+        Command::Failover(it) => return it.run(&access, failover::Failover::run).await,
+        Command::Failback(it) => return it.run(&access, failover::Failback::run).await,
+        Command::Test(it) => return it.run(&access, test_failover::Test::run).await,
+        Command::Explain(it) => return it.run(&access, explain::Explain::run).await,
+        Command::Tree(it) => return it.run(&access, tree::Tree::run).await,
+        Command::Events(it) => return it.run(&access, events::Events::run).await,
+        Command::Wait(it) => return it.run(&access, wait::Wait::run).await,
         Command::Check(check) => return check.run(&access).await,
         Command::Install(args) => return crate::setup::run(args, &access).await,
         Command::Gather(args) => return crate::gather::run(args, &access).await,

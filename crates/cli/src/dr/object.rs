@@ -7,11 +7,11 @@ use farshore_api::testudo::DisasterGroup;
 use farshore_common::{meta, words};
 use farshore_workloads::board::rows::{Engine, Exposure, LastTest, Subject};
 use farshore_workloads::board::{Board, Health, Verdict};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
 
 use crate::resources::Resources;
 use crate::time;
+pub use crate::time::age;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub enum Kind {
@@ -221,11 +221,6 @@ impl Object {
         let (kind, name) = (self.kind.plural(), &self.name);
         format!("kubectl -n {} describe {kind} {name}", self.namespace)
     }
-}
-
-/// The time since a moment, as kubectl shows ages.
-pub fn age(moment: &Time) -> String {
-    time::short(time::since(moment.0))
 }
 
 /// Everything on the board. Operations come newest first.

@@ -70,6 +70,7 @@ pub fn with_groups(
     group: &str,
     vms: &[VmRef],
     source: &str,
+    command: impl Fn(&str) -> String,
 ) -> Option<String> {
     let (own, others): (Vec<_>, Vec<_>) = groups.iter().partition(|it| it.name_any() == group);
     let members = requests.iter().filter(|r| own.iter().any(|g| is_in(g, r)));
@@ -78,8 +79,9 @@ pub fn with_groups(
         let request = requests.iter().find(|request| request.vm() == *vm);
         if let Some(other) = request.and_then(|r| others.iter().find(|g| is_in(g, r))) {
             let other = other.name_any();
+            let remove = command(&format!("group remove {other} --vm {vm}"));
             return Some(format!(
-                "{vm} is in group {other}, and can be in only one. Take it out first: kubectl dr group remove {other} --vm {vm}"
+                "{vm} is in group {other}, and can be in only one. Take it out first: {remove}"
             ));
         }
         places.push((
@@ -134,6 +136,7 @@ mod tests {
                 group,
                 &[VmRef { namespace, name }],
                 source,
+                |words| words.into(),
             )
         };
         assert_eq!(why("db", "new", "east"), None);

@@ -16,7 +16,7 @@ use farshore_common::{conditions, words};
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::run::Phase;
 use futures::{StreamExt, TryStreamExt, stream};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::object::Kind;
 use crate::pgctl::failover_status;
@@ -78,6 +78,7 @@ fn of_run(run: RecoveryRun) -> Standing {
 fn of_request(request: FailoverRequest) -> Standing {
     let state = failover_status::state(&request);
     let end = failover_status::has_ended(&request).then_some(state == FailoverState::Completed);
+    let state = failover_status::shown_state(&request);
     Standing::new(state, request.status.and_then(|s| s.message), end)
 }
 
@@ -171,16 +172,14 @@ fn of_drpc(drpc: DRPlacementControl) -> Standing {
 }
 
 /// Of an object that is being deleted, only its end is waited for.
-fn look(hub: &Hub, before: &Value, now: Option<&Value>) -> anyhow::Result<(Line, Option<bool>)> {
+fn look(before: &Value, now: Option<&Value>) -> anyhow::Result<(Line, Option<bool>)> {
     let standing = match (object::is_deleted(before), now) {
         (true, None) => Standing::new("Deleted", None, Some(true)),
         (true, Some(now)) => Standing::new("Deleting", standing(now)?.message, None),
         (false, None) => Standing::new("Deleted during the wait", None, Some(false)),
         (false, Some(now)) => standing(now)?,
     };
-    let why = standing
-        .message
-        .map(|why| hub.in_context(&why.replace('\n', " ")));
+    let why = standing.message.map(|why| why.replace('\n', " "));
     Ok((line(&reference(before), &standing.state, why), standing.end))
 }
 
@@ -195,7 +194,7 @@ pub async fn follow(
         let reads = stream::iter(objects).map(|before| async move {
             let now = rest::get_opt(&hub.cluster.client, &rest::path_of(before)).await?;
             let now = now.filter(|now| now["metadata"]["uid"] == before["metadata"]["uid"]);
-            let (line, end) = look(hub, before, now.as_ref())?;
+            let (line, end) = look(before, now.as_ref())?;
             anyhow::Ok((now.unwrap_or_else(|| before.clone()), line, end))
         });
         let mut all: Vec<_> = reads.buffered(CONCURRENCY).try_collect().await?;
@@ -205,13 +204,10 @@ pub async fn follow(
             end: all.iter().all(|(_, _, end)| end.is_some()).then_some(all),
         })
     };
-    let all = wait::follow(&hub.cluster, limit, &hub.command(again), poll).await?;
+    let all = hub.until(limit, again, poll).await?;
     let items = Vec::from_iter(all.iter().map(|(object, ..)| object));
     let text = wait::text(all.iter().map(|(_, line, _)| line.clone()));
-    hub.print(
-        &json!({ "apiVersion": "v1", "kind": "List", "items": items }),
-        &text,
-    )?;
+    hub.print_all(&items, &text)?;
     let failed = all.iter().filter(|(_, _, end)| *end == Some(false));
     match Vec::from_iter(failed.map(|(object, ..)| reference(object))).as_slice() {
         [] => Ok(()),
@@ -225,6 +221,8 @@ pub async fn follow(
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::super::fixtures::*;
     use super::*;
 

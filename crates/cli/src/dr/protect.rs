@@ -14,9 +14,8 @@ use super::inventory::Inventory;
 use super::name::Name;
 use super::object::Kind;
 use super::proposal::{Proposal, Submission, submit};
-use super::scope::{Scope, Selector};
 use super::{overlap, ramen, sites, testudo};
-use crate::cluster::{Access, name};
+use crate::cluster::name;
 use crate::exit::{Exit, advise};
 use crate::output;
 use crate::pgctl::protect::ProtectOptions;
@@ -58,8 +57,6 @@ pub struct Protect {
     /// Labels of the PVCs to protect, such as app=shop [default: all PVCs of the namespace]
     #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = label, help_heading = "Placements (Ramen)")]
     pvc_selector: Vec<(String, String)>,
-    #[command(flatten)]
-    scope: Scope,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -105,21 +102,16 @@ fn label(text: &str) -> Result<(String, String), &'static str> {
 }
 
 impl Protect {
-    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
-        self.check_flags()?;
+    pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
+        self.check_flags(&cx.hub)?;
         if let Target::Vm(_) = self.targets[0] {
-            return self.protect_vms(access).await;
+            return self.protect_vms(cx).await;
         }
-        let cx = Context::new(access, &self.scope, &Selector::default()).await?;
-        let (inventory, mut proposals) = (cx.read().await?, Vec::new());
+        let (inventory, mut proposals) = (cx.read().await?, Vec::<Proposal>::new());
         for target in &self.targets {
-            let proposed = self.propose(&cx, &inventory, target).await;
-            let proposal = proposed.map_err(|error| cx.hub.failed(error))?;
-            proposals.extend(proposal.filter(|new| {
-                proposals
-                    .iter()
-                    .all(|p: &Proposal| p.workload != new.workload)
-            }));
+            let is_new = |new: &Proposal| proposals.iter().all(|it| it.workload != new.workload);
+            let proposal = self.propose(cx, &inventory, target).await?.filter(is_new);
+            proposals.extend(proposal);
         }
         if proposals.is_empty() {
             return Ok(());
@@ -136,7 +128,7 @@ impl Protect {
     }
 
     /// A flag of another engine would silently do nothing.
-    fn check_flags(&self) -> anyhow::Result<()> {
+    fn check_flags(&self, hub: &Hub) -> anyhow::Result<()> {
         let (first, options) = (&self.targets[0], &self.options);
         let kind = std::mem::discriminant;
         if self.targets.iter().any(|other| kind(other) != kind(first)) {
@@ -175,18 +167,16 @@ impl Protect {
                 is_placement,
             ),
         ];
-        match flags
-            .iter()
-            .find(|(_, is_given, applies)| *is_given && !applies)
-        {
-            Some((flag, ..)) => Err(Exit::Usage.because(format!(
-                "{flag} does not apply to what you named. Run: kubectl dr protect --help"
-            ))),
-            None => Ok(()),
+        for (flag, is_given, applies) in flags {
+            if is_given && !applies {
+                let why = format!("{flag} does not apply to what you named");
+                return Err(hub.error(Exit::Usage, &why, "protect --help"));
+            }
         }
+        Ok(())
     }
 
-    async fn protect_vms(self, access: &Access) -> anyhow::Result<()> {
+    async fn protect_vms(self, cx: &Context) -> anyhow::Result<()> {
         let names = self.targets.into_iter().filter_map(|target| match target {
             Target::Vm(vm) => Some(VmRef {
                 namespace: vm.namespace.unwrap_or_default(),
@@ -199,13 +189,12 @@ impl Protect {
             options: self.options,
             asks: true,
         };
-        let mut globals = self.scope.globals(access);
+        let mut globals = cx.scope.globals(&cx.hub.access());
         protect.take_namespace(&mut globals)?;
         let vms = Vec::from_iter(protect.vms.iter().map(VmRef::to_string));
         let (waiting, dry_run) = (protect.options.waiting, protect.options.dry_run);
         let hub = Hub::connect(globals).await?;
         // Only advice: a user of one engine need not be allowed to read the others.
-        let cx = Context::new(access, &self.scope, &Selector::default()).await?;
         if let Ok(inventory) = cx.read().await {
             let namespaces = BTreeSet::from_iter(protect.vms.iter().map(|vm| &vm.namespace));
             for namespace in namespaces {
@@ -214,60 +203,51 @@ impl Protect {
                 }
             }
         }
-        let done = async {
-            let session = hub.session().await?;
-            let mut exists = false;
-            if let Some(group) = &self.group {
-                let (groups, requests) = futures::try_join!(session.list(), session.list())?;
-                let source = protect.source(&session);
-                let obstacle =
-                    overlap::with_groups(&groups, &requests, group, &protect.vms, source);
-                if let Some(why) = obstacle {
-                    return Err(Exit::Refused.because(format!("{why}. Nothing was changed")));
-                }
-                exists = groups.iter().any(|other| other.name_any() == *group);
-                // A member that is not protected yet would keep the others from failing over.
-                protect.options.waiting.wait |= exists;
+        let session = hub.session().await?;
+        let mut exists = false;
+        if let Some(group) = &self.group {
+            let (groups, requests) = futures::try_join!(session.list(), session.list())?;
+            let source = protect.source(&session);
+            let command = |words: &str| hub.command(words);
+            let obstacle =
+                overlap::with_groups(&groups, &requests, group, &protect.vms, source, command);
+            if let Some(why) = obstacle {
+                return Err(Exit::Refused.because(format!("{why}. Nothing was changed")));
             }
-            protect.run(&session).await.map_err(|error| {
-                match (&self.group, Exit::of(&error)) {
-                    // The engine continues with the VMs, but only this command would group them.
-                    (Some(group), Exit::Timeout | Exit::Interrupted) => advise(
-                        &error,
-                        &format!("The VMs are not in the group {group} yet. To add them, repeat this command"),
-                    ),
-                    _ => error,
-                }
-            })?;
-            if dry_run {
-                return Ok(());
-            }
-            let Some(group) = self.group else {
-                let create = hub.command(&format!("group create NAME --vm {}", vms.join(",")));
-                output::note(&format!(
-                    "A VM fails over only with a group. If it has none, run: {create}"
-                ));
-                return Ok(());
+            exists = groups.iter().any(|other| other.name_any() == *group);
+            // A member that is not protected yet would keep the others from failing over.
+            protect.options.waiting.wait |= exists;
+        }
+        if let Err(error) = protect.run(&session).await {
+            // The engine continues with the VMs, but only this command would group them.
+            let (Some(group), Exit::Timeout | Exit::Interrupted) = (&self.group, Exit::of(&error))
+            else {
+                return Err(error);
             };
-            let members = group::Members {
-                group,
-                vms,
-                waiting,
-            };
-            let verb = match exists {
-                true => group::Verb::Add {
-                    members,
-                    start_order: None,
-                },
-                false => group::Verb::Create {
-                    members,
-                    in_order: false,
-                    rpo: Duration::ZERO,
-                },
-            };
-            verb.run(&session).await
+            let advice = format!(
+                "The VMs are not in the group {group} yet. To add them, repeat this command"
+            );
+            return Err(advise(&error, &advice));
+        }
+        if dry_run {
+            return Ok(());
+        }
+        let Some(group) = self.group else {
+            let create = hub.command(&format!("group create NAME --vm {}", vms.join(",")));
+            output::note(&format!(
+                "A VM fails over only with a group. If it has none, run: {create}"
+            ));
+            return Ok(());
         };
-        done.await.map_err(|error| hub.failed(error))
+        let members = group::Members {
+            group,
+            vms,
+            waiting,
+        };
+        match exists {
+            true => members.add(&session, None).await,
+            false => members.create(&session, false, Duration::ZERO).await,
+        }
     }
 
     /// None if it is protected already.

@@ -11,23 +11,16 @@ use super::context::Context;
 use super::inventory::Inventory;
 use super::name::Name;
 use super::object::{Kind, Object, age};
-use super::scope::{Scope, Selector};
-use crate::cluster::Access;
 use crate::output::Format;
 
 /// Up to so many healthy siblings of a kind keep their own lines.
 const HEALTHY_SHOWN: usize = 3;
 
 #[derive(clap::Args)]
-#[command(mut_arg("output", |arg| arg.help("Output format; wide also shows all that is healthy")))]
 pub struct Tree {
     /// Start at these instead of at the clusters
     #[arg(value_name = "NAME")]
     names: Vec<Name>,
-    #[command(flatten)]
-    selector: Selector,
-    #[command(flatten)]
-    scope: Scope,
 }
 
 #[derive(Serialize)]
@@ -42,8 +35,7 @@ struct Node {
 }
 
 impl Tree {
-    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
-        let cx = Context::new(access, &self.scope, &self.selector).await?;
+    pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
         let inventory = cx.read_for(&self.names).await?;
         let roots = match inventory.find_all(&self.names, |kind| !kind.is_operation())? {
             named if named.is_empty() => clusters(&inventory),

@@ -6,13 +6,11 @@ use super::context::Context;
 use super::name::Name;
 use super::object::Kind;
 use super::proposal::{Submission, submit};
-use super::scope::{Scope, Selector};
 use super::{ramen, testudo};
-use crate::cluster::Access;
 use crate::exit::Exit;
 use crate::output::Confirmation;
+use crate::pgctl;
 use crate::pgctl::options::WaitOptions;
-use crate::pgctl::{self, Command, InZone};
 
 #[derive(clap::Args)]
 pub struct Unprotect {
@@ -26,13 +24,10 @@ pub struct Unprotect {
     confirmation: Confirmation,
     #[command(flatten)]
     waiting: WaitOptions,
-    #[command(flatten)]
-    scope: Scope,
 }
 
 impl Unprotect {
-    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
-        let cx = Context::new(access, &self.scope, &Selector::default()).await?;
+    pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
         let inventory = cx.read().await?;
         let protects = |kind| {
             matches!(
@@ -56,9 +51,7 @@ impl Unprotect {
                 confirmation,
                 waiting,
             };
-            return cx
-                .delegate(first, Command::InZone(InZone::Unprotect(unprotect)))
-                .await;
+            return unprotect.run(&cx.zone_of(first).await?).await;
         }
 
         let mut proposals = Vec::new();

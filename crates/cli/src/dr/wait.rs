@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use farshore_api::FailoverRequest;
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::{DisasterDrill, DisasterOperation};
 use farshore_common::words;
@@ -15,12 +14,10 @@ use super::inventory::Inventory;
 use super::name::Name;
 use super::object::{Kind, Object};
 use super::progress;
-use super::scope::{Scope, Selector};
-use crate::cluster::{Access, name};
+use crate::cluster::name;
 use crate::exit::Exit;
 use crate::pgctl::options::WaitOptions;
-use crate::pgctl::test_failover::{self, TestRef};
-use crate::pgctl::{Command, InZone, failover_status, run};
+use crate::pgctl::{failover_status, run, test_failover};
 use crate::time;
 use crate::wait::{self, Progress, line};
 
@@ -35,10 +32,6 @@ pub struct Wait {
     /// How long to wait; an operation continues after that
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = time::duration)]
     timeout: Duration,
-    #[command(flatten)]
-    selector: Selector,
-    #[command(flatten)]
-    scope: Scope,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -87,23 +80,13 @@ fn has_reached(inventory: &Inventory, object: &Object, goal: &Goal) -> bool {
 }
 
 impl Wait {
-    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
-        let (cx, began) = (
-            Context::new(access, &self.scope, &self.selector).await?,
-            Instant::now(),
-        );
+    pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
         let (hub, again) = (&cx.hub, "Nothing was cancelled. Run this command again.");
-        let left = || {
-            self.timeout
-                .saturating_sub(Duration::from_secs(began.elapsed().as_secs()))
-        };
-        let first = async || {
-            Ok(Progress {
-                lines: Vec::new(),
-                end: Some(cx.poll().await?),
-            })
-        };
-        let inventory = wait::until(&hub.cluster, self.timeout, again, first).await?;
+        let mut limit = self.timeout;
+        let first = async || cx.poll().await;
+        let inventory = wait::first(&hub.cluster, &mut limit, again, first).await?;
+        let began = Instant::now();
+        let left = || limit.saturating_sub(Duration::from_secs(began.elapsed().as_secs()));
         let named = inventory.find_all(&self.names, |_| true)?;
         let operation = named.iter().find(|object| object.kind.is_operation());
         let goal = match (self.goal.clone(), operation) {
@@ -112,7 +95,7 @@ impl Wait {
                     return Err(Exit::Usage.because("name what has to complete"));
                 }
                 for object in named {
-                    complete(&cx, &inventory, object, left()).await?;
+                    complete(cx, &inventory, object, left()).await?;
                 }
                 return Ok(());
             }
@@ -127,29 +110,19 @@ impl Wait {
         let poll = async || {
             let inventory = cx.poll().await?;
             let objects = self.workloads(&inventory)?;
-            let (reached, waiting): (Vec<&Object>, Vec<&Object>) = objects
-                .iter()
-                .partition(|object| has_reached(&inventory, object, &goal));
-            let state = |object: &Object| {
-                let cluster = object.active_cluster.as_deref().unwrap_or("no cluster");
-                format!("{} on {cluster}", object.verdict.state)
-            };
-            let why = |object: &Object| {
-                object
-                    .verdict
-                    .message
-                    .as_ref()
-                    .map(|why| hub.in_context(why))
-            };
-            let lines = waiting
-                .iter()
-                .map(|o| line(&o.reference, &state(o), why(o)));
-            Ok(Progress {
-                lines: lines.collect(),
-                end: waiting
-                    .is_empty()
-                    .then(|| Vec::from_iter(reached.into_iter().cloned())),
-            })
+            if objects.is_empty() {
+                return Err(hub.error(Exit::Error, "no workload is selected", "status"));
+            }
+            let is_open = |it: &&&Object| !has_reached(&inventory, it, &goal);
+            let lines = Vec::from_iter(objects.iter().filter(is_open).map(|it| {
+                let cluster = it.active_cluster.as_deref().unwrap_or("no cluster");
+                let state = format!("{} on {cluster}", it.verdict.state);
+                let why = it.verdict.message.as_ref().map(|why| hub.in_context(why));
+                line(&it.reference, &state, why)
+            }));
+            let all = objects.into_iter().cloned();
+            let end = lines.is_empty().then(|| Vec::from_iter(all));
+            Ok(Progress { lines, end })
         };
         let reached = wait::until(&hub.cluster, left(), again, poll).await?;
         let lines = reached
@@ -181,10 +154,6 @@ impl Wait {
             inventory.ensure_complete()?;
             all.extend(inventory.workloads());
         }
-        anyhow::ensure!(
-            !all.is_empty(),
-            "no workload is selected. Run: kubectl dr status"
-        );
         Ok(all)
     }
 }
@@ -210,33 +179,20 @@ async fn complete(
     };
     let operation = operation
         .ok_or_else(|| anyhow::anyhow!("{} has no operation on record", object.reference))?;
-    let (name, waiting) = (
-        operation.name.clone(),
-        WaitOptions {
-            wait: true,
-            timeout,
-        },
-    );
+    let hub = &cx.hub.within(&operation.namespace);
+    let waiting = WaitOptions::at_most(timeout);
     let manifest = match operation.kind {
         Kind::RecoveryRun => {
-            return cx
-                .delegate(operation, Command::Run(run::Verb::Status { name, waiting }))
-                .await;
+            return run::follow(hub, inventory.resource(operation).cloned()?, waiting).await;
         }
         Kind::TestFailover => {
-            let verb = test_failover::Verb::Status(TestRef { name, waiting });
-            return cx
-                .delegate(operation, Command::InZone(InZone::Test(verb)))
-                .await;
+            let test = inventory.resource(operation).cloned()?;
+            return test_failover::report(hub, test, waiting).await;
         }
         // The view of `failover --wait`, with each VM.
         Kind::FailoverRequest => {
-            let followed = async {
-                let session = cx.hub.session_in(&operation.namespace).await?;
-                let request = inventory.resource::<FailoverRequest>(operation)?;
-                failover_status::report(&session, request.clone(), waiting).await
-            };
-            return followed.await.map_err(|error| cx.hub.failed(error));
+            let request = inventory.resource(operation).cloned()?;
+            return failover_status::report(&cx.hub, request, waiting).await;
         }
         Kind::DisasterOperation => json!(inventory.resource::<DisasterOperation>(operation)?),
         Kind::DisasterDrill => json!(inventory.resource::<DisasterDrill>(operation)?),

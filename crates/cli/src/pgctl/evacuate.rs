@@ -4,7 +4,7 @@ use farshore_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_api::policy_settings::PolicySettings;
 use farshore_api::protection_request::ProtectionPhase;
 use farshore_api::{DRBDReplicationPolicy, FailoverRequest, ProtectionGroup, ProtectionRequest};
-use farshore_common::words;
+use farshore_common::{meta, words};
 use farshore_site_recovery_core::protection::policy;
 use kube::ResourceExt;
 use serde_json::json;
@@ -57,8 +57,8 @@ impl Evacuate {
         request.spec.source_cluster == self.cluster && self.is_here(request)
     }
 
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
-        let (hub, node, cluster) = (session.hub, &self.node, &self.cluster);
+    pub async fn run(self, session: &Session) -> anyhow::Result<()> {
+        let (node, cluster) = (&self.node, &self.cluster);
         let to = session.peer_of(cluster)?;
         if !self.start.is_planned() {
             return Err(Exit::Usage.because("an evacuation is a planned failover; omit --type"));
@@ -70,17 +70,9 @@ impl Evacuate {
         if !requests.iter().any(|request| self.is_here(request)) {
             self.check_node(session).await?;
         }
-        let primary: Vec<_> = requests
-            .iter()
-            .filter(|r| self.is_primary_here(r))
-            .collect();
-        let in_group =
-            |request: &ProtectionRequest| groups.iter().any(|g| protect::is_in(g, request));
-        let ungrouped: Vec<String> = primary
-            .iter()
-            .filter(|r| !in_group(r))
-            .map(|r| r.vm().to_string())
-            .collect();
+        let primary = || requests.iter().filter(|r| self.is_primary_here(r));
+        let ungrouped = primary().filter(|r| !groups.iter().any(|g| protect::is_in(g, r)));
+        let ungrouped = Vec::from_iter(ungrouped.map(|r| r.vm().to_string()));
         session.announce();
         if !ungrouped.is_empty() {
             output::note(&format!(
@@ -88,10 +80,10 @@ impl Evacuate {
                 ungrouped.join(", ")
             ));
         }
-        let mut failovers = Vec::new();
-        let history = failover_status::history(session, None).await?;
+        let (mut failovers, mut moved) = (Vec::new(), Vec::new());
+        let history: Vec<FailoverRequest> = failover_status::history(session, None).await?;
         for group in &groups {
-            let here = primary.iter().filter(|r| protect::is_in(group, r));
+            let here = primary().filter(|r| protect::is_in(group, r));
             let here: Vec<String> = here.map(|r| r.vm().to_string()).collect();
             if here.is_empty() {
                 continue;
@@ -106,42 +98,34 @@ impl Evacuate {
             let running = history.iter().find(|r| {
                 r.spec.protection_group_ref.name == name
                     && r.spec.target_cluster == to
-                    && !failover_status::has_ended(r)
+                    && !failover_status::has_ended(*r)
             });
             failovers.push(match running {
                 Some(running) => running.clone(),
                 None => self.start.prepare(session, &name, to).await?,
             });
+            moved.push(name);
         }
-        let waiting = WaitOptions {
-            wait: true,
-            ..self.start.waiting
-        };
-        let moved = Vec::from_iter(
-            failovers
-                .iter()
-                .map(|it| it.spec.protection_group_ref.name.clone()),
-        );
         let failovers = match self.dry_run {
             true => Vec::new(),
-            false => self.fail_over(session, failovers, to, waiting).await?,
+            false => self.fail_over(session, failovers, &moved, to).await?,
         };
         if !ungrouped.is_empty() {
             return Err(Exit::Refused.because(format!(
                 "node {node} cannot be drained yet: it runs {} without a group. Create one, then evacuate again. Run: {}",
                 words::list(&ungrouped),
-                hub.command(&format!("group create NAME --vm {}", ungrouped.join(",")))
+                session.command(&format!("group create NAME --vm {}", ungrouped.join(",")))
             )));
         }
         if self.dry_run {
-            return hub.print(
+            return session.print(
                 &json!({"node": node, "cluster": cluster, "groups": moved}),
                 "Nothing was changed.",
             );
         }
-        let standbys = self.await_sync(session, waiting).await?;
+        let standbys = self.await_sync(session).await?;
         self.check_strict(session, &standbys).await?;
-        hub.print(
+        session.print(
             &json!({"node": node, "cluster": cluster, "failovers": failovers}),
             &format!(
                 "Node {node} runs no protected VM, and its replicas are in sync. You can drain it now. Run: kubectl --context {cluster} drain {node} --ignore-daemonsets --delete-emptydir-data"
@@ -150,7 +134,7 @@ impl Evacuate {
     }
 
     /// A mistyped name has no disks either, and must not be called ready to drain.
-    async fn check_node(&self, session: &Session<'_>) -> anyhow::Result<()> {
+    async fn check_node(&self, session: &Session) -> anyhow::Result<()> {
         let (node, cluster) = (&self.node, &self.cluster);
         let read = async {
             let site = session.site(cluster).await?;
@@ -172,79 +156,58 @@ impl Evacuate {
     /// One group after the other, so that a fault stops one at most. Returns the names of the requests.
     async fn fail_over(
         &self,
-        session: &Session<'_>,
+        session: &Session,
         all: Vec<FailoverRequest>,
+        groups: &[String],
         to: &str,
-        waiting: WaitOptions,
     ) -> anyhow::Result<Vec<String>> {
-        let groups: Vec<&str> = all
-            .iter()
-            .map(|r| r.spec.protection_group_ref.name.as_str())
-            .collect();
         if !groups.is_empty() {
-            let forced = if all.iter().any(|r| r.spec.force) {
-                ", forced"
-            } else {
-                ""
-            };
-            self.start.confirmation.ask(&format!(
-                "Fail over {} to {to} (planned{forced})?",
-                groups.join(", ")
-            ))?;
+            let is_forced = all.iter().any(|r| r.spec.force);
+            self.start.confirm(&groups.join(", "), to, is_forced)?;
         }
+        let waiting = WaitOptions::at_most(self.start.waiting.timeout);
         let mut names = Vec::new();
         for mut request in all {
             if request.metadata.uid.is_none() {
-                request = session
-                    .create(json!(request.metadata), json!(request.spec))
-                    .await?;
+                request = session.submit(&request).await?;
                 output::note(&format!("{} created", title(&request)));
             }
             names.push(request.name_any());
-            failover_status::complete(session, request, waiting).await?;
+            let ended = failover_status::follow(session, request, waiting).await?;
+            failover_status::outcome(session, &ended)?;
         }
         Ok(names)
     }
 
     /// Waits until all disks on the node are standby disks that are in sync, and returns their requests.
-    async fn await_sync(
-        &self,
-        session: &Session<'_>,
-        waiting: WaitOptions,
-    ) -> anyhow::Result<Vec<ProtectionRequest>> {
+    async fn await_sync(&self, session: &Session) -> anyhow::Result<Vec<ProtectionRequest>> {
         let again = format!("node evacuate {} --cluster {}", self.node, self.cluster);
         let poll = async || {
             let mut here: Vec<ProtectionRequest> = session.list().await?;
             here.retain(|request| self.is_here(request));
             if let Some(back) = here.iter().find(|request| self.is_primary_here(request)) {
-                anyhow::bail!(
-                    "VM {} has come to node {} meanwhile. Run: {}",
-                    back.vm(),
-                    self.node,
-                    session.hub.command(&again)
-                );
+                let why = format!("VM {} has come to node {} meanwhile", back.vm(), self.node);
+                return Err(session.error(Exit::Error, &why, &again));
             }
             let in_sync = |request: &ProtectionRequest| {
                 let observed = request.status.as_ref().and_then(|s| s.observed_generation);
                 observed == request.metadata.generation
                     && protect::phase(request) == ProtectionPhase::Protected
             };
+            let behind = here.iter().filter(|r| !in_sync(r));
             Ok(Progress {
-                lines: here
-                    .iter()
-                    .filter(|r| !in_sync(r))
-                    .map(protect::progress)
-                    .collect(),
+                lines: behind.map(protect::progress).collect(),
                 end: here.iter().all(in_sync).then_some(here),
             })
         };
-        session.until(waiting, &again, poll).await
+        let limit = self.start.waiting.timeout;
+        session.until(limit, &again, poll).await
     }
 
     /// In strict mode, the drain of a standby's node is refused: it would freeze the guest.
     async fn check_strict(
         &self,
-        session: &Session<'_>,
+        session: &Session,
         standbys: &[ProtectionRequest],
     ) -> anyhow::Result<()> {
         let (policies, settings) = futures::try_join!(
@@ -253,22 +216,11 @@ impl Evacuate {
         )?;
         let is_strict = |request: &&ProtectionRequest| {
             let policy = policy::governing(&policies, &session.zone, request);
-            let strict = policy.is_some_and(|p| {
-                settings
-                    .iter()
-                    .any(|s| s.spec.strict && s.metadata.name == p.metadata.name)
-            });
-            strict
-                && request
-                    .annotations()
-                    .get(ALLOW_SINGLE_SITE)
-                    .is_none_or(|allowed| allowed != "true")
+            let own = policy.and_then(|p| settings.iter().find(|s| s.name_any() == p.name_any()));
+            own.is_some_and(|own| own.spec.strict)
+                && meta::annotation(&request.metadata, ALLOW_SINGLE_SITE) != "true"
         };
-        let strict: Vec<String> = standbys
-            .iter()
-            .filter(is_strict)
-            .map(ResourceExt::name_any)
-            .collect();
+        let strict = Vec::from_iter(standbys.iter().filter(is_strict).map(ResourceExt::name_any));
         if strict.is_empty() {
             return Ok(());
         }

@@ -21,7 +21,7 @@ pub struct Events {
 }
 
 impl Events {
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+    pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         let mut events: Vec<RPOEvent> = session.list().await?;
         if let Some(group) = &self.group {
             events.retain(|event| event.spec.protection_group == *group);
@@ -35,7 +35,7 @@ impl Events {
                 .is_none_or(|since| time::since(event.spec.timestamp.0) < since.as_secs())
         });
         events.sort_by_key(|event| event.spec.timestamp.0);
-        session.hub.print_table(
+        session.print_table(
             &events,
             "TIME GROUP EVENT STATUS RPO | MESSAGE",
             |RPOEvent { spec, .. }| {

@@ -1,36 +1,34 @@
 //! `pgctl explain`.
 
-use farshore_site_recovery_core::explain::{Explanation, explain};
+use farshore_site_recovery_core::explain::{Chain, Explanation, explain};
 use serde_json::json;
 
 use super::object::Object;
-use super::session::Session;
+use super::session::{Hub, Session};
 use crate::cluster::host;
 use crate::zone_state;
 
-pub async fn run(session: &Session<'_>, object: &Object) -> anyhow::Result<()> {
-    let Session { hub, namespace, .. } = session;
-    let objects = zone_state::read(
-        &hub.cluster.client,
-        host::connector(),
-        namespace,
-        host::clock().now(),
-    )
-    .await?;
-    let mut found = explain(&objects, object.kind, &object.name);
-    let causes = match &mut found {
+pub async fn run(session: &Session, object: &Object) -> anyhow::Result<()> {
+    let (hub, namespace) = (&session.cluster.client, &session.namespace);
+    let objects = zone_state::read(hub, host::connector(), namespace, host::clock().now()).await?;
+    let causes = match explain(&objects, object.kind, &object.name) {
         Explanation::NotFound => anyhow::bail!(object.missing(namespace)),
         Explanation::Healthy => Vec::new(),
-        Explanation::Unhealthy(chains) => {
-            for link in chains.iter_mut().flatten() {
-                link.look = hub.in_context(&link.look);
-            }
-            chains.clone()
-        }
+        Explanation::Unhealthy(chains) => chains,
     };
-    let unseen = Vec::from_iter(objects.unseen());
-    let text = [vec![found.to_string()], unseen.clone()]
-        .concat()
-        .join("\n\n");
-    hub.print(&json!({ "causes": causes, "unseen": unseen }), &text)
+    print(session, causes, Vec::from_iter(objects.unseen()))
+}
+
+/// Prints the chains to the root causes, and what could not be read.
+pub fn print(hub: &Hub, mut causes: Vec<Chain>, mut unseen: Vec<String>) -> anyhow::Result<()> {
+    for link in causes.iter_mut().flatten() {
+        link.look = hub.in_context(&link.look);
+    }
+    let value = json!({ "causes": causes, "unseen": unseen });
+    let found = match causes.is_empty() {
+        true => Explanation::Healthy,
+        false => Explanation::Unhealthy(causes),
+    };
+    unseen.insert(0, found.to_string());
+    hub.print(&value, &unseen.join("\n\n"))
 }

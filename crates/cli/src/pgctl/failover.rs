@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use farshore_api::conditions::failover::TARGET_RUNNING;
 use farshore_api::conditions::zone::AUTHENTICATION_FAILED;
 use farshore_api::failover_request::{FailoverRequestSpec, FailoverState, FailoverType};
@@ -15,9 +16,9 @@ use farshore_workloads::assess::site_recovery::assess;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::failover_status;
+use super::failover_status::{self, has_ended, history};
 use super::options::WaitOptions;
-use super::session::{Session, title};
+use super::session::{Session, draft, title};
 use crate::cluster::name;
 use crate::exit::{Exit, advise};
 use crate::output::{self, Confirmation};
@@ -65,19 +66,14 @@ pub struct Failback {
 #[derive(clap::Args)]
 pub struct FailoverOptions {
     /// `planned` needs both sites and loses no data; `unplanned` skips a lost site and may lose its last writes
-    #[arg(
-        long = "type",
-        value_name = "TYPE",
-        value_enum,
-        default_value = "planned"
-    )]
-    kind: Kind,
+    #[arg(long = "type", value_name = "TYPE", value_parser = kind(), default_value = "planned")]
+    pub kind: FailoverType,
     /// Override the safety check; if unplanned, also accept outdated or inconsistent disks
     #[arg(long)]
     force: bool,
     /// If another group blocks this one, wait for it instead of ending as Blocked
     #[arg(long)]
-    queue: bool,
+    pub queue: bool,
     /// Timeout of the failover itself, from 1m to 1h [default: the zone's]
     #[arg(long, value_name = "DURATION", value_parser = time::duration)]
     budget: Option<Duration>,
@@ -86,10 +82,11 @@ pub struct FailoverOptions {
     pub reason: Option<String>,
 }
 
-#[derive(Clone, Copy, clap::ValueEnum)]
-enum Kind {
-    Planned,
-    Unplanned,
+fn kind() -> impl TypedValueParser<Value = FailoverType> {
+    PossibleValuesParser::new(["planned", "unplanned"]).map(|typed: String| match typed.as_str() {
+        "unplanned" => FailoverType::Unplanned,
+        _ => FailoverType::Planned,
+    })
 }
 
 #[derive(clap::Args)]
@@ -116,51 +113,56 @@ pub struct Review {
 impl FailoverOptions {
     async fn request(
         &self,
-        session: &Session<'_>,
+        session: &Session,
         group: &str,
         to: &str,
     ) -> anyhow::Result<FailoverRequest> {
         session.get::<ProtectionGroup>(group).await?;
         session.peer_of(to)?;
+        let budget = self
+            .budget
+            .map(|it| time::within("--budget", it, "1m", "1h"));
         let spec = FailoverRequestSpec {
             protection_group_ref: LocalRef { name: group.into() },
             target_cluster: to.into(),
-            failover_type: match self.kind {
-                Kind::Planned => FailoverType::Planned,
-                Kind::Unplanned => FailoverType::Unplanned,
-            },
+            failover_type: self.kind,
             force: self.force,
             drain_timeout_seconds: None,
             hooks: None,
             queue: self.queue,
-            timeout_seconds: self
-                .budget
-                .map(|budget| time::within("--budget", budget, "1m", "1h"))
-                .transpose()?,
+            timeout_seconds: budget.transpose()?,
             reason: self.reason.clone(),
             abort: false,
         };
-        let mut request = FailoverRequest::new("", spec);
-        request.metadata.name = None;
-        request.metadata.generate_name = Some(format!("{group}-to-{to}-"));
-        request.metadata.namespace = Some(session.namespace.clone());
-        Ok(request)
+        let metadata = json!({ "generateName": format!("{group}-to-{to}-") });
+        Ok(draft(&session.namespace, metadata, json!(spec))?)
+    }
+
+    /// Prints the plan, and changes nothing.
+    pub async fn plan(&self, session: &Session, group: &str, to: &str) -> anyhow::Result<()> {
+        let advice = "To fail over without a plan, add --skip-plan to the failover command.";
+        let lines = match planned(session, &self.request(session, group, to).await?).await {
+            Err(error) if Exit::of(&error) == Exit::Error => return Err(advise(&error, advice)),
+            lines => lines?,
+        };
+        let (obstacle, why) = obstacle(&lines).unzip();
+        let steps = Vec::from_iter(lines.iter().map(|line| for_display(line)));
+        let text = format!("{}\nNothing was changed.", plan_text(&steps));
+        session.print(&json!({ "plan": lines, "obstacle": obstacle }), &text)?;
+        why.map_or(Ok(()), |why| Err(Exit::Refused.because(why)))
     }
 }
 
-/// The lines of the plan, and their text for the terminal.
-async fn planned(
-    session: &Session<'_>,
-    request: &FailoverRequest,
-) -> anyhow::Result<(Vec<String>, String)> {
-    let cluster = &session.hub.cluster;
-    let mut lines = plan::plan(&cluster.client, request)
-        .await
-        .map_err(|e| cluster.failed(e))?;
+/// The lines of the plan.
+async fn planned(session: &Session, request: &FailoverRequest) -> anyhow::Result<Vec<String>> {
+    let lines = plan::plan(&session.cluster.client, request).await;
+    let mut lines = lines.map_err(|error| session.cluster.failed(error))?;
     lines.retain(|line| line != WHOLE);
-    let shown = Vec::from_iter(lines.iter().map(|line| for_display(line)));
-    let text = format!("Plan:\n- {}", shown.join("\n- "));
-    Ok((lines, text))
+    Ok(lines)
+}
+
+fn plan_text(steps: &[String]) -> String {
+    format!("Plan:\n- {}", steps.join("\n- "))
 }
 
 /// The line that keeps a plan from being sure to complete, and what that means.
@@ -175,36 +177,11 @@ fn obstacle(lines: &[String]) -> Option<(String, &'static str)> {
     certain.or_else(|| find(Severity::Unknown).zip(Some(undecided)))
 }
 
-impl Plan {
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
-        let request = self.options.request(session, &self.group, &self.to).await?;
-        let (lines, text) =
-            planned(session, &request)
-                .await
-                .map_err(|error| match Exit::of(&error) {
-                    Exit::Error => advise(
-                        &error,
-                        "To fail over without a plan, add --skip-plan to the failover command.",
-                    ),
-                    _ => error,
-                })?;
-        let (obstacle, why) = obstacle(&lines).unzip();
-        session.hub.print(
-            &json!({ "plan": lines, "obstacle": obstacle }),
-            &format!("{text}\nNothing was changed."),
-        )?;
-        why.map_or(Ok(()), |why| Err(Exit::Refused.because(why)))
-    }
-}
-
 impl Failover {
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+    pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         match (self.verb, self.group, self.to) {
             (Some(verb), None, None) if !self.start.waiting.wait => verb.run(session).await,
-            (None, Some(group), Some(to)) => {
-                let request = self.start.options.request(session, &group, &to).await?;
-                self.start.run(session, request).await
-            }
+            (None, Some(group), Some(to)) => self.start.fail_over(session, &group, &to).await,
             _ => Err(Exit::Usage.because(
                 "put status, list or abort directly after `failover`, before names and flags",
             )),
@@ -212,43 +189,11 @@ impl Failover {
     }
 }
 
-impl Failback {
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
-        let group = &self.group;
-        session.get::<ProtectionGroup>(group).await?;
-        let from = failback_source(&failover_status::history(session, Some(group)).await?)
-            .map_err(|why| {
-                Exit::Refused.because(format!(
-                    "cannot fail back: group {group} {why}. Choose the target yourself. Run: {}",
-                    session
-                        .hub
-                        .command(&format!("failover {group} --to CLUSTER"))
-                ))
-            })?;
-        let to = session.peer_of(&from)?;
-        if self.dry_run {
-            let plan = Plan {
-                group: self.group,
-                to: to.into(),
-                options: self.start.options,
-            };
-            return plan.run(session).await;
-        }
-        let mut request = self.start.options.request(session, group, to).await?;
-        request
-            .annotations_mut()
-            .insert(FAILBACK.into(), "true".into());
-        self.start.run(session, request).await
-    }
-}
-
 /// The cluster that a failback leaves, by the group's requests, the oldest first; or why there is none.
 fn failback_source(history: &[FailoverRequest]) -> Result<String, String> {
     let moved = |request: &&FailoverRequest| {
-        let runs_there = request
-            .status
-            .as_ref()
-            .is_some_and(|s| conditions::is_true(&s.conditions, TARGET_RUNNING));
+        let status = request.status.as_ref();
+        let runs_there = status.is_some_and(|s| conditions::is_true(&s.conditions, TARGET_RUNNING));
         runs_there || failover_status::state(request) == FailoverState::Completed
     };
     let last = history
@@ -302,7 +247,7 @@ fn check_plan(
             " A cluster rejects the zone's credential, so it is up and its VMs still run. Renew the credential first with `tsrctl zone-credential rotate`."
         }
         Some(_) => {
-            " The hub cannot use a cluster's kubeconfig or certificate, so its VMs may still run. Fix that first; `pgctl status` shows how."
+            " The hub cannot use a cluster's kubeconfig or certificate, so its VMs may still run. Fix that first; the `status` command shows how."
         }
         None if unplanned => "",
         None => " If the source site is lost, add --type unplanned.",
@@ -319,11 +264,7 @@ fn check_plan(
 
 impl StartOptions {
     pub fn is_planned(&self) -> bool {
-        matches!(self.options.kind, Kind::Planned)
-    }
-
-    pub fn queues(&self) -> bool {
-        self.options.queue
+        self.options.kind == FailoverType::Planned
     }
 
     /// The first flag that was given and that only Site Recovery has.
@@ -338,19 +279,13 @@ impl StartOptions {
     }
 
     /// The request for a group with its plan, for a caller that shows several plans together.
-    pub async fn review(
-        &self,
-        session: &Session<'_>,
-        group: &str,
-        to: &str,
-    ) -> anyhow::Result<Review> {
+    pub async fn review(&self, session: &Session, group: &str, to: &str) -> anyhow::Result<Review> {
         let request = self.options.request(session, group, to).await?;
         let (mut steps, mut verdict) = (Vec::new(), Ok(None));
         if !self.skip_plan {
-            let plan = planned(session, &request).await.map(|(lines, _)| lines);
+            let plan = planned(session, &request).await;
             steps.extend(plan.iter().flatten().map(|line| for_display(line)));
-            let kind = request.spec.failover_type;
-            verdict = check_plan(plan, kind, access_fault(&session.zone));
+            verdict = check_plan(plan, self.options.kind, access_fault(&session.zone));
         }
         Ok(Review {
             request,
@@ -362,42 +297,58 @@ impl StartOptions {
     /// The request for a group, after its plan was shown and checked.
     pub(super) async fn prepare(
         &self,
-        session: &Session<'_>,
+        session: &Session,
         group: &str,
         to: &str,
     ) -> anyhow::Result<FailoverRequest> {
-        let request = self.options.request(session, group, to).await?;
-        self.show_plan(session, &request).await?;
-        Ok(request)
-    }
-
-    async fn show_plan(
-        &self,
-        session: &Session<'_>,
-        request: &FailoverRequest,
-    ) -> anyhow::Result<()> {
-        let (hub, spec) = (session.hub, &request.spec);
-        if !self.skip_plan {
-            let plan = planned(session, request).await;
-            if let Ok((_, text)) = &plan {
-                output::note(&hub.in_context(text));
-            }
-            if let Some(warning) = check_plan(
-                plan.map(|(lines, _)| lines),
-                spec.failover_type,
-                access_fault(&session.zone),
-            )? {
-                output::note(&hub.in_context(&format!("warning: {warning}")));
-            }
+        let review = self.review(session, group, to).await?;
+        if !review.steps.is_empty() {
+            output::note(&session.in_context(&plan_text(&review.steps)));
         }
-        Ok(())
+        if let Some(warning) = review.verdict? {
+            output::note(&session.in_context(&format!("warning: {warning}")));
+        }
+        Ok(review.request)
     }
 
-    async fn run(&self, session: &Session<'_>, request: FailoverRequest) -> anyhow::Result<()> {
-        let (hub, spec) = (session.hub, &request.spec);
-        let (group, to) = (&spec.protection_group_ref.name, &spec.target_cluster);
+    pub async fn fail_over(&self, session: &Session, group: &str, to: &str) -> anyhow::Result<()> {
         session.announce();
-        self.show_plan(session, &request).await?;
+        let request = self.prepare(session, group, to).await?;
+        self.submit(session, &request).await
+    }
+
+    pub async fn fail_back(
+        &self,
+        session: &Session,
+        group: &str,
+        dry_run: bool,
+    ) -> anyhow::Result<()> {
+        session.get::<ProtectionGroup>(group).await?;
+        let earlier: Vec<FailoverRequest> = history(session, Some(group)).await?;
+        let from = failback_source(&earlier).map_err(|why| {
+            let why = format!("cannot fail back: group {group} {why}. Choose the target yourself");
+            let next = format!("failover {group} --to CLUSTER");
+            session.error(Exit::Refused, &why, &next)
+        })?;
+        let to = session.peer_of(&from)?;
+        if dry_run {
+            return self.options.plan(session, group, to).await;
+        }
+        session.announce();
+        let mut request = self.prepare(session, group, to).await?;
+        request.metadata.annotations = Some([(FAILBACK.to_owned(), "true".to_owned())].into());
+        self.submit(session, &request).await
+    }
+
+    pub(super) fn confirm(&self, what: &str, to: &str, is_forced: bool) -> anyhow::Result<()> {
+        let forced = if is_forced { ", forced" } else { "" };
+        let question = format!("Fail over {what} to {to} ({}{forced})?", self.options.kind);
+        self.confirmation.ask(&question)
+    }
+
+    async fn submit(&self, session: &Session, request: &FailoverRequest) -> anyhow::Result<()> {
+        let spec = &request.spec;
+        let (group, to) = (&*spec.protection_group_ref.name, &spec.target_cluster);
         if spec.failover_type == FailoverType::Unplanned {
             output::note(&format!(
                 "warning: if {} is only disconnected, its VMs keep running and both sites write (split brain).",
@@ -405,48 +356,33 @@ impl StartOptions {
             ));
         }
         // Only advice: a list that cannot be read keeps no failover out.
-        let earlier = failover_status::history(session, Some(group))
-            .await
-            .unwrap_or_default();
-        for other in earlier
-            .iter()
-            .filter(|other| !failover_status::has_ended(other))
-        {
+        let earlier = history::<FailoverRequest>(session, Some(group)).await;
+        for other in earlier.iter().flatten().filter(|it| !has_ended(*it)) {
             output::note(&format!(
                 "warning: {} ({}) is unfinished and runs first. If it was a mistake, abort it. Run: {}",
                 title(other),
                 other.spec.failover_type,
-                hub.command(&format!("abort {}", other.name_any()))
+                session.command(&format!("abort {}", other.name_any()))
             ));
         }
-        let forced = if spec.force { ", forced" } else { "" };
-        self.confirmation.ask(&format!(
-            "Fail over group {group} to {to} ({}{forced})?",
-            spec.failover_type
-        ))?;
-        let made = session
-            .create(json!(request.metadata), json!(spec))
-            .await
-            .map_err(|e| hub.cluster.failed(e));
-        let made: FailoverRequest = made.map_err(|error| match Exit::of(&error) {
-            Exit::Unreachable => advise(
-                &error,
-                &format!(
-                    "The request may have been created. Check before you retry. Run: {}",
-                    hub.command(&format!("failover list {group}"))
-                ),
-            ),
-            _ => error,
-        })?;
+        self.confirm(&format!("group {group}"), to, spec.force)?;
+        let made = session.submit(request).await;
+        let made = match made.map_err(|error| session.cluster.failed(error)) {
+            Err(error) if Exit::of(&error) == Exit::Unreachable => {
+                let why =
+                    format!("{error:#}\nThe request may have been created. Check before you retry");
+                let next = format!("failover list {group}");
+                return Err(session.error(Exit::Unreachable, &why, &next));
+            }
+            made => made?,
+        };
         if self.waiting.wait {
             output::note(&format!("{} created", title(&made)));
             return failover_status::report(session, made, self.waiting).await;
         }
-        hub.done(&made, "created")?;
-        output::note(&format!(
-            "To follow it, run: {}",
-            hub.command(&failover_status::again(&made))
-        ));
+        session.done(&made, "created")?;
+        let again = session.command(&failover_status::again(&made));
+        output::note(&format!("To follow it, run: {again}"));
         Ok(())
     }
 }

@@ -1,17 +1,17 @@
-//! `pgctl failover status`, `list` and `abort`: failovers that were requested.
+//! `pgctl failover status`, `list` and `abort`: failovers that were requested. Test failovers are found the same way.
 
 use farshore_api::conditions::failover::{ABORTED, DATA_AT_RISK, HOOKS_SUCCEEDED};
-use farshore_api::failover_request::{
-    FailoverRequestStatus, FailoverState, FailoverVmStatus, StepState, VmFailoverPhase,
-};
+use farshore_api::failover_request::{FailoverState, StepState};
 use farshore_api::{FailoverRequest, ProtectionGroup};
 use farshore_common::{conditions, words};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use farshore_workloads::board::Health;
+use farshore_workloads::board::objects::id;
+use farshore_workloads::board::operations::{Operation, OperationRecord, seconds};
 use kube::ResourceExt;
 use serde_json::json;
 
 use super::options::WaitOptions;
-use super::session::{Session, age, title, unmet};
+use super::session::{Hub, Kind, Session, age, title, unmet};
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::table::{cell, table};
@@ -54,24 +54,22 @@ pub fn state(request: &FailoverRequest) -> FailoverState {
         .unwrap_or(FailoverState::Pending)
 }
 
-/// Whether an abort worked. The API records that as `Failed`.
-fn was_aborted(request: &FailoverRequest) -> bool {
-    let rolled_back = |s: &FailoverRequestStatus| {
-        conditions::is_true(&s.conditions, ABORTED) && s.rolled_back != Some(false)
-    };
-    state(request) == FailoverState::Failed && request.status.as_ref().is_some_and(rolled_back)
+/// Its row on the board.
+fn row(record: &impl OperationRecord) -> Option<Operation> {
+    record.details().map(|details| details.operation)
 }
 
-fn shown_state(request: &FailoverRequest) -> &'static str {
-    if was_aborted(request) {
-        ABORTED
-    } else {
-        state(request).as_str()
-    }
+/// Unlike the API's state, it tells an abort that worked from a failure.
+pub fn shown_state(request: &FailoverRequest) -> String {
+    cell(row(request).map(|row| row.verdict.state))
 }
 
-pub fn has_ended(request: &FailoverRequest) -> bool {
-    state(request).is_terminal(request.spec.queue)
+pub fn has_ended(record: &impl OperationRecord) -> bool {
+    row(record).is_some_and(|row| row.ended)
+}
+
+fn is_of(record: &impl OperationRecord, group: &str) -> bool {
+    row(record).is_some_and(|row| row.subject == id::<ProtectionGroup>(&row.namespace, group))
 }
 
 /// The command that follows a request.
@@ -79,255 +77,181 @@ pub fn again(request: &FailoverRequest) -> String {
     format!("failover status {} --wait", request.name_any())
 }
 
-/// The requests of a group or of the zone, the oldest first.
-pub async fn history(
-    session: &Session<'_>,
-    group: Option<&String>,
-) -> anyhow::Result<Vec<FailoverRequest>> {
-    let mut all: Vec<FailoverRequest> = session.list().await?;
-    all.retain(|r| group.is_none_or(|group| r.spec.protection_group_ref.name == *group));
-    all.sort_by_key(|r| {
-        (
-            r.creation_timestamp(),
-            r.status.as_ref().and_then(|s| s.completion_time.clone()),
-        )
-    });
+/// The failovers or tests of a group or of the zone, the oldest first.
+pub async fn history<K: Kind + OperationRecord>(
+    session: &Session,
+    group: Option<&str>,
+) -> anyhow::Result<Vec<K>> {
+    let mut all: Vec<K> = session.list().await?;
+    all.retain(|it| group.is_none_or(|group| is_of(it, group)));
+    all.sort_by_cached_key(|it| row(it).map(|row| (row.creation_time, row.end_time)));
     Ok(all)
 }
 
-/// The request of this name; else, of the group, the one that runs or the last.
-async fn find(session: &Session<'_>, name: Option<&str>) -> anyhow::Result<FailoverRequest> {
-    let name = name.map(|name| name.trim_start_matches("failoverrequest/"));
-    let mut all = history(session, None).await?;
-    all.retain(|r| {
-        name.is_none_or(|name| r.name_any() == name || r.spec.protection_group_ref.name == name)
-    });
-    match all
-        .iter()
-        .filter(|r| !has_ended(r))
-        .collect::<Vec<_>>()
-        .as_slice()
-    {
-        [one] => Ok((*one).clone()),
-        [] => all.pop().ok_or_else(|| {
-            anyhow::anyhow!(
-                "no such failover. Run: {}",
-                session.hub.command("failover list")
-            )
-        }),
-        several => Err(Exit::Usage.because(format!(
-            "several failovers are unfinished; choose one of {}",
-            words::list_by(several, |r| r.name_any())
-        ))),
+/// The failover or test of this name; else, of the group, the one that runs or the last. `verb` is its command.
+pub async fn find<K: Kind + OperationRecord>(
+    session: &Session,
+    verb: &str,
+    name: Option<&str>,
+) -> anyhow::Result<K> {
+    let mut all: Vec<K> = history(session, None).await?;
+    if let Some(name) = name {
+        all.retain(|it| it.name_any() == name || title(it) == name || is_of(it, name));
     }
+    let (mut ended, mut open): (Vec<K>, Vec<K>) = all.into_iter().partition(has_ended);
+    if open.len() > 1 {
+        let names = words::list_by(&open, ResourceExt::name_any);
+        let why = format!("several {verb}s are unfinished; choose one of {names}");
+        return Err(Exit::Usage.because(why));
+    }
+    let of = name.map(|name| format!(" for {name}")).unwrap_or_default();
+    let (why, list) = (format!("no {verb} found{of}"), format!("{verb} list"));
+    let found = open.pop().or(ended.pop());
+    found.ok_or_else(|| session.error(Exit::Error, &why, &list))
 }
 
 /// A line for each VM. Of many, those that run come last: a terminal shows only the first.
-pub fn vm_lines(mut vms: Vec<FailoverVmStatus>) -> Vec<Line> {
+pub fn vm_lines(record: &impl OperationRecord) -> Vec<Line> {
+    let mut vms = record.details().map(|it| it.workloads).unwrap_or_default();
     if vms.len() > 10 {
-        vms.sort_by_key(|vm| vm.phase == VmFailoverPhase::Running);
+        vms.sort_by_key(|vm| vm.verdict.health == Health::Ok);
     }
-    let name = |vm: &FailoverVmStatus| format!("{}/{}", vm.vm_namespace, vm.vm_name);
-    let width = vms.iter().map(|vm| name(vm).len()).max().unwrap_or(0);
-    vms.into_iter()
-        .map(|vm| {
-            line(
-                &format!("  {:width$}", name(&vm)),
-                vm.phase.as_str(),
-                vm.message,
-            )
-        })
-        .collect()
+    let width = vms.iter().map(|vm| vm.name.len()).max().unwrap_or(0);
+    let lines = vms.into_iter().map(|vm| {
+        let name = format!("  {:width$}", vm.name);
+        line(&name, &vm.verdict.state, vm.verdict.message)
+    });
+    lines.collect()
 }
 
 fn poll(request: &FailoverRequest) -> (Vec<Line>, bool) {
-    let status = request.status.clone().unwrap_or_default();
-    let unseen = request
-        .status
-        .is_none()
-        .then(|| "waiting for the zone manager".into());
-    let head = line(
-        &request.name_any(),
-        shown_state(request),
-        status.message.or(unseen),
-    );
-    (
-        [vec![head], vm_lines(status.vm_statuses)].concat(),
-        has_ended(request),
-    )
+    let why = match &request.status {
+        Some(status) => status.message.clone(),
+        None => Some("waiting for the zone manager".into()),
+    };
+    let head = line(&request.name_any(), &shown_state(request), why);
+    ([vec![head], vm_lines(request)].concat(), has_ended(request))
 }
 
 fn describe(request: &FailoverRequest) -> String {
     let status = request.status.clone().unwrap_or_default();
-    let took = |from: &Time, to: &Option<Time>| {
-        cell(
-            to.as_ref()
-                .map(|to| format!("{}s", to.0.duration_since(from.0).as_secs())),
-        )
-    };
     let steps = status.steps.iter().map(|step| {
         vec![
             step.name.to_string(),
             match step.state {
-                StepState::Failed if was_aborted(request) => ABORTED.into(),
+                StepState::Failed if shown_state(request) == ABORTED => ABORTED.into(),
                 state => state.to_string(),
             },
-            took(&step.start_time, &step.end_time),
+            cell(seconds(Some(&step.start_time), step.end_time.as_ref()).map(|s| format!("{s}s"))),
         ]
     });
     let mut parts =
         Vec::from_iter((!status.steps.is_empty()).then(|| table("STEP STATE TOOK", steps)));
     parts.push(wait::text(poll(request).0));
     let said = |type_| conditions::get(&status.conditions, type_);
-    parts.extend(
-        said(DATA_AT_RISK)
-            .filter(|c| c.status != "False")
-            .map(|c| format!("Data at risk: {}", c.message)),
-    );
-    parts.extend(
-        said(HOOKS_SUCCEEDED)
-            .filter(|c| c.status == "False")
-            .map(|c| format!("Hooks: {}", c.message)),
-    );
+    let risk = said(DATA_AT_RISK).filter(|c| c.status != "False");
+    parts.extend(risk.map(|c| format!("Data at risk: {}", c.message)));
+    let hooks = said(HOOKS_SUCCEEDED).filter(|c| c.status == "False");
+    parts.extend(hooks.map(|c| format!("Hooks: {}", c.message)));
     parts.join("\n\n")
 }
 
 /// Prints a request. With `--wait` that is at its end, and anything but `Completed` is an error.
 pub async fn report(
-    session: &Session<'_>,
+    hub: &Hub,
     request: FailoverRequest,
     waiting: WaitOptions,
 ) -> anyhow::Result<()> {
-    let again = again(&request);
-    let request = session.follow(request, waiting, &again, poll).await?;
-    session.hub.print(&request, &describe(&request))?;
-    if waiting.wait {
-        outcome(session, &request)
-    } else {
-        Ok(())
-    }
+    let request = follow(hub, request, waiting).await?;
+    hub.print(&request, &describe(&request))?;
+    waiting.outcome(outcome(hub, &request), Ok(()))
 }
 
-/// Waits for a request's end. Anything but `Completed` is an error.
-pub async fn complete(
-    session: &Session<'_>,
+/// With `--wait`, the request at its end.
+pub async fn follow(
+    hub: &Hub,
     request: FailoverRequest,
     waiting: WaitOptions,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<FailoverRequest> {
     let again = again(&request);
-    outcome(
-        session,
-        &session.follow(request, waiting, &again, poll).await?,
-    )
+    hub.follow(request, waiting, &again, poll).await
 }
 
-fn outcome(session: &Session<'_>, request: &FailoverRequest) -> anyhow::Result<()> {
+/// Anything but `Completed` is an error.
+pub fn outcome(hub: &Hub, request: &FailoverRequest) -> anyhow::Result<()> {
     if state(request) == FailoverState::Completed {
         return Ok(());
     }
     let (status, spec) = (request.status.clone().unwrap_or_default(), &request.spec);
     let group = &spec.protection_group_ref.name;
-    let (exit, what, next) = if state(request) == FailoverState::Blocked {
-        (
-            Exit::Refused,
-            "is blocked by another group. Fail that group over first, or add --queue or --force",
-            "status".into(),
-        )
-    } else if was_aborted(request) {
-        (
-            Exit::Error,
-            "was aborted, so the group did not fail over",
-            format!("status {group}"),
-        )
+    let (mut exit, mut next) = (Exit::Error, format!("status {group}"));
+    let what = if state(request) == FailoverState::Blocked {
+        (exit, next) = (Exit::Refused, "status".into());
+        "is blocked by another group. Fail that group over first, or add --queue or --force"
+    } else if shown_state(request) == ABORTED {
+        "was aborted, so the group did not fail over"
     } else if status.resumable == Some(true) {
-        (
-            Exit::Error,
-            "failed partway. Fix the cause, then resume it",
-            format!(
-                "failover {group} --to {} --type {}",
-                spec.target_cluster, spec.failover_type
-            ),
-        )
+        let (to, kind) = (&spec.target_cluster, spec.failover_type);
+        next = format!("failover {group} --to {to} --type {kind}");
+        "failed partway. Fix the cause, then resume it"
     } else if status.rolled_back == Some(true) {
-        (
-            Exit::Error,
-            "failed and was rolled back. Check the group before you retry",
-            format!("status {group}"),
-        )
+        "failed and was rolled back. Check the group before you retry"
     } else {
-        (Exit::Error, "failed", format!("status {group}"))
+        "failed"
     };
-    Err(exit.because(format!(
-        "{} {what}. Run: {}",
-        title(request),
-        session.hub.command(&next)
-    )))
+    Err(hub.error(exit, &format!("{} {what}", title(request)), &next))
 }
 
 impl Verb {
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+    pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         match self {
             Self::Status { name, waiting } => {
-                report(session, find(session, name.as_deref()).await?, waiting).await
+                let request = find(session, "failover", name.as_deref()).await?;
+                report(session, request, waiting).await
             }
             Self::Abort(abort) => abort.run(session).await,
             Self::List { group } => {
-                let all = history(session, group.as_ref()).await?;
+                let all: Vec<FailoverRequest> = history(session, group.as_deref()).await?;
                 if let Some(group) = group.filter(|_| all.is_empty()) {
                     session.get::<ProtectionGroup>(&group).await?;
                 }
-                session.hub.print_table(
-                    &all,
-                    "NAME GROUP TO TYPE STATE TOOK AGE | REASON MESSAGE",
-                    |request| {
-                        let (status, spec) = (
-                            request.status.clone().unwrap_or_default(),
-                            request.spec.clone(),
-                        );
-                        vec![
-                            request.name_any(),
-                            spec.protection_group_ref.name,
-                            spec.target_cluster,
-                            spec.failover_type.to_string(),
-                            shown_state(request).into(),
-                            cell(status.duration_seconds.map(|s| format!("{s}s"))),
-                            age(request),
-                            cell(spec.reason),
-                            cell(status.message),
-                        ]
-                    },
-                )
+                let header = "NAME GROUP TO TYPE STATE TOOK AGE | REASON MESSAGE";
+                session.print_table(&all, header, |request| {
+                    let status = request.status.clone().unwrap_or_default();
+                    let spec = request.spec.clone();
+                    vec![
+                        request.name_any(),
+                        spec.protection_group_ref.name,
+                        spec.target_cluster,
+                        spec.failover_type.to_string(),
+                        shown_state(request),
+                        cell(status.duration_seconds.map(|s| format!("{s}s"))),
+                        age(request),
+                        cell(spec.reason),
+                        cell(status.message),
+                    ]
+                })
             }
         }
     }
 }
 
 impl Abort {
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
-        let request = find(session, Some(&self.name)).await?;
-        let stands = format!(
-            "Run: {}",
-            session.hub.command(&format!(
-                "status {}",
-                request.spec.protection_group_ref.name
-            ))
-        );
+    pub async fn run(self, session: &Session) -> anyhow::Result<()> {
+        let request: FailoverRequest = find(session, "failover", Some(&self.name)).await?;
+        let next = format!("status {}", request.spec.protection_group_ref.name);
+        let stands = format!("Run: {}", session.command(&next));
         if has_ended(&request) {
-            return Err(Exit::Refused.because(format!(
-                "{} has already ended ({}). {stands}",
-                title(&request),
-                shown_state(&request)
-            )));
+            let (name, state) = (title(&request), shown_state(&request));
+            let why = format!("{name} has already ended ({state})");
+            return Err(session.error(Exit::Refused, &why, &next));
         }
-        let request = session
-            .patch(&request, json!({ "spec": { "abort": true } }))
-            .await?;
+        let request = session.set(&request, json!({ "abort": true })).await?;
         if !self.waiting.wait {
-            return session.hub.done(&request, "abort requested");
+            return session.done(&request, "abort requested");
         }
-        let again = again(&request);
-        let request = session.follow(request, self.waiting, &again, poll).await?;
-        session.hub.print(&request, &describe(&request))?;
+        let request = follow(session, request, self.waiting).await?;
+        session.print(&request, &describe(&request))?;
         let status = request.status.unwrap_or_default();
         if !conditions::is_true(&status.conditions, ABORTED) {
             let why = unmet(&status.conditions, ABORTED)

@@ -155,9 +155,9 @@ fn put(members: &mut Vec<GroupMember>, request: &ProtectionRequest, order: Optio
 }
 
 impl Verb {
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+    pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         match self {
-            Self::List => session.hub.print_table(
+            Self::List => session.print_table(
                 &session.list().await?,
                 &format!("{COLUMNS} | LAST-FAILOVER MESSAGE"),
                 row,
@@ -167,32 +167,11 @@ impl Verb {
                 members,
                 in_order,
                 rpo,
-            } => {
-                let (requests, mut all) = (session.list().await?, Vec::new());
-                for (vm, order) in members.vms.iter().zip(0..) {
-                    put(
-                        &mut all,
-                        protect::find(session, &requests, vm)?,
-                        in_order.then_some(order),
-                    );
-                }
-                let spec = json!({ "members": all, "sla": { "rpoTargetSeconds": rpo.as_secs() } });
-                let group = session
-                    .create(json!({ "name": members.group }), spec)
-                    .await?;
-                wait_for(session, group, members.waiting, is_ready, "created").await
-            }
+            } => members.create(session, in_order, rpo).await,
             Self::Add {
                 members,
                 start_order,
-            } => {
-                let requests = session.list().await?;
-                let add = |all: &mut Vec<GroupMember>, vm: &str| {
-                    put(all, protect::find(session, &requests, vm)?, start_order);
-                    Ok(())
-                };
-                members.change(session, add).await
-            }
+            } => members.add(session, start_order).await,
             Self::Remove(members) => {
                 let (requests, group) = (session.list().await?, &members.group);
                 let remove = |all: &mut Vec<GroupMember>, vm: &str| {
@@ -204,12 +183,10 @@ impl Verb {
                         // A member whose request is gone has to be taken out too.
                         Err(_) => all.iter().position(|member| written(member) == vm),
                     };
-                    all.remove(found.ok_or_else(|| {
-                        anyhow::anyhow!(
-                            "{vm} is not in group {group}. Run: {}",
-                            session.hub.command(&format!("group show {group}"))
-                        )
-                    })?);
+                    let why = format!("{vm} is not in group {group}");
+                    let missing =
+                        || session.error(Exit::Error, &why, &format!("group show {group}"));
+                    all.remove(found.ok_or_else(missing)?);
                     Ok(())
                 };
                 members.change(session, remove).await
@@ -241,7 +218,7 @@ impl Verb {
     }
 }
 
-async fn show(session: &Session<'_>, name: &str) -> anyhow::Result<()> {
+async fn show(session: &Session, name: &str) -> anyhow::Result<()> {
     let (group, requests) =
         futures::try_join!(session.get::<ProtectionGroup>(name), session.list())?;
     let members = group.spec.members.iter().map(|member| {
@@ -260,43 +237,60 @@ async fn show(session: &Session<'_>, name: &str) -> anyhow::Result<()> {
         table("VM PROTECTION START-ORDER START-DELAY", members),
     ];
     parts.extend(trouble(&group));
-    session.hub.print(&group, &parts.join("\n\n"))
+    session.print(&group, &parts.join("\n\n"))
 }
 
 async fn wait_for(
-    session: &Session<'_>,
+    session: &Session,
     group: ProtectionGroup,
     waiting: WaitOptions,
-    ended: fn(&ProtectionGroup) -> bool,
+    ended: impl Fn(&ProtectionGroup) -> bool,
     what: &str,
 ) -> anyhow::Result<()> {
     let again = format!("status {} --watch", group.name_any());
     let poll = |group: &ProtectionGroup| {
         let status = group.status.clone().unwrap_or_default();
-        let mut lines = vec![line(
-            &title(group),
-            status.current_state.map_or("unknown", |s| s.as_str()),
-            trouble(group),
-        )];
-        lines.extend(status.vms.into_iter().map(|vm| {
-            line(
-                &format!("  {}/{}", vm.namespace, vm.name),
-                vm.state.as_str(),
-                vm.message,
-            )
-        }));
+        let state = status.current_state.map_or("unknown", |s| s.as_str());
+        let mut lines = vec![line(&title(group), state, trouble(group))];
+        for vm in status.vms {
+            let name = format!("  {}/{}", vm.namespace, vm.name);
+            lines.push(line(&name, vm.state.as_str(), vm.message));
+        }
         (lines, ended(group))
     };
-    session
-        .hub
-        .done(&session.follow(group, waiting, &again, poll).await?, what)
+    session.done(&session.follow(group, waiting, &again, poll).await?, what)
 }
 
 impl Members {
+    pub async fn create(
+        &self,
+        session: &Session,
+        in_order: bool,
+        rpo: Duration,
+    ) -> anyhow::Result<()> {
+        let (requests, mut all) = (session.list().await?, Vec::new());
+        for (vm, order) in self.vms.iter().zip(0..) {
+            let request = protect::find(session, &requests, vm)?;
+            put(&mut all, request, in_order.then_some(order));
+        }
+        let spec = json!({ "members": all, "sla": { "rpoTargetSeconds": rpo.as_secs() } });
+        let group = session.create(json!({ "name": self.group }), spec).await?;
+        wait_for(session, group, self.waiting, is_ready, "created").await
+    }
+
+    pub async fn add(&self, session: &Session, start_order: Option<i32>) -> anyhow::Result<()> {
+        let requests = session.list().await?;
+        let add = |all: &mut Vec<GroupMember>, vm: &str| {
+            put(all, protect::find(session, &requests, vm)?, start_order);
+            Ok(())
+        };
+        self.change(session, add).await
+    }
+
     /// Patches the member list at the resourceVersion that was read, and retries on a conflict.
     async fn change(
         &self,
-        session: &Session<'_>,
+        session: &Session,
         each: impl Fn(&mut Vec<GroupMember>, &str) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         let mut tries = 0..5;
@@ -306,10 +300,9 @@ impl Members {
                 .iter()
                 .try_for_each(|vm| each(&mut group.spec.members, vm))?;
             if group.spec.members.is_empty() {
-                return Err(Exit::Refused.because(format!(
-                    "a group needs at least one VM. Delete the group instead. Run: {}",
-                    session.hub.command(&format!("group delete {}", self.group))
-                )));
+                let why = "a group needs at least one VM. Delete the group instead";
+                let next = format!("group delete {}", self.group);
+                return Err(session.error(Exit::Refused, why, &next));
             }
             let change = json!({ "metadata": { "resourceVersion": group.resource_version() }, "spec": { "members": group.spec.members } });
             match session.patch(&group, change).await {
@@ -324,35 +317,22 @@ impl Members {
 }
 
 impl PowerOptions {
-    async fn run(self, session: &Session<'_>, desired: DesiredState) -> anyhow::Result<()> {
+    async fn run(self, session: &Session, desired: DesiredState) -> anyhow::Result<()> {
         let group: ProtectionGroup = session.get(&self.group).await?;
         if let Some(cluster) = &self.cluster {
             session.peer_of(cluster)?;
-            if group
-                .status
-                .as_ref()
-                .and_then(|s| s.active_cluster.as_ref())
-                != Some(cluster)
-            {
-                return Err(Exit::Refused.because(format!("group {} is not active on {cluster}; only a failover changes its cluster. Run: {}", self.group, session.hub.command("status"))));
+            let (name, status) = (&self.group, group.status.as_ref());
+            if status.and_then(|s| s.active_cluster.as_ref()) != Some(cluster) {
+                let why = format!(
+                    "group {name} is not active on {cluster}; only a failover changes its cluster"
+                );
+                return Err(session.error(Exit::Refused, &why, "status"));
             }
         }
-        let group = session
-            .patch(&group, json!({ "spec": { "desiredState": desired } }))
-            .await?;
-        let what = format!(
-            "{} {desired}",
-            if self.waiting.wait { "is" } else { "set to" }
-        );
-        let asked = if desired == DesiredState::Running {
-            |g: &ProtectionGroup| {
-                has_desired_state(g) && g.spec.desired_state == DesiredState::Running
-            }
-        } else {
-            |g: &ProtectionGroup| {
-                has_desired_state(g) && g.spec.desired_state == DesiredState::Stopped
-            }
-        };
+        let spec = json!({ "desiredState": desired });
+        let group = session.set(&group, spec).await?;
+        let what = format!("{} {desired}", self.waiting.outcome("is", "set to"));
+        let asked = |g: &ProtectionGroup| has_desired_state(g) && g.spec.desired_state == desired;
         wait_for(session, group, self.waiting, asked, &what).await
     }
 }

@@ -4,7 +4,7 @@
 mod config;
 mod evacuate;
 mod events;
-mod explain;
+pub(crate) mod explain;
 pub(crate) mod failover;
 pub(crate) mod failover_status;
 pub(crate) mod group;
@@ -34,7 +34,7 @@ use self::options::{GlobalOptions, WaitOptions, program};
 use self::session::{Hub, Session};
 
 pub use crate::cluster::host::Host;
-use crate::{command_line, exit, output};
+use crate::{command_line, exit, output, wait};
 
 #[derive(Parser)]
 #[command(name = "pgctl", version, about = "Protect virtual machines and fail them over between the clusters of a Site Recovery zone", long_about = None, after_help = format!("{FIRST_EXAMPLES}\n\n{}", exit::HELP))]
@@ -57,14 +57,12 @@ pgctl status shop --watch
 pgctl explain pg/shop
 pgctl explain vm/shop/db01
 pgctl events shop --since 1h
-pgctl plan shop --to west
 pgctl failover shop --to west --wait
 pgctl failover shop --to west --type unplanned --wait
 pgctl failover status shop --wait
 pgctl failover list shop
 pgctl failover abort shop --wait
 pgctl failback shop --wait
-pgctl abort shop --wait
 pgctl test start shop --ttl 2h --wait
 pgctl test status shop
 pgctl test list
@@ -72,45 +70,55 @@ pgctl test cleanup shop --wait
 pgctl protect shop/db01 shop/web01 --online --wait
 pgctl protect shop/db01 --dry-run
 pgctl unprotect shop/db01 --wait
-pgctl group list
-pgctl group show shop
-pgctl group create shop --vm db01,web01 --in-order
-pgctl group add shop --vm cache01 --start-order 1
-pgctl group remove shop --vm cache01
-pgctl group start shop --wait
-pgctl group stop shop --wait
-pgctl group delete shop
-pgctl vm list -o wide
-pgctl vm replace-node shop/db01 --wait
-pgctl node evacuate east-1 --cluster east
-pgctl split-brain resolve shop/db01 --keep west --wait
-pgctl zone list
-pgctl zone create metro --primary east --dr west --wait
-pgctl zone take-over metro --wait
-pgctl zone delete metro --wait
 pgctl recover --from west --dry-run
 pgctl recover --from west.kubeconfig --context west
-pgctl readiness
-pgctl readiness shop -o wide
-pgctl run start shop --mode planned --dry-run
-pgctl run start shop --mode unplanned --wait
-pgctl run start shop --mode test --wait
-pgctl run status shop --wait
-pgctl run list
-pgctl run approve shop
-pgctl run pause shop
-pgctl run resume shop --wait
-pgctl run abort shop --wait
-pgctl whatif --lose site east
-pgctl whatif --lose node east/east-1
-pgctl whatif --lose hub --lose site=east -o json
 pgctl config set-hub prod --context hub --zone metro
 pgctl config use-hub prod
 pgctl config delete-hub prod
 pgctl config list
-pgctl config set-cluster quorum --context hub
-pgctl completion bash
-pgctl version";
+pgctl config set-cluster quorum --context hub";
+
+/// Of the commands that `kubectl dr` has too.
+const SHARED_EXAMPLES: &str = "plan shop --to west
+abort shop --wait
+group list
+group show shop
+group create shop --vm db01,web01 --in-order
+group add shop --vm cache01 --start-order 1
+group remove shop --vm cache01
+group start shop --wait
+group stop shop --wait
+group delete shop
+vm list -o wide
+vm replace-node shop/db01 --wait
+node evacuate east-1 --cluster east
+split-brain resolve shop/db01 --keep west --wait
+zone list
+zone create metro --primary east --dr west --wait
+zone take-over metro --wait
+zone delete metro --wait
+readiness
+readiness shop -o wide
+run start shop --mode planned --dry-run
+run start shop --mode unplanned --wait
+run start shop --mode test --wait
+run status shop --wait
+run list
+run approve shop
+run pause shop
+run resume shop --wait
+run abort shop --wait
+whatif --lose site east
+whatif --lose node east/east-1
+whatif --lose hub --lose site=east -o json
+completion bash
+version";
+
+/// A tool's own examples, and the shared ones under its name.
+pub(crate) fn examples(tool: &str, own: &str) -> String {
+    let shared = SHARED_EXAMPLES.lines();
+    shared.fold(own.into(), |all, words| format!("{all}\n{tool} {words}"))
+}
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -204,7 +212,7 @@ pub(crate) enum SplitBrain {
 }
 
 pub(crate) fn command() -> clap::Command {
-    command_line::with_examples(Cli::command(), "", EXAMPLES)
+    command_line::with_examples(Cli::command(), "", &examples("pgctl", EXAMPLES))
 }
 
 /// Runs the command line of this process.
@@ -246,7 +254,10 @@ pub(crate) async fn run(mut globals: GlobalOptions, command: Command) -> anyhow:
             let hub = Hub::connect(globals).await?;
             let done = async {
                 let session = match command.only_waits() {
-                    Some(waiting) => hub.session_within(waiting).await?,
+                    Some(WaitOptions { timeout, .. }) => {
+                        let read = async || hub.session().await;
+                        wait::first(&hub.cluster, timeout, "Run this command again.", read).await?
+                    }
                     None => hub.session().await?,
                 };
                 command.run(&session).await
@@ -270,14 +281,14 @@ impl InZone {
         waiting.wait.then_some(waiting)
     }
 
-    async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+    async fn run(self, session: &Session) -> anyhow::Result<()> {
         match self {
             Self::Status(status) => status.run(session).await,
             Self::Explain { object } => explain::run(session, &object).await,
             Self::Events(events) => events.run(session).await,
-            Self::Plan(plan) => plan.run(session).await,
+            Self::Plan(plan) => plan.options.plan(session, &plan.group, &plan.to).await,
             Self::Failover(failover) => failover.run(session).await,
-            Self::Failback(failback) => failback.run(session).await,
+            Self::Failback(it) => it.start.fail_back(session, &it.group, it.dry_run).await,
             Self::Abort(abort) => abort.run(session).await,
             Self::Test(verb) => verb.run(session).await,
             Self::Protect(protect) => protect.run(session).await,

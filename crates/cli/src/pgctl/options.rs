@@ -7,7 +7,7 @@ use crate::cluster::{Access, name};
 use crate::output::Format;
 use crate::time;
 
-#[derive(clap::Args)]
+#[derive(Clone, clap::Args)]
 pub struct GlobalOptions {
     /// Output format
     #[arg(
@@ -54,6 +54,21 @@ pub struct WaitOptions {
     /// How long to wait; the operation continues after that
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = time::duration, requires = "wait")]
     pub timeout: Duration,
+}
+
+impl WaitOptions {
+    /// For a command that always waits.
+    pub fn at_most(timeout: Duration) -> Self {
+        Self {
+            wait: true,
+            timeout,
+        }
+    }
+
+    /// What to report: the end if it was waited for, or else the request.
+    pub fn outcome<T>(self, ended: T, requested: T) -> T {
+        if self.wait { ended } else { requested }
+    }
 }
 
 /// The name that the user typed: kubectl runs a link named `kubectl-pg` as its plugin.

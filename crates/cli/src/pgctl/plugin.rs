@@ -1,7 +1,6 @@
 //! The commands in messages, as they must be typed for a kubectl plugin.
 
 use farshore_common::text::shell;
-use farshore_common::words;
 
 pub const DR: &str = "kubectl dr";
 
@@ -21,24 +20,30 @@ pub fn respell(words: &str) -> String {
     }
 }
 
-/// A text whose kubectl commands reach the hub under this context. With `is_dr`, it names `kubectl dr` in place of `pgctl`.
+/// An operator knows neither the reader's tool nor the hub's context. With `is_dr`, its `pgctl` becomes `kubectl dr`, and a
+/// kubectl command without a context gets this one. What `Hub::command` has written stays as it is.
 pub fn commands_in(text: &str, context: Option<&str>, is_dr: bool) -> String {
-    let mut text = match is_dr {
+    let text = match is_dr {
         true => text.replace("pgctl ", &format!("{DR} ")),
         false => text.to_owned(),
     };
-    if let Some(context) = context {
-        text = words::in_context(&text, context);
-        let flag = format!("--context {}", shell(context));
-        // kubectl refuses a flag before the name of a plugin. A command that begins with flags has its context among them.
-        for plugin in ["dr", "pg"] {
-            let wrong = format!("kubectl {flag} {plugin} ");
-            text = text
-                .replace(&format!("{wrong}--"), &format!("kubectl {plugin} --"))
-                .replace(&wrong, &format!("kubectl {plugin} {flag} "));
+    let (Some(context), Some((prose, commands))) = (context, text.split_once("kubectl ")) else {
+        return text;
+    };
+    commands.split("kubectl ").fold(prose.into(), |done, rest| {
+        // kubectl refuses a flag before the name of a plugin. A command of ours that begins with flags has its hub among them.
+        let plugin = ["dr ", "pg "].into_iter().find(|it| rest.starts_with(*it));
+        let (plugin, words) = rest.split_at(plugin.map_or(0, str::len));
+        let line = words.lines().next().unwrap_or_default();
+        let has_hub = match plugin {
+            "" => line.starts_with("--context "),
+            _ => line.starts_with("--") || line.contains(" --context "),
+        };
+        match has_hub {
+            true => format!("{done}kubectl {rest}"),
+            false => format!("{done}kubectl {plugin}--context {} {words}", shell(context)),
         }
-    }
-    text
+    })
 }
 
 #[cfg(test)]
@@ -71,5 +76,7 @@ mod tests {
         );
         assert_eq!(commands_in(&once, Some("hub"), true), once);
         assert_eq!(commands_in(text, None, false), text);
+        let own = "Run: kubectl dr recover --context SITE --from SITE";
+        assert_eq!(commands_in(own, Some("hub"), true), own);
     }
 }

@@ -1,5 +1,7 @@
 //! `pgctl protect`, `unprotect` and `vm list`.
 
+use std::collections::btree_map::{BTreeMap, Entry};
+
 use farshore_api::conditions::request::{
     DEPENDENCIES_MISSING, NODE_LOST, PROTECTED, RECOVERABLE, SPLIT_BRAIN, UNPROTECTED, VALIDATED,
 };
@@ -18,7 +20,7 @@ use serde_json::json;
 
 use super::options::{GlobalOptions, WaitOptions};
 use super::protect_plan::{Limits, Objects, Plan};
-use super::session::{Session, age, title, unreadable};
+use super::session::{Session, age, draft, title, unreadable};
 use super::zone;
 use crate::cluster::name;
 use crate::exit::Exit;
@@ -102,7 +104,7 @@ fn vm(text: &str) -> Result<VmRef, String> {
 
 /// The request of a VM that is named as `NAME`, `NAMESPACE/NAME` or by its request. Nothing is guessed between two.
 pub fn find<'a>(
-    session: &Session<'_>,
+    session: &Session,
     all: &'a [ProtectionRequest],
     vm: &str,
 ) -> anyhow::Result<&'a ProtectionRequest> {
@@ -114,7 +116,7 @@ pub fn find<'a>(
         [] => anyhow::bail!(
             "zone {} does not protect VM {vm}. Run: {}",
             session.zone.name_any(),
-            session.hub.command("vm list")
+            session.command("vm list")
         ),
         several => Err(Exit::Usage.because(format!(
             "{vm} is ambiguous; choose one of {}",
@@ -173,9 +175,9 @@ pub fn progress(request: &ProtectionRequest) -> Line {
     )
 }
 
-pub async fn list(session: &Session<'_>) -> anyhow::Result<()> {
+pub async fn list(session: &Session) -> anyhow::Result<()> {
     let all: Vec<ProtectionRequest> = session.list().await?;
-    session.hub.print_table(
+    session.print_table(
         &all,
         "VM PHASE SYNCED CLUSTER NODE STANDBY-NODE AGE | REQUEST MESSAGE",
         |request| {
@@ -214,13 +216,13 @@ impl Protect {
         Ok(())
     }
 
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
-        let hub = session.hub;
+    pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         let mut all: Vec<ProtectionRequest> = session.list().await?;
         if self.options.dry_run {
             return self.check(session, &all).await;
         }
-        session.peer_of(self.source(session))?;
+        let source = self.source(session);
+        let target = session.peer_of(source)?;
         // The plan is advice: the manager validates each request.
         let plans = self.plans(session, &all).await;
         output::note(&match &plans {
@@ -237,32 +239,33 @@ impl Protect {
                 words::list(&refused)
             )));
         }
-        if let Some(source) = self
-            .options
-            .source
-            .as_ref()
-            .filter(|_| self.options.reuse_standby)
-        {
-            session.ask(
-                &self.options.confirmation,
-                &format!(
-                    "Overwrite the disks of {} on {} with those on {source}?",
-                    words::list_by(&self.vms, VmRef::to_string),
-                    session.peer_of(source)?
-                ),
-            )?;
+        if self.options.reuse_standby {
+            let vms = words::list_by(&self.vms, VmRef::to_string);
+            let question =
+                format!("Overwrite the disks of {vms} on {target} with those on {source}?");
+            session.ask(&self.options.confirmation, &question)?;
         }
         let new = Vec::from_iter(self.vms.iter().filter(is_new).map(VmRef::to_string));
+        let down = match self.options.online {
+            true => "while its disks are swapped",
+            false => "until its first sync ends",
+        };
         if self.asks && !new.is_empty() {
-            let (vms, down) = (words::list(&new), self.downtime());
-            let question = format!("Protect {vms}? Each VM is stopped {down}.");
+            let question = format!("Protect {}? Each VM is stopped {down}.", words::list(&new));
             session.ask(&self.options.confirmation, &question)?;
         }
         let mut requests = Vec::new();
         for vm in &self.vms {
             let request = match all.iter().find(|r| r.vm() == *vm) {
                 Some(there) => self.existing(session, there)?,
-                None => self.create(session, vm, &all).await?,
+                None => {
+                    let new = session.submit(&self.request(session, vm, &all)?).await?;
+                    output::note(&format!(
+                        "{} created; {vm} will be stopped {down}",
+                        title(&new)
+                    ));
+                    new
+                }
             };
             all.push(request.clone());
             requests.push(request);
@@ -270,25 +273,21 @@ impl Protect {
         if self.options.waiting.wait {
             let poll = async || {
                 let now = session.again(&requests).await?;
-                anyhow::ensure!(
-                    now.len() == requests.len(),
-                    "a ProtectionRequest was deleted during the wait. Run: {}",
-                    hub.command("vm list")
-                );
-                let ended = now.iter().all(|r| {
-                    matches!(
-                        phase(r),
-                        ProtectionPhase::Protected | ProtectionPhase::Failed
-                    )
-                });
+                if now.len() != requests.len() {
+                    let why = "a ProtectionRequest was deleted during the wait";
+                    return Err(session.error(Exit::Error, why, "vm list"));
+                }
+                let ends = [ProtectionPhase::Protected, ProtectionPhase::Failed];
+                let ended = now.iter().all(|r| ends.contains(&phase(r)));
                 Ok(Progress {
                     lines: now.iter().map(progress).collect(),
                     end: ended.then_some(now),
                 })
             };
-            requests = session.until(self.options.waiting, "vm list", poll).await?;
+            let limit = self.options.waiting.timeout;
+            requests = session.until(limit, "vm list", poll).await?;
         }
-        hub.print_all(&requests, &wait::text(requests.iter().map(progress)))?;
+        session.print_all(&requests, &wait::text(requests.iter().map(progress)))?;
         let failed: Vec<_> = requests
             .iter()
             .filter(|r| phase(r) == ProtectionPhase::Failed)
@@ -298,25 +297,20 @@ impl Protect {
             failed.is_empty(),
             "{} cannot be protected. Protection continues once you fix the cause. To withdraw the request instead, run: {}",
             words::list(&failed),
-            hub.command(&format!("unprotect {}", failed.join(" ")))
+            session.command(&format!("unprotect {}", failed.join(" ")))
         );
         Ok(())
     }
 
     fn existing(
         &self,
-        session: &Session<'_>,
+        session: &Session,
         there: &ProtectionRequest,
     ) -> anyhow::Result<ProtectionRequest> {
         let (vm, source) = (there.vm(), &there.spec.source_cluster);
         let why = if there.metadata.deletion_timestamp.is_some() {
             "is being deleted".into()
-        } else if self
-            .options
-            .source
-            .as_ref()
-            .is_some_and(|asked| asked != source)
-        {
+        } else if self.options.source.iter().any(|asked| asked != source) {
             format!("has source cluster {source}")
         } else if self.options.reuse_standby
             && phase(there) == ProtectionPhase::Failed
@@ -332,11 +326,11 @@ impl Protect {
         };
         Err(Exit::Refused.because(format!(
             "the ProtectionRequest of {vm} {why}. Remove it before you protect the VM again. Run: {}",
-            session.hub.command(&format!("unprotect {vm} --wait"))
+            session.command(&format!("unprotect {vm} --wait"))
         )))
     }
 
-    pub fn source<'a>(&'a self, session: &'a Session<'_>) -> &'a str {
+    pub fn source<'a>(&'a self, session: &'a Session) -> &'a str {
         let primary = session.zone.spec.clusters.first().map(|c| &c.name);
         self.options
             .source
@@ -348,52 +342,41 @@ impl Protect {
     /// The plan of each VM, in their order.
     async fn plans(
         &self,
-        session: &Session<'_>,
+        session: &Session,
         all: &[ProtectionRequest],
     ) -> anyhow::Result<Vec<Plan>> {
         let source = self.source(session);
         let target = session.peer_of(source)?;
         let failed = |cause| unreadable(source, &cause);
         let policies: Vec<DRBDReplicationPolicy> = session.list().await?;
-        let mut plans = Vec::new();
-        for vms in self
-            .vms
-            .chunk_by(|one, next| one.namespace == next.namespace)
-        {
-            let mut objects = None;
-            for vm in vms {
-                if let Some(there) = all.iter().find(|r| r.vm() == *vm) {
-                    let mut plan = Plan::of_line(
-                        vm,
-                        format!("Keep {}, which is {}.", title(there), phase(there)),
-                    );
-                    plan.refused
-                        .extend(trouble(there).filter(|_| phase(there) == ProtectionPhase::Failed));
-                    plans.push(plan);
-                    continue;
-                }
-                let objects = match &mut objects {
-                    Some(objects) => objects,
-                    none => {
-                        let site = session.site(source).await.map_err(failed)?;
-                        none.insert(Objects::read(&site, &vm.namespace).await.map_err(failed)?)
-                    }
-                };
-                let request = self.request(session, vm, all)?;
-                let policy = policy::governing(&policies, &session.zone, &request);
-                let limits = Limits {
-                    max_kibps: policy.map_or(0, |policy| policy.spec.resync_rate.max_kibps),
-                    link: link_test::throughputs(&session.zone).remove(source),
-                };
-                plans.push(Plan::of(&request.spec, target, objects, limits));
+        let (mut plans, mut namespaces) = (Vec::new(), BTreeMap::new());
+        for vm in &self.vms {
+            if let Some(there) = all.iter().find(|r| r.vm() == *vm) {
+                let failure = trouble(there).filter(|_| phase(there) == ProtectionPhase::Failed);
+                plans.push(Plan {
+                    vm: vm.to_string(),
+                    plan: vec![format!("Keep {}, which is {}.", title(there), phase(there))],
+                    refused: Vec::from_iter(failure),
+                });
+                continue;
             }
+            if let Entry::Vacant(unread) = namespaces.entry(vm.namespace.clone()) {
+                let site = session.site(source).await.map_err(failed)?;
+                unread.insert(Objects::read(&site, &vm.namespace).await.map_err(failed)?);
+            }
+            let (request, objects) = (self.request(session, vm, all)?, &namespaces[&vm.namespace]);
+            let policy = policy::governing(&policies, &session.zone, &request);
+            let limits = Limits {
+                max_kibps: policy.map_or(0, |policy| policy.spec.resync_rate.max_kibps),
+                link: link_test::throughputs(&session.zone).remove(source),
+            };
+            plans.push(Plan::of(&request.spec, target, objects, limits));
         }
         Ok(plans)
     }
 
     /// Prints the plans, with what the hub responds to a dry run of each request.
-    async fn check(&self, session: &Session<'_>, all: &[ProtectionRequest]) -> anyhow::Result<()> {
-        let hub = session.hub;
+    async fn check(&self, session: &Session, all: &[ProtectionRequest]) -> anyhow::Result<()> {
         let mut plans = self.plans(session, all).await?;
         let path = rest::collection::<ProtectionRequest>(&session.namespace);
         for (vm, plan) in self.vms.iter().zip(&mut plans) {
@@ -407,9 +390,9 @@ impl Protect {
             }
             let mut request = json!(self.request(session, vm, all)?);
             request["metadata"]["annotations"][VALIDATE] = json!("true");
-            match dry_run::warnings(&hub.cluster.client, &path, &request)
+            match dry_run::warnings(&session.cluster.client, &path, &request)
                 .await
-                .map_err(|e| hub.cluster.failed(e))
+                .map_err(|e| session.cluster.failed(e))
             {
                 Ok(warnings) => {
                     let mut new =
@@ -424,7 +407,7 @@ impl Protect {
             }
             plan.refused.extend(zone::missing_module(&session.zone));
         }
-        hub.print(
+        session.print(
             &json!({ "vms": plans }),
             &format!("{}\nNothing was changed.", plans_text(&plans)),
         )?;
@@ -442,17 +425,10 @@ impl Protect {
         )))
     }
 
-    fn downtime(&self) -> &'static str {
-        match self.options.online {
-            true => "while its disks are swapped",
-            false => "until its first sync ends",
-        }
-    }
-
     /// The request to create for a VM.
     fn request(
         &self,
-        session: &Session<'_>,
+        session: &Session,
         vm: &VmRef,
         all: &[ProtectionRequest],
     ) -> kube::Result<ProtectionRequest> {
@@ -478,25 +454,7 @@ impl Protect {
             "replicationPolicyRef": self.options.policy.as_ref().map(|name| json!({ "name": name })),
             "placement": hinted.then(|| json!({ "sourceNode": self.options.source_node, "targetNode": self.options.target_node })),
         });
-        rest::typed(json!({ "metadata": metadata, "spec": spec }))
-    }
-
-    async fn create(
-        &self,
-        session: &Session<'_>,
-        vm: &VmRef,
-        all: &[ProtectionRequest],
-    ) -> anyhow::Result<ProtectionRequest> {
-        let wanted = self.request(session, vm, all)?;
-        let request = session
-            .create(json!(wanted.metadata), json!(wanted.spec))
-            .await?;
-        let down = self.downtime();
-        output::note(&format!(
-            "{} created; {vm} will be stopped {down}",
-            title(&request)
-        ));
-        Ok(request)
+        draft(&session.namespace, metadata, spec)
     }
 }
 
@@ -505,7 +463,7 @@ fn plans_text(plans: &[Plan]) -> String {
 }
 
 impl Unprotect {
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+    pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         let (all, groups) = futures::try_join!(session.list(), session.list::<ProtectionGroup>())?;
         let mut requests = Vec::new();
         for vm in &self.vms {
@@ -522,7 +480,7 @@ impl Unprotect {
                 };
                 return Err(Exit::Refused.because(format!(
                     "{vm} is in group {name}, which cannot fail over with an unprotected VM. Run: {}",
-                    session.hub.command(&way)
+                    session.command(&way)
                 )));
             }
             if !requests.contains(request) {
@@ -541,10 +499,7 @@ impl Unprotect {
         )?;
         for request in requests.iter().filter(|_| self.keep_standby) {
             session
-                .patch(
-                    request,
-                    json!({ "metadata": { "annotations": { annotations::KEEP_STANDBY: "true" } } }),
-                )
+                .annotate(request, annotations::KEEP_STANDBY, "true")
                 .await?;
         }
         session

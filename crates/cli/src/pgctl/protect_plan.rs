@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::VmRef;
 use farshore_api::meta::annotations::ORIGINAL_VOLUMES;
 use farshore_api::protection_request::{ProtectionRequestSpec, SyncMode};
 use farshore_common::object::{self, text};
@@ -106,15 +105,6 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// A plan with nothing to do but this.
-    pub fn of_line(vm: &VmRef, line: String) -> Self {
-        Self {
-            vm: vm.to_string(),
-            plan: vec![line],
-            refused: Vec::new(),
-        }
-    }
-
     pub fn of(
         spec: &ProtectionRequestSpec,
         target: &str,

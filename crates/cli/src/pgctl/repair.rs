@@ -7,7 +7,6 @@ use farshore_api::protection_request::ProtectionPhase;
 use farshore_common::conditions;
 use farshore_site_recovery_core::protection::STANDBY_NODE_LOST;
 use kube::ResourceExt;
-use serde_json::json;
 
 use super::options::WaitOptions;
 use super::protect;
@@ -43,7 +42,7 @@ pub struct Resolve {
 }
 
 impl ReplaceNode {
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+    pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         let request = protect::find(session, &session.list().await?, &self.vm)?.clone();
         let (vm, status) = (request.vm(), request.status.clone().unwrap_or_default());
         let standby = session.peer_of(&request.spec.source_cluster)?;
@@ -57,11 +56,11 @@ impl ReplaceNode {
         if of_source || lost && !conditions::is_true(&status.conditions, STANDBY_NODE_LOST) {
             return Err(Exit::Refused.because(format!(
                 "only a standby's node can be replaced. If the node that runs {vm} is lost, fail its group over first. Run: {}",
-                session.hub.command(&format!("failover GROUP --to {standby} --type unplanned"))
+                session.command(&format!("failover GROUP --to {standby} --type unplanned"))
             )));
         }
         if !lost {
-            return Err(Exit::Refused.because(format!("no node of {vm} is reported lost; Kubernetes takes about a minute to notice. Run: {}", session.hub.command(&format!("explain vm/{vm}")))));
+            return Err(Exit::Refused.because(format!("no node of {vm} is reported lost; Kubernetes takes about a minute to notice. Run: {}", session.command(&format!("explain vm/{vm}")))));
         }
         session.ask(&self.confirmation, &format!("Discard the replica of {vm} on node {node} of {standby}, and fully resync it to another node?"))?;
         let request = choose(session, &request, REPLACE_NODE, &node, self.waiting).await?;
@@ -71,12 +70,12 @@ impl ReplaceNode {
         } else {
             format!("is replacing node {node}")
         };
-        session.hub.done(&request, &what)
+        session.done(&request, &what)
     }
 }
 
 impl Resolve {
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+    pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         let (keep, loser) = (&self.keep, session.peer_of(&self.keep)?);
         // A choice that is left on a healthy VM could decide a later split brain.
         let split = async || {
@@ -88,54 +87,34 @@ impl Resolve {
             {
                 return Ok(request);
             }
-            Err(Exit::Refused.because(format!(
-                "{} is not in split brain. Run: {}",
-                request.vm(),
-                session.hub.command(&format!("explain vm/{}", request.vm()))
-            )))
+            let why = format!("{} is not in split brain", request.vm());
+            Err(session.error(Exit::Refused, &why, &format!("explain vm/{}", request.vm())))
         };
         let request = split().await?;
-        output::note(
-            &session
-                .hub
-                .in_context(&protect::progress(&request).to_string()),
-        );
+        output::note(&session.in_context(&protect::progress(&request).to_string()));
         if loser == request.spec.source_cluster {
             output::note(&format!(
                 "The VM runs on {loser}, which discards its data only after the VM has stopped. Run: {}",
-                session.hub.command("group stop GROUP")
+                session.command("group stop GROUP")
             ));
         }
         session.ask(&self.confirmation, &format!("Keep the data of {} on {keep}, and permanently discard what it wrote on {loser} since the split?", request.vm()))?;
         // The answer may have taken long.
-        let request = choose(
-            session,
-            &split().await?,
-            RESOLVE_SPLIT_BRAIN,
-            keep,
-            self.waiting,
-        )
-        .await?;
-        session
-            .hub
-            .done(&request, &format!("keeps the data on {keep}"))
+        let request = split().await?;
+        let request = choose(session, &request, RESOLVE_SPLIT_BRAIN, keep, self.waiting).await?;
+        session.done(&request, &format!("keeps the data on {keep}"))
     }
 }
 
 /// Records the choice as an annotation. The manager removes it when it is carried out.
 async fn choose(
-    session: &Session<'_>,
+    session: &Session,
     request: &ProtectionRequest,
     annotation: &str,
     choice: &str,
     waiting: WaitOptions,
 ) -> anyhow::Result<ProtectionRequest> {
-    let request = session
-        .patch(
-            request,
-            json!({ "metadata": { "annotations": { annotation: choice } } }),
-        )
-        .await?;
+    let request = session.annotate(request, annotation, choice).await?;
     let poll = |now: &ProtectionRequest| {
         let ended = !now.annotations().contains_key(annotation)
             && protect::phase(now) == ProtectionPhase::Protected;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use farshore_api::meta::ZONE_NAMESPACE_PREFIX;
 use farshore_api::{ProtectionZone, names};
+use farshore_common::text::shell;
 use farshore_common::{Cause, CauseKind, conditions, words};
-
+use farshore_workloads::board::objects::namespace_of;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-
 use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -29,6 +29,7 @@ const FIELD_MANAGER: &str = "?fieldManager=pgctl";
 pub trait Kind: Resource<DynamicType = ()> + Serialize + DeserializeOwned {}
 impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> Kind for K {}
 
+#[derive(Clone)]
 pub struct Hub {
     pub cluster: Cluster,
     pub format: Format,
@@ -46,6 +47,13 @@ impl Hub {
             globals,
             chosen,
         })
+    }
+
+    /// The same connection, as if `-n` had named this namespace.
+    pub fn within(&self, namespace: &str) -> Self {
+        let mut hub = self.clone();
+        hub.globals.namespace = Some(namespace.into());
+        hub
     }
 
     /// Where the hub's address and credential were found.
@@ -75,21 +83,20 @@ impl Hub {
             ("zone", typed.zone.clone()),
             ("namespace", typed.namespace.clone()),
         ];
-        let flags = flags
-            .into_iter()
-            .filter(|(flag, _)| !words.contains(&format!("--{flag} ")));
         let flags: String = flags
-            .filter_map(|(flag, value)| {
-                Some(format!(
-                    " --{flag} {}",
-                    farshore_common::text::shell(&value?)
-                ))
-            })
+            .into_iter()
+            .filter(|(flag, _)| !words.contains(&format!("--{flag} ")))
+            .filter_map(|(flag, value)| Some(format!(" --{flag} {}", shell(&value?))))
             .collect();
         match typed.is_dr {
             true => format!("{}{flags} {}", plugin::DR, plugin::respell(words)),
             false => format!("{}{flags} {words}", program()),
         }
+    }
+
+    /// An error that ends with the command of these words.
+    pub fn error(&self, exit: Exit, why: &str, words: &str) -> anyhow::Error {
+        exit.because(format!("{why}. Run: {}", self.command(words)))
     }
 
     /// Messages of the controllers are written for a reader whose current context is the hub's.
@@ -107,7 +114,7 @@ impl Hub {
     }
 
     /// Prints objects as a `List`, or this text.
-    pub fn print_all<K: Kind>(&self, items: &[K], text: &str) -> anyhow::Result<()> {
+    pub fn print_all<K: Serialize>(&self, items: &[K], text: &str) -> anyhow::Result<()> {
         self.print(
             &json!({ "apiVersion": "v1", "kind": "List", "items": items }),
             text,
@@ -121,7 +128,7 @@ impl Hub {
         header: &str,
         row: impl Fn(&K) -> Vec<String>,
     ) -> anyhow::Result<()> {
-        if items.is_empty() && matches!(self.format, Format::Table | Format::Wide) {
+        if items.is_empty() && self.format.is_text() {
             output::note(&format!("No {} found.", K::kind(&())));
             return Ok(());
         }
@@ -144,13 +151,13 @@ impl Hub {
         rest::all_typed(rest::list(&self.cluster.client, &path).await?)
     }
 
-    async fn list<K: Kind>(&self, namespace: &str) -> kube::Result<Vec<K>> {
+    async fn list_in<K: Kind>(&self, namespace: &str) -> kube::Result<Vec<K>> {
         let path = rest::collection::<K>(namespace);
         rest::all_typed(rest::list(&self.cluster.client, &path).await?)
     }
 
     /// The zone of the flags, else of the named hub, else of the context's namespace, else the only one.
-    pub async fn session(&self) -> anyhow::Result<Session<'_>> {
+    pub async fn session(&self) -> anyhow::Result<Session> {
         let of_zone = |zone: &Option<String>| zone.as_deref().map(names::zone_namespace);
         let (by_zone, by_namespace) = (of_zone(&self.globals.zone), self.globals.namespace.clone());
         if by_zone.is_some() && by_namespace.is_some() && by_zone != by_namespace {
@@ -189,30 +196,8 @@ impl Hub {
         }
     }
 
-    /// [`Self::session`] as soon as the hub answers. The time until then is taken off the wait.
-    pub async fn session_within(&self, waiting: &mut WaitOptions) -> anyhow::Result<Session<'_>> {
-        let began = tokio::time::Instant::now();
-        let poll = async || {
-            Ok(Progress {
-                lines: Vec::new(),
-                end: Some(self.session().await?),
-            })
-        };
-        let session = wait::until(
-            &self.cluster,
-            waiting.timeout,
-            "Run this command again.",
-            poll,
-        )
-        .await?;
-        waiting.timeout = waiting
-            .timeout
-            .saturating_sub(Duration::from_secs(began.elapsed().as_secs()));
-        Ok(session)
-    }
-
-    pub async fn session_in(&self, namespace: &str) -> anyhow::Result<Session<'_>> {
-        let zones: Vec<ProtectionZone> = self.list(namespace).await?;
+    pub async fn session_in(&self, namespace: &str) -> anyhow::Result<Session> {
+        let zones: Vec<ProtectionZone> = self.list_in(namespace).await?;
         let Some(zone) = zones
             .into_iter()
             .find(|zone| names::zone_namespace(&zone.name_any()) == namespace)
@@ -226,30 +211,94 @@ impl Hub {
         Ok(Session::new(self, zone))
     }
 
-    /// Creates an object of its metadata and spec; the rest of the spec has its defaults.
-    pub async fn create<K: Kind>(
-        &self,
-        namespace: &str,
-        metadata: Value,
-        spec: Value,
-    ) -> anyhow::Result<K> {
-        let object: K = rest::typed(json!({ "metadata": metadata, "spec": spec }))?;
-        let path = rest::collection::<K>(namespace) + FIELD_MANAGER;
+    /// Creates an object in its own namespace.
+    pub async fn submit<K: Kind>(&self, object: &K) -> anyhow::Result<K> {
+        let path = rest::collection::<K>(namespace_of(object)) + FIELD_MANAGER;
         let created = rest::create(&self.cluster.client, &path, &serde_json::to_value(object)?);
         Ok(rest::typed(created.await?)?)
     }
+
+    /// Merges a change into this very object, not into a later one of its name.
+    pub async fn patch<K: Kind>(&self, object: &K, mut change: Value) -> kube::Result<K> {
+        change["metadata"]["uid"] = json!(object.uid());
+        let path = path(object) + FIELD_MANAGER;
+        rest::typed(rest::patch(&self.cluster.client, &path, &change).await?)
+    }
+
+    /// [`Self::patch`] of fields of the spec.
+    pub async fn set<K: Kind>(&self, object: &K, spec: Value) -> kube::Result<K> {
+        self.patch(object, json!({ "spec": spec })).await
+    }
+
+    /// [`Self::patch`] of one annotation.
+    pub async fn annotate<K: Kind>(&self, object: &K, key: &str, value: &str) -> kube::Result<K> {
+        let change = json!({ "metadata": { "annotations": { key: value } } });
+        self.patch(object, change).await
+    }
+
+    /// With `--wait`, the object when `poll` has found it at its end; else as it is. `again` is the command that shows it.
+    pub async fn follow<K: Kind>(
+        &self,
+        object: K,
+        waiting: WaitOptions,
+        again: &str,
+        poll: impl Fn(&K) -> (Vec<Line>, bool),
+    ) -> anyhow::Result<K> {
+        if !waiting.wait {
+            return Ok(object);
+        }
+        self.until(waiting.timeout, again, async || {
+            let now = rest::get_opt(&self.cluster.client, &path(&object)).await?;
+            let now = now.map(rest::typed::<K>).transpose()?;
+            let Some(now) = now.filter(|now| now.uid() == object.uid()) else {
+                let why = format!("{} was deleted during the wait", title(&object));
+                return Err(self.error(Exit::Error, &why, "status"));
+            };
+            let (lines, ended) = poll(&now);
+            let end = ended.then_some(now);
+            Ok(Progress { lines, end })
+        })
+        .await
+    }
+
+    /// [`wait::follow`], with the command `again` as the way on.
+    pub async fn until<T>(
+        &self,
+        limit: Duration,
+        again: &str,
+        poll: impl AsyncFn() -> anyhow::Result<Progress<T>>,
+    ) -> anyhow::Result<T> {
+        let again = self.command(again);
+        wait::follow(&self.cluster, limit, &again, async || {
+            let mut progress = poll().await?;
+            for why in progress.lines.iter_mut().flat_map(|line| &mut line.why) {
+                *why = self.in_context(why);
+            }
+            Ok(progress)
+        })
+        .await
+    }
 }
 
-pub struct Session<'a> {
-    pub hub: &'a Hub,
+/// The hub, narrowed to one zone.
+pub struct Session {
+    hub: Hub,
     pub zone: ProtectionZone,
     pub namespace: String,
 }
 
-impl<'a> Session<'a> {
-    pub fn new(hub: &'a Hub, zone: ProtectionZone) -> Self {
+impl std::ops::Deref for Session {
+    type Target = Hub;
+
+    fn deref(&self) -> &Hub {
+        &self.hub
+    }
+}
+
+impl Session {
+    fn new(hub: &Hub, zone: ProtectionZone) -> Self {
         Self {
-            hub,
+            hub: hub.clone(),
             namespace: zone.namespace().unwrap_or_default(),
             zone,
         }
@@ -257,7 +306,7 @@ impl<'a> Session<'a> {
 
     pub async fn get_opt<K: Kind>(&self, name: &str) -> kube::Result<Option<K>> {
         let path = rest::path::<K>(&self.namespace, name);
-        let found = rest::get_opt(&self.hub.cluster.client, &path).await?;
+        let found = rest::get_opt(&self.cluster.client, &path).await?;
         found.map(rest::typed).transpose()
     }
 
@@ -266,7 +315,7 @@ impl<'a> Session<'a> {
         output::note(&format!(
             "Zone {} on hub {}",
             self.zone.name_any(),
-            self.hub.cluster.server()
+            self.cluster.server()
         ));
     }
 
@@ -292,17 +341,11 @@ impl<'a> Session<'a> {
     pub async fn site(&self, cluster: &str) -> Result<Client, Cause> {
         let spec = self.zone.spec.clusters.iter().find(|c| c.name == cluster);
         let spec = spec.ok_or("it is not in the zone")?;
-        zone_state::connect(
-            &self.hub.cluster.client,
-            &host::connector(),
-            &self.zone,
-            spec,
-        )
-        .await
+        zone_state::connect(&self.cluster.client, &host::connector(), &self.zone, spec).await
     }
 
     pub async fn list<K: Kind>(&self) -> anyhow::Result<Vec<K>> {
-        Ok(self.hub.list(&self.namespace).await?)
+        Ok(self.list_in(&self.namespace).await?)
     }
 
     /// An object, or an error that names those that there are.
@@ -322,61 +365,8 @@ impl<'a> Session<'a> {
     }
 
     pub async fn create<K: Kind>(&self, metadata: Value, spec: Value) -> anyhow::Result<K> {
-        self.hub.create(&self.namespace, metadata, spec).await
-    }
-
-    /// Merges a change into this very object, not into a later one of its name.
-    pub async fn patch<K: Kind>(&self, object: &K, mut change: Value) -> kube::Result<K> {
-        change["metadata"]["uid"] = json!(object.uid());
-        let path = rest::path::<K>(&self.namespace, &object.name_any()) + FIELD_MANAGER;
-        rest::typed(rest::patch(&self.hub.cluster.client, &path, &change).await?)
-    }
-
-    /// With `--wait`, the object when `look` has found it at its end; else as it is. `again` is the command that shows it.
-    pub async fn follow<K: Kind>(
-        &self,
-        object: K,
-        waiting: WaitOptions,
-        again: &str,
-        poll: impl Fn(&K) -> (Vec<Line>, bool),
-    ) -> anyhow::Result<K> {
-        if !waiting.wait {
-            return Ok(object);
-        }
-        self.until(waiting, again, async || {
-            let now = self.get_opt::<K>(&object.name_any()).await?;
-            let Some(now) = now.filter(|now| now.uid() == object.uid()) else {
-                anyhow::bail!(
-                    "{} was deleted during the wait. Run: {}",
-                    title(&object),
-                    self.hub.command("status")
-                );
-            };
-            let (lines, ended) = poll(&now);
-            Ok(Progress {
-                lines,
-                end: ended.then_some(now),
-            })
-        })
-        .await
-    }
-
-    /// [`wait::follow`], with the command `again` as the way on.
-    pub async fn until<T>(
-        &self,
-        waiting: WaitOptions,
-        again: &str,
-        poll: impl AsyncFn() -> anyhow::Result<Progress<T>>,
-    ) -> anyhow::Result<T> {
-        let again = self.hub.command(again);
-        wait::follow(&self.hub.cluster, waiting.timeout, &again, async || {
-            let mut progress = poll().await?;
-            for why in progress.lines.iter_mut().flat_map(|line| &mut line.why) {
-                *why = self.hub.in_context(why);
-            }
-            Ok(progress)
-        })
-        .await
+        let object: K = draft(&self.namespace, metadata, spec)?;
+        self.submit(&object).await
     }
 
     /// Deletes objects and says so; with `--wait`, when they are gone. `why` tells what one still waits for.
@@ -388,38 +378,23 @@ impl<'a> Session<'a> {
         why: impl Fn(&K) -> Option<String>,
     ) -> anyhow::Result<()> {
         for object in objects {
-            let path = rest::path::<K>(&self.namespace, &object.name_any());
-            rest::delete(
-                &self.hub.cluster.client,
-                &path,
-                Some(json!({ "uid": object.uid() })),
-            )
-            .await?;
+            let only = json!({ "uid": object.uid() });
+            rest::delete(&self.cluster.client, &path(object), Some(only)).await?;
         }
-        if waiting.wait {
-            self.until(waiting, again, async || {
-                let left = self.again(objects).await?;
-                let lines = left
-                    .iter()
-                    .map(|one| line(&title(one), "Deleting", why(one)))
-                    .collect();
-                Ok(Progress {
-                    lines,
-                    end: left.is_empty().then_some(()),
-                })
+        let poll = async || {
+            let left = self.again(objects).await?;
+            let deleting = |one: &K| line(&title(one), "Deleting", why(one));
+            Ok(Progress {
+                lines: left.iter().map(deleting).collect(),
+                end: left.is_empty().then_some(()),
             })
-            .await?;
-        }
-        let what = if waiting.wait {
-            "deleted"
-        } else {
-            "is being deleted"
         };
-        let lines: Vec<_> = objects
-            .iter()
-            .map(|one| format!("{} {what}", title(one)))
-            .collect();
-        self.hub.print_all(objects, &lines.join("\n"))
+        if waiting.wait {
+            self.until(waiting.timeout, again, poll).await?;
+        }
+        let what = waiting.outcome("deleted", "is being deleted");
+        let lines = Vec::from_iter(objects.iter().map(|one| format!("{} {what}", title(one))));
+        self.print_all(objects, &lines.join("\n"))
     }
 
     /// Those of the objects that still exist, as they are now.
@@ -433,17 +408,23 @@ impl<'a> Session<'a> {
     }
 }
 
+/// An object to create. The rest of its spec has the defaults.
+pub fn draft<K: Kind>(namespace: &str, mut metadata: Value, spec: Value) -> kube::Result<K> {
+    metadata["namespace"] = json!(namespace);
+    rest::typed(json!({ "metadata": metadata, "spec": spec }))
+}
+
+fn path<K: Kind>(object: &K) -> String {
+    rest::path::<K>(namespace_of(object), &object.name_any())
+}
+
 /// `protectiongroup/shop`.
 pub fn title<K: Kind>(object: &K) -> String {
     format!("{}/{}", K::kind(&()).to_lowercase(), object.name_any())
 }
 
 pub fn age<K: Kind>(object: &K) -> String {
-    cell(
-        object
-            .creation_timestamp()
-            .map(|at| time::short(time::since(at.0))),
-    )
+    cell(object.creation_timestamp().as_ref().map(time::age))
 }
 
 /// The message of a condition that is there and not true.

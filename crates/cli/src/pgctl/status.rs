@@ -16,7 +16,7 @@ use kube::ResourceExt;
 use serde::Serialize;
 
 use super::options::WaitOptions;
-use super::session::{Session, met, unmet};
+use super::session::{Hub, Session, met, unmet};
 use super::{group, protect, zone};
 use crate::cluster::host;
 use crate::cluster::name;
@@ -274,43 +274,33 @@ impl Group {
 }
 
 impl Status {
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+    pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         if self.watch {
             let show = async || self.render(session, &self.read(session).await?);
-            return wait::watch(&session.hub.cluster, session.hub.format, show).await;
+            return wait::watch(&session.cluster, session.format, show).await;
         }
         let report = if self.waiting.wait {
             let poll = async || {
                 let report = self.read(session).await?;
                 let groups = report.groups.iter().map(|g| {
-                    format!(
-                        "{}  {}  {}",
-                        g.name,
-                        cell(g.current_state),
-                        cell(g.replication.rpo_status)
-                    )
+                    let (state, rpo) = (cell(g.current_state), cell(g.replication.rpo_status));
+                    format!("{}  {state}  {rpo}", g.name)
                 });
+                let problems = report.problems.iter().map(|why| session.in_context(why));
                 Ok(Progress {
-                    lines: groups
-                        .chain(
-                            report
-                                .problems
-                                .iter()
-                                .map(|why| session.hub.in_context(why)),
-                        )
-                        .map(Into::into)
-                        .collect(),
+                    lines: groups.chain(problems).map(Into::into).collect(),
                     end: report.healthy.then_some(report),
                 })
             };
-            session.until(self.waiting, "status --watch", poll).await?
+            let limit = self.waiting.timeout;
+            session.until(limit, "status --watch", poll).await?
         } else {
             self.read(session).await?
         };
         output::print(&self.render(session, &report)?)
     }
 
-    async fn read(&self, session: &Session<'_>) -> anyhow::Result<Report> {
+    async fn read(&self, session: &Session) -> anyhow::Result<Report> {
         let name = session.zone.name_any();
         let groups = async {
             match &self.group {
@@ -339,7 +329,7 @@ impl Status {
         if groups.is_empty() {
             problems.push(format!(
                 "Zone {name} has no groups. Run: {}",
-                session.hub.command("group create NAME --vm VM")
+                session.command("group create NAME --vm VM")
             ));
         }
         for group in &groups {
@@ -363,10 +353,7 @@ impl Status {
             };
             Some((request.vm().to_string(), reason, message))
         });
-        problems.extend(vm_problems(
-            vms.collect(),
-            session.hub.format == Format::Table,
-        ));
+        problems.extend(vm_problems(vms.collect(), session.format == Format::Table));
         let groups: Vec<_> = groups
             .iter()
             .map(|group| Group::of(group, &requests, &replication, silent))
@@ -395,8 +382,8 @@ impl Status {
         })
     }
 
-    fn render(&self, session: &Session<'_>, report: &Report) -> anyhow::Result<String> {
-        let (hub, groups) = (session.hub, &report.groups);
+    fn render(&self, hub: &Hub, report: &Report) -> anyhow::Result<String> {
+        let groups = &report.groups;
         let wide = hub.format == Format::Wide;
         let mut parts = Vec::new();
         if !groups.is_empty() {

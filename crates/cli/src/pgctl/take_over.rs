@@ -8,7 +8,6 @@ use farshore_common::conditions;
 use farshore_common::object::text;
 use farshore_site_recovery_core::zone::hand_over::{Confirmation as HandOver, Record};
 use farshore_site_recovery_core::zone::{self, Claim};
-use serde_json::json;
 
 use super::options::WaitOptions;
 use super::session::{Hub, Session, title, unmet, unreadable};
@@ -63,8 +62,8 @@ impl TakeOver {
             needed.holder
         );
         session.ask(&self.confirmation, &question)?;
-        let patch = json!({"metadata": {"annotations": {TAKE_OVER: needed.to_string()}}});
-        let zone = session.patch(&session.zone, patch).await?;
+        let confirmed = needed.to_string();
+        let zone = hub.annotate(&session.zone, TAKE_OVER, &confirmed).await?;
         let poll = |zone: &ProtectionZone| {
             let all = zone.status.as_ref().map_or(&[][..], |s| &s.conditions);
             let done = conditions::is_true(all, CLUSTERS_VALIDATED);
@@ -74,23 +73,14 @@ impl TakeOver {
         let zone = session
             .follow(zone, self.waiting, "zone list -o wide", poll)
             .await?;
-        hub.done(
-            &zone,
-            if self.waiting.wait {
-                "taken over"
-            } else {
-                "is being taken over"
-            },
-        )
+        let what = self.waiting.outcome("taken over", "is being taken over");
+        hub.done(&zone, what)
     }
 }
 
-async fn claims(
-    session: &Session<'_>,
-    lost: Option<&String>,
-) -> anyhow::Result<Vec<(Claim, Record)>> {
+async fn claims(session: &Session, lost: Option<&String>) -> anyhow::Result<Vec<(Claim, Record)>> {
     let path = |namespace: &str| format!("{}/{namespace}", rest::NAMESPACES);
-    let own = rest::get(&session.hub.cluster.client, &path(&session.namespace)).await?;
+    let own = rest::get(&session.cluster.client, &path(&session.namespace)).await?;
     let mut claims = Vec::new();
     for cluster in session
         .zone

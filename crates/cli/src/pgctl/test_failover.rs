@@ -9,14 +9,15 @@ use farshore_common::{conditions, words};
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::failover_status::vm_lines;
+use super::failover_status::{find, has_ended, vm_lines};
 use super::options::WaitOptions;
-use super::session::{Session, age, met, title, unmet};
+use super::session::{Hub, Session, age, met, title, unmet};
 use crate::cluster::name;
-use crate::exit::Exit;
 use crate::table::cell;
 use crate::time;
 use crate::wait::{self, Line, line};
+
+const DEFAULT_TTL: Duration = Duration::from_secs(3600);
 
 #[derive(clap::Subcommand)]
 pub enum Verb {
@@ -25,15 +26,8 @@ pub enum Verb {
         /// Name of the group
         #[arg(value_parser = name)]
         group: String,
-        /// Lifetime of the test VMs, from 1m to 7d
-        #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = time::duration)]
-        ttl: Duration,
-        /// Test only these VMs, separated by commas
-        #[arg(long, alias = "vm", value_delimiter = ',')]
-        vms: Vec<String>,
-        /// Do not isolate the test VMs from the network; they can then reach production
-        #[arg(long)]
-        no_isolation: bool,
+        #[command(flatten)]
+        options: TestOptions,
         #[command(flatten)]
         waiting: WaitOptions,
     },
@@ -46,11 +40,24 @@ pub enum Verb {
 }
 
 #[derive(clap::Args)]
+pub struct TestOptions {
+    /// Lifetime of the test VMs, from 1m to 7d [default: 1h]
+    #[arg(long, value_name = "DURATION", value_parser = time::duration)]
+    ttl: Option<Duration>,
+    /// Test only these VMs, separated by commas
+    #[arg(long, alias = "vm", value_delimiter = ',')]
+    vms: Vec<String>,
+    /// Do not isolate the test VMs from the network; they can then reach production
+    #[arg(long)]
+    pub no_isolation: bool,
+}
+
+#[derive(clap::Args)]
 pub struct TestRef {
     /// A TestFailover, or a group for its latest one
-    pub name: String,
+    name: String,
     #[command(flatten)]
-    pub waiting: WaitOptions,
+    waiting: WaitOptions,
 }
 
 fn phase(test: &TestFailover) -> TestPhase {
@@ -58,10 +65,6 @@ fn phase(test: &TestFailover) -> TestPhase {
         .as_ref()
         .and_then(|s| s.phase)
         .unwrap_or(TestPhase::Pending)
-}
-
-fn has_ended(test: &TestFailover) -> bool {
-    matches!(phase(test), TestPhase::Completed | TestPhase::Failed)
 }
 
 fn failure(test: &TestFailover) -> Option<String> {
@@ -80,7 +83,7 @@ fn lines(test: &TestFailover) -> Vec<Line> {
         .or(unmet(all, VERIFIED));
     let mut lines = vec![line(&title(test), phase(test).as_str(), why)];
     if !has_ended(test) {
-        lines.extend(vm_lines(status.vm_statuses));
+        lines.extend(vm_lines(test));
     }
     if phase(test) == TestPhase::Running {
         lines.push(
@@ -96,78 +99,61 @@ fn lines(test: &TestFailover) -> Vec<Line> {
     lines
 }
 
-async fn report(
-    session: &Session<'_>,
-    test: TestFailover,
-    waiting: WaitOptions,
-) -> anyhow::Result<()> {
+/// Prints a test. With `--wait` that is when its VMs run, and a failure is an error.
+pub async fn report(hub: &Hub, test: TestFailover, waiting: WaitOptions) -> anyhow::Result<()> {
     let again = format!("test status {} --wait", test.name_any());
-    let test = session
-        .follow(test, waiting, &again, |test| {
-            (
-                lines(test),
-                has_ended(test) || phase(test) == TestPhase::Running,
-            )
-        })
-        .await?;
-    session.hub.print(&test, &wait::text(lines(&test)))?;
-    failure(&test)
-        .filter(|_| waiting.wait)
-        .map_or(Ok(()), |why| {
-            Err(anyhow::anyhow!("the test failover failed: {why}"))
-        })
+    let poll = |it: &TestFailover| (lines(it), has_ended(it) || phase(it) == TestPhase::Running);
+    let test = hub.follow(test, waiting, &again, poll).await?;
+    hub.print(&test, &wait::text(lines(&test)))?;
+    match failure(&test) {
+        Some(why) if waiting.wait => anyhow::bail!("the test failover failed: {why}"),
+        _ => Ok(()),
+    }
 }
 
-impl TestRef {
-    async fn find(&self, session: &Session<'_>) -> anyhow::Result<TestFailover> {
-        let name = self.name.trim_start_matches("testfailover/");
-        let mut all: Vec<TestFailover> = session.list().await?;
-        all.retain(|test| test.name_any() == name || test.spec.protection_group_ref.name == name);
-        let running: Vec<_> = all
-            .iter()
-            .filter(|test| !has_ended(test))
-            .map(ResourceExt::name_any)
-            .collect();
-        if running.len() > 1 {
-            return Err(Exit::Usage.because(format!(
-                "several test failovers are unfinished; choose one of {}",
-                words::list(&running)
-            )));
-        }
-        let last = all
-            .into_iter()
-            .max_by_key(|test| (!has_ended(test), test.creation_timestamp()));
-        last.ok_or_else(|| {
-            anyhow::anyhow!(
-                "no test failover found for {name}. Run: {}",
-                session.hub.command("test list")
-            )
-        })
+/// Removes the test VMs of a test, or of a group's latest one.
+pub async fn clean_up(session: &Session, name: &str, waiting: WaitOptions) -> anyhow::Result<()> {
+    let test: TestFailover = find(session, "test", Some(name)).await?;
+    let test = session.set(&test, json!({ "cleanup": true })).await?;
+    let again = format!("test cleanup {} --wait", test.name_any());
+    let poll = |it: &TestFailover| (lines(it), has_ended(it));
+    let test = session.follow(test, waiting, &again, poll).await?;
+    match has_ended(&test) {
+        true => session.done(&test, "cleaned up"),
+        false => session.done(&test, "is being cleaned up"),
+    }
+}
+
+impl TestOptions {
+    /// Whether any of these flags was given.
+    pub fn is_given(&self) -> bool {
+        self.ttl.is_some() || !self.vms.is_empty() || self.no_isolation
+    }
+
+    pub async fn start(self, session: &Session, group: &str) -> anyhow::Result<TestFailover> {
+        session.get::<ProtectionGroup>(group).await?;
+        let ttl = time::within("--ttl", self.ttl.unwrap_or(DEFAULT_TTL), "1m", "7d")?;
+        let spec = json!({
+            "protectionGroupRef": { "name": group }, "ttlSeconds": ttl, "vmNames": self.vms,
+            "networkIsolation": if self.no_isolation { NetworkIsolation::None } else { NetworkIsolation::Isolated },
+        });
+        let metadata = json!({ "generateName": format!("{group}-test-") });
+        session.create(metadata, spec).await
     }
 }
 
 impl Verb {
-    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+    pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         match self {
             Self::Start {
                 group,
-                ttl,
-                vms,
-                no_isolation,
+                options,
                 waiting,
-            } => {
-                session.get::<ProtectionGroup>(&group).await?;
-                let spec = json!({
-                    "protectionGroupRef": { "name": group }, "ttlSeconds": time::within("--ttl", ttl, "1m", "7d")?, "vmNames": vms,
-                    "networkIsolation": if no_isolation { NetworkIsolation::None } else { NetworkIsolation::Isolated },
-                });
-                let test = session
-                    .create(json!({ "generateName": format!("{group}-test-") }), spec)
-                    .await?;
-                report(session, test, waiting).await
+            } => report(session, options.start(session, &group).await?, waiting).await,
+            Self::Status(TestRef { name, waiting }) => {
+                report(session, find(session, "test", Some(&name)).await?, waiting).await
             }
-            Self::Status(which) => report(session, which.find(session).await?, which.waiting).await,
-            Self::List => session.hub.print_table(
+            Self::List => session.print_table(
                 &session.list().await?,
                 "NAME GROUP PHASE CLUSTER AGE | NAMESPACE",
                 |test: &TestFailover| {
@@ -182,28 +168,7 @@ impl Verb {
                     ]
                 },
             ),
-            Self::Cleanup(which) => {
-                let test = session
-                    .patch(
-                        &which.find(session).await?,
-                        json!({ "spec": { "cleanup": true } }),
-                    )
-                    .await?;
-                let again = format!("test cleanup {} --wait", test.name_any());
-                let test = session
-                    .follow(test, which.waiting, &again, |test| {
-                        (lines(test), has_ended(test))
-                    })
-                    .await?;
-                session.hub.done(
-                    &test,
-                    if has_ended(&test) {
-                        "cleaned up"
-                    } else {
-                        "is being cleaned up"
-                    },
-                )
-            }
+            Self::Cleanup(TestRef { name, waiting }) => clean_up(session, &name, waiting).await,
         }
     }
 }

@@ -10,7 +10,7 @@ use kube::ResourceExt;
 use serde_json::json;
 
 use super::options::WaitOptions;
-use super::session::{Hub, Session, age, title, unmet};
+use super::session::{Hub, age, draft, title, unmet};
 use super::take_over::TakeOver;
 use crate::cluster::name;
 use crate::exit::Exit;
@@ -139,14 +139,10 @@ impl Create {
         let credentials = format!(
             "Store one for each cluster. Run: tsrctl zone-credential create --zone {name} --cluster CLUSTER"
         );
-        let made = hub
-            .create(
-                &names::zone_namespace(name),
-                json!({ "name": name }),
-                json!({ "clusters": clusters }),
-            )
-            .await;
-        let zone: ProtectionZone = made.map_err(|error| match error.downcast_ref() {
+        let (metadata, spec) = (json!({ "name": name }), json!({ "clusters": clusters }));
+        let zone: ProtectionZone = draft(&names::zone_namespace(name), metadata, spec)?;
+        let made = hub.submit(&zone).await;
+        let zone = made.map_err(|error| match error.downcast_ref() {
             Some(kube::Error::Api(status))
                 if status
                     .details
@@ -173,7 +169,7 @@ impl Create {
                 ended,
             )
         };
-        let zone = Session::new(hub, zone.clone())
+        let zone = hub
             .follow(zone, self.waiting, "zone list -o wide", poll)
             .await?;
         hub.done(

@@ -9,9 +9,7 @@ use self::report::Report;
 use super::context::Context;
 use super::inventory::Inventory;
 use super::name::Name;
-use super::scope::{Scope, Selector};
 use super::sites::{self, BySite, Contents};
-use crate::cluster::Access;
 use crate::exit::Exit;
 use crate::output::{self, Format};
 use crate::pgctl::recover;
@@ -28,15 +26,10 @@ pub struct Status {
     /// Show all disks, with their nodes, and the conditions and latest operations
     #[arg(short, long, requires = "names")]
     verbose: bool,
-    #[command(flatten)]
-    selector: Selector,
-    #[command(flatten)]
-    scope: Scope,
 }
 
 impl Status {
-    pub async fn run(self, access: &Access) -> anyhow::Result<()> {
-        let cx = Context::new(access, &self.scope, &self.selector).await?;
+    pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
         let (hub, read) = (&cx.hub, cx.read().await);
         let may_be_site = match &read {
             Ok(inventory) => inventory.board.pairs.is_empty() && inventory.all().is_empty(),
@@ -55,11 +48,11 @@ impl Status {
             false => BySite::new(),
         };
         if self.watch {
-            let show = async || Ok(self.render(&cx, &cx.poll().await?, &sites)?.1);
+            let show = async || Ok(self.render(cx, &cx.poll().await?, &sites)?.1);
             return wait::watch(&hub.cluster, hub.format, show).await;
         }
-        let (report, text) = self.render(&cx, &inventory, &sites)?;
-        let for_people = matches!(hub.format, Format::Table | Format::Wide);
+        let (report, text) = self.render(cx, &inventory, &sites)?;
+        let for_people = hub.format.is_text();
         let text = advice
             .filter(|_| for_people)
             .map_or(Ok(text), |it| hub.format.render(&report, &it))?;

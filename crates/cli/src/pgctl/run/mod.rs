@@ -5,7 +5,7 @@ pub mod report;
 use clap::{Subcommand, ValueEnum};
 use farshore_common::{meta, text, words};
 use farshore_plan_api::plan::Mode;
-use farshore_plan_api::run::{Action, Phase, State};
+use farshore_plan_api::run::{Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::preview;
 use farshore_runtime::dry_run;
@@ -14,13 +14,13 @@ use serde_json::{Value, json};
 
 use super::options::WaitOptions;
 use super::plans;
-use super::session::{Hub, age};
+use super::session::{Hub, age, draft};
 use crate::cluster::host;
 use crate::exit::Exit;
 use crate::output::{self, Confirmation};
 use crate::rest;
 use crate::table::cell;
-use crate::wait::{self, Progress};
+use crate::wait;
 
 #[derive(Subcommand)]
 pub enum Verb {
@@ -119,19 +119,20 @@ impl Verb {
                 let step = step.map_or_else(|| waiting_step(&run), Ok)?;
                 output::note(&question(&run, &step));
                 confirmation.ask_on_terminal("Approve?")?;
-                let run = change(hub, &run, json!({ "approvals": [{ "step": step }] })).await?;
+                let spec = json!({ "approvals": [{ "step": step }] });
+                let run = hub.set(&run, spec).await?;
                 changed(hub, run, waiting, &format!("step {step} approved")).await
             }
             Self::Pause { name } => {
-                let run = change(hub, &find(hub, &name).await?, json!({ "paused": true })).await?;
+                let run = change(hub, &name, json!({ "paused": true })).await?;
                 hub.done(&run, "paused")
             }
             Self::Resume { name, waiting } => {
-                let run = change(hub, &find(hub, &name).await?, json!({ "paused": null })).await?;
+                let run = change(hub, &name, json!({ "paused": null })).await?;
                 changed(hub, run, waiting, "resumed").await
             }
             Self::Abort { name, waiting, .. } => {
-                let run = change(hub, &find(hub, &name).await?, json!({ "abort": true })).await?;
+                let run = change(hub, &name, json!({ "abort": true })).await?;
                 changed(hub, run, waiting, "is being aborted").await
             }
         }
@@ -139,7 +140,7 @@ impl Verb {
 }
 
 impl Start {
-    async fn run(self, hub: &Hub) -> anyhow::Result<()> {
+    pub async fn run(self, hub: &Hub) -> anyhow::Result<()> {
         let mut all: Vec<RecoveryPlan> = plans::list(hub).await?;
         all.retain(|plan| meta::name(&plan.metadata) == self.plan);
         let plan = plans::only(all, &self.plan, hub, "readiness")?;
@@ -174,11 +175,7 @@ impl Start {
                 .confirmation
                 .ask(&format!("Stop the workloads, and start them on {target}?"))?,
         }
-        let namespace = meta::namespace(&plan.metadata);
-        let run = hub
-            .create(namespace, json!(run.metadata), json!(run.spec))
-            .await?;
-        changed(hub, run, self.waiting, "created").await
+        changed(hub, hub.submit(&run).await?, self.waiting, "created").await
     }
 }
 
@@ -200,8 +197,7 @@ pub async fn admitted(
         "planRef": { "name": name }, "planGeneration": plan.metadata.generation, "planUid": plan.metadata.uid,
         "mode": preview.mode, "targetCluster": preview.target_cluster, "reason": reason,
     });
-    let metadata = json!({ "namespace": namespace, "generateName": prefix });
-    let run = rest::typed(json!({ "metadata": metadata, "spec": spec }))?;
+    let run = draft(namespace, json!({ "generateName": prefix }), spec)?;
     let path = rest::collection::<RecoveryRun>(namespace);
     dry_run::warnings(&hub.cluster.client, &path, &json!(run)).await?;
     Ok(run)
@@ -280,16 +276,8 @@ fn waiting_step(run: &RecoveryRun) -> anyhow::Result<String> {
     }
 }
 
-fn path(run: &RecoveryRun) -> String {
-    let (namespace, name) = meta::namespace_and_name(&run.metadata);
-    rest::path::<RecoveryRun>(namespace, name)
-}
-
-async fn change(hub: &Hub, run: &RecoveryRun, spec: Value) -> anyhow::Result<RecoveryRun> {
-    let patch = json!({ "metadata": { "uid": run.metadata.uid }, "spec": spec });
-    Ok(rest::typed(
-        rest::patch(&hub.cluster.client, &path(run), &patch).await?,
-    )?)
+async fn change(hub: &Hub, name: &str, spec: Value) -> anyhow::Result<RecoveryRun> {
+    Ok(hub.set(&find(hub, name).await?, spec).await?)
 }
 
 async fn changed(
@@ -304,35 +292,20 @@ async fn changed(
     }
 }
 
-async fn follow(hub: &Hub, mut run: RecoveryRun, waiting: WaitOptions) -> anyhow::Result<()> {
-    if waiting.wait {
-        let (own, again) = (
-            path(&run),
-            format!("run status {} --wait", meta::name(&run.metadata)),
-        );
-        let poll = async || {
-            let run: RecoveryRun = rest::typed(rest::get(&hub.cluster.client, &own).await?)?;
-            let begun = run.tasks().iter().rev().filter(|task| {
-                task.start_time.is_some() && !(hub.is_brief() && task.state == State::Completed)
-            });
-            let lines = begun.map(|task| {
-                let why = task
-                    .message
-                    .as_ref()
-                    .filter(|_| task.state == State::Running);
-                wait::line(
-                    &task.name,
-                    task.state.as_str(),
-                    why.map(|why| hub.in_context(why)),
-                )
-            });
-            Ok(Progress {
-                lines: lines.collect(),
-                end: run.has_ended().then_some(run),
-            })
-        };
-        run = wait::follow(&hub.cluster, waiting.timeout, &hub.command(&again), poll).await?;
-    }
+/// Prints a run; with `--wait`, at its end.
+pub async fn follow(hub: &Hub, run: RecoveryRun, waiting: WaitOptions) -> anyhow::Result<()> {
+    let again = format!("run status {} --wait", meta::name(&run.metadata));
+    let poll = |run: &RecoveryRun| {
+        let begun = run.tasks().iter().rev().filter(|task| {
+            task.start_time.is_some() && !(hub.is_brief() && task.state == State::Completed)
+        });
+        let lines = begun.map(|it| {
+            let why = it.message.clone().filter(|_| it.state == State::Running);
+            wait::line(&it.name, it.state.as_str(), why)
+        });
+        (Vec::from_iter(lines), run.has_ended())
+    };
+    let run = hub.follow(run, waiting, &again, poll).await?;
     let is_brief = hub.is_brief() && waiting.wait && run.phase() == Some(Phase::Completed);
     hub.print(&run, &report::run(&run, is_brief))?;
     match run.phase() {
