@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::object::{self};
+use farshore_common::object;
 use farshore_workloads::board::HubObjects;
 use farshore_workloads::board::rows::Engine;
 use farshore_workloads::sources::Source;
@@ -32,12 +32,11 @@ pub struct Unread {
 }
 
 impl Unread {
-    pub fn error(&self) -> anyhow::Error {
-        let exit = match self.forbidden {
+    pub fn exit(&self) -> Exit {
+        match self.forbidden {
             true => Exit::Refused,
             false => Exit::Error,
-        };
-        exit.because(format!("{} cannot be listed: {}", self.kind, self.cause))
+        }
     }
 }
 
@@ -114,12 +113,12 @@ impl Resources {
             hub.server()
         );
         let own = namespace.unwrap_or(&hub.config.default_namespace);
-        let lists = join_all(sources.iter().map(|source| list(source, hub, own, ""))).await;
-        for (source, listed) in sources.iter().zip(lists) {
+        let lists = |labels| join_all(sources.iter().map(move |it| list(it, hub, own, labels)));
+        for (source, listed) in sources.iter().zip(lists("").await) {
             all.take(source, listed)?;
         }
         if let Some(selector) = selector {
-            all.selected = Some(select(hub, &sources, own, selector).await?);
+            all.selected = Some(select(&sources, lists(selector).await)?);
         }
         Ok(all)
     }
@@ -177,18 +176,10 @@ impl Resources {
 }
 
 /// The API server evaluates the selector, so it means exactly what it does to kubectl.
-async fn select(
-    hub: &Cluster,
+fn select(
     sources: &[Source],
-    own: &str,
-    selector: &str,
+    lists: Vec<kube::Result<Listed>>,
 ) -> anyhow::Result<BTreeSet<String>> {
-    let lists = join_all(
-        sources
-            .iter()
-            .map(|source| list(source, hub, own, selector)),
-    )
-    .await;
     let mut ids = BTreeSet::new();
     for (source, listed) in sources.iter().zip(lists) {
         match listed {

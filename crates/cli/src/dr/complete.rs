@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use clap::{Arg, Command};
 
+use super::context::Context;
 use super::inventory::Inventory;
 use super::object::{Kind, Object};
-use crate::cluster::{Access, host};
+use super::scope::{Scope, Selector};
+use crate::cluster::Access;
 use crate::output;
-use crate::resources::Resources;
 
 /// A shell must not hang on an unreachable hub.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -63,8 +64,8 @@ pub async fn run(command: Command, arguments: &[OsString]) -> anyhow::Result<()>
 }
 
 async fn read(access: &Access) -> anyhow::Result<Inventory> {
-    let resources = Resources::read(&access.connect("the hub").await?, None, None).await?;
-    Ok(Inventory::of(resources, host::clock().now()))
+    let cx = Context::new(access, &Scope::everything(), &Selector::default()).await?;
+    cx.poll().await
 }
 
 fn value_of<'a>(words: &[&'a str], flag: &str) -> Option<&'a str> {

@@ -110,6 +110,8 @@ struct Subjects<'a> {
     /// Testudo's syncs, as namespace and name.
     syncs: BTreeSet<(&'a str, &'a str)>,
     hub_namespaces: BTreeSet<&'a str>,
+    /// The namespaces of the groups, which have RPOEvents.
+    zones: BTreeSet<&'a str>,
     clusters: BTreeSet<&'a str>,
     /// VMs on the sites, as namespace and name.
     vms: BTreeSet<(&'a str, &'a str)>,
@@ -126,12 +128,10 @@ impl<'a> Subjects<'a> {
             let sites = [&object.active_cluster, &object.standby_cluster];
             all.clusters
                 .extend(sites.into_iter().flatten().map(String::as_str));
-            all.vms.extend(
-                object
-                    .vm
-                    .iter()
-                    .map(|(namespace, name)| (&**namespace, &**name)),
-            );
+            all.vms.extend(object.vm.iter().map(|vm| (&*vm.0, &*vm.1)));
+            if object.kind == Kind::ProtectionGroup {
+                all.zones.insert(&object.namespace);
+            }
             if matches!(object.kind, Kind::DisasterInstance | Kind::Drpc) {
                 all.whole
                     .extend(object.protected_namespaces.iter().map(String::as_str));
@@ -147,16 +147,11 @@ impl<'a> Subjects<'a> {
                     .extend(names.flatten().map(|name| (&*object.namespace, &**name)));
             }
         }
-        let is_on_one = |object: &&Object| {
-            object.kind.is_operation()
-                && object
-                    .parent
-                    .as_ref()
-                    .is_some_and(|id| all.ids.contains(id))
-        };
-        let operations = Vec::from_iter(inventory.all().iter().filter(is_on_one));
-        all.ids
-            .extend(operations.into_iter().map(|operation| operation.id.clone()));
+        for operation in inventory.all().iter().filter(|it| it.kind.is_operation()) {
+            if operation.parent.iter().any(|id| all.ids.contains(id)) {
+                all.ids.insert(operation.id.clone());
+            }
+        }
         all
     }
 
@@ -255,11 +250,7 @@ async fn of_hub(cx: &Context, subjects: &Subjects<'_>) -> anyhow::Result<Vec<Eve
     });
     let mut events = Vec::from_iter(listed.iter().filter_map(|event| Event::of(HUB, event)));
 
-    let groups = subjects
-        .ids
-        .iter()
-        .filter_map(|id| id.strip_prefix("protectiongroups/"));
-    for zone in BTreeSet::from_iter(groups.filter_map(|path| path.split('/').next())) {
+    for zone in &subjects.zones {
         let listed = rest::list(&hub.client, &rest::collection::<RPOEvent>(zone)).await;
         match listed.and_then(rest::all_typed) {
             Ok(all) => events.extend(all.into_iter().map(Event::of_rpo)),

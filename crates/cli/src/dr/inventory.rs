@@ -100,12 +100,13 @@ impl Inventory {
         all.filter(|object| object.kind.is_operation() && object.parent.as_ref() == Some(&of.id))
     }
 
-    /// The custom resource behind an object.
+    /// The custom resource behind an object, if that is of this kind.
     pub fn resource<K>(&self, of: &Object) -> anyhow::Result<&K>
     where
         K: Resource<DynamicType = ()> + 'static,
     {
         let found = self.resources.find(&of.namespace, &of.name);
+        let found = found.filter(|_| K::plural(&()) == of.kind.plural());
         found.ok_or_else(|| anyhow::anyhow!("{} is no {}", of.reference, K::kind(&())))
     }
 
@@ -173,17 +174,10 @@ impl Inventory {
                 "{name} may be ambiguous: {} cannot be listed ({}). If you mean {}, write that",
                 unread.kind, unread.cause, one.reference
             ))),
-            ([], Some(unread)) => {
-                let exit = if unread.forbidden {
-                    Exit::Refused
-                } else {
-                    Exit::Error
-                };
-                Err(exit.because(format!(
-                    "{name} was not found, but {} cannot be listed: {}. Select its namespace with -n",
-                    unread.kind, unread.cause
-                )))
-            }
+            ([], Some(unread)) => Err(unread.exit().because(format!(
+                "{name} was not found, but {} cannot be listed: {}. Select its namespace with -n",
+                unread.kind, unread.cause
+            ))),
             ([], None) => {
                 let others = self.selected().filter(|object| match name.kind {
                     Some(kind) => kind == object.kind,
@@ -223,7 +217,10 @@ impl Inventory {
             None if self.objects.is_empty() => unread.next(),
             broken => broken,
         };
-        missing.map_or(Ok(()), |unread| Err(unread.error()))
+        missing.map_or(Ok(()), |it| {
+            let why = format!("{} cannot be listed: {}", it.kind, it.cause);
+            Err(it.exit().because(why))
+        })
     }
 
     /// A sentence for each cause for which some kinds were not read.

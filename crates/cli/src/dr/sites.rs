@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::inventory::Inventory;
 use super::object::Kind;
-use crate::cluster::{Access, host};
+use crate::cluster::host;
 use crate::pgctl::session::Hub;
 use crate::{rest, zone_state};
 
@@ -53,10 +53,7 @@ pub async fn list(
 }
 
 async fn connect(hub: &Hub, inventory: &Inventory, cluster: &str) -> Result<Client, String> {
-    let access = Access {
-        context: Some(cluster.into()),
-        ..hub.access()
-    };
+    let access = hub.access().with_context(cluster);
     let mut zones = inventory.resources.all::<ProtectionZone>();
     let of_zone = zones.find_map(|zone| {
         let spec = zone.spec.clusters.iter().find(|c| c.name == cluster)?;

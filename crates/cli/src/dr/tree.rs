@@ -138,50 +138,38 @@ impl Node {
         let below = self.children.iter().map(Self::worst);
         below.fold(self.verdict.health, Health::min)
     }
+}
 
-    /// A message is shown at the first node that has it. `told` are those that were.
-    fn draw(
-        &self,
-        branch: &str,
-        indent: &str,
-        all: bool,
-        told: &mut Vec<String>,
-        out: &mut Vec<String>,
-    ) {
-        let Verdict { health, state, .. } = &self.verdict;
-        let mut line = format!("{branch}{}  {state}", self.name);
-        if *health != Health::Ok {
-            line.extend(
-                self.verdict
-                    .since
-                    .iter()
-                    .map(|since| format!(" ({})", age(since))),
-            );
-            let own = self
-                .verdict
-                .message
-                .as_ref()
-                .filter(|own| !told.contains(own));
-            let is_childs = |own: &&String| {
-                self.noun != "cluster"
-                    && self
-                        .children
-                        .iter()
-                        .any(|c| c.verdict.message.as_ref() == Some(*own))
-            };
-            if let Some(message) = own.filter(|own| !is_childs(own)) {
+struct Drawing {
+    /// Whether healthy nodes have their own lines too.
+    all: bool,
+    /// A message is shown at the first node that has it. These were.
+    told: Vec<String>,
+    lines: Vec<String>,
+}
+
+impl Drawing {
+    fn add(&mut self, node: &Node, branch: &str, indent: &str) {
+        let verdict = &node.verdict;
+        let mut line = format!("{branch}{}  {}", node.name, verdict.state);
+        if verdict.health != Health::Ok {
+            line.extend(verdict.since.iter().map(|it| format!(" ({})", age(it))));
+            let has_it = |child: &Node| child.verdict.message == verdict.message;
+            let is_childs = node.noun != "cluster" && node.children.iter().any(has_it);
+            let own = verdict.message.as_ref();
+            if let Some(message) = own.filter(|own| !is_childs && !self.told.contains(own)) {
                 line += &format!(": {}", message.replace('\n', " "));
-                told.push(message.clone());
+                self.told.push(message.clone());
             }
         }
-        out.push(text::line(&line));
+        self.lines.push(text::line(&line));
 
-        let mut children = Vec::from_iter(&self.children);
+        let mut children = Vec::from_iter(&node.children);
         children.sort_by_key(|child| (child.worst(), child.noun, &child.name));
         let mut rows: Vec<Result<&Node, String>> = Vec::new();
         for alike in children.chunk_by(|a, b| (a.worst(), a.noun) == (b.worst(), b.noun)) {
             let first = alike[0];
-            match all || first.worst() != Health::Ok {
+            match self.all || first.worst() != Health::Ok {
                 false if first.noun == "disk" => {}
                 false if alike.len() > HEALTHY_SHOWN => {
                     let count = words::count(alike.len(), first.noun);
@@ -196,26 +184,22 @@ impl Node {
             } else {
                 ("├─", "│ ")
             };
+            let branch = format!("{indent}{branch}");
             match row {
-                Ok(child) => child.draw(
-                    &format!("{indent}{branch}"),
-                    &format!("{indent}{below}"),
-                    all,
-                    told,
-                    out,
-                ),
-                Err(summary) => out.push(format!("{indent}{branch}{summary}")),
+                Ok(child) => self.add(child, &branch, &format!("{indent}{below}")),
+                Err(summary) => self.lines.push(branch + summary),
             }
         }
     }
 }
 
 fn draw(roots: &[Node], all: bool) -> String {
-    let (mut told, mut out) = (Vec::new(), Vec::new());
+    let (told, lines) = (Vec::new(), Vec::new());
+    let mut drawing = Drawing { all, told, lines };
     for root in roots {
-        root.draw("", "", all, &mut told, &mut out);
+        drawing.add(root, "", "");
     }
-    out.join("\n")
+    drawing.lines.join("\n")
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 
 use farshore_api::conditions::replication::STALE;
 use farshore_api::ramen::DRPlacementControl;
-use farshore_api::testudo::DisasterInstance;
 use farshore_api::{ProtectionRequest, ReplicationGroupStatus};
 use farshore_common::conditions;
 use farshore_workloads::board::{Health, Verdict};
@@ -79,54 +78,35 @@ impl Detail {
         let sides = sides(inventory, object);
         let is_lost = |side: &Side| side.verdict.iter().any(|it| it.health == Health::Critical);
         let next = next(inventory, object, sides.first().is_some_and(is_lost));
-        let mut detail = Self {
+        let board = &inventory.board;
+        let instance = board.instances.iter().find(|it| it.subject.id == object.id);
+        let group = board.groups.iter().find(|it| it.subject.id == object.id);
+        let drpc = inventory.resource::<DRPlacementControl>(object).ok();
+        let drpc = drpc.and_then(|it| it.status.as_ref());
+        let vm = inventory.resource::<ProtectionRequest>(object).ok();
+        let conditions = [
+            instance.map(|it| &it.conditions),
+            group.map(|it| &it.conditions),
+            drpc.map(|it| &it.conditions),
+            vm.and_then(|it| Some(&it.status.as_ref()?.conditions)),
+        ];
+        let family = inventory.family(object).into_iter();
+        let of_vms = family.filter_map(|vm| Some(disks(vm, inventory.resource(vm).ok()?)));
+        Self {
             reference: object.reference.clone(),
-            epoch: None,
+            epoch: drpc.and_then(|it| Some(it.primary.as_ref()?.epoch)),
             stale: stale(inventory, object, &sides),
             sides,
-            last_data_sync: None,
-            last_resource_sync: None,
-            disks: Vec::new(),
-            conditions: Vec::new(),
+            last_data_sync: instance.and_then(|it| it.last_data_sync.clone()),
+            last_resource_sync: instance.and_then(|it| it.last_resource_sync.clone()),
+            disks: of_vms.flatten().collect(),
+            conditions: Vec::from_iter(conditions.into_iter().flatten().flatten().cloned()),
             operations: Vec::from_iter(inventory.operations(object).take(OPERATIONS).cloned()),
             next: next.map(|(purpose, words)| Next {
                 purpose,
                 command: command(&words),
             }),
-        };
-        match object.kind {
-            Kind::DisasterInstance => {
-                let instance = inventory.resource::<DisasterInstance>(object).ok();
-                let status = instance
-                    .and_then(|it| it.status.clone())
-                    .unwrap_or_default();
-                detail.last_data_sync = status.last_data_sync_time;
-                detail.last_resource_sync = status.last_resource_sync_time;
-                detail.conditions = status.conditions;
-            }
-            Kind::Drpc => {
-                let drpc = inventory.resource::<DRPlacementControl>(object).ok();
-                let status = drpc.and_then(|it| it.status.clone()).unwrap_or_default();
-                detail.epoch = status.primary.map(|primary| primary.epoch);
-                detail.conditions = status.conditions;
-            }
-            Kind::ProtectionGroup => {
-                let groups = inventory.board.groups.iter();
-                let own = groups.filter(|group| group.subject.id == object.id);
-                detail.conditions = own.flat_map(|group| group.conditions.clone()).collect();
-            }
-            _ => {
-                let request = inventory.resource::<ProtectionRequest>(object).ok();
-                let status = request.and_then(|it| it.status.clone()).unwrap_or_default();
-                detail.conditions = status.conditions;
-            }
         }
-        for vm in inventory.family(object) {
-            if let (Some(_), Ok(request)) = (&vm.vm, inventory.resource(vm)) {
-                detail.disks.extend(disks(vm, request));
-            }
-        }
-        detail
     }
 }
 
@@ -215,7 +195,7 @@ fn disks(vm: &Object, request: &ProtectionRequest) -> Vec<Disk> {
 /// The one most useful command, and what it is for.
 fn next(inventory: &Inventory, object: &Object, is_lost: bool) -> Option<(&'static str, String)> {
     // A VM fails over and is tested with its group.
-    let group = object.parent.as_ref().and_then(|id| inventory.by_id(id));
+    let group = inventory.parent(object);
     let (own, whole) = (&object.reference, group.unwrap_or(object));
     let name = &whole.reference;
     let is_tested = |object: &Object| {

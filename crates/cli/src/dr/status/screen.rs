@@ -1,11 +1,10 @@
 //! `status NAME`: one workload with its disks, on one screen. What does not fit is counted, and `-v` shows it.
 
 use farshore_common::{text, words};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::detail::{Detail, Disk, Side};
 use super::report::Report;
-use super::text::{ROWS, height, lost_site, problem, tested, unread};
+use super::text::{ROWS, height, lost_site, paragraphs, problem_lines, state, tested, unread};
 use crate::dr::object::{Object, age};
 use crate::table::{cell, table};
 
@@ -26,7 +25,6 @@ pub fn of(report: &Report, verbose: bool) -> String {
                 plan.reference,
                 tested(plan)
             ))
-            .to_string()
         });
         let sections = workloads.map(|(object, detail)| in_full(object, detail));
         return compose(report, plans.chain(sections).collect(), usize::MAX);
@@ -48,26 +46,10 @@ pub fn of(report: &Report, verbose: bool) -> String {
 fn compose(report: &Report, workloads: Vec<String>, problems: usize) -> String {
     let mut parts = Vec::from_iter(report.lost_sites.iter().map(lost_site));
     parts.extend(workloads);
-    let (all, shown) = (
-        problems == usize::MAX,
-        report.problems.iter().take(problems),
-    );
-    let mut lines = Vec::from_iter(shown.map(|one| problem(one, all)));
-    if let Some(more @ 1..) = report.problems.len().checked_sub(problems) {
-        lines.push(format!(
-            "{}; add -v to see all.",
-            words::count(more, "more problem")
-        ));
-    }
+    let mut lines = problem_lines(report, problems, "-v");
     lines.extend(unread(report));
     parts.push(lines.join("\n"));
-    parts.retain(|part| !part.is_empty());
-    parts.join("\n\n")
-}
-
-fn state(state: &str, since: Option<&Time>) -> String {
-    let since = since.map(|since| format!(" (for {})", age(since)));
-    format!("{state}{}", since.unwrap_or_default())
+    paragraphs(parts)
 }
 
 fn side(side: &Side) -> String {
@@ -179,8 +161,7 @@ fn in_full(object: &Object, detail: &Detail) -> String {
         });
         parts.push(table("OPERATION STATE WHAT", rows));
     }
-    parts.retain(|part| !part.is_empty());
-    parts.join("\n\n")
+    paragraphs(parts)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use console::Color;
 use farshore_common::{text, words};
 use farshore_workloads::board::Health;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::report::{Command, LostSite, Problem, Report};
 use crate::dr::object::{Kind, Object, age};
@@ -46,21 +47,7 @@ fn compose(report: &Report, rows: usize, problems: usize, wide: bool, command: C
     parts.push(workloads(report, rows, wide));
     parts.push(report.about_plan.join("\n"));
 
-    let mut lines = Vec::from_iter(
-        report
-            .problems
-            .iter()
-            .take(problems)
-            .map(|p| problem(p, wide)),
-    );
-    if let Some(more @ 1..) = report.problems.len().checked_sub(problems) {
-        lines.push(format!(
-            "{}; add -o wide to see all.",
-            words::count(more, "more problem")
-        ));
-    }
-
-    parts.push(lines.join("\n"));
+    parts.push(problem_lines(report, problems, "-o wide").join("\n"));
 
     let mut lines = Vec::new();
     if !report.operations.is_empty() {
@@ -84,8 +71,29 @@ fn compose(report: &Report, rows: usize, problems: usize, wide: bool, command: C
             .map(|it| format!("To {}, run: {}", it.purpose, it.command)),
     );
     parts.push(lines.join("\n"));
+    paragraphs(parts)
+}
+
+pub fn paragraphs(mut parts: Vec<String>) -> String {
     parts.retain(|part| !part.is_empty());
     parts.join("\n\n")
+}
+
+/// The first problems, and the `flag` that shows the others. Without a limit, each is in full.
+pub fn problem_lines(report: &Report, limit: usize, flag: &str) -> Vec<String> {
+    let shown = report.problems.iter().take(limit);
+    let mut lines = Vec::from_iter(shown.map(|one| problem(one, limit == usize::MAX)));
+    if let Some(more @ 1..) = report.problems.len().checked_sub(limit) {
+        let more = words::count(more, "more problem");
+        lines.push(format!("{more}; add {flag} to see all."));
+    }
+    lines
+}
+
+/// A state with its age.
+pub fn state(state: &str, since: Option<&Time>) -> String {
+    let since = since.map(|since| format!(" (for {})", age(since)));
+    format!("{state}{}", since.unwrap_or_default())
 }
 
 pub fn unread(report: &Report) -> impl Iterator<Item = String> {
@@ -98,11 +106,7 @@ pub fn unread(report: &Report) -> impl Iterator<Item = String> {
 
 pub fn lost_site(site: &LostSite) -> String {
     let cluster = &site.cluster;
-    let since = site
-        .since
-        .as_ref()
-        .map(|since| format!(" (for {})", age(since)));
-    let mut text = format!("Cluster {cluster}{LOST}{}. ", since.unwrap_or_default());
+    let mut text = format!("Cluster {cluster}{}. ", state(LOST, site.since.as_ref()));
     let all = words::count(site.workloads.len() + site.others, "active workload");
     text += &match (site.workloads.len(), site.others) {
         (0, 0) => "No workload of this hub is active there, and replication waits for it.".into(),
@@ -169,7 +173,7 @@ fn row(object: &Object) -> Vec<String> {
     ]
 }
 
-pub fn problem(problem: &Problem, wide: bool) -> String {
+fn problem(problem: &Problem, wide: bool) -> String {
     // Testudo has a line for each finding.
     let mut lines = problem.message.lines();
     let mut message = text::line(lines.next().unwrap_or_default());
