@@ -75,8 +75,13 @@ impl Inventory {
     pub fn reference(&self, id: &str) -> String {
         let (plural, path) = id.split_once('/').unwrap_or_default();
         let kind = Kind::parse(plural).map_or(plural, |kind| kind.short());
-        self.by_id(id)
-            .map_or_else(|| format!("{kind}/{path}"), |it| it.reference.clone())
+        let name = path.rsplit('/').next().unwrap_or(path);
+        let is_namesake = |it: &Object| it.kind.short() == kind && it.name == name;
+        match self.by_id(id) {
+            Some(object) => object.reference.clone(),
+            None if self.objects.iter().any(is_namesake) => format!("{kind}/{path}"),
+            None => format!("{kind}/{name}"),
+        }
     }
 
     /// A VM's group, or what an operation acts on.

@@ -156,18 +156,16 @@ fn describe(proposal: &mut Proposal, inventory: &Inventory, plan: &RecoveryPlan,
     proposal
         .steps
         .extend(time.map(|seconds| format!("Predicted time: {seconds} s.")));
-    let at_risk = found.data_at_risk.iter();
-    proposal
-        .steps
-        .extend(at_risk.map(|(step, loss)| format!("Data at risk in {step}: {}", loss.message)));
+    let steps = || plan.spec.steps.iter();
+    for (step, loss) in &found.data_at_risk {
+        let ids = Vec::from_iter(steps().filter(|it| it.name == *step).flat_map(named));
+        let names = words::list_by(&ids, |id| inventory.reference(id));
+        let line = format!("Data at risk in {names}: {}", loss.message);
+        proposal.steps.push(line);
+    }
     // The engines speak for the workloads that exist, and the sites' checks would repeat that one is lost.
     let is_news = |name: &str| {
-        let mut steps = plan
-            .spec
-            .steps
-            .iter()
-            .filter(|step| step.name == name)
-            .map(named);
+        let mut steps = steps().filter(|step| step.name == name).map(named);
         found.mode != Mode::Unplanned
             || steps.any(|ids| ids.is_empty() || ids.iter().any(|id| inventory.by_id(id).is_none()))
     };

@@ -54,6 +54,16 @@ pub fn reference(manifest: &Value) -> String {
     format!("{kind}/{}", object::path(manifest))
 }
 
+/// The same for a reader, as `status` names it: with its namespace only if another of `all` has its name.
+pub fn shown(manifest: &Value, all: &[Value]) -> String {
+    let (full, name) = (reference(manifest), object::name(manifest));
+    let is_namesake = |it: &&Value| it["kind"] == manifest["kind"] && object::name(it) == name;
+    match (full.split_once('/'), all.iter().filter(is_namesake).count()) {
+        (Some((kind, _)), 1) => format!("{kind}/{name}"),
+        _ => full,
+    }
+}
+
 fn standing(manifest: &Value) -> anyhow::Result<Standing> {
     let own = manifest.clone();
     Ok(match Kind::parse(text(&manifest["kind"])) {
@@ -172,7 +182,7 @@ fn of_drpc(drpc: DRPlacementControl) -> Standing {
 }
 
 /// Of an object that is being deleted, only its end is waited for.
-fn look(before: &Value, now: Option<&Value>) -> anyhow::Result<(Line, Option<bool>)> {
+fn look(name: &str, before: &Value, now: Option<&Value>) -> anyhow::Result<(Line, Option<bool>)> {
     let standing = match (object::is_deleted(before), now) {
         (true, None) => Standing::new("Deleted", None, Some(true)),
         (true, Some(now)) => Standing::new("Deleting", standing(now)?.message, None),
@@ -180,7 +190,7 @@ fn look(before: &Value, now: Option<&Value>) -> anyhow::Result<(Line, Option<boo
         (false, Some(now)) => standing(now)?,
     };
     let why = standing.message.map(|why| why.replace('\n', " "));
-    Ok((line(&reference(before), &standing.state, why), standing.end))
+    Ok((line(name, &standing.state, why), standing.end))
 }
 
 /// Waits until all have ended, and prints them. Fails if one of them has. `again` is the command that waits again.
@@ -190,11 +200,12 @@ pub async fn follow(
     limit: Duration,
     again: &str,
 ) -> anyhow::Result<()> {
+    let named = Vec::from_iter(objects.iter().map(|it| (shown(it, objects), it)));
     let poll = async || {
-        let reads = stream::iter(objects).map(|before| async move {
+        let reads = stream::iter(&named).map(|&(ref name, before)| async move {
             let now = rest::get_opt(&hub.cluster.client, &rest::path_of(before)).await?;
             let now = now.filter(|now| now["metadata"]["uid"] == before["metadata"]["uid"]);
-            let (line, end) = look(before, now.as_ref())?;
+            let (line, end) = look(name, before, now.as_ref())?;
             anyhow::Ok((now.unwrap_or_else(|| before.clone()), line, end))
         });
         let mut all: Vec<_> = reads.buffered(CONCURRENCY).try_collect().await?;
@@ -209,12 +220,12 @@ pub async fn follow(
     let text = wait::text(all.iter().map(|(_, line, _)| line.clone()));
     hub.print_all(&items, &text)?;
     let failed = all.iter().filter(|(_, _, end)| *end == Some(false));
-    match Vec::from_iter(failed.map(|(object, ..)| reference(object))).as_slice() {
+    match Vec::from_iter(failed.map(|(object, ..)| object)).as_slice() {
         [] => Ok(()),
         failed => anyhow::bail!(
             "{} failed. Run: {}",
-            words::list(failed),
-            hub.command(&format!("explain {}", failed[0]))
+            words::list_by(failed, |it| shown(it, objects)),
+            hub.command(&format!("explain {}", reference(failed[0])))
         ),
     }
 }

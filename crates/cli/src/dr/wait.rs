@@ -142,7 +142,7 @@ impl Wait {
                 missing.is_empty(),
                 "{} names {}, which was not found",
                 named.reference,
-                words::list(&missing)
+                words::list_by(&missing, |id| inventory.reference(id))
             );
             all.extend(
                 family

@@ -34,7 +34,7 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
     page.follow("plans/shop.yaml", &[]);
     page.follow("dr readiness", &["No test has passed"]);
     says(&terminal.does("pgctl readiness shop -o wide"), &["Copied"]);
-    page.follow("--dry-run", &["Critical path", "Data at risk in web"]);
+    page.follow("--dry-run", &["Critical path", "Data at risk in di/shop"]);
     let preview = parsed(&terminal, "pgctl run start shop --mode unplanned --dry-run");
     assert_eq!(preview["prediction"]["criticalPath"][0], "failover/db");
     says(

@@ -446,11 +446,7 @@ pub mod tests {
     #[test]
     fn a_member_that_the_hub_lacks_is_named_also_while_a_site_is_lost() {
         let report = report(&[config_without("east"), plan("site", "shop")]);
-        assert!(
-            report.problems[0]
-                .message
-                .contains("di/disaster-system/shop")
-        );
+        assert!(report.problems[0].message.contains("have di/shop,"));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use farshore_common::text::line;
 use farshore_common::{meta, words};
-use farshore_plan_api::plan::{CheckResult, Mode, Prediction};
+use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Prediction, Step};
 use farshore_plan_api::run::{Action, Stage, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::checks::needs_source;
@@ -19,6 +19,28 @@ fn predicted(prediction: &Prediction) -> String {
     let seconds = prediction.rto_seconds;
     let seconds = seconds.map_or("unknown".into(), |seconds| format!("{seconds} s"));
     format!("Predicted RTO: {seconds}. {}", prediction.message)
+}
+
+/// What a step fails over, each with the short name of its kind.
+fn named(step: &Step) -> impl Iterator<Item = (&'static str, &ObjectRef)> {
+    (step.protection_group.iter().map(|at| ("pg", at)))
+        .chain(step.disaster_instance.iter().map(|at| ("di", at)))
+        .chain(step.disaster_group.iter().map(|at| ("dg", at)))
+        .chain(step.dr_placement_controls.iter().map(|at| ("drpc", at)))
+}
+
+/// A step's workloads as `status` names them, with a namespace where the plan has two of a name.
+fn workloads(steps: &[Step], step: &str) -> String {
+    let Some(own) = steps.iter().find(|it| it.name == step) else {
+        return step.into();
+    };
+    words::list_by(&Vec::from_iter(named(own)), |(kind, at)| {
+        let mut all = steps.iter().flat_map(named).filter(|it| it.0 == *kind);
+        match all.any(|(_, other)| other.name == at.name && other.namespace != at.namespace) {
+            true => format!("{kind}/{}/{}", at.namespace, at.name),
+            false => format!("{kind}/{}", at.name),
+        }
+    })
 }
 
 /// `is_brief` leaves out what each step waits for, and the checks that a lost source explains.
@@ -60,10 +82,8 @@ pub fn preview(plan: &RecoveryPlan, preview: &Preview, is_brief: bool) -> String
         let age = loss
             .seconds
             .map_or(String::new(), |seconds| format!("up to {seconds} s. "));
-        lines.push(format!(
-            "Data at risk in {step}: {age}{}",
-            line(&loss.message)
-        ));
+        let (name, why) = (workloads(&plan.spec.steps, step), line(&loss.message));
+        lines.push(format!("Data at risk in {name}: {age}{why}"));
     }
     let open = preview
         .checks
@@ -146,9 +166,10 @@ pub fn run(run: &RecoveryRun, is_brief: bool) -> String {
         lines.push(format!("\n{}\n", table("STEP STATE TIME PREDICTED", rows)));
     }
     let result = status.message.unwrap_or_default();
+    let steps = status.plan.map(|plan| plan.steps).unwrap_or_default();
     // Such a step reports each of its DRPCs, and whose pods it could not verify.
-    let steps = || status.plan.iter().flat_map(|plan| &plan.steps);
-    let has_drpcs = |name| steps().any(|s| s.name == name && !s.dr_placement_controls.is_empty());
+    let of_ramen = || steps.iter().filter(|s| !s.dr_placement_controls.is_empty());
+    let has_drpcs = |name: &str| of_ramen().any(|s| s.name == name);
     for task in run.tasks() {
         let is_recovery = matches!(task.action, Action::Start | Action::Failover);
         let is_news = matches!(
@@ -169,8 +190,29 @@ pub fn run(run: &RecoveryRun, is_brief: bool) -> String {
         } else {
             "Data lost in"
         };
-        lines.extend(loss.map(|loss| format!("{label} {}: {}", task.step, line(&loss.message))));
+        let name = || workloads(&steps, &task.step);
+        lines.extend(loss.map(|loss| format!("{label} {}: {}", name(), line(&loss.message))));
     }
     lines.push(line(&result));
     lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_workload_has_its_namespace_only_if_another_has_its_name() {
+        let shop = |namespace: &str| json!({ "namespace": namespace, "name": "shop" });
+        let steps = json!([
+            { "name": "db", "protectionGroup": shop("dr-metro") },
+            { "name": "web", "disasterInstance": shop("one") },
+            { "name": "api", "disasterInstance": shop("two") },
+        ]);
+        let steps: Vec<Step> = serde_json::from_value(steps).unwrap();
+        let names = ["db", "web"].map(|step| workloads(&steps, step));
+        assert_eq!(names, ["pg/shop", "di/one/shop"]);
+    }
 }
