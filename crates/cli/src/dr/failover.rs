@@ -159,6 +159,12 @@ impl Failover {
             start,
             dry_run: self.dry_run,
         };
+        if let (&[group], [run]) = (&selected[..], &runs[..])
+            && group.kind == Kind::ProtectionGroup
+            && !cx.hub.format.is_text()
+        {
+            return request.as_one_group(cx, group, run).await;
+        }
         match objects[..] {
             [plan] if plan.kind == Kind::RecoveryPlan => {
                 let to = to.or(plan.standby_cluster.as_deref());
@@ -356,6 +362,36 @@ impl Request<'_> {
             skips_blocked: !planned,
         };
         submit(hub, &proposals, how).await
+    }
+
+    /// Runs the plan of a site's only group. Scripts get what they do without a plan: the manager's plan, or the request.
+    async fn as_one_group(
+        &self,
+        cx: &Context,
+        group: &Object,
+        run: &Recovery,
+    ) -> anyhow::Result<()> {
+        let (hub, start) = (&self.hub.aside(), self.start);
+        let aside = Request {
+            hub,
+            inventory: self.inventory,
+            start,
+            dry_run: self.dry_run,
+        };
+        let outcome = aside.fail_over(std::slice::from_ref(run), &[], None).await;
+        if self.dry_run {
+            let to = target_of(group, run.target_cluster.as_deref())?;
+            let zone = cx.zone_of(group).await?;
+            return outcome.and(start.options.plan(&zone, &group.name, to).await);
+        }
+        if matches!(&outcome, Err(error) if Exit::of(error) != Exit::Error) {
+            return outcome;
+        }
+        let poll = async || plans::requested(self.inventory, &cx.poll().await?, &group.id, &run.id);
+        if let Some(made) = hub.until(start.waiting.timeout, "status", poll).await? {
+            self.hub.print(&made, "")?;
+        }
+        outcome
     }
 
     async fn propose(&self, objects: &[&Object], to: Option<&str>) -> Vec<Proposal> {

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use farshore_api::FailoverRequest;
 use farshore_common::{meta, words};
-use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{CheckResult, Mode};
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::preview::{Preview, preview};
+use farshore_workloads::board::Health;
 use farshore_workloads::board::objects::id_of;
 use farshore_workloads::board::outages::{Recovery, runs_from};
 use farshore_workloads::board::plans::{covered, named};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::inventory::Inventory;
 use super::object::{Kind, Object};
@@ -19,6 +21,7 @@ use crate::output;
 use crate::pgctl::failover::StartOptions;
 use crate::pgctl::session::Hub;
 use crate::pgctl::{self, readiness};
+use crate::wait::{Progress, line};
 
 pub fn mode(start: &StartOptions) -> Mode {
     match start.is_planned() {
@@ -150,6 +153,28 @@ pub async fn propose(
     Ok(proposal)
 }
 
+/// Ends with the request that a plan's new run has made for a group; or with the run, if that ends or needs the user first.
+pub fn requested(
+    before: &Inventory,
+    now: &Inventory,
+    group: &str,
+    plan: &str,
+) -> anyhow::Result<Progress<Option<Value>>> {
+    let new = |kind: Kind, of: &str| {
+        let mut all = now.all().iter().filter(|it| before.by_id(&it.id).is_none());
+        all.find(|it| it.kind == kind && it.parent.as_deref() == Some(of))
+    };
+    let run = new(Kind::RecoveryRun, plan);
+    let end = match (new(Kind::FailoverRequest, group), run) {
+        (_, None) => Some(None),
+        (Some(request), _) => Some(Some(json!(now.resource::<FailoverRequest>(request)?))),
+        (None, Some(run)) if run.verdict.health == Health::Busy => None,
+        (None, Some(run)) => Some(Some(json!(now.resource::<RecoveryRun>(run)?))),
+    };
+    let lines = Vec::from_iter(run.map(|it| line(&it.reference, &it.verdict.state, None)));
+    Ok(Progress { lines, end })
+}
+
 fn describe(proposal: &mut Proposal, inventory: &Inventory, plan: &RecoveryPlan, found: Preview) {
     proposal.steps.push(pgctl::run::report::steps(&found));
     let time = found.prediction.rto_seconds;
@@ -182,6 +207,37 @@ fn describe(proposal: &mut Proposal, inventory: &Inventory, plan: &RecoveryPlan,
 mod tests {
     use super::super::fixtures::*;
     use super::*;
+
+    #[test]
+    fn a_script_gets_the_request_of_a_run_unless_the_run_stops_first() {
+        let all = group("shop", 1);
+        let run = |phase: &str| {
+            json!({
+                "apiVersion": "farshore.io/v1alpha1", "kind": "RecoveryRun", "metadata": { "name": "one", "namespace": "dr-plans" },
+                "spec": { "planRef": { "name": "night" }, "mode": "Unplanned" }, "status": { "phase": phase },
+            })
+        };
+        let request = json!({
+            "apiVersion": all[0]["apiVersion"], "kind": "FailoverRequest", "metadata": { "name": "one", "namespace": "dr-metro" },
+            "spec": { "protectionGroupRef": { "name": "shop" }, "targetCluster": "west", "failoverType": "unplanned" },
+        });
+        let (group, plan) = (
+            "protectiongroups/dr-metro/shop",
+            "recoveryplans/dr-plans/night",
+        );
+        for (new, kind) in [
+            (vec![run("Running")], None),
+            (vec![run("WaitingForApproval")], Some("RecoveryRun")),
+            (vec![run("Running"), request], Some("FailoverRequest")),
+        ] {
+            let now = inventory(&[all.clone(), new].concat());
+            let end = requested(&inventory(&all), &now, group, plan).unwrap().end;
+            assert_eq!(
+                end.map(|it| it.unwrap()["kind"].clone()),
+                kind.map(Value::from)
+            );
+        }
+    }
 
     #[test]
     fn a_plan_whose_group_is_missing_takes_no_instance() {

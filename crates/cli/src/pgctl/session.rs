@@ -35,6 +35,7 @@ pub struct Hub {
     pub format: Format,
     globals: GlobalOptions,
     chosen: config::Entry,
+    is_aside: bool,
 }
 
 impl Hub {
@@ -46,6 +47,7 @@ impl Hub {
             format: globals.output,
             globals,
             chosen,
+            is_aside: false,
         })
     }
 
@@ -53,6 +55,13 @@ impl Hub {
     pub fn within(&self, namespace: &str) -> Self {
         let mut hub = self.clone();
         hub.globals.namespace = Some(namespace.into());
+        hub
+    }
+
+    /// The same connection, for a step whose result is not the command's: it is printed as text on stderr.
+    pub fn aside(&self) -> Self {
+        let mut hub = self.clone();
+        hub.is_aside = true;
         hub
     }
 
@@ -110,6 +119,10 @@ impl Hub {
     }
 
     pub fn print(&self, value: &impl Serialize, text: &str) -> anyhow::Result<()> {
+        if self.is_aside {
+            output::note(&self.in_context(text));
+            return Ok(());
+        }
         self.format.print(value, &self.in_context(text))
     }
 
