@@ -32,6 +32,11 @@ pub struct Unread {
 }
 
 impl Unread {
+    pub fn error(&self) -> anyhow::Error {
+        let why = format!("{} cannot be listed: {}", self.kind, self.cause);
+        self.exit().because(why)
+    }
+
     pub fn exit(&self) -> Exit {
         match self.forbidden {
             true => Exit::Refused,

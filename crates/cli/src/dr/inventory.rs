@@ -222,10 +222,7 @@ impl Inventory {
             None if self.objects.is_empty() => unread.next(),
             broken => broken,
         };
-        missing.map_or(Ok(()), |it| {
-            let why = format!("{} cannot be listed: {}", it.kind, it.cause);
-            Err(it.exit().because(why))
-        })
+        missing.map_or(Ok(()), |unread| Err(unread.error()))
     }
 
     /// A sentence for each cause for which some kinds were not read.
