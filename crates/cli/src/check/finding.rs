@@ -3,21 +3,12 @@
 use farshore_common::problem::split_command;
 use farshore_common::words::count;
 use farshore_common::{Cause, CauseKind, Seen};
+/// A warning works, with a limit or not for long. Unknown could not be read, or is not reported yet.
+pub use farshore_plan_api::plan::CheckResult as Outcome;
 use serde::Serialize;
 
 use crate::exit::Exit;
 pub use crate::install::site::Place;
-
-/// The result of a check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub enum Outcome {
-    Passed,
-    /// It works, with a limit or not for long.
-    Warning,
-    /// What the check needs could not be read, or is not reported yet.
-    Unknown,
-    Failed,
-}
 
 /// One line of the report.
 #[derive(Clone, Debug, Serialize)]
@@ -89,6 +80,10 @@ impl Check<'_> {
         self.finding(Outcome::Failed, message, fix)
     }
 
+    pub fn unknown(self, message: impl AsRef<str>, fix: impl Into<String>) -> Finding {
+        self.finding(Outcome::Unknown, message, fix)
+    }
+
     /// A check whose request failed.
     pub fn unread(self, what: &str, cause: &Cause) -> Finding {
         let fix = match cause.kind {
@@ -101,12 +96,8 @@ impl Check<'_> {
             }
             _ => "Check the network and the address in the kubeconfig, then try again",
         };
-        self.finding(
-            Outcome::Unknown,
-            format!("cannot read {what}: {cause}"),
-            fix,
-        )
-        .because(cause)
+        self.unknown(format!("cannot read {what}: {cause}"), fix)
+            .because(cause)
     }
 
     /// Judges a list. `judge` gets `None` if the cluster does not serve the kind.
@@ -163,6 +154,15 @@ pub struct Report {
 }
 
 impl Report {
+    /// `limits` are what was not checked, each with whether it applies.
+    pub fn new(checks: Vec<Finding>, limits: &[(bool, &'static str)]) -> Self {
+        let applying = limits.iter().filter(|(applies, _)| *applies);
+        Self {
+            checks,
+            not_checked: applying.map(|(_, what)| *what).collect(),
+        }
+    }
+
     pub fn problems(&self) -> impl Iterator<Item = &Finding> {
         self.checks.iter().filter(|finding| finding.is_problem())
     }
@@ -208,10 +208,8 @@ impl Report {
             text += &format!("{}\n", one_line(subject));
             for finding in findings {
                 let mark = match finding.result {
-                    Outcome::Passed => "ok",
-                    Outcome::Warning => "WARNING",
-                    Outcome::Unknown => "UNKNOWN",
-                    Outcome::Failed => "FAILED",
+                    Outcome::Passed => "ok".into(),
+                    other => other.as_str().to_uppercase(),
                 };
                 text += &format!("  {mark:7}  {}\n", one_line(&finding.message));
                 text.extend(

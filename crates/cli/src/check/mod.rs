@@ -87,32 +87,22 @@ pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
         site::hub(access).await?,
         site::connect(&args.site, access).await?,
     );
-    if let Some(nodes) = &args.link {
-        let sites = Vec::from_iter(sites.iter().map(link::Api::from));
-        let round = async || {
-            let report = Box::pin(link::report(&(&hub).into(), &sites, nodes)).await?;
-            Ok(in_context(report, access))
-        };
-        return args.repeat(&hub.cluster, round).await;
-    }
+    let apis = Vec::from_iter(sites.iter().map(link::Api::from));
     let round = async || {
-        let report = match args.pre {
-            true => Box::pin(before::report(&hub, &sites, &args.components)).await,
-            false => Box::pin(after::report(&hub, &sites, &args.components)).await,
+        let mut report = match &args.link {
+            Some(nodes) => Box::pin(link::report(&(&hub).into(), &apis, nodes)).await?,
+            None if args.pre => Box::pin(before::report(&hub, &sites, &args.components)).await,
+            None => Box::pin(after::report(&hub, &sites, &args.components)).await,
         };
-        Ok(in_context(report, access))
+        // The commands in a report reach the hub that was checked, also if that is not the current context.
+        for finding in &mut report.checks {
+            for text in std::iter::once(&mut finding.message).chain(&mut finding.fix) {
+                *text = commands_in(text, access.context.as_deref(), true);
+            }
+        }
+        Ok(report)
     };
     args.repeat(&hub.cluster, round).await
-}
-
-/// The commands in a report reach the hub that was checked, also if that is not the current context.
-fn in_context(mut report: Report, access: &Access) -> Report {
-    for finding in &mut report.checks {
-        for text in std::iter::once(&mut finding.message).chain(&mut finding.fix) {
-            *text = commands_in(text, access.context.as_deref(), true);
-        }
-    }
-    report
 }
 
 impl Args {
@@ -173,22 +163,15 @@ pub(crate) async fn before_install(
     components: &[Component],
 ) -> anyhow::Result<()> {
     let report = Box::pin(before::report(hub, sites, components)).await;
-    for warning in report
-        .checks
-        .iter()
-        .filter(|it| it.result == Outcome::Warning)
-    {
-        output::note(&format!(
-            "warning: {}: {}",
-            warning.cluster,
-            warning.sentence()
-        ));
+    let mut problems = String::new();
+    for finding in &report.checks {
+        let line = format!("{}: {}", finding.cluster, finding.sentence());
+        if finding.is_problem() {
+            problems += &format!("\n  {line}");
+        } else if finding.result == Outcome::Warning {
+            output::note(&format!("warning: {line}"));
+        }
     }
-    let problems = String::from_iter(
-        report
-            .problems()
-            .map(|it| format!("\n  {}: {}", it.cluster, it.sentence())),
-    );
     match report.exit() {
         None => Ok(()),
         Some(Exit::Unreachable) => Err(Exit::Unreachable.because(format!(

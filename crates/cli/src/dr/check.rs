@@ -2,7 +2,7 @@
 
 use farshore_common::problem::split_command;
 use farshore_common::words;
-use farshore_plan_api::plan::{self, CheckResult};
+use farshore_plan_api::plan;
 use farshore_workloads::board::rows::Exposure;
 use farshore_workloads::board::{Health, Verdict};
 
@@ -145,9 +145,7 @@ impl Judge<'_> {
         let has_cause = |it: &Finding| it.is_problem() && it.message.contains(cause);
         // A plan's state quotes its first check that does not pass.
         let is_quoted = |it: &&plan::Check| {
-            it.result == CheckResult::Failed
-                && !it.message.is_empty()
-                && message.contains(&it.message)
+            it.result == Outcome::Failed && !it.message.is_empty() && message.contains(&it.message)
         };
         if cause.is_empty() || !(findings.iter().any(has_cause) || checks.iter().any(is_quoted)) {
             findings.push(state);
@@ -188,19 +186,13 @@ impl Judge<'_> {
 
     /// A check that a plan makes before a planned failover.
     fn readiness(&self, check: &plan::Check) -> Finding {
-        let result = match check.result {
-            CheckResult::Passed => Outcome::Passed,
-            CheckResult::Warning => Outcome::Warning,
-            CheckResult::Unknown => Outcome::Unknown,
-            CheckResult::Failed => Outcome::Failed,
-        };
         let title = match check.step.as_str() {
             "" => check.name.clone(),
             step => format!("{} of step {step}", check.name),
         };
         let message = format!("{title}: {}", check.message.replace('\n', " "));
-        let check = self.place.check("readiness");
-        check.told(result, &message, self.explain())
+        let readiness = self.place.check("readiness");
+        readiness.told(check.result, &message, self.explain())
     }
 
     fn replica(&self) -> Option<Finding> {

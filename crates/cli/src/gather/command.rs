@@ -104,8 +104,7 @@ pub async fn run(cli: Args, access: &Access) -> anyhow::Result<()> {
         .collect();
     let mut clients = BTreeMap::new();
     for (place, context) in cli.cluster {
-        let mut access = access.clone();
-        access.context = Some(context);
+        let access = access.with_context(&context);
         let cluster = access.connect(&format!("cluster {}", place.1)).await?;
         clients.insert(place, cluster.client);
     }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::object::{items, name, namespace, text};
+use farshore_common::object::{items, namespace, path, text};
 use serde_json::Value;
 
 use super::bundle::Topic;
-use super::reader::{APPS, CORE, Reader, is_absent};
+use super::reader::{APPS, CORE, LEASES, Reader};
 use super::{logs, secrets};
 use crate::install::component::{Component, Package};
 
@@ -51,13 +51,9 @@ pub async fn collect(hub: &Reader<'_>) -> Engines {
             .extend(items(&apis["groups"]).map(|it| text(&it["name"]).to_owned())),
         Err(error) => hub.missed("/apis", &error),
     }
-    for (component, group) in [
-        (Component::Testudo, Some(farshore_api::testudo::GROUP)),
-        (Component::Ramen, Some(farshore_api::ramen::GROUP)),
-        (Component::Plans, Some(farshore_plan_api::GROUP)),
-        (Component::Console, None),
-    ] {
-        if group.is_none_or(|group| engines.serves(group)) {
+    for component in Component::ALL {
+        let group = component.package().group();
+        if component != Component::SiteRecovery && group.is_none_or(|it| engines.serves(it)) {
             engines.installed.extend(one(hub, component).await);
         }
     }
@@ -65,15 +61,13 @@ pub async fn collect(hub: &Reader<'_>) -> Engines {
 }
 
 async fn one(hub: &Reader<'_>, component: Component) -> Option<Installed> {
-    let (package, folder) = (component.package(), component.name());
+    let (package, hub) = (component.package(), &hub.below(component.name()));
     let deployments = hub
         .list(&format!("{APPS}/deployments?{}", package.query()))
         .await;
     let mut objects = BTreeMap::new();
-    for (kind, plural, url) in kinds(&package) {
-        let all = hub
-            .copy_served(&url, &format!("{folder}/crs/{plural}"))
-            .await;
+    for (kind, url) in kinds(&package) {
+        let all = hub.below("crs").copy_served(&url).await;
         all.iter()
             .for_each(|object| secrets::hide_inline(hub.bundle, object));
         if !all.is_empty() {
@@ -81,35 +75,19 @@ async fn one(hub: &Reader<'_>, component: Component) -> Option<Installed> {
         }
     }
     match &deployments {
-        Some(found) if !found.is_empty() => {
-            hub.keep_list(&format!("{folder}/deployments.yaml"), found)
-        }
+        Some(found) if !found.is_empty() => hub.keep_list("deployments.yaml", found),
         _ if objects.is_empty() => return None,
-        Some(_) => hub.bundle.found(
-            Topic::Process,
-            &format!(
-                "{}/{folder}: Deployment {} is missing",
-                hub.folder, package.label
-            ),
-        ),
+        Some(_) => missing(hub, package.label),
         None => {}
     }
     let operator = deployments.into_iter().flatten().next();
     if let Some(home) = operator.as_ref().map(namespace) {
-        let (core, file) = (format!("{CORE}/namespaces/{home}"), |file: &str| {
-            format!("{folder}/{file}")
-        });
-        secrets::outline(hub, home, &file("secrets-metadata.yaml")).await;
-        hub.copy_list(&format!("{core}/events"), &file("events.yaml"))
-            .await;
-        hub.copy_each(
-            &format!("/apis/coordination.k8s.io/v1/namespaces/{home}/leases"),
-            &file("leases"),
-        )
-        .await;
+        surroundings(hub, home).await;
+        let leases = format!("{LEASES}/namespaces/{home}/leases");
+        hub.copy_each(&leases).await;
         if component == Component::Ramen {
-            ramen_config(hub, home, "ramen-hub", &file("config.yaml")).await;
-            placements(hub).await;
+            ramen_config(hub, home, package.chart).await;
+            placements(&hub.below("ocm")).await;
         }
     }
     if component == Component::Plans {
@@ -117,7 +95,7 @@ async fn one(hub: &Reader<'_>, component: Component) -> Option<Installed> {
             "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/{}",
             package.label
         );
-        hub.copy(&url, &format!("{folder}/webhooks.yaml")).await;
+        hub.copy(&url, "webhooks.yaml").await;
     }
     Some(Installed {
         component,
@@ -126,27 +104,30 @@ async fn one(hub: &Reader<'_>, component: Component) -> Option<Installed> {
     })
 }
 
-/// The name, plural and URL of each of a chart's kinds.
-pub fn kinds(package: &Package) -> Vec<(String, String, String)> {
-    let crds = (package.crds)();
+pub fn missing(hub: &Reader<'_>, name: &str) {
+    hub.found(Topic::Process, &format!("Deployment {name} is missing"));
+}
+
+/// The events of an operator's namespace, and the outlines of its Secrets.
+pub async fn surroundings(cluster: &Reader<'_>, home: &str) {
+    secrets::outline(cluster, home).await;
+    let events = format!("{CORE}/namespaces/{home}/events");
+    cluster.copy_list(&events).await;
+}
+
+/// The name and URL of each of a chart's kinds.
+pub fn kinds(package: &Package) -> Vec<(String, String)> {
     let kind = |crd: &Value| {
         let (spec, names) = (&crd["spec"], &crd["spec"]["names"]);
-        let (group, version, plural) = (
-            text(&spec["group"]),
-            text(&spec["versions"][0]["name"]),
-            text(&names["plural"]),
-        );
-        (
-            text(&names["kind"]).to_owned(),
-            plural.to_owned(),
-            format!("/apis/{group}/{version}/{plural}"),
-        )
+        let (group, version) = (text(&spec["group"]), text(&spec["versions"][0]["name"]));
+        let url = format!("/apis/{group}/{version}/{}", text(&names["plural"]));
+        (text(&names["kind"]).to_owned(), url)
     };
-    items(&crds).map(kind).collect()
+    items(&(package.crds)()).map(kind).collect()
 }
 
 /// Ramen's settings with its S3 profiles. They are parsed, so that their fields are masked like an object's.
-pub async fn ramen_config(cluster: &Reader<'_>, home: &str, chart: &str, file: &str) {
+pub async fn ramen_config(cluster: &Reader<'_>, home: &str, chart: &str) {
     let url = format!("{CORE}/namespaces/{home}/configmaps/{chart}-operator-config");
     let config = cluster.get(&url).await.and_then(|map| {
         // The parser's message would quote the text.
@@ -154,73 +135,41 @@ pub async fn ramen_config(cluster: &Reader<'_>, home: &str, chart: &str, file: &
         parsed.map_err(|_| anyhow::anyhow!("ramen_manager_config.yaml is not valid YAML"))
     });
     match config {
-        Ok(config) => cluster.keep(file, config),
+        Ok(config) => cluster.keep("config.yaml", config),
         Err(error) => cluster.missed(&url, &error),
     }
 }
 
 /// Open Cluster Management's part. ManifestWorks and views of other kinds are left out: they can hold Secrets.
 async fn placements(hub: &Reader<'_>) {
-    for (version, plural) in [
-        ("v1", "managedclusters"),
-        ("v1beta1", "placements"),
-        ("v1beta1", "placementdecisions"),
+    for list in [
+        "v1/managedclusters",
+        "v1beta1/placements",
+        "v1beta1/placementdecisions",
     ] {
-        hub.copy_served(
-            &format!("{OCM}/{version}/{plural}"),
-            &format!("ramen/ocm/{plural}"),
-        )
-        .await;
+        hub.copy_served(&format!("{OCM}/{list}")).await;
     }
     let url = "/apis/view.open-cluster-management.io/v1beta1/managedclusterviews";
-    match hub.try_list(url).await {
-        Ok(views) => {
-            let results = views
-                .iter()
-                .map(|view| (namespace(view), &view["status"]["result"]));
-            for (cluster, vrg) in results.filter(|(_, it)| it["kind"] == "VolumeReplicationGroup") {
-                hub.keep(
-                    &format!(
-                        "ramen/ocm/vrgs/{cluster}/{}/{}.yaml",
-                        namespace(vrg),
-                        name(vrg)
-                    ),
-                    vrg.clone(),
-                );
-            }
+    for view in hub.list_served(url).await.unwrap_or_default() {
+        let (cluster, vrg) = (namespace(&view), &view["status"]["result"]);
+        if vrg["kind"] == "VolumeReplicationGroup" {
+            hub.keep(&format!("vrgs/{cluster}/{}.yaml", path(vrg)), vrg.clone());
         }
-        Err(error) if is_absent(&error) => {}
-        Err(error) => hub.missed(url, &error),
     }
 }
 
 /// Collects the pods of a chart in a namespace, with their logs.
-pub async fn pods(cluster: &Reader<'_>, package: &Package, home: &str, folder: &str) {
+pub async fn pods(cluster: &Reader<'_>, package: &Package, home: &str) {
     let url = format!("{CORE}/namespaces/{home}/pods?{}", package.query());
-    let pods = cluster
-        .copy_list(&url, &format!("{folder}/pods.yaml"))
-        .await;
-    for pod in pods.iter().flatten() {
-        logs::collect(cluster, pod, &format!("{folder}/logs/{}", name(pod))).await;
-    }
+    logs::of_pods(cluster, &url).await;
 }
 
 /// Comes after all objects: a node that is unreachable takes its time.
 pub async fn collect_logs(hub: &Reader<'_>, engines: &Engines) {
-    for Installed {
-        component,
-        operator,
-        ..
-    } in &engines.installed
-    {
-        if let Some(operator) = operator {
-            pods(
-                hub,
-                &component.package(),
-                namespace(operator),
-                component.name(),
-            )
-            .await;
+    for installed in &engines.installed {
+        let component = installed.component;
+        if let Some(home) = installed.operator.as_ref().map(namespace) {
+            pods(&hub.below(component.name()), &component.package(), home).await;
         }
     }
 }

@@ -43,6 +43,7 @@ fn trouble(object: &Value, now: Timestamp) -> Option<(Topic, String)> {
         text(&object["metadata"]["creationTimestamp"]),
         text(&status["message"]),
     );
+    let operation = |note: &str| format!("is {state}{note} (created {made}): {message}");
     Some(match (text(&object["kind"]), state) {
         ("ProtectionRequest", _) if holds(request::SPLIT_BRAIN) => {
             (Topic::SplitBrain, told(request::SPLIT_BRAIN))
@@ -73,10 +74,9 @@ fn trouble(object: &Value, now: Timestamp) -> Option<(Topic, String)> {
         {
             return None;
         }
-        ("FailoverRequest" | "TestFailover", "Failed" | "Blocked") => (
-            Topic::Failed,
-            format!("is {state} (created {made}): {message}"),
-        ),
+        ("FailoverRequest" | "TestFailover", "Failed" | "Blocked") => {
+            (Topic::Failed, operation(""))
+        }
         ("FailoverRequest", "Completed") | ("Pod", "Succeeded") => return None,
         ("FailoverRequest", _) => {
             let overdue = text(&status["deadline"])
@@ -87,10 +87,7 @@ fn trouble(object: &Value, now: Timestamp) -> Option<(Topic, String)> {
             } else {
                 ""
             };
-            (
-                Topic::Unfinished,
-                format!("is {state}{stuck} (created {made}): {message}"),
-            )
+            (Topic::Unfinished, operation(stuck))
         }
         ("Node" | "Pod", _) if !holds("Ready") => {
             let waits = text(&status["containerStatuses"][0]["state"]["waiting"]["reason"]);
@@ -129,15 +126,11 @@ fn trouble(object: &Value, now: Timestamp) -> Option<(Topic, String)> {
                 format!("is not {unmet} {}", told(unmet)),
             )
         }
-        ("DisasterOperation" | "DisasterDrill" | "RecoveryRun", "Failed") => (
-            Topic::Failed,
-            format!("is {state} (created {made}): {message}"),
-        ),
+        ("DisasterOperation" | "DisasterDrill" | "RecoveryRun", "Failed") => {
+            (Topic::Failed, operation(""))
+        }
         ("DisasterOperation" | "RecoveryRun", "Completed" | "Aborted") => return None,
-        ("DisasterOperation" | "RecoveryRun", _) => (
-            Topic::Unfinished,
-            format!("is {state} (created {made}): {message}"),
-        ),
+        ("DisasterOperation" | "RecoveryRun", _) => (Topic::Unfinished, operation("")),
         ("BackupStorageLocation", "Unavailable") => {
             (Topic::Settings, format!("is {state}: {message}"))
         }

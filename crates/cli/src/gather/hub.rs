@@ -2,22 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Context;
-
-use farshore_api::meta::{MANAGER_LEASE, components, labels};
+use farshore_api::meta::components::{MANAGER_CONTROL_PLANE, PROTECTIONZONE_CONTROLLER};
+use farshore_api::meta::{MANAGER_LEASE, labels};
 use farshore_api::names::zone_namespace;
-use farshore_common::object::{items, name, namespace, text};
+use farshore_common::object::{name, namespace, text};
 use farshore_runtime::Connector;
 use farshore_site_recovery_core::explain::ZoneObjects;
-use kube::Client;
 use serde_json::{Value, json};
 
 use super::bundle::Topic;
-use super::reader::{APPS, CORE, OURS, Reader, WEBHOOKS, why};
-use super::{logs, secrets};
+use super::reader::{APPS, CORE, Connection, LEASES, NODES, OURS, Reader, WEBHOOKS, why};
+use super::{engines, logs, secrets};
 use crate::exit::Exit;
+use crate::install::credentials;
 use crate::rest::all_typed;
-use crate::zone_state::secret_value;
 
 const KINDS: [&str; 8] = [
     "protectionzones",
@@ -34,7 +32,7 @@ const KINDS: [&str; 8] = [
 #[derive(Default)]
 pub struct Zone {
     /// For each workload cluster a client, or why there is none.
-    pub clients: BTreeMap<String, Result<Client, String>>,
+    pub clients: BTreeMap<String, Connection>,
     /// Namespaces of its VMs and of their test copies.
     pub namespaces: BTreeSet<String>,
     /// Its objects, if all of them could be read.
@@ -51,11 +49,10 @@ pub async fn collect(
     let mut zones = BTreeMap::new();
     let listed = list_zones(hub).await.inspect_err(|error| {
         let what = format!(
-            "{}: cannot list the zones: {}. If you have permissions in one zone only, add --zone NAME",
-            hub.folder,
+            "cannot list the zones: {}. If you have permissions in one zone only, add --zone NAME",
             why(error)
         );
-        hub.bundle.found(Topic::Unread, &what);
+        hub.found(Topic::Unread, &what);
     });
     for object in listed.iter().flatten() {
         // A zone in the wrong namespace is refused, and must not hide the right one of its name.
@@ -65,32 +62,24 @@ pub async fn collect(
         };
         zones.insert(key, zone(hub, object, connector).await);
     }
-    hub.copy_list(&format!("{CORE}/nodes"), "nodes.yaml").await;
+    hub.copy_list(NODES).await;
     identity(hub).await;
     // Logs come last: a node that does not answer takes its time.
-    let controller = components::PROTECTIONZONE_CONTROLLER;
+    let controller = PROTECTIONZONE_CONTROLLER;
     let has_no_zone = listed.as_ref().is_ok_and(Vec::is_empty);
     let is_expected = !(has_no_zone && has_other_engine);
-    let deployments = process(hub, "", controller, controller, is_expected).await;
+    let deployments = process(&hub.below(controller), "", controller, is_expected).await;
     if deployments.is_empty() && has_no_zone && is_expected {
         let what = "this cluster has no zone and no zone controller. If it is not the hub, select the hub with --context";
-        hub.bundle
-            .found(Topic::Unread, &format!("{}: {what}", hub.folder));
+        hub.found(Topic::Unread, what);
     }
     if let Some(home) = deployments.first().map(namespace) {
-        hub.copy_list(&format!("{CORE}/namespaces/{home}/events"), "events.yaml")
+        hub.copy_list(&format!("{CORE}/namespaces/{home}/events"))
             .await;
     }
     for home in listed.iter().flatten().map(namespace) {
-        let (scope, folder) = (format!("/namespaces/{home}"), format!("zones/{home}"));
-        process(
-            hub,
-            &scope,
-            components::MANAGER_CONTROL_PLANE,
-            &folder,
-            true,
-        )
-        .await;
+        let (scope, zone) = (format!("/namespaces/{home}"), format!("zones/{home}"));
+        process(&hub.below(&zone), &scope, MANAGER_CONTROL_PLANE, true).await;
     }
     (zones, listed.err())
 }
@@ -123,88 +112,42 @@ async fn list_zones(hub: &Reader<'_>) -> anyhow::Result<Vec<Value>> {
 }
 
 /// Collects the pods of a component with their logs. Returns its Deployments.
-async fn process(
-    hub: &Reader<'_>,
-    scope: &str,
-    component: &str,
-    folder: &str,
-    is_expected: bool,
-) -> Vec<Value> {
-    let url = |api: &str, plural: &str| {
-        format!(
-            "{api}{scope}/{plural}?labelSelector={}%3D{component}",
-            labels::COMPONENT
-        )
-    };
-    let deployments = hub
-        .copy_list(
-            &url(APPS, "deployments"),
-            &format!("{folder}/deployments.yaml"),
-        )
-        .await;
+async fn process(hub: &Reader<'_>, scope: &str, component: &str, is_expected: bool) -> Vec<Value> {
+    let query = format!("labelSelector={}%3D{component}", labels::COMPONENT);
+    let url = format!("{APPS}{scope}/deployments?{query}");
+    let deployments = hub.copy_list(&url).await;
     if is_expected && deployments.as_ref().is_some_and(Vec::is_empty) {
-        hub.bundle.found(
-            Topic::Process,
-            &format!("{}/{folder}: Deployment {component} is missing", hub.folder),
-        );
+        engines::missing(hub, component);
     }
-    let pods = hub
-        .copy_list(&url(CORE, "pods"), &format!("{folder}/pods.yaml"))
-        .await;
-    for pod in pods.iter().flatten() {
-        logs::collect(hub, pod, &format!("{folder}/logs/{}", name(pod))).await;
-    }
+    logs::of_pods(hub, &format!("{CORE}{scope}/pods?{query}")).await;
     deployments.unwrap_or_default()
 }
 
 async fn zone(hub: &Reader<'_>, object: &Value, connector: &Connector) -> Zone {
     let home = namespace(object);
     let url = |api: &str, plural: &str| format!("{api}/namespaces/{home}/{plural}");
-    let file = |file: &str| format!("zones/{home}/{file}");
+    let hub = &hub.below(&format!("zones/{home}"));
     let mut zone = Zone::default();
-    for cluster in items(&object["spec"]["clusters"]) {
-        let client = connect(
-            hub,
-            &url(CORE, "secrets"),
-            &cluster["kubeconfigSecretRef"],
-            connector,
-        )
-        .await;
-        zone.clients
-            .insert(text(&cluster["name"]).into(), client.map_err(|e| why(&e)));
+    for (cluster, source) in credentials::of_sites(object) {
+        let client = secrets::connect(hub, &source, connector).await;
+        zone.clients.insert(cluster.into(), client);
     }
-    let mut read = BTreeMap::new();
+    let (mut read, crs) = (BTreeMap::new(), hub.below("crs"));
     for kind in KINDS {
-        let all = hub
-            .copy_each(&url(OURS, kind), &file(&format!("crs/{kind}")))
-            .await;
-        read.extend(all.map(|all| (kind, all)));
+        read.extend(crs.copy_each(&url(OURS, kind)).await.map(|all| (kind, all)));
     }
-    hub.copy_each(
-        &url("/apis/drbd.io/v1alpha1", "drbdvolumes"),
-        &file("crs/drbdvolumes"),
-    )
-    .await;
-    let leases = hub
-        .copy_each(
-            &url("/apis/coordination.k8s.io/v1", "leases"),
-            &file("leases"),
-        )
+    crs.copy_each(&url("/apis/drbd.io/v1alpha1", "drbdvolumes"))
         .await;
+    let leases = hub.copy_each(&url(LEASES, "leases")).await;
     let lease = leases
         .into_iter()
         .flatten()
         .find(|lease| name(lease) == MANAGER_LEASE);
     let lease = lease.and_then(|lease| serde_json::from_value(lease).ok());
     let silent = lease.and_then(|lease| farshore_common::lease::expired(&lease, hub.bundle.now()));
-    hub.copy_list(&url(CORE, "events"), &file("events.yaml"))
-        .await;
-    hub.copy(
-        &format!("{WEBHOOKS}/site-recovery-manager-{}", name(object)),
-        &file("webhooks.yaml"),
-    )
-    .await;
-    secrets::outline(hub, home, &file("secrets-metadata.yaml")).await;
+    engines::surroundings(hub, home).await;
+    let webhooks = format!("{WEBHOOKS}/site-recovery-manager-{}", name(object));
+    hub.copy(&webhooks, "webhooks.yaml").await;
     let named = read.values().flatten().flat_map(|o| {
         [
             text(&o["spec"]["vmNamespace"]),
@@ -230,18 +173,4 @@ fn objects(
         replication: all_typed(read.remove("replicationgroupstatuses")?).ok()?,
         sites: BTreeMap::new(),
     })
-}
-
-async fn connect(
-    hub: &Reader<'_>,
-    secrets: &str,
-    reference: &Value,
-    connector: &Connector,
-) -> anyhow::Result<Client> {
-    let (name, key) = (text(&reference["name"]), text(&reference["key"]));
-    let secret = hub.get(&format!("{secrets}/{name}")).await?;
-    let kubeconfig =
-        secret_value(&secret, key).with_context(|| format!("Secret {name} has no key {key}"))?;
-    secrets::hide_token(hub.bundle, &kubeconfig);
-    Ok(connector.connect(&kubeconfig, "gather").await?)
 }

@@ -10,6 +10,13 @@ use super::reader::{CORE, Reader};
 /// Lines at the end of a log that are asked for.
 const TAIL: usize = 50_000;
 
+/// Keeps a list of pods, and their logs.
+pub async fn of_pods(reader: &Reader<'_>, url: &str) {
+    for pod in reader.copy_list(url).await.unwrap_or_default() {
+        collect(reader, &pod, &format!("logs/{}", name(&pod))).await;
+    }
+}
+
 /// Keeps the log of each container in a folder, and the previous one of those that were restarted. Returns the newest
 /// report in them.
 pub async fn collect(reader: &Reader<'_>, pod: &Value, folder: &str) -> Option<NodeReport> {
@@ -27,7 +34,7 @@ pub async fn collect(reader: &Reader<'_>, pod: &Value, folder: &str) -> Option<N
             if previous && status["restartCount"] == 0 {
                 continue;
             }
-            let file = format!("{folder}/{container}.{life}.log");
+            let file = format!("{}/{folder}/{container}.{life}.log", reader.folder);
             // `--since` is applied here and not by the kubelet: the last report may be older.
             let url = format!(
                 "{url}?container={container}&previous={previous}&timestamps=true&tailLines={TAIL}"
@@ -35,12 +42,10 @@ pub async fn collect(reader: &Reader<'_>, pod: &Value, folder: &str) -> Option<N
             match reader.text(&url).await {
                 Ok(log) => {
                     report = report.or_else(|| log.lines().rev().find_map(NodeReport::from_line));
-                    reader.bundle.text(
-                        &format!("{}/{file}", reader.folder),
-                        &readable(&log, reader.options.since),
-                    );
+                    let lines = readable(&log, reader.options.since);
+                    reader.bundle.text(&file, &lines);
                 }
-                Err(error) => reader.missed(&file, &error),
+                Err(error) => reader.missed(&file[reader.cluster.len() + 1..], &error),
             }
         }
     }

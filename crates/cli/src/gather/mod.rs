@@ -21,7 +21,6 @@ use std::collections::BTreeMap;
 
 use farshore_runtime::{Clock, Connector};
 use futures::future::{LocalBoxFuture, join_all};
-
 use kube::Client;
 
 pub use bundle::Bundle;
@@ -87,10 +86,10 @@ fn collect_with(
         }
         let of_zones = zones
             .iter_mut()
-            .map(|(name, zone)| workload::collect(name, zone, &bundle, options));
+            .map(|(name, zone)| workload::collect(&reader, name, zone));
         let of_others = sites
             .iter()
-            .map(|(name, site)| sites::collect(name, site, &bundle, options));
+            .map(|(name, site)| sites::collect(&reader, name, site));
         futures::join!(join_all(of_zones), join_all(of_others));
         for (name, zone) in &zones {
             summary::causes(&bundle, name, zone);

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use farshore_common::object::{name, namespace, text};
+use farshore_common::{Cause, CauseKind};
 use farshore_runtime::CancellationToken;
+use farshore_runtime::failure::cause_of;
 use jiff::Timestamp;
 use kube::Client;
-
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
@@ -18,6 +19,9 @@ use crate::cluster::reason;
 
 pub const CORE: &str = "/api/v1";
 pub const APPS: &str = "/apis/apps/v1";
+pub const LEASES: &str = "/apis/coordination.k8s.io/v1";
+pub const NODES: &str = "/api/v1/nodes";
+pub const STORAGE_CLASSES: &str = "/apis/storage.k8s.io/v1/storageclasses";
 pub const OURS: &str = "/apis/siterecovery.trilio.io/v1alpha1";
 pub const WEBHOOKS: &str = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
 /// Requests to one cluster at a time.
@@ -43,14 +47,20 @@ pub struct Options {
     pub stop: CancellationToken,
 }
 
+/// Reads into one folder. A list's file or subfolder has the name of its resource.
+#[derive(Clone)]
 pub struct Reader<'a> {
     client: Client,
     deadline: Instant,
-    /// The cluster's folder, which is also what messages call it.
+    /// The cluster's own folder, which is also what messages call it.
+    pub cluster: String,
     pub folder: String,
     pub bundle: &'a Bundle,
     pub options: &'a Options,
 }
+
+/// The client of a site, or why there is none.
+pub type Connection = Result<Client, String>;
 
 /// Why nothing more is read of a cluster.
 #[derive(Debug, thiserror::Error)]
@@ -66,10 +76,43 @@ impl<'a> Reader<'a> {
         Self {
             client,
             deadline: Instant::now() + options.timeout,
+            cluster: folder.clone(),
             folder,
             bundle,
             options,
         }
+    }
+
+    /// The reader of another cluster, if that reports its [version](Self::version).
+    pub async fn open(
+        &self,
+        site: &Connection,
+        folder: String,
+        advice: &str,
+    ) -> Result<Self, Cause> {
+        let client = site.clone().map_err(|why| {
+            self.bundle
+                .found(Topic::Unread, &format!("{folder}: {why}. {advice}"));
+            Cause::new(CauseKind::Kubeconfig, why)
+        })?;
+        let reader = Self::new(client, folder, self.bundle, self.options);
+        let cause = |e: anyhow::Error| e.downcast_ref().map_or_else(|| why(&e).into(), cause_of);
+        reader.version(advice).await.map_err(cause)?;
+        Ok(reader)
+    }
+
+    /// The same cluster, into a subfolder.
+    pub fn below(&self, folder: &str) -> Self {
+        Self {
+            folder: format!("{}/{folder}", self.folder),
+            ..self.clone()
+        }
+    }
+
+    /// Notes something about this folder for the summary.
+    pub fn found(&self, topic: Topic, what: &str) {
+        self.bundle
+            .found(topic, &format!("{}: {what}", self.folder));
     }
 
     /// The answer to a GET.
@@ -92,7 +135,7 @@ impl<'a> Reader<'a> {
             .as_ref()
             .map_or_else(reason, |text| format!("{} bytes", text.len()));
         self.bundle
-            .journal(&format!("{}: GET {url}: {outcome}", self.folder));
+            .journal(&format!("{}: GET {url}: {outcome}", self.cluster));
         Ok(answer?)
     }
 
@@ -143,21 +186,37 @@ impl<'a> Reader<'a> {
             .ok()
     }
 
+    /// As [`Self::list`], for a kind that a cluster need not serve.
+    pub async fn list_served(&self, url: &str) -> Option<Vec<Value>> {
+        self.optional(url, self.try_list(url).await)
+    }
+
+    /// Records an error, unless it is a 404.
+    fn optional<T>(&self, url: &str, read: anyhow::Result<T>) -> Option<T> {
+        if let Some(error) = read.as_ref().err().filter(|error| !is_absent(error)) {
+            self.missed(url, error);
+        }
+        read.ok()
+    }
+
+    /// Whether the cluster has reported that it does not serve an API version.
+    pub async fn lacks(&self, api: &str) -> bool {
+        let discovery = self.get(&format!("/apis/{api}")).await;
+        discovery.is_err_and(|error| is_absent(&error))
+    }
+
     /// Records what could not be read.
     pub fn missed(&self, what: &str, error: &anyhow::Error) {
         self.bundle.gap(&match error.is::<Stopped>() {
-            true => format!("{}: {error}", self.folder),
-            false => format!("{}: {what}: {}", self.folder, why(error)),
+            true => format!("{}: {error}", self.cluster),
+            false => format!("{}: {what}: {}", self.cluster, why(error)),
         });
     }
 
     /// Keeps the cluster's version. One that does not even tell that is recorded, and not worth asking further.
     pub async fn version(&self, advice: &str) -> anyhow::Result<()> {
         let version = self.get("/version").await.inspect_err(|error| {
-            self.bundle.found(
-                Topic::Unread,
-                &format!("{}: {}. {advice}", self.folder, why(error)),
-            );
+            self.found(Topic::Unread, &format!("{}. {advice}", why(error)));
         })?;
         self.keep("cluster-version.yaml", version);
         Ok(())
@@ -179,40 +238,32 @@ impl<'a> Reader<'a> {
 
     /// Reads an object into a file. There is no file of one that does not exist.
     pub async fn copy(&self, url: &str, file: &str) {
-        match self.get(url).await {
-            Ok(object) => self.keep(file, slim(object)),
-            Err(error) if is_absent(&error) => {}
-            Err(error) => self.missed(url, &error),
+        if let Some(object) = self.optional(url, self.get(url).await) {
+            self.keep(file, slim(object));
         }
     }
 
     /// Reads a list into one file.
-    pub async fn copy_list(&self, url: &str, file: &str) -> Option<Vec<Value>> {
-        self.list(url)
-            .await
-            .inspect(|all| self.keep_list(file, all))
+    pub async fn copy_list(&self, url: &str) -> Option<Vec<Value>> {
+        let all = self.list(url).await?;
+        self.keep_list(&format!("{}.yaml", resource(url)), &all);
+        Some(all)
     }
 
     /// Reads a list into a folder, a file for each object; below its namespace, if the list is of all namespaces.
-    pub async fn copy_each(&self, url: &str, folder: &str) -> Option<Vec<Value>> {
-        self.list(url)
-            .await
-            .inspect(|all| self.keep_each(url, folder, all))
+    pub async fn copy_each(&self, url: &str) -> Option<Vec<Value>> {
+        self.list(url).await.inspect(|all| self.keep_each(url, all))
     }
 
     /// As [`Self::copy_each`], for a kind that a cluster need not serve.
-    pub async fn copy_served(&self, url: &str, folder: &str) -> Vec<Value> {
-        let all = self.try_list(url).await.unwrap_or_else(|error| {
-            if !is_absent(&error) {
-                self.missed(url, &error);
-            }
-            Vec::new()
-        });
-        self.keep_each(url, folder, &all);
+    pub async fn copy_served(&self, url: &str) -> Vec<Value> {
+        let all = self.list_served(url).await.unwrap_or_default();
+        self.keep_each(url, &all);
         all
     }
 
-    fn keep_each(&self, url: &str, folder: &str, all: &[Value]) {
+    fn keep_each(&self, url: &str, all: &[Value]) {
+        let folder = resource(url);
         for object in all {
             let file = match url.contains("/namespaces/") || namespace(object).is_empty() {
                 true => format!("{folder}/{}.yaml", name(object)),
@@ -238,7 +289,13 @@ fn slim(mut object: Value) -> Value {
     object
 }
 
-pub fn is_absent(error: &anyhow::Error) -> bool {
+/// The plural that a list's URL names.
+pub fn resource(url: &str) -> &str {
+    let path = url.split_once('?').map_or(url, |(path, _)| path);
+    path.rsplit('/').next().unwrap_or_default()
+}
+
+fn is_absent(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(kube::Error::Api(status)) if status.code == 404)
 }
 

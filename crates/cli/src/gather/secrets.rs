@@ -1,16 +1,18 @@
 //! What the bundle has of Secrets: their outlines. Their values are only looked for, to be masked wherever they turn up.
 
 use farshore_common::object::{name, text};
+use farshore_runtime::Connector;
 use farshore_runtime::kubeconfig::Stored;
 use serde_json::{Value, json};
 
 use super::bundle::Bundle;
-use super::reader::{CORE, Reader};
+use super::reader::{CORE, Connection, Reader, why};
 use super::redact;
+use crate::install::credentials::Source;
 use crate::zone_state::secret_value;
 
 /// Keeps the outlines of a namespace's Secrets.
-pub async fn outline(cluster: &Reader<'_>, namespace: &str, file: &str) {
+pub async fn outline(cluster: &Reader<'_>, namespace: &str) {
     let Some(secrets) = cluster
         .list(&format!("{CORE}/namespaces/{namespace}/secrets"))
         .await
@@ -29,7 +31,8 @@ pub async fn outline(cluster: &Reader<'_>, namespace: &str, file: &str) {
             }
         }
     }
-    cluster.keep(file, secrets.iter().map(of_one).collect());
+    let outlines = secrets.iter().map(of_one).collect();
+    cluster.keep("secrets-metadata.yaml", outlines);
 }
 
 /// Hides the credentials that a Testudo Cluster or StorageRepository has in its own spec.
@@ -39,11 +42,18 @@ pub fn hide_inline(bundle: &Bundle, object: &Value) {
     }
 }
 
-/// Hides the token of a kubeconfig.
-pub fn hide_token(bundle: &Bundle, kubeconfig: &[u8]) {
-    if let Ok(stored) = Stored::parse(kubeconfig) {
-        bundle.hide(stored.token().unwrap_or_default());
+/// The client of a stored credential, whose token it hides.
+pub async fn connect(hub: &Reader<'_>, source: &Source, connector: &Connector) -> Connection {
+    let secret = match source.path() {
+        Some(path) => hub.get(&path).await.map_err(|error| why(&error))?,
+        None => Value::Null,
+    };
+    let kubeconfig = source.kubeconfig(&secret)?;
+    if let Ok(stored) = Stored::parse(&kubeconfig) {
+        hub.bundle.hide(stored.token().unwrap_or_default());
     }
+    let client = connector.connect(&kubeconfig, "gather").await;
+    client.map_err(|error| error.to_string())
 }
 
 /// Annotations are left out: `kubectl apply` copies the values there.

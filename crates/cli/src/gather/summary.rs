@@ -19,38 +19,28 @@ pub fn causes(bundle: &Bundle, name: &str, zone: &Zone) {
     let Some(objects) = &zone.objects else {
         return bundle.gap(&format!("zone {name}: causes were not analysed, because some of its objects on the hub could not be read"));
     };
-    let asked = (objects
-        .zones
-        .iter()
-        .map(|o| (ObjectKind::ProtectionZone, o.name_any())))
-    .chain(
-        objects
-            .groups
-            .iter()
-            .map(|o| (ObjectKind::ProtectionGroup, o.name_any())),
-    )
-    .chain(
-        objects
-            .replication
-            .iter()
-            .map(|o| (ObjectKind::ReplicationGroupStatus, o.name_any())),
-    )
-    .chain(
-        objects
-            .requests
-            .iter()
-            .map(|o| (ObjectKind::ProtectionRequest, o.name_any())),
-    );
-    for (kind, object) in asked {
-        if let Explanation::Unhealthy(chains) = explain(objects, kind, &object) {
-            for cause in chains.iter().filter_map(|chain| chain.last()) {
-                bundle.found(
-                    Topic::Cause,
-                    &format!("zone {name}: {cause} (`{}`)", cause.look),
-                );
+    for (kind, names) in [
+        (ObjectKind::ProtectionZone, names(&objects.zones)),
+        (ObjectKind::ProtectionGroup, names(&objects.groups)),
+        (
+            ObjectKind::ReplicationGroupStatus,
+            names(&objects.replication),
+        ),
+        (ObjectKind::ProtectionRequest, names(&objects.requests)),
+    ] {
+        for object in names {
+            if let Explanation::Unhealthy(chains) = explain(objects, kind, &object) {
+                for cause in chains.iter().filter_map(|chain| chain.last()) {
+                    let what = format!("zone {name}: {cause} (`{}`)", cause.look);
+                    bundle.found(Topic::Cause, &what);
+                }
             }
         }
     }
+}
+
+fn names(objects: &[impl ResourceExt]) -> Vec<String> {
+    objects.iter().map(ResourceExt::name_any).collect()
 }
 
 pub fn render(

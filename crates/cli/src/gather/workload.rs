@@ -4,18 +4,19 @@ use std::collections::BTreeSet;
 
 use farshore_api::meta::{WORKLOAD_NAMESPACE, components, labels};
 use farshore_api::names;
+use farshore_common::Seen;
 use farshore_common::object::{items, name, namespace, text};
-use farshore_common::{Cause, CauseKind, Seen};
-use farshore_runtime::failure::cause_of;
 use farshore_site_recovery_core::explain::ClusterObjects;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use serde_json::Value;
 
-use super::bundle::{Bundle, Topic};
 use super::hub::Zone;
 use super::logs;
-use super::reader::{APPS, CONCURRENCY, CORE, OURS, Options, Reader, WEBHOOKS, is_absent, why};
+use super::reader::{
+    APPS, CONCURRENCY, CORE, LEASES, NODES, OURS, Reader, STORAGE_CLASSES, WEBHOOKS,
+};
+use crate::install::component::{AGENT, MANAGER};
 use crate::rest::all_typed;
 
 /// What is read in each namespace: API, resource, file.
@@ -41,29 +42,16 @@ const NAMESPACED: [(&str, &str, &str); 6] = [
 ];
 
 /// Collects the clusters of a zone, and adds what they hold to its world.
-pub async fn collect(zone_name: &str, zone: &mut Zone, bundle: &Bundle, options: &Options) {
+pub async fn collect(hub: &Reader<'_>, zone_name: &str, zone: &mut Zone) {
     let namespaces = &zone.namespaces;
     let sites = zone.clients.iter().map(|(cluster, client)| async move {
         let folder = format!("workload/{zone_name}/{cluster}");
         let advice = format!(
             "To read it with your own context, add --cluster {zone_name}/{cluster}=CONTEXT"
         );
-        let site = match client {
-            Ok(client) => {
-                let reader = Reader::new(client.clone(), folder, bundle, options);
-                match reader.version(&advice).await {
-                    Ok(()) => site(&reader, namespaces.clone()).await,
-                    Err(error) => Seen::Unknown(
-                        error
-                            .downcast_ref()
-                            .map_or_else(|| why(&error).into(), cause_of),
-                    ),
-                }
-            }
-            Err(why) => {
-                bundle.found(Topic::Unread, &format!("{folder}: {why}. {advice}"));
-                Seen::Unknown(Cause::new(CauseKind::Kubeconfig, why))
-            }
+        let site = match hub.open(client, folder, &advice).await {
+            Ok(reader) => site(&reader, namespaces.clone()).await,
+            Err(cause) => Seen::Unknown(cause),
         };
         (cluster.clone(), site)
     });
@@ -74,12 +62,10 @@ pub async fn collect(zone_name: &str, zone: &mut Zone, bundle: &Bundle, options:
 }
 
 async fn site(site: &Reader<'_>, mut namespaces: BTreeSet<String>) -> Seen<ClusterObjects> {
-    let resources = site
-        .copy_each(&format!("{OURS}/drbdresources"), "crs/drbdresources")
-        .await;
-    site.copy_each(&format!("{OURS}/protectiongroups"), "crs/protectiongroups")
-        .await;
-    let nodes = site.copy_list(&format!("{CORE}/nodes"), "nodes.yaml").await;
+    let crs = site.below("crs");
+    let resources = crs.copy_each(&format!("{OURS}/drbdresources")).await;
+    crs.copy_each(&format!("{OURS}/protectiongroups")).await;
+    let nodes = site.copy_list(NODES).await;
     if let Some(nodes) = &nodes {
         let taints = nodes.iter().map(|node| {
             (
@@ -106,8 +92,7 @@ async fn site(site: &Reader<'_>, mut namespaces: BTreeSet<String>) -> Seen<Clust
 async fn agent_leases(site: &Reader<'_>, nodes: &[Value]) {
     let copy = |node| async move {
         let lease = names::agent_lease(name(node));
-        let url =
-            format!("/apis/coordination.k8s.io/v1/namespaces/{WORKLOAD_NAMESPACE}/leases/{lease}");
+        let url = format!("{LEASES}/namespaces/{WORKLOAD_NAMESPACE}/leases/{lease}");
         site.copy(&url, &format!("leases/{lease}.yaml")).await;
     };
     stream::iter(nodes)
@@ -120,15 +105,11 @@ async fn machines(site: &Reader<'_>, namespaces: &BTreeSet<String>) {
     for (api, plural, file) in NAMESPACED {
         let lists = stream::iter(namespaces).map(|namespace| async move {
             let url = format!("{api}/namespaces/{namespace}/{plural}");
-            site.try_list(&url).await.inspect_err(|error| {
-                // A cluster need not have snapshots.
-                if !is_absent(error) {
-                    site.missed(&url, error);
-                }
-            })
+            // A cluster need not have snapshots.
+            site.list_served(&url).await
         });
         let lists: Vec<_> = lists.buffered(CONCURRENCY).collect().await;
-        if lists.iter().any(Result::is_ok) {
+        if lists.iter().any(Option::is_some) {
             site.keep_list(file, &Vec::from_iter(lists.into_iter().flatten().flatten()));
         }
     }
@@ -137,11 +118,7 @@ async fn machines(site: &Reader<'_>, namespaces: &BTreeSet<String>) {
             .retain(|volume| namespaces.contains(text(&volume["spec"]["claimRef"]["namespace"])));
         site.keep_list("pv.yaml", &volumes);
     }
-    site.copy_list(
-        "/apis/storage.k8s.io/v1/storageclasses",
-        "storageclasses.yaml",
-    )
-    .await;
+    site.copy_list(STORAGE_CLASSES).await;
 }
 
 /// What the zone runs on the cluster.
@@ -156,25 +133,14 @@ async fn stack(site: &Reader<'_>) {
             format!("{WEBHOOKS}/site-recovery-workload"),
             "webhooks.yaml",
         ),
-        (
-            format!("{APPS}/{home}/deployments/workload-control-plane"),
-            "deployment.yaml",
-        ),
-        (
-            format!(
-                "{APPS}/{home}/daemonsets/site-recovery-site-recovery-workload-control-plane-agent"
-            ),
-            "daemonset.yaml",
-        ),
+        (format!("{APPS}/{home}/{MANAGER}"), "deployment.yaml"),
+        (format!("{APPS}/{home}/{AGENT}"), "daemonset.yaml"),
     ] {
         site.copy(&url, file).await;
     }
     let ours = format!("labelSelector={}", labels::ZONE);
-    site.copy_list(&format!("/apis/batch/v1/jobs?{ours}"), "jobs.yaml")
-        .await;
-    let pods = site
-        .copy_list(&format!("{CORE}/pods?{ours}"), "pods.yaml")
-        .await;
+    site.copy_list(&format!("/apis/batch/v1/jobs?{ours}")).await;
+    let pods = site.copy_list(&format!("{CORE}/pods?{ours}")).await;
     let pods = pods
         .iter()
         .flatten()

@@ -23,6 +23,8 @@ pub struct Package {
     pub namespace: &'static str,
     /// `app.kubernetes.io/component` of its objects.
     pub label: &'static str,
+    /// The `apiVersion` of its kinds; empty if it has none.
+    pub api: &'static str,
     /// Its CRDs, as a list.
     pub crds: fn() -> Value,
 }
@@ -33,6 +35,7 @@ pub const RAMEN_SITE: Package = Package {
     release: "ramen",
     namespace: ramen::meta::NAMESPACE,
     label: "ramen-dr-cluster",
+    api: ramen::API_VERSION,
     crds: || json!(ramen::crds::cluster()),
 };
 
@@ -64,6 +67,7 @@ impl Component {
                 release: "site-recovery",
                 namespace: "site-recovery-system",
                 label: components::PROTECTIONZONE_CONTROLLER,
+                api: "siterecovery.trilio.io/v1alpha1",
                 crds: || json!(farshore_api::crds::all()),
             },
             Self::Testudo => Package {
@@ -71,6 +75,7 @@ impl Component {
                 release: "testudo",
                 namespace: "disaster-system",
                 label: "testudo-operator",
+                api: testudo::API_VERSION,
                 crds: || json!(testudo::crds::all()),
             },
             Self::Ramen => Package {
@@ -84,6 +89,7 @@ impl Component {
                 release: "plans",
                 namespace: farshore_plan_api::NAMESPACE,
                 label: farshore_plan_api::OPERATOR,
+                api: "farshore.io/v1alpha1",
                 crds: || json!(farshore_plan_api::crds()),
             },
             Self::Console => Package {
@@ -91,6 +97,7 @@ impl Component {
                 release: "console",
                 namespace: "site-recovery-system",
                 label: "console",
+                api: "",
                 crds: || json!([]),
             },
         }
@@ -98,6 +105,11 @@ impl Component {
 }
 
 impl Package {
+    /// The API group of its kinds.
+    pub fn group(&self) -> Option<&'static str> {
+        Some(self.api.split_once('/')?.0)
+    }
+
     /// The query for its objects. Other products have a component `console` too, so the chart's name is part of it.
     pub fn query(&self) -> String {
         format!(
@@ -113,6 +125,10 @@ impl Package {
         label(object, CHART) == self.chart
     }
 }
+
+/// The workloads of a zone on a site, as paths below their namespace.
+pub const MANAGER: &str = "deployments/workload-control-plane";
+pub const AGENT: &str = "daemonsets/site-recovery-site-recovery-workload-control-plane-agent";
 
 /// The label with the name of an object's chart.
 pub const CHART: &str = "app.kubernetes.io/name";

@@ -7,8 +7,15 @@ use farshore_common::text::is_name;
 use farshore_runtime::frame::kubeconfig;
 use serde_json::{Value, json};
 
+use super::component::Component;
 use crate::rest;
 use crate::zone_state::secret_value;
+
+/// The engines that have an object for each site, with its kind.
+pub const CLUSTER_KINDS: [(Component, &str); 2] = [
+    (Component::Testudo, "Cluster"),
+    (Component::Ramen, "DRCluster"),
+];
 
 /// Where the kubeconfig of a site is. It has no `Debug`: it may hold one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,10 +51,12 @@ impl Source {
     }
 
     /// The kubeconfig, given the Secret at [`Self::path`]; null if there is none.
-    pub fn kubeconfig(&self, secret: &Value) -> Option<Vec<u8>> {
+    pub fn kubeconfig(&self, secret: &Value) -> Result<Vec<u8>, String> {
         match self {
-            Self::Secret { key, .. } => secret_value(secret, key),
-            Self::Inline(file) => Some(file.clone()),
+            Self::Secret { key, .. } => {
+                secret_value(secret, key).ok_or_else(|| format!("{self} has no key {key}"))
+            }
+            Self::Inline(file) => Ok(file.clone()),
         }
     }
 }
@@ -75,7 +84,7 @@ pub fn of_sites(object: &Value) -> Vec<(&str, Source)> {
 }
 
 /// That of a Testudo Cluster. `home` is the operator's namespace.
-pub fn of_testudo(cluster: &Value, home: &str) -> Source {
+fn of_testudo(cluster: &Value, home: &str) -> Source {
     let spec = &cluster["spec"];
     match text(&spec["kubeConfig"]).trim() {
         _ if spec["kubeConfigSecretRef"].is_object() => {
@@ -93,11 +102,15 @@ pub fn of_testudo(cluster: &Value, home: &str) -> Source {
     }
 }
 
-/// That of a DRCluster, if the Deployment of Ramen's hub has the transport `direct`.
-pub fn of_ramen(cluster: &Value, operator: &Value) -> Option<Source> {
-    let mut variables = items(&operator["spec"]["template"]["spec"]["containers"][0]["env"]);
+/// That of a Testudo Cluster, or of a DRCluster if Ramen's transport is `direct`. `operator` is the engine's Deployment.
+pub fn of_cluster(engine: Component, cluster: &Value, operator: Option<&Value>) -> Option<Source> {
+    let home = operator.map_or(engine.package().namespace, namespace);
+    if engine == Component::Testudo {
+        return Some(of_testudo(cluster, home));
+    }
+    let mut variables = items(&operator?["spec"]["template"]["spec"]["containers"][0]["env"]);
     let is_direct = variables.any(|it| it["name"] == "RAMEN_TRANSPORT" && it["value"] == "direct");
-    is_direct.then(|| Source::secret(namespace(operator), &json!({ "name": name(cluster) })))
+    is_direct.then(|| Source::secret(home, &json!({ "name": name(cluster) })))
 }
 
 #[cfg(test)]

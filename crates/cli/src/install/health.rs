@@ -18,31 +18,18 @@ pub enum Health {
 /// `None` for other kinds.
 pub fn of(kind: &str, object: &Value) -> Option<Health> {
     let status = &object["status"];
-    let (state, good, told) = match kind {
-        "Cluster" | "DisasterConfig" => (&status["status"], "Ready", status),
-        "StorageRepository" => (&status["status"], "Available", status),
-        "ProtectionZone" | "DRCluster" | "DRPolicy" => {
-            let own = condition(
-                object,
-                if kind == "ProtectionZone" {
-                    "Ready"
-                } else {
-                    "Validated"
-                },
-            );
-            (&own["status"], "True", own)
-        }
+    let (told, good) = match kind {
+        "Cluster" | "DisasterConfig" => (status, "Ready"),
+        "StorageRepository" => (status, "Available"),
+        "ProtectionZone" => (condition(object, "Ready"), "True"),
+        "DRCluster" | "DRPolicy" => (condition(object, "Validated"), "True"),
         _ => return None,
     };
-    let why = [&told["message"], &told["reason"], state].map(text);
-    Some(match text(state) {
-        state if state == good => Health::Ready,
+    let state = text(&told["status"]);
+    let mut why = [&told["message"], &told["reason"]].map(text).into_iter();
+    Some(match state {
+        _ if state == good => Health::Ready,
         "" | "Pending" => Health::Pending,
-        _ => Health::NotReady(
-            why.into_iter()
-                .find(|why| !why.is_empty())
-                .unwrap_or_default()
-                .into(),
-        ),
+        _ => Health::NotReady(why.find(|why| !why.is_empty()).unwrap_or(state).into()),
     })
 }

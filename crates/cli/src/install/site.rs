@@ -1,6 +1,8 @@
 //! The flag `--site`: a workload cluster, reached with a context of the user's kubeconfig.
 
+use farshore_common::object;
 use farshore_common::text::shell;
+use serde_json::Value;
 
 use crate::cluster::{Access, Cluster, name};
 use crate::exit::{Exit, advise};
@@ -58,6 +60,15 @@ impl Place {
     /// `Run: kubectl --context east …`.
     pub fn run(&self, words: &str) -> String {
         format!("Run: kubectl{} {words}", self.context_flag)
+    }
+
+    /// `Run: kubectl describe …` for an object of this resource.
+    pub fn describe(&self, resource: &str, object: &Value) -> String {
+        let words = format!("describe {resource} {}", object::name(object));
+        match object::namespace(object) {
+            "" => self.run(&words),
+            home => self.run(&format!("-n {home} {words}")),
+        }
     }
 
     /// A command of `kubectl dr` for this hub. kubectl passes a plugin only the flags after its name.

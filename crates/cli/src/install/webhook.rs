@@ -14,20 +14,18 @@ pub async fn failure(
     component: Component,
     namespace: &str,
 ) -> kube::Result<Option<String>> {
-    let (group, kind, spec) = match component {
+    let (kind, spec) = match component {
         Component::SiteRecovery => (
-            farshore_api::GROUP,
             "ProtectionGroup",
             json!({ "members": [{ "protectionRequestRef": "check" }] }),
         ),
         _ => (
-            farshore_plan_api::GROUP,
             "RecoveryRun",
             json!({ "mode": "Test", "planRef": { "name": "check" } }),
         ),
     };
     let object = json!({
-        "apiVersion": format!("{group}/v1alpha1"), "kind": kind, "spec": spec,
+        "apiVersion": component.package().api, "kind": kind, "spec": spec,
         "metadata": { "generateName": "check-", "namespace": namespace },
     });
     let path = rest::collection_of(&object) + "?dryRun=All&timeout=5s";

@@ -10,7 +10,6 @@ use farshore_common::{object, words};
 use farshore_runtime::rejection::{Rejection, classify};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::ServiceAccount;
-
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 

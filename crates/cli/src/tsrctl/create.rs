@@ -2,7 +2,6 @@
 
 use farshore_common::object::{self, text};
 use farshore_common::words;
-
 use serde_json::json;
 
 use super::account::{self, CredentialRequest};

@@ -1,7 +1,6 @@
 //! `zone-credential delete`.
 
 use kube::ResourceExt;
-
 use serde_json::json;
 
 use super::account;

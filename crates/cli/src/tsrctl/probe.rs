@@ -66,7 +66,7 @@ pub async fn check_all(cluster: &Cluster) -> anyhow::Result<Vec<PermissionCheck>
         let scc = |verb| Permission::new(OPENSHIFT, "securitycontextconstraints", verb);
         needed.extend(["get", "use"].map(scc));
     }
-    let asked = stream::iter(needed).map(async |permission| {
+    let asked = stream::iter(needed).map(async |permission: Permission| {
         let name = (permission.group == OPENSHIFT).then_some("privileged");
         let present = allowed(cluster, &permission, None, name).await?;
         Ok(PermissionCheck {

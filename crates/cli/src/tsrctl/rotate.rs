@@ -8,7 +8,6 @@ use farshore_site_recovery_core::zone::access::accepts;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
-
 use serde_json::json;
 use tokio::time::Instant;
 

@@ -12,6 +12,7 @@ const NOTICE: i64 = 30 * 24 * 60 * 60;
 
 pub fn judge(credential: &Credential, seen: &Observed) -> Finding {
     let Credential { site, source, .. } = credential;
+    let renew = fix(credential, &seen.place);
     let place = Place::new(site, None);
     let check = place.check("credential");
     let what = format!(
@@ -21,7 +22,7 @@ pub fn judge(credential: &Credential, seen: &Observed) -> Finding {
     let expires = match &credential.expires {
         Seen::Present(expires) => *expires,
         Seen::Absent => {
-            return check.failed(format!("{what} is missing"), fix(credential, &seen.place));
+            return check.failed(format!("{what} is missing"), renew);
         }
         Seen::Unknown(cause) => return check.unread(&what, cause),
     };
@@ -35,10 +36,7 @@ pub fn judge(credential: &Credential, seen: &Observed) -> Finding {
     let result = match (&credential.server, left) {
         (_, Some(..=0)) => Outcome::Failed,
         (Some(Err(cause)), _) if cause.kind != CauseKind::Unreachable => {
-            return check.failed(
-                format!("{what} does not work: {cause}"),
-                fix(credential, &seen.place),
-            );
+            return check.failed(format!("{what} does not work: {cause}"), renew);
         }
         // The stored address may work only from the hub. The operator's own view is reported with the hub.
         (Some(Err(cause)), _)
@@ -60,16 +58,12 @@ pub fn judge(credential: &Credential, seen: &Observed) -> Finding {
             let fix = format!(
                 "Check the cluster and the network. If only the hub reaches the stored address, add --site {site}=CONTEXT"
             );
-            return check.finding(Outcome::Unknown, message, fix).because(cause);
+            return check.unknown(message, fix).because(cause);
         }
         (_, Some(..NOTICE)) => Outcome::Warning,
         _ => return check.passed(format!("{what} works, and {lasts}")),
     };
-    check.finding(
-        result,
-        format!("{what} {lasts}"),
-        fix(credential, &seen.place),
-    )
+    check.finding(result, format!("{what} {lasts}"), renew)
 }
 
 fn fix(credential: &Credential, hub: &Place) -> String {

@@ -5,7 +5,7 @@ mod observe;
 mod settings;
 
 use farshore_common::Seen;
-use farshore_common::object::{items, label, name, namespace, path, text};
+use farshore_common::object::{label, namespace, path};
 use serde_json::Value;
 
 use self::observe::{Observed, Webhook};
@@ -13,7 +13,7 @@ use super::finding::{Finding, Place, Report};
 use super::read::all;
 use super::server;
 use crate::install::component::Component;
-use crate::install::rollout::{Rollout, obstacle};
+use crate::install::rollout::{Rollout, images, obstacle};
 use crate::install::site::Site;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -26,11 +26,8 @@ pub async fn report(hub: &Site, sites: &[Site], chosen: &[Component]) -> Report 
 fn decide(seen: &Observed, chosen: &[Component]) -> Report {
     let mut checks = server::judge(&seen.place, &seen.server, None);
     let Ok(hub) = &seen.server else {
-        let not_checked = vec!["Everything else, because the hub could not be read."];
-        return Report {
-            checks,
-            not_checked,
-        };
+        let limit = "Everything else, because the hub could not be read.";
+        return Report::new(checks, &[(true, limit)]);
     };
     checks.extend(operators(seen, chosen));
     checks.extend(
@@ -75,13 +72,7 @@ fn decide(seen: &Observed, chosen: &[Component]) -> Report {
             "Whether each workload is protected. Run: kubectl dr check --workload",
         ),
     ];
-    Report {
-        checks,
-        not_checked: limits
-            .into_iter()
-            .filter_map(|(applies, what)| applies.then_some(what))
-            .collect(),
-    }
+    Report::new(checks, &limits)
 }
 
 fn operators(seen: &Observed, chosen: &[Component]) -> Vec<Finding> {
@@ -122,16 +113,10 @@ fn operators(seen: &Observed, chosen: &[Component]) -> Vec<Finding> {
 fn workload(place: &Place, object: &Value, pods: &[Value]) -> Finding {
     let (check, rollout) = (place.check("workload"), Rollout::of(object));
     let kind = object["kind"].as_str().unwrap_or("Deployment");
-    let containers = items(&object["spec"]["template"]["spec"]["containers"]);
-    let images = Vec::from_iter(containers.map(|it| text(&it["image"]))).join(", ");
+    let images = Vec::from_iter(images(object)).join(", ");
     let state = format!("{kind} {}: {rollout}, {images}", path(object));
     let version = label(object, "app.kubernetes.io/version");
-    let describe = place.run(&format!(
-        "-n {} describe {} {}",
-        namespace(object),
-        kind.to_lowercase(),
-        name(object)
-    ));
+    let describe = place.describe(&kind.to_lowercase(), object);
     if !rollout.is_complete() {
         match obstacle(object, pods) {
             Some(why) => check.failed(

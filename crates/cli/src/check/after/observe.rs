@@ -13,42 +13,27 @@ use serde_json::Value;
 use super::super::finding::Place;
 use super::super::read::{self, List, Server, all};
 use crate::cluster::host;
-use crate::install::component::{CHART, Component, RAMEN_SITE};
+use crate::install::component::{AGENT, CHART, Component, MANAGER, RAMEN_SITE};
 use crate::install::credentials::{self, Source};
 use crate::install::site::Site;
 use crate::install::webhook;
 use crate::rest;
 use crate::tsrctl::Kubeconfig;
 
-/// The objects that configure an engine: its component, kind, API and plural.
-pub const SETTINGS: [(Component, &str, &str, &str); 7] = [
-    (
-        Component::SiteRecovery,
-        "ProtectionZone",
-        SITE_RECOVERY,
-        "protectionzones",
-    ),
-    (Component::Testudo, "Cluster", TESTUDO, "clusters"),
+/// The objects that configure an engine: its component, kind and plural.
+pub const SETTINGS: [(Component, &str, &str); 7] = [
+    (Component::SiteRecovery, "ProtectionZone", "protectionzones"),
+    (Component::Testudo, "Cluster", "clusters"),
     (
         Component::Testudo,
         "StorageRepository",
-        TESTUDO,
         "storagerepositories",
     ),
-    (
-        Component::Testudo,
-        "DisasterConfig",
-        TESTUDO,
-        "disasterconfigs",
-    ),
-    (Component::Ramen, "DRCluster", RAMEN, "drclusters"),
-    (Component::Ramen, "DRPolicy", RAMEN, "drpolicies"),
-    (Component::Plans, "RecoveryPlan", PLANS, "recoveryplans"),
+    (Component::Testudo, "DisasterConfig", "disasterconfigs"),
+    (Component::Ramen, "DRCluster", "drclusters"),
+    (Component::Ramen, "DRPolicy", "drpolicies"),
+    (Component::Plans, "RecoveryPlan", "recoveryplans"),
 ];
-const SITE_RECOVERY: &str = "siterecovery.trilio.io/v1alpha1";
-const TESTUDO: &str = farshore_api::testudo::API_VERSION;
-const RAMEN: &str = farshore_api::ramen::API_VERSION;
-const PLANS: &str = "farshore.io/v1alpha1";
 const WEBHOOKS: &str = "/apis/admissionregistration.k8s.io/v1";
 
 pub struct Observed {
@@ -139,11 +124,11 @@ pub async fn installation(hub: &Site, own: &[Site], chosen: &[Component]) -> Obs
         "labelSelector={CHART}+in+({})",
         Vec::from_iter(charts.chain(managers)).join(",")
     );
-    let settings = SETTINGS.map(async |(component, _, api, plural)| {
+    let settings = SETTINGS.map(async |(component, _, plural)| {
+        let api = format!("/apis/{}", Component::package(component).api);
         // RBAC also forbids a kind that does not exist. Every user may read the discovery.
-        match is_chosen(component) && !read::get(client, &format!("/apis/{api}")).await.is_absent()
-        {
-            true => read::list(client, &format!("/apis/{api}/{plural}")).await,
+        match is_chosen(component) && !read::get(client, &api).await.is_absent() {
+            true => read::list(client, &format!("{api}/{plural}")).await,
             false => Seen::Absent,
         }
     });
@@ -164,33 +149,22 @@ pub async fn installation(hub: &Site, own: &[Site], chosen: &[Component]) -> Obs
     let mut sites = Vec::new();
     for (credential, client) in &tried {
         let is_replaced = own.iter().any(|site| site.place.name == credential.site);
-        if let (Component::SiteRecovery, false, Some(client), Some(Ok(server))) = (
-            credential.component,
-            is_replaced,
-            client,
-            &credential.server,
-        ) {
+        if credential.component == Component::SiteRecovery
+            && !is_replaced
+            && let (Some(client), Some(Ok(server))) = (client, &credential.server)
+        {
             let place = Place::new(&credential.site, Some(&credential.site));
-            sites.push((place, client, Some(server.clone())));
+            sites.push(site_state(&seen, place, client, Some(server.clone())));
         }
     }
-    sites.extend(
-        own.iter()
-            .map(|site| (site.place.clone(), &site.cluster.client, None)),
-    );
-    let sites = join_all(
-        sites
-            .into_iter()
-            .map(|(place, client, server)| site_state(&seen, place, client, server)),
-    )
-    .await;
+    for Site { place, cluster } in own {
+        sites.push(site_state(&seen, place.clone(), &cluster.client, None));
+    }
+    let sites = join_all(sites).await;
     Observed {
         webhooks,
         sites,
-        credentials: tried
-            .into_iter()
-            .map(|(credential, _)| credential)
-            .collect(),
+        credentials: tried.into_iter().map(|it| it.0).collect(),
         ..seen
     }
 }
@@ -209,27 +183,12 @@ fn references(seen: &Observed) -> BTreeSet<(Component, &str, &str, Source)> {
         .iter()
         .flat_map(credentials::of_sites);
     found.extend(of_plans.map(|(site, source)| (Component::Plans, site, "", source)));
-    if let Some(operator) = seen.operator(Component::Testudo) {
-        let clusters = seen.of_kind("Cluster").iter();
-        found.extend(clusters.map(|it| {
-            (
-                Component::Testudo,
-                name(it),
-                "",
-                credentials::of_testudo(it, namespace(operator)),
-            )
-        }));
-    }
-    if let Some(operator) = seen.operator(Component::Ramen) {
-        let clusters = seen.of_kind("DRCluster").iter();
-        found.extend(clusters.filter_map(|it| {
-            Some((
-                Component::Ramen,
-                name(it),
-                "",
-                credentials::of_ramen(it, operator)?,
-            ))
-        }));
+    for (engine, kind) in credentials::CLUSTER_KINDS {
+        let operator = seen.operator(engine);
+        for cluster in seen.of_kind(kind).iter().filter(|_| operator.is_some()) {
+            let source = credentials::of_cluster(engine, cluster, operator);
+            found.extend(source.map(|source| (engine, name(cluster), "", source)));
+        }
     }
     found
 }
@@ -253,7 +212,7 @@ async fn credential(
             .map_or(Seen::Absent, Seen::Unknown),
         server: None,
     };
-    let Some(file) = source
+    let Ok(file) = source
         .kubeconfig(secret.present().unwrap_or(&Value::Null))
         .map(Kubeconfig)
     else {
@@ -287,13 +246,7 @@ async fn site_state(
     if server.is_ok() && members.any(|it| text(&it["name"]) == place.name) {
         // By name: a zone's credential may not list them.
         let apps = format!("/apis/apps/v1/namespaces/{WORKLOAD_NAMESPACE}");
-        for (title, path) in [
-            ("the workload manager", "deployments/workload-control-plane"),
-            (
-                "the node agent",
-                "daemonsets/site-recovery-site-recovery-workload-control-plane-agent",
-            ),
-        ] {
+        for (title, path) in [("the workload manager", MANAGER), ("the node agent", AGENT)] {
             workloads.push((title, read::get(client, &format!("{apps}/{path}")).await));
         }
         let own = format!(

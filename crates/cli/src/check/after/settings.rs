@@ -1,7 +1,7 @@
 //! Judges zones, clusters, stores and policies by what their operators report.
 
 use farshore_api::conditions::zone::{HIGH_LATENCY, LINK_HEALTHY, READY};
-use farshore_common::object::{items, name, namespace, text};
+use farshore_common::object::{items, name, text};
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -22,7 +22,7 @@ const WARNINGS: [&str; 4] = [
 
 pub fn judge(seen: &Observed) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for ((component, kind, api, plural), list) in SETTINGS.into_iter().zip(&seen.settings) {
+    for ((component, kind, plural), list) in SETTINGS.into_iter().zip(&seen.settings) {
         let check = seen.place.check(check_of(kind));
         findings.extend(list.unknown().map(|cause| check.unread(plural, cause)));
         // Without its operator an object's status is stale, and the operator is the one cause.
@@ -36,19 +36,12 @@ pub fn judge(seen: &Observed) -> Vec<Finding> {
             );
         }
         for object in all(list) {
-            let (group, _) = api.split_once('/').unwrap_or_default();
-            let scope = match namespace(object) {
-                "" => String::new(),
-                home => format!("-n {home} "),
-            };
+            let group = component.package().group().unwrap_or_default();
             let judge = Judge {
                 seen,
                 check,
                 title: format!("{kind} {}", name(object)),
-                describe: seen.place.run(&format!(
-                    "{scope}describe {plural}.{group} {}",
-                    name(object)
-                )),
+                describe: seen.place.describe(&format!("{plural}.{group}"), object),
             };
             findings.extend(judge.object(kind, object));
         }

@@ -59,13 +59,7 @@ fn decide(clusters: &[Observed], components: &[Component]) -> Report {
             "Whether the storage replicates between the sites.",
         ),
     ];
-    Report {
-        checks,
-        not_checked: limits
-            .into_iter()
-            .filter_map(|(applies, what)| applies.then_some(what))
-            .collect(),
-    }
+    Report::new(checks, &limits)
 }
 
 /// Only for a site that is one of the earlier clusters, or may be.

@@ -10,6 +10,7 @@ use super::super::finding::{Finding, Place};
 use super::super::read::all;
 use super::observe::Facts;
 use crate::install::component::Component;
+use crate::install::rollout::images;
 
 const OLDEST_VELERO: [u32; 3] = [1, 14, 0];
 
@@ -98,11 +99,7 @@ fn kubevirt(place: &Place, facts: &Facts) -> Finding {
             "Deployed" => check.passed(format!("KubeVirt {version} is deployed")),
             _ => check.warning(
                 format!("KubeVirt {} is not in the phase Deployed", path(own)),
-                place.run(&format!(
-                    "-n {} describe kubevirt {}",
-                    namespace(own),
-                    name(own)
-                )),
+                place.describe("kubevirt", own),
             ),
         }
     })
@@ -129,7 +126,7 @@ fn velero(place: &Place, facts: &Facts) -> Finding {
         let Some(server) = all(&facts.veleros).first() else {
             return check.passed("Velero is not installed; Testudo installs it for a Cluster with spec.veleroInstall");
         };
-        let image = text(&server["spec"]["template"]["spec"]["containers"][0]["image"]);
+        let image = images(server).next().unwrap_or_default();
         let tag = image.split('@').next().and_then(|named| named.rsplit(':').next());
         let (tag, home) = (tag.unwrap_or_default(), namespace(server));
         match parse_version(tag) {

@@ -13,7 +13,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::super::finding::{Finding, Outcome};
+use super::super::finding::Finding;
 use super::super::read::{get, look};
 use super::observe::End;
 use crate::rest;
@@ -99,8 +99,7 @@ fn found(end: &End<'_>, verb: &str, lease: Seen<Value>) -> Result<Value, Finding
 fn unknown(end: &End<'_>, why: &str) -> Finding {
     let place = &end.site.place;
     let describe = place.run(&format!("-n {WORKLOAD_NAMESPACE} describe pod {}", end.pod));
-    place.check("link-agent").finding(
-        Outcome::Unknown,
+    place.check("link-agent").unknown(
         format!("node {} is not measured: its agent {why}", end.node),
         format!("Repeat the check when the agent runs the current version. {describe}"),
     )

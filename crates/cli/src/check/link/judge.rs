@@ -176,8 +176,7 @@ impl<'a> Path<'a> {
             State::Aborted(why) => why,
             _ => "an agent gave an unexpected response",
         };
-        self.place.check(check).finding(
-            Outcome::Unknown,
+        self.place.check(check).unknown(
             self.say(format!("not measured: {why}")),
             "Repeat the check, or choose other nodes with --link=NODE,NODE",
         )

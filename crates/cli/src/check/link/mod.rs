@@ -20,7 +20,7 @@ use serde_json::json;
 use self::judge::Path;
 pub use self::observe::Api;
 use self::observe::{End, Usage};
-use super::finding::{Finding, Outcome, Report};
+use super::finding::{Finding, Report};
 use super::read::look;
 use crate::cluster::host;
 use crate::exit::Exit;
@@ -118,15 +118,9 @@ impl Test<'_> {
         format!("{}/{}", host::clock().now(), self.asked)
     }
 
-    fn unknown(&self, check: &'static str, message: String, fix: &str) -> Finding {
-        let check = self.hub.place.check(check);
-        check.finding(Outcome::Unknown, message, fix)
-    }
-
     fn too_few_ports(&self, check: &'static str, what: &str) -> Finding {
         let zone = self.zone.name_any();
-        self.unknown(
-            check,
+        self.hub.place.check(check).unknown(
             format!(
                 "{what} not measured: zone {zone} has too few reachable ports that no disk has"
             ),
@@ -175,8 +169,7 @@ impl Test<'_> {
     ) -> Result<Option<Throughput>, Finding> {
         let (usage, id) = (self.usage().await?, self.next_id());
         if let Some(failover) = &usage.failover {
-            return Err(self.unknown(
-                "link-throughput",
+            return Err(self.hub.place.check("link-throughput").unknown(
                 format!("throughput and MTU are not measured while FailoverRequest {failover} needs the link"),
                 "Repeat the check when it has ended",
             ));

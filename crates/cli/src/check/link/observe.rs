@@ -18,7 +18,7 @@ use kube::{Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::super::finding::{Finding, Outcome, Place};
+use super::super::finding::{Finding, Place};
 use super::super::read::look;
 use crate::exit::Exit;
 use crate::install::site::Site;
@@ -130,13 +130,10 @@ impl<'a> Cluster<'a> {
 
     fn ends(&self, zone: &ProtectionZone, only: &[String]) -> Ends<'a> {
         let (site, place) = (self.site, &self.site.place);
-        let unknown = |message: String, fix: String| {
-            let check = place.check("link-agent");
-            check.finding(Outcome::Unknown, message, fix)
-        };
+        let check = place.check("link-agent");
         if self.nodes.is_empty() {
             let fix = place.run(&format!("-n {WORKLOAD_NAMESPACE} get daemonsets,pods"));
-            return vec![Err(unknown("no node has an agent".into(), fix))];
+            return vec![Err(check.unknown("no node has an agent", fix))];
         }
         let spec = zone.spec.clusters.iter().find(|it| it.name == place.name);
         let network = spec.and_then(|spec| spec.replication_network.as_ref());
@@ -170,7 +167,7 @@ impl<'a> Cluster<'a> {
                 }
             };
             let message = format!("node {} is not measured: {why}", node.name);
-            Err(unknown(message, fix))
+            Err(check.unknown(message, fix))
         };
         chosen.map(end).collect()
     }

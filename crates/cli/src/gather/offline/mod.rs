@@ -111,7 +111,7 @@ fn server(files: &Files, folder: &str, lists: Vec<String>) -> Server {
 
 fn hub(files: &Files) -> Server {
     let ours = Component::ALL.map(|component| kinds(&component.package()));
-    let ours = ours.into_iter().flatten().map(|(_, _, url)| url);
+    let ours = ours.into_iter().flatten().map(|(_, url)| url);
     let others = [Lease::url_path(&(), None), EVENTS.into()];
     server(files, HUB_FOLDER, ours.chain(others).collect())
 }
