@@ -209,17 +209,17 @@ impl Args {
             "access": Value::from_iter(grants.iter().map(Grant::json)),
             "zone": zone.as_ref().map(Zone::json),
         });
-        match self.output {
-            Format::Json | Format::Yaml => self.output.print(&result, ""),
-            Format::Table | Format::Wide => Ok(()),
+        match self.output.is_text() {
+            true => Ok(()),
+            false => self.output.print(&result, ""),
         }
     }
 
     /// For a script, text is progress: stdout has only the one document at the end.
     fn print(&self, text: &str) -> anyhow::Result<()> {
-        match self.output {
-            Format::Json | Format::Yaml => output::note(text),
-            Format::Table | Format::Wide => output::print(text)?,
+        match self.output.is_text() {
+            true => output::print(text)?,
+            false => output::note(text),
         }
         Ok(())
     }
