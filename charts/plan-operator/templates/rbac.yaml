@@ -48,7 +48,7 @@ rules:
     resources: ["testfailovers"]
     verbs: ["get", "list", "watch", "create", "delete"]
   - apiGroups: ["testudo.softcdata.com"]
-    resources: ["disasterinstances", "disastergroups"]
+    resources: ["disasterinstances", "disastergroups", "disasterconfigs"]
     verbs: ["get", "list", "watch"]
   - apiGroups: ["testudo.softcdata.com"]
     resources: ["disasteroperations"]

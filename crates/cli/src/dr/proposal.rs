@@ -232,11 +232,10 @@ async fn report(
     written: Vec<(Value, &str)>,
     waiting: WaitOptions,
 ) -> anyhow::Result<()> {
-    let lines = written
-        .iter()
-        .map(|(object, done)| format!("{} {done}", reference(object)));
+    let (objects, done): (Vec<_>, Vec<_>) = written.into_iter().unzip();
+    let lines = (objects.iter().zip(done))
+        .map(|(object, done)| format!("{} {done}", progress::shown(object, &objects)));
     let lines = Vec::from_iter(lines).join("\n");
-    let objects = Vec::from_iter(written.into_iter().map(|(object, _)| object));
     let again = again(&objects);
     if waiting.wait {
         output::note(&lines);

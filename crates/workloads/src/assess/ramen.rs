@@ -159,6 +159,11 @@ pub(crate) fn check_member(
     if asked.keeps(drpc) {
         return found;
     }
+    let has_data = drpc.status.iter().any(|it| it.has_data_for(asked.target));
+    if found.is_empty() && !has_data && !drpc.accepts_loss_on(asked.target) {
+        let why = "It has no protected PVC, and starts only if its resources have been captured.";
+        found.push(Finding::new(Warning, &own, why));
+    }
     let unmet = [PEER_READY, PROTECTED]
         .into_iter()
         .find(|it| !is_true(all, it));

@@ -70,8 +70,8 @@ fn of_ramen() -> Vec<Case> {
         // The what-if has the fence among its commands.
         ("unfenced", &[metro], [OK, NO, OK], Recoverable),
         ("fenced", &[metro, fenced], [OK; 3], Recoverable),
-        // A plan does not check fences: its step would wait for the operator until it times out.
-        ("cut-off", &[metro, fenced, cut_off], [NO, NO, OK], Blocked),
+        // The operator reports a fenced standby in Protected, which is where a plan learns of it.
+        ("cut-off", &[metro, fenced, cut_off, late], [NO; 3], Blocked),
     ];
     rows.map(|row| case(row, true)).into()
 }
