@@ -69,5 +69,7 @@ kinds! {
     CSI_DRIVER = "storage.k8s.io/v1" "CSIDriver" "csidrivers";
     PRIORITY_CLASS = "scheduling.k8s.io/v1" "PriorityClass" "priorityclasses";
     RUNTIME_CLASS = "node.k8s.io/v1" "RuntimeClass" "runtimeclasses";
+    DEFINITION = "apiextensions.k8s.io/v1" "CustomResourceDefinition" "customresourcedefinitions";
+    CLUSTER_ROLE_BINDING = "rbac.authorization.k8s.io/v1" "ClusterRoleBinding" "clusterrolebindings";
     SELF_ACCESS_REVIEW = "authorization.k8s.io/v1" "SelfSubjectAccessReview" "selfsubjectaccessreviews";
 }

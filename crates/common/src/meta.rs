@@ -25,18 +25,34 @@ pub fn path(of: &ObjectMeta) -> String {
     format!("{}/{}", namespace(of), name(of))
 }
 
+/// The UID.
+pub fn uid(of: &ObjectMeta) -> &str {
+    of.uid.as_deref().unwrap_or_default()
+}
+
+/// Whether it has this finalizer.
+pub fn has_finalizer(of: &ObjectMeta, finalizer: &str) -> bool {
+    of.finalizers.iter().flatten().any(|it| it == finalizer)
+}
+
+/// The first of these objects that has this name.
+pub fn named<'a, K: kube::Resource>(all: &'a [K], wanted: &str) -> Option<&'a K> {
+    all.iter().find(|it| name(it.meta()) == wanted)
+}
+
 /// A label.
 pub fn label<'a>(of: &'a ObjectMeta, key: &str) -> &'a str {
-    entry(of.labels.as_ref(), key)
+    entry(&of.labels, key).unwrap_or_default()
 }
 
 /// An annotation.
 pub fn annotation<'a>(of: &'a ObjectMeta, key: &str) -> &'a str {
-    entry(of.annotations.as_ref(), key)
+    entry(&of.annotations, key).unwrap_or_default()
 }
 
-fn entry<'a>(map: Option<&'a BTreeMap<String, String>>, key: &str) -> &'a str {
-    map.and_then(|map| map.get(key)).map_or("", String::as_str)
+/// One of the labels or annotations, for a reader to whom empty and absent differ.
+pub fn entry<'a>(map: &'a Option<BTreeMap<String, String>>, key: &str) -> Option<&'a str> {
+    map.as_ref()?.get(key).map(String::as_str)
 }
 
 /// A time as the API stores it: in whole seconds.

@@ -119,7 +119,7 @@ pub fn namespace(object: &(impl Object + ?Sized)) -> &str {
 }
 
 /// `metadata.uid`.
-pub fn uid(object: &dyn Object) -> &str {
+pub fn uid(object: &(impl Object + ?Sized)) -> &str {
     object.metadata().field("uid", |meta| &meta.uid)
 }
 
@@ -256,6 +256,11 @@ pub fn find<'a, T: Object>(objects: &'a [T], in_namespace: &str, named: &str) ->
 /// Whether a pod or a VM instance has run to its end.
 pub fn has_finished(object: &dyn Object) -> bool {
     matches!(object.phase(), "Succeeded" | "Failed")
+}
+
+/// The condition of this type, if it is True.
+pub fn true_condition<'a>(object: &'a Value, type_: &str) -> Option<&'a Value> {
+    items(&object["status"]["conditions"]).find(|c| c["type"] == type_ && c["status"] == "True")
 }
 
 /// The names that the manifest of a pod, or a template of one, has for a PVC.

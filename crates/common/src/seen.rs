@@ -39,6 +39,15 @@ impl<T> Seen<T> {
         }
     }
 
+    /// The value or its absence, or why neither is known.
+    pub fn known(self) -> Result<Option<T>, Cause> {
+        match self {
+            Self::Present(value) => Ok(Some(value)),
+            Self::Absent => Ok(None),
+            Self::Unknown(why) => Err(why),
+        }
+    }
+
     /// Turns what was seen into something else, without a copy.
     pub fn map_into<U>(self, into: impl FnOnce(T) -> U) -> Seen<U> {
         match self {

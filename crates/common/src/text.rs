@@ -52,6 +52,11 @@ pub fn is_name(text: &str) -> bool {
         && text.chars().all(|c| plain(c) || "-.".contains(c))
 }
 
+/// An optional field of a spec, unless it is empty.
+pub fn given(field: &Option<String>) -> Option<&str> {
+    field.as_deref().filter(|text| !text.is_empty())
+}
+
 /// One line of Markdown without HTML, links, images or emphasis. Code spans are kept: they are inert.
 pub fn markdown(text: &str) -> String {
     let has_spans = text.matches('`').count().is_multiple_of(2) && !text.contains("``");

@@ -12,6 +12,12 @@ pub fn in_context(text: &str, context: &str) -> String {
         .replace(&format!("{ours}--context "), "kubectl --context ")
 }
 
+/// A kubectl command for a namespace of another cluster.
+pub fn kubectl(cluster: &str, namespace: &str, arguments: &str) -> String {
+    let [cluster, namespace] = [cluster, namespace].map(crate::text::shell);
+    format!("kubectl --context {cluster} -n {namespace} {arguments}")
+}
+
 /// Clause for a cluster that could not be read: `cluster east is unreachable (timed out after 10 s)`.
 pub fn unavailable(cluster: &str, cause: &Cause) -> String {
     let state = match cause.kind {
@@ -26,31 +32,20 @@ pub fn unavailable(cluster: &str, cause: &Cause) -> String {
 
 /// A moment in whole seconds, UTC.
 pub fn moment(at: Timestamp) -> String {
-    Timestamp::from_second(at.as_second())
-        .unwrap_or(at)
-        .to_string()
+    crate::conditions::whole_second(at).to_string()
 }
 
 /// Up to three names, then a count: `a, b, c and 4 more`.
 pub fn list<S: AsRef<str>>(names: &[S]) -> String {
-    let shown = names
-        .iter()
-        .take(3)
-        .map(AsRef::as_ref)
-        .collect::<Vec<_>>()
-        .join(", ");
-    match names.len() {
-        0 => "none".into(),
-        1..=3 => shown,
-        n => format!("{shown} and {} more", n - 3),
-    }
+    list_by(names, |name| name.as_ref().into())
 }
 
 /// As [`list`], naming each shown item with `say`; the others are only counted.
 pub fn list_by<T>(items: &[T], say: impl Fn(&T) -> String) -> String {
     let shown: Vec<String> = items.iter().take(3).map(say).collect();
     match items.len() {
-        0..=3 => list(&shown),
+        0 => "none".into(),
+        1..=3 => shown.join(", "),
         n => format!("{} and {} more", shown.join(", "), n - 3),
     }
 }

@@ -12,20 +12,15 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-pub use self::reads::{Address, CLUSTER_ROLE_BINDING, Facts, Place, Query};
+pub use self::reads::{Address, Facts, Place, Query};
 pub use self::steps::{Decision, Object, Operator, Step, Then};
 use super::{Record, Refusal, Stored, portable};
+pub use crate::kind::{CLUSTER_ROLE_BINDING, DEFINITION};
 use crate::kind::{DEPLOYMENT, Kind, NAMESPACE, SECRET, kind};
 use crate::object::{items, name, namespace, text};
 use crate::text::is_name;
 use crate::{ObjectRef, Seen};
 
-/// CustomResourceDefinition.
-pub const DEFINITION: Kind = kind(
-    "apiextensions.k8s.io/v1",
-    "CustomResourceDefinition",
-    "customresourcedefinitions",
-);
 const TOKEN: Kind = kind("v1", "TokenRequest", "serviceaccounts/token");
 /// The manual's page.
 pub const PAGE: &str = "docs/operations/losing-the-hub.md";

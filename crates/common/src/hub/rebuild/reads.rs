@@ -4,16 +4,9 @@ use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::kind::{Kind, kind};
+use crate::kind::{CLUSTER_ROLE_BINDING, Kind};
 use crate::text::is_name;
 use crate::{Cause, ObjectRef, Seen, object};
-
-/// ClusterRoleBinding. Only an administrator creates one, so it shows where something is really installed.
-pub const CLUSTER_ROLE_BINDING: Kind = kind(
-    "rbac.authorization.k8s.io/v1",
-    "ClusterRoleBinding",
-    "clusterrolebindings",
-);
 
 /// A cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -124,11 +117,8 @@ impl Facts {
     }
 
     fn select<T: DeserializeOwned>(&self, all: &Address, query: String) -> Result<Vec<T>, Cause> {
-        match self.ask(Query::List(all.clone(), query)) {
-            Seen::Present(objects) => Ok(objects),
-            Seen::Absent => Ok(Vec::new()),
-            Seen::Unknown(why) => Err(why),
-        }
+        let objects = self.ask::<Vec<T>>(Query::List(all.clone(), query));
+        Ok(objects.known()?.unwrap_or_default())
     }
 
     /// Whether the hub serves a kind.
@@ -143,6 +133,7 @@ impl Facts {
     }
 
     /// The namespaces in which an administrator has given a ServiceAccount of this name a role on the whole cluster.
+    /// Only an administrator can, so they show where something is really installed.
     pub fn homes(&self, place: Place, account: &str) -> Result<Vec<String>, Cause> {
         let all: Vec<ClusterRoleBinding> = self.list(&place.all(CLUSTER_ROLE_BINDING, ""), "")?;
         let subjects = all.into_iter().flat_map(|it| it.subjects).flatten();
