@@ -7,7 +7,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_common::meta::{name, namespace, time};
+use farshore_common::meta::{entry, name, namespace, time};
+use farshore_common::text::given;
 use farshore_common::{Note, Problem, Seen};
 use farshore_testudo_api::drill::{
     DisasterDrill, DisasterDrillStatus, DrillState, RestoreMode, ValidationResults, reason,
@@ -81,20 +82,11 @@ pub fn target<'a>(drill: &'a DisasterDrill, instance: &'a DisasterInstance) -> O
 }
 
 fn named_target(drill: &DisasterDrill) -> Option<&str> {
-    drill
-        .spec
-        .target_cluster
-        .as_deref()
-        .filter(|cluster| !cluster.is_empty())
+    given(&drill.spec.target_cluster)
 }
 
 fn annotation<'a>(drill: &'a DisasterDrill, key: &str) -> Option<&'a str> {
-    drill
-        .metadata
-        .annotations
-        .as_ref()?
-        .get(key)
-        .map(String::as_str)
+    entry(&drill.metadata.annotations, key)
 }
 
 /// Takes a drill at most one state further.

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::meta::{name, namespace};
-use farshore_common::{Problem, conditions, words};
+use farshore_common::meta::{self, name, namespace};
+use farshore_common::{Problem, words};
 use farshore_testudo_api::group::{DisasterGroup, DisasterGroupStatus, condition, reason};
 use farshore_testudo_api::instance::{DisasterInstance, FsmState};
 use jiff::Timestamp;
+
+use crate::readiness::Report;
 
 /// Why its levels cannot be gone through.
 pub fn spec_error(group: &DisasterGroup) -> Option<String> {
@@ -36,12 +38,7 @@ pub fn status(
 ) -> DisasterGroupStatus {
     let members: BTreeSet<_> = group.spec.levels.iter().flatten().collect();
     let those = |test: fn(Option<FsmState>) -> bool| -> Vec<&String> {
-        let state = |member: &str| {
-            instances
-                .iter()
-                .find(|i| name(&i.metadata) == member)
-                .map(DisasterInstance::state)
-        };
+        let state = |member: &str| meta::named(instances, member).map(DisasterInstance::state);
         members
             .iter()
             .copied()
@@ -74,18 +71,11 @@ pub fn status(
     });
 
     let mut status = group.status.clone().unwrap_or_default();
-    let ready = unready.is_none().into();
+    let ready = unready.is_none();
     let (why, message) =
         unready.unwrap_or((reason::ALL_PROTECTED, "All members are Protected.".into()));
-    conditions::set(
-        &mut status.conditions,
-        condition::READY,
-        ready,
-        why,
-        message,
-        group.metadata.generation,
-        now,
-    );
+    let mut report = Report::new(&mut status.conditions, &group.metadata, now);
+    report.set(condition::READY, ready, why, &message);
     status.total_instances = members.len() as i32;
     status.ready_instances = (members.len() - unprotected.len()) as i32;
     (status.reason, status.message) = wrong

@@ -1,7 +1,17 @@
 //! The kinds of Kubernetes and Velero that the operator reads or writes.
 
 pub use farshore_common::kind::*;
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::names;
 pub use farshore_velero::kinds::*;
+
+farshore_common::kinds! {
+    AUTOSCALER = "autoscaling/v2" "HorizontalPodAutoscaler" "horizontalpodautoscalers";
+    RESOURCE_QUOTA = "v1" "ResourceQuota" "resourcequotas";
+    ROLE = "rbac.authorization.k8s.io/v1" "Role" "roles";
+    CLUSTER_ROLE = "rbac.authorization.k8s.io/v1" "ClusterRole" "clusterroles";
+    ROLE_BINDING = "rbac.authorization.k8s.io/v1" "RoleBinding" "rolebindings";
+}
 
 /// Testudo's own kinds that a site has copies of.
 pub mod own {
@@ -25,5 +35,21 @@ pub fn group_resource(kind: Kind) -> String {
     match kind.api_version.split_once('/') {
         Some((group, _)) => format!("{}.{group}", kind.plural),
         None => kind.plural.into(),
+    }
+}
+
+/// The kind that syncs this part of an application.
+pub fn sync(part: Part) -> Kind {
+    match part {
+        Part::Data => own::DATA_SYNC,
+        Part::Resources => own::RESOURCE_SYNC,
+    }
+}
+
+/// The name of an instance's sync of that kind.
+pub fn sync_name(part: Part, instance: &str) -> String {
+    match part {
+        Part::Data => names::data_sync(instance),
+        Part::Resources => names::resource_sync(instance),
     }
 }

@@ -24,6 +24,7 @@ pub mod statistics;
 pub mod storage;
 pub mod sync;
 pub mod velero_install;
+mod volumes;
 
 /// An object that a test has written as JSON.
 #[cfg(test)]

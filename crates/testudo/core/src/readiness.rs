@@ -1,5 +1,6 @@
 //! Faults and conditions that several kinds report alike.
 
+use farshore_common::conditions::Truth;
 use farshore_common::{Cause, Note, ObjectRef, conditions, words};
 use farshore_testudo_api::meta::annotations::FORCE_DELETE;
 use jiff::Timestamp;
@@ -57,7 +58,7 @@ impl<'a> Report<'a> {
     }
 
     /// Returns whether the reason is new.
-    pub fn set(&mut self, type_: &str, holds: bool, reason: &str, message: &str) -> bool {
+    pub fn set(&mut self, type_: &str, holds: impl Into<Truth>, reason: &str, text: &str) -> bool {
         let known = self
             .conditions
             .iter()
@@ -67,7 +68,7 @@ impl<'a> Report<'a> {
             type_,
             holds.into(),
             reason,
-            message,
+            text,
             self.generation,
             self.now,
         );

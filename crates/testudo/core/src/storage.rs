@@ -84,10 +84,7 @@ fn left_behind(repository: &StorageRepository, backup: &str) -> Fault {
         "" => "the former bucket",
         old => old,
     };
-    let (namespace, name) = (
-        object.namespace.as_deref().unwrap_or_default(),
-        object.name.as_deref().unwrap_or_default(),
-    );
+    let (namespace, name) = meta::namespace_and_name(object);
     let problem = Problem::new(
         format!("The bucket was changed to {new}, which lacks the backup {backup}"),
         format!("the restore points are in {old}"),

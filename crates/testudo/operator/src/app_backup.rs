@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use farshore_common::object::name as name_of;
 use farshore_common::projection::Pod;
-use farshore_common::{Note, Problem, Seen, text, words};
+use farshore_common::{Problem, Seen, text, words};
 use farshore_testudo_api::app_backup::{AppBackupPhase, FROZEN_PODS};
 use farshore_testudo_api::meta::annotations::FORCE_DELETE;
 use farshore_testudo_api::meta::finalizers;
@@ -61,11 +61,8 @@ pub(crate) async fn reconcile(cx: &Context, mut app: AppBackup) -> Result<Requeu
     let mut outcome = Ok(decision.requeue.into());
     for step in &decision.steps {
         if let Err(error) = act(&remote.unwatched(), step).await {
-            cx.publish(
-                &seen.app,
-                &[Note::warning("ReconcileError", error.to_string())],
-            )
-            .await;
+            cx.warn(&seen.app, "ReconcileError", error.to_string())
+                .await;
             outcome = Err(error);
         }
     }
@@ -243,8 +240,7 @@ async fn finalize(cx: &Context, mut app: AppBackup, deadline: Timestamp) -> Resu
         let message = format!(
             "Backups remain on cluster {clusters} until their ttl expires. Delete any Velero Schedule of this AppBackup manually."
         );
-        cx.publish(&app, &[Note::warning("CleanupIncomplete", message)])
-            .await;
+        cx.warn(&app, "CleanupIncomplete", message).await;
     }
     cx.remove_finalizer(&mut app, finalizers::COMMON).await?;
     Ok(Requeue::Change)

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use farshore_common::kind::{Kind, kind};
+use farshore_common::kind::Kind;
 use farshore_common::{CauseKind, Seen};
 use farshore_runtime::frame::lock;
 use farshore_testudo_api::instance::DisasterInstance;
@@ -15,7 +15,7 @@ use farshore_testudo_core::application::{
     Application, FurtherKinds, ListedKind, Unusable, WorkloadKind,
 };
 use farshore_testudo_core::instance::overlap::Contents;
-use farshore_testudo_core::kinds;
+use farshore_testudo_core::kinds::{self, AUTOSCALER, DEFINITION};
 use farshore_testudo_core::sync::last;
 use futures::future::{BoxFuture, join, join_all, try_join, try_join_all};
 use kube::ResourceExt;
@@ -24,17 +24,6 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::{ClusterClient, Context, Result};
-
-const AUTOSCALER: Kind = kind(
-    "autoscaling/v2",
-    "HorizontalPodAutoscaler",
-    "horizontalpodautoscalers",
-);
-const DEFINITION: Kind = kind(
-    "apiextensions.k8s.io/v1",
-    "CustomResourceDefinition",
-    "customresourcedefinitions",
-);
 
 /// How much of it is read.
 #[derive(Clone, Copy, PartialEq)]
@@ -213,34 +202,28 @@ fn intern(name: &str) -> &'static str {
 }
 
 /// The workloads, pods and PVCs of these namespaces, whoever selects them.
-pub(crate) async fn contents(cx: &Context, cluster: &str, namespaces: &[String]) -> Seen<Contents> {
+pub(crate) async fn contents(
+    cx: &Context,
+    cluster: &str,
+    namespaces: &[String],
+) -> Result<Contents> {
     let remote = cx.cluster(cluster).await;
     let mut all = Contents::default();
     for namespace in namespaces.iter().filter(|name| !name.is_empty()) {
-        let read = async {
-            for kind in WorkloadKind::BASIC {
-                all.workloads
-                    .extend(list(&remote, kind.api(), namespace).await?);
-            }
-            let pods = remote.view(kinds::POD, namespace);
-            all.pods.append(&mut pods.list("").await?);
-            let claims = remote.view(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
-            all.claims.append(&mut claims.list("").await?);
-            Result::<()>::Ok(())
-        };
-        if let Err(error) = read.await {
-            return Seen::Unknown(error.into());
+        for kind in WorkloadKind::BASIC {
+            all.workloads
+                .extend(list(&remote, kind.api(), namespace).await?);
         }
+        let pods = remote.view(kinds::POD, namespace);
+        all.pods.append(&mut pods.list("").await?);
+        let claims = remote.view(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
+        all.claims.append(&mut claims.list("").await?);
         let mut optional = FurtherKinds::optional();
-        match further_workloads(&remote, &mut optional, namespace).await {
-            Ok(found) => {
-                let held = found.into_iter().filter(|(kind, w)| kind.holds(w));
-                all.workloads.extend(held.map(|(_, workload)| workload));
-            }
-            Err(error) => return Seen::Unknown(error.into()),
-        }
+        let found = further_workloads(&remote, &mut optional, namespace).await?;
+        let held = found.into_iter().filter(|(kind, w)| kind.holds(w));
+        all.workloads.extend(held.map(|(_, workload)| workload));
     }
-    Seen::Present(all)
+    Ok(all)
 }
 
 /// All namespaces of a cluster.
@@ -249,15 +232,7 @@ pub(crate) async fn namespaces(cx: &Context, cluster: &str) -> Seen<Vec<ObjectMe
     struct Namespace {
         metadata: ObjectMeta,
     }
-    let all = cx
-        .cluster(cluster)
-        .await
-        .view::<Namespace>(kinds::NAMESPACE, "")
-        .look_all("")
-        .await;
-    all.map_into(|all| {
-        all.into_iter()
-            .map(|namespace| namespace.metadata)
-            .collect()
-    })
+    let remote = cx.cluster(cluster).await;
+    let all = remote.view::<Namespace>(kinds::NAMESPACE, "");
+    all.look_some("", |it| Some(it.metadata)).await
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use farshore_common::kind::Kind;
-use farshore_common::{Cause, CauseKind, Seen};
+use farshore_common::{Cause, CauseKind, Note, Seen};
 use farshore_runtime::Process;
 use farshore_runtime::frame::{
     ClusterClient, Engine, Frame, Objects, Own, Readable, Watch, kubeconfig, lock,
@@ -15,12 +15,14 @@ use farshore_runtime::frame::{
 use farshore_testudo_api::cluster_settings::ClusterSettings;
 use farshore_testudo_api::meta::MANAGER;
 use farshore_testudo_api::{API_VERSION, Cluster, GROUP, StorageRepository, velero};
-use farshore_testudo_core::readiness;
 use farshore_testudo_core::settings::Settings;
+use farshore_testudo_core::{kinds, readiness};
 use futures::future::BoxFuture;
 use kube::ResourceExt;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::Result;
 use crate::hub_access::Copies;
 use crate::store::{Store, Stores};
 
@@ -154,6 +156,17 @@ impl Context {
     /// Objects of another kind in the operator's namespace.
     pub fn hub_json(&self, kind: Kind) -> Objects<Value> {
         self.local(kind, &self.process().namespace)
+    }
+
+    /// The JSON under a key of one of the operator's ConfigMaps, unless that is gone or damaged.
+    pub async fn record<T: DeserializeOwned>(&self, name: &str, key: &str) -> Result<Option<T>> {
+        let found = self.hub_json(kinds::CONFIG_MAP).get(name).await?;
+        Ok(found.and_then(|found| serde_json::from_str(found["data"][key].as_str()?).ok()))
+    }
+
+    /// Publishes a warning about an object.
+    pub async fn warn<K: Own>(&self, about: &K, reason: &str, message: String) {
+        self.publish(about, &[Note::warning(reason, message)]).await;
     }
 }
 

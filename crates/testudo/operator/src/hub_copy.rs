@@ -8,6 +8,7 @@ use std::time::Duration;
 use farshore_common::hub::Hub;
 use farshore_common::object::{name, text};
 use farshore_common::{Cause, ObjectRef};
+use farshore_runtime::failure::timed_out;
 use farshore_runtime::frame::{Own, lock};
 use farshore_testudo_api::hub_copy::{self, CLAIM, INDEX, InstanceCopy, LABEL, SLOT};
 use farshore_testudo_api::{
@@ -111,8 +112,7 @@ async fn save_in_time(
     repository: Option<&str>,
 ) -> Result<(), Cause> {
     let saved = timeout(LIMIT, Box::pin(save(cx, known, hub, copy, repository))).await;
-    let saved =
-        saved.unwrap_or_else(|_| Err(format!("timed out after {} s", LIMIT.as_secs()).into()));
+    let saved = saved.unwrap_or_else(|_| Err(timed_out(LIMIT)));
     saved.map_err(|why| match repository {
         None => why,
         Some(name) => {

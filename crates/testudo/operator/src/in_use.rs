@@ -2,6 +2,7 @@
 //! could run, and nothing could clean up after itself.
 
 use farshore_common::meta;
+use farshore_common::object::text;
 use farshore_runtime::frame::Own;
 use farshore_testudo_api::meta::annotations::FORCE_DELETE;
 use farshore_testudo_api::{AppBackup, AppRestore, DisasterConfig, DisasterInstance};
@@ -56,11 +57,7 @@ async fn users(cx: &Context, kind: &str, name: &str) -> Result<Vec<String>> {
         let mut note = |object: Value| {
             if names(&object["spec"], kind, name) {
                 let words = [&object["kind"], &object["metadata"]["name"]];
-                users.push(
-                    words
-                        .map(|word| word.as_str().unwrap_or_default())
-                        .join(" "),
-                );
+                users.push(words.map(text).join(" "));
             }
             Ok(())
         };

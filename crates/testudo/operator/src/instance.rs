@@ -11,7 +11,7 @@ use farshore_testudo_api::instance::{DisasterInstance, FsmState, Rpo, Trend, con
 use farshore_testudo_api::meta::{finalizers, labels};
 use farshore_testudo_api::operation::{DisasterOperation, OperationState};
 use farshore_testudo_api::sync::{DataSync, ResourceSync};
-use farshore_testudo_api::{API_VERSION, DisasterDrill, names};
+use farshore_testudo_api::{DisasterDrill, names};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
 use farshore_testudo_core::instance::{Action, Observed, Syncs, decide, policy_name};
@@ -175,7 +175,8 @@ async fn earlier_instances(
         && may_ask
         && config.is_some_and(DisasterConfig::is_ready)
     {
-        application::contents(cx, own[0], &instance.spec.namespaces).await
+        let read = application::contents(cx, own[0], &instance.spec.namespaces).await;
+        read.map_or_else(|error| Seen::Unknown(error.into()), Seen::Present)
     } else {
         Seen::Unknown(format!("cluster {} has not been read yet", own[0]).into())
     };
@@ -243,32 +244,18 @@ async fn create_sync(
     part: Part,
     trigger: Value,
 ) -> Result<()> {
-    let name = instance.name_any();
-    let manifest = |kind: &str, sync: String| {
-        json!({
-            "apiVersion": API_VERSION,
-            "kind": kind,
-            "metadata": {
-                "name": sync,
-                "labels": {labels::INSTANCE: names::label(&name)},
-                "ownerReferences": [instance.controller_owner_ref(&())],
-            },
-            "spec": {"instance": name, "trigger": trigger},
-        })
-    };
-    match part {
-        Part::Data => {
-            cx.hub::<DataSync>()
-                .create(&manifest("DataSync", names::data_sync(&name)))
-                .await?
-        }
-        Part::Resources => {
-            cx.hub::<ResourceSync>()
-                .create(&manifest("ResourceSync", names::resource_sync(&name)))
-                .await?
-        }
-    };
-    Ok(())
+    let (kind, name) = (kinds::sync(part), instance.name_any());
+    let manifest = json!({
+        "apiVersion": kind.api_version,
+        "kind": kind.kind,
+        "metadata": {
+            "name": kinds::sync_name(part, &name),
+            "labels": {labels::INSTANCE: names::label(&name)},
+            "ownerReferences": [instance.controller_owner_ref(&())],
+        },
+        "spec": {"instance": name, "trigger": trigger},
+    });
+    cx.hub_json(kind).create(&manifest).await.map(drop)
 }
 
 /// Merges `spec` into one of an instance's syncs.
@@ -278,19 +265,8 @@ pub(crate) async fn patch_sync(
     part: Part,
     spec: &Value,
 ) -> Result<()> {
-    let patch = json!({"spec": spec});
-    match part {
-        Part::Data => {
-            cx.hub::<DataSync>()
-                .merge(&names::data_sync(instance), &patch)
-                .await
-        }
-        Part::Resources => {
-            cx.hub::<ResourceSync>()
-                .merge(&names::resource_sync(instance), &patch)
-                .await
-        }
-    }
+    let (name, patch) = (kinds::sync_name(part, instance), json!({"spec": spec}));
+    cx.hub_json(kinds::sync(part)).merge(&name, &patch).await
 }
 
 /// The metrics of instances. The label is `name`, since Prometheus has its own `instance`.

@@ -4,7 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_common::{Cause, ObjectRef};
 use farshore_testudo_api::{Cluster, StorageRepository, names};
 use farshore_testudo_core::{kinds, location, storage};
-use farshore_velero::location::unavailable;
+use farshore_velero::location::{credentials_file, unavailable};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
@@ -76,7 +76,7 @@ async fn ensure(
 
 /// Keeps one repository's key in the Secret that all share.
 async fn credential(on: &ClusterClient, repository: &str, access: &Access) -> Result<()> {
-    let file = BASE64_STANDARD.encode(access.credentials_file());
+    let file = BASE64_STANDARD.encode(credentials_file(&access.keys));
     let (secrets, name) = (on.velero::<Value>(kinds::SECRET), names::CREDENTIALS_SECRET);
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": {repository: file}});
     let done = match secrets.get(name).await? {

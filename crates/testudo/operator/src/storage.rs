@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_common::{Cause, Note};
+use farshore_common::{Cause, Note, object};
 use farshore_runtime::metrics::{Figures, labels};
 use farshore_testudo_api::meta::{self, finalizers};
 use farshore_testudo_api::storage::ADDRESS;
@@ -105,9 +105,7 @@ pub(crate) async fn withdraw_from(cluster: &ClusterClient, repository: &str) -> 
         names::label(repository)
     );
     for location in locations.list(&selector).await? {
-        locations
-            .delete(location["metadata"]["name"].as_str().unwrap_or_default())
-            .await?;
+        locations.delete(object::name(&location)).await?;
     }
     let secrets = cluster.velero::<Value>(kinds::SECRET);
     if secrets.get(names::CREDENTIALS_SECRET).await?.is_some() {

@@ -11,7 +11,7 @@ use farshore_runtime::s3::{Bucket, Location};
 use farshore_testudo_api::StorageRepository;
 use farshore_testudo_api::storage::{AddressingStyle, StorageRepositorySpec};
 use farshore_testudo_core::storage::Usage;
-use farshore_velero::location::{credentials_file, is_valid_key};
+use farshore_velero::location::is_valid_key;
 
 use kube::ResourceExt;
 use tokio::time::Instant;
@@ -30,7 +30,7 @@ pub(crate) struct Stores {
 /// The secrets of a StorageRepository.
 #[derive(PartialEq)]
 pub(crate) struct Access {
-    keys: [String; 2],
+    pub keys: [String; 2],
     /// The certificate authority in base64.
     pub ca: Option<String>,
 }
@@ -58,11 +58,6 @@ impl Access {
             None => None,
         };
         Ok(Self { keys, ca })
-    }
-
-    /// The keys as Velero's plugin reads them.
-    pub fn credentials_file(&self) -> String {
-        credentials_file(&self.keys)
     }
 }
 

@@ -158,11 +158,7 @@ fn hooks(spec: &Value, pod: &Pod, stage: &str) -> Vec<Hook> {
 }
 
 fn thaw_command(cluster: &str, pod: &Pod, post: &[Hook]) -> String {
-    let kubectl = format!(
-        "kubectl --context {} -n {}",
-        shell(cluster),
-        shell(namespace(pod))
-    );
+    let kubectl = words::kubectl(cluster, namespace(pod), "exec");
     let exec = |hook: &Hook| {
         let container = match hook.container.as_str() {
             "" => pod.spec.containers.first().map_or("", |first| &first.name),
@@ -170,12 +166,12 @@ fn thaw_command(cluster: &str, pod: &Pod, post: &[Hook]) -> String {
         };
         let words: Vec<String> = hook.command.iter().map(|word| shell(word)).collect();
         let (pod, container) = (shell(name(pod)), shell(container));
-        format!("{kubectl} exec {pod} -c {container} -- {}", words.join(" "))
+        format!("{kubectl} {pod} -c {container} -- {}", words.join(" "))
     };
     let command = post.iter().map(exec).collect::<Vec<_>>().join("; ");
     if command.len() <= LONGEST_COMMAND {
         command
     } else {
-        format!("{kubectl} exec -it {} -- sh", shell(name(pod)))
+        format!("{kubectl} -it {} -- sh", shell(name(pod)))
     }
 }

@@ -1,5 +1,7 @@
 //! What is created for an AppBackup.
 
+use farshore_common::meta::uid;
+use farshore_common::text::given;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::policy::PolicyType;
 use farshore_testudo_api::{API_VERSION, AppBackup, names, velero};
@@ -11,7 +13,7 @@ use crate::schedule::{self, Schedule};
 
 /// Selects the Backups that an AppBackup took of a cluster. Velero copies those of the other cluster there too.
 pub fn selector(app: &AppBackup, cluster: &str) -> String {
-    let uid = app.metadata.uid.as_deref().unwrap_or_default();
+    let uid = uid(&app.metadata);
     format!(
         "{}={},{}={uid}",
         labels::APP_BACKUP_CLUSTER,
@@ -63,10 +65,7 @@ fn labels_of(app: &AppBackup, type_: &str) -> Value {
     let mut all = given.cloned().unwrap_or_default();
     for (key, value) in [
         (labels::APP_BACKUP_NAME, name_of(app)),
-        (
-            labels::APP_BACKUP_UID,
-            app.metadata.uid.as_deref().unwrap_or_default(),
-        ),
+        (labels::APP_BACKUP_UID, uid(&app.metadata)),
         (labels::APP_BACKUP_NAMESPACES, &namespaces.join(".")),
         (labels::APP_BACKUP_CLUSTER, &app.spec.cluster),
         (labels::APP_BACKUP_TYPE, type_),
@@ -82,12 +81,8 @@ fn spec(seen: &Observed) -> velero::BackupSpec {
         repository_of(&seen.app),
         &seen.app.spec.cluster,
     ));
-    spec.ttl = seen
-        .policy
-        .as_ref()
-        .and_then(|p| p.spec.ttl.clone())
-        .filter(|ttl| !ttl.is_empty())
-        .or(spec.ttl);
+    let ttl = seen.policy.as_ref().and_then(|p| given(&p.spec.ttl));
+    spec.ttl = ttl.map(String::from).or(spec.ttl);
     spec
 }
 
@@ -96,23 +91,17 @@ fn object(kind: &str, name: &str, labels: &Value, spec: &Value) -> Value {
     json!({"apiVersion": velero::API_VERSION, "kind": kind, "metadata": metadata, "spec": spec})
 }
 
-/// Velero's own limit for volumes, 4 h, is put just behind ours.
-fn with_timeout(mut object: Value, seen: &Observed) -> Value {
+/// A Backup or a Schedule. Velero's own limit for volumes, 4 h, is put just behind ours.
+fn request(seen: &Observed, kind: &str, name: &str, labels: &Value, spec: &Value) -> Value {
+    let mut object = object(kind, name, labels, spec);
     let limit = format!("{}s", history::timeout(seen).as_secs() + 60);
     object["metadata"]["annotations"] = json!({velero::POD_VOLUME_TIMEOUT: limit});
     object
 }
 
 pub(super) fn backup(seen: &Observed, name: &str) -> Value {
-    with_timeout(
-        object(
-            "Backup",
-            name,
-            &labels_of(&seen.app, "Manual"),
-            &json!(spec(seen)),
-        ),
-        seen,
-    )
+    let labels = labels_of(&seen.app, "Manual");
+    request(seen, "Backup", name, &labels, &json!(spec(seen)))
 }
 
 /// Why a valid schedule stays off: it was invalid before the upgrade, and the spec that holds it was not edited since.
@@ -151,9 +140,7 @@ pub(super) fn schedule(seen: &Observed, now: Timestamp) -> Result<Option<Value>,
         return Ok(None);
     }
     let expression = policy.map_or(&app.spec.schedule, |p| &p.schedule);
-    let zone = policy
-        .and_then(|p| p.time_zone.as_deref())
-        .filter(|zone| !zone.is_empty());
+    let zone = policy.and_then(|p| given(&p.time_zone));
     Schedule::parse(expression, zone)?;
     if let Some(why) = stays_off(seen, expression) {
         return Err(why);
@@ -173,10 +160,8 @@ pub(super) fn schedule(seen: &Observed, now: Timestamp) -> Result<Option<Value>,
         "skipImmediately": skip,
         "useOwnerReferencesInBackup": app.spec.use_owner_references_in_backup,
     });
-    Ok(Some(with_timeout(
-        object("Schedule", &names::schedule(name_of(app)), &labels, &spec),
-        seen,
-    )))
+    let name = names::schedule(name_of(app));
+    Ok(Some(request(seen, "Schedule", &name, &labels, &spec)))
 }
 
 pub(super) fn delete_request(backup: &Backup) -> Value {

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_common::projection::Pod;
+use farshore_common::text::given;
 use farshore_common::{Cause, Note, Seen, meta, object};
 use farshore_testudo_api::app_backup::{
     AppBackup, AppBackupPhase, AppBackupStatus, BackupAction, BackupActionType, BackupRecord,
@@ -161,10 +162,7 @@ pub fn is_scheduled(app: &AppBackup) -> bool {
 
 /// Name of its DisasterPolicy.
 pub fn policy_of(app: &AppBackup) -> Option<&str> {
-    app.spec
-        .disaster_policy
-        .as_deref()
-        .filter(|name| !name.is_empty())
+    given(&app.spec.disaster_policy)
 }
 
 /// Name of its StorageRepository.

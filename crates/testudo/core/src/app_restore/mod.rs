@@ -25,9 +25,8 @@ mod verify;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_common::meta;
 use farshore_common::projection::{Claim, Node, Pod};
-use farshore_common::text::shell;
+use farshore_common::{meta, words};
 use farshore_velero::errors;
 
 pub use differences::is_restored_by;
@@ -431,18 +430,10 @@ impl<'a> Pass<'a> {
             reason::BACKUP_UNAVAILABLE
             | reason::BACKUP_SYNC_TIMEOUT
             | reason::STORAGE_UNAVAILABLE => {
-                format!(
-                    "kubectl --context {} -n {} get backupstoragelocations,backups",
-                    shell(cluster),
-                    shell(velero)
-                )
+                words::kubectl(cluster, velero, "get backupstoragelocations,backups")
             }
             reason::TARGET_IN_USE | reason::TARGET_PVC_NOT_READY => {
-                format!(
-                    "kubectl --context {} -n {} get all,pvc",
-                    shell(cluster),
-                    shell(namespace)
-                )
+                words::kubectl(cluster, namespace, "get all,pvc")
             }
             _ => errors::describe_command(cluster, velero, "restore", &names::restore(self.name())),
         }

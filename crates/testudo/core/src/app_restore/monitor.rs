@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use super::{Pass, Target, is_overdue, is_queued, prune, skeleton, verify};
 use crate::readiness::Fault;
+use crate::volumes::{claim_name, failure};
 
 impl Pass<'_> {
     pub(super) fn monitor(&mut self) {
@@ -150,9 +151,8 @@ impl Pass<'_> {
             .unwrap_or_else(|| {
                 let say = |v: &&Volume| {
                     format!(
-                        "PVC {}/{} has {} of {}",
-                        v.namespace,
-                        v.pvc,
+                        "{} has {} of {}",
+                        claim_name(v),
                         words::bytes(v.bytes_done),
                         words::bytes(v.bytes)
                     )
@@ -198,14 +198,7 @@ impl Pass<'_> {
         let namespaces = &self.out.status.target_namespaces;
         let warnings = stored.map(|all| errors::warnings(all, namespaces));
         let mut fault = if !failed.is_empty() {
-            let say = |v: &&Volume| {
-                format!(
-                    "PVC {}/{}: {}",
-                    v.namespace,
-                    v.pvc,
-                    errors::quote(v.message.as_deref().unwrap_or_default())
-                )
-            };
+            let say = |v: &&Volume| failure(v);
             Fault::new(
                 reason::POD_VOLUME_RESTORE_FAILED,
                 words::list_by(&failed, say),

@@ -184,11 +184,7 @@ fn extensions(template: &RestoreSpec, contents: &Contents) -> BTreeSet<(String, 
             // The group of a CRD has a dot.
             (group.contains('.')
                 && takes_namespace(template, namespace)
-                && passes(
-                    &template.included_resources,
-                    &template.excluded_resources,
-                    &[plural, resource],
-                ))
+                && takes_any(template, &[plural, resource]))
             .then(|| (plural.into(), group.into()))
         });
     taken.collect()
@@ -208,6 +204,15 @@ fn passes(included: &[String], excluded: &[String], names: &[&str]) -> bool {
             .any(|pattern| names.iter().any(|name| fits(pattern, name)))
     };
     (included.is_empty() || listed(included)) && !listed(excluded)
+}
+
+/// Whether a restore takes the resource that has these names.
+fn takes_any(template: &RestoreSpec, names: &[&str]) -> bool {
+    passes(
+        &template.included_resources,
+        &template.excluded_resources,
+        names,
+    )
 }
 
 fn fits(pattern: &str, name: &str) -> bool {
@@ -246,11 +251,7 @@ fn takes_kind(template: &RestoreSpec, kind: Kind) -> bool {
         other => other,
     };
     let names = [kind.plural, kind.kind, short, &group_resource(kind)];
-    passes(
-        &template.included_resources,
-        &template.excluded_resources,
-        &names,
-    )
+    takes_any(template, &names)
 }
 
 /// Whether a restore takes an object of the backup.
@@ -262,11 +263,7 @@ pub fn takes(template: &RestoreSpec, kind: Kind, object: &Value) -> bool {
 pub fn takes_resource(template: &RestoreSpec, resource: &str, object: &Value) -> bool {
     let plural = resource.split('.').next().unwrap_or_default();
     let names = [resource, plural, text(&object["kind"])];
-    passes(
-        &template.included_resources,
-        &template.excluded_resources,
-        &names,
-    ) && selects(template, object)
+    takes_any(template, &names) && selects(template, object)
 }
 
 fn selects(template: &RestoreSpec, object: &Value) -> bool {

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{is_deleted, is_owned_by, items, label, name, namespace, text};
+use farshore_common::object::{find, is_deleted, is_owned_by, items, label, name, namespace, text};
 use farshore_testudo_api::app_restore::{Part, RestorePhase, VolumeState, reason};
 use farshore_testudo_api::meta::{MANAGER, labels};
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use farshore_testudo_api::sync::condition;
 use farshore_testudo_api::{names, velero};
-use farshore_velero::errors;
 use serde_json::{Value, json};
 
 use super::held::Held;
@@ -19,6 +18,7 @@ use crate::kinds;
 use crate::modifiers::system::{patch, rule};
 use crate::modifiers::{BackedUpPod, Refusal, for_velero, images};
 use crate::readiness::Fault;
+use crate::volumes::failure;
 
 /// How long a restore may be unable to begin.
 const LIMIT: Duration = Duration::from_mins(5);
@@ -80,13 +80,7 @@ impl Pass<'_> {
             .iter()
             .find(|v| self.is_data() && v.state == VolumeState::Failed)
         {
-            let why = format!(
-                "PVC {}/{}: {}",
-                lost.namespace,
-                lost.pvc,
-                errors::quote(lost.message.as_deref().unwrap_or_default())
-            );
-            return Err(Fault::new(reason::BACKUP_UNAVAILABLE, why));
+            return Err(Fault::new(reason::BACKUP_UNAVAILABLE, failure(lost)));
         }
         let status = &mut self.out.status;
         status.target_namespaces.clone_from(&plan.namespaces);
@@ -302,12 +296,9 @@ fn fills_the_node(plan: &Plan) -> Option<Fault> {
     let claims = plan.contents.of(kinds::PERSISTENT_VOLUME_CLAIM);
     let (pod, volume) = plan.contents.of(kinds::POD).iter().find_map(|pod| {
         let is_large_and_left_out = |volume: &&Value| {
-            let claim = &volume["persistentVolumeClaim"]["claimName"];
-            claim.is_string()
+            let claim = volume["persistentVolumeClaim"]["claimName"].as_str();
+            claim.is_some_and(|claim| find(claims, namespace(pod), claim).is_none())
                 && plan.contents.bytes(pod, volume) > ON_NODE_LIMIT
-                && !claims
-                    .iter()
-                    .any(|c| namespace(c) == namespace(pod) && claim == name(c))
         };
         let mut volumes = pod["spec"]["volumes"].as_array()?.iter();
         Some((pod, volumes.find(is_large_and_left_out)?))

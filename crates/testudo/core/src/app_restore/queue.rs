@@ -44,12 +44,9 @@ pub fn has_priority(instance: &DisasterInstance) -> bool {
 
 /// A failover may depend on a repair. Its name is not that of the backup's first restore.
 fn is_repair(restore: &AppRestore) -> bool {
-    let labels = restore.metadata.labels.as_ref();
-    labels
-        .and_then(|all| all.get(labels::OWNER_NAME))
-        .is_some_and(|sync| {
-            meta::name(&restore.metadata) != names::data_restore(sync, &restore.spec.backup_source)
-        })
+    meta::entry(&restore.metadata.labels, labels::OWNER_NAME).is_some_and(|sync| {
+        meta::name(&restore.metadata) != names::data_restore(sync, &restore.spec.backup_source)
+    })
 }
 
 /// Whether the Velero Restore `other` is of another application than `own`, and is queued.

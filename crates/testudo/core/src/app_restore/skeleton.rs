@@ -1,6 +1,6 @@
 //! Workloads on a standby: how each kind is kept stopped, and its replicas on the source.
 
-use farshore_common::object::{is_owned_by, items, text};
+use farshore_common::object::{annotation, is_owned_by, items, text};
 use farshore_testudo_api::meta::annotations::{ORIGINAL_REPLICAS, ORIGINAL_WHEN_SCALED};
 use farshore_testudo_api::restore_policy::{FieldMatch, ResourceModifierRule};
 use serde_json::Value;
@@ -115,9 +115,7 @@ pub(super) fn recorded(kind: Kind, workload: &Value) -> Option<i32> {
         return None;
     }
     Some(match replicas(kind, workload) {
-        0 => text(&workload["metadata"]["annotations"][ORIGINAL_REPLICAS])
-            .parse()
-            .unwrap_or(0),
+        0 => annotation(workload, ORIGINAL_REPLICAS).parse().unwrap_or(0),
         replicas => replicas,
     })
 }

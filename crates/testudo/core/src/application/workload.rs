@@ -1,6 +1,8 @@
 //! One workload: what it asks for, and the patches that stop and release it.
 
-use farshore_common::object::{controller, items, name, text, volumes_of};
+use farshore_common::object::{
+    annotation, controller, items, name, text, true_condition, volumes_of,
+};
 use farshore_testudo_api::meta::annotations::{ORIGINAL_REPLICAS, ORIGINAL_WHEN_SCALED};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
@@ -64,9 +66,7 @@ impl Workload {
             namespace: text(&metadata["namespace"]).into(),
             name: text(&metadata["name"]).into(),
             replicas,
-            original_replicas: text(&metadata["annotations"][ORIGINAL_REPLICAS])
-                .parse()
-                .ok(),
+            original_replicas: annotation(object, ORIGINAL_REPLICAS).parse().ok(),
             ready,
             object: object.clone(),
             selector: selector(kind, object),
@@ -153,8 +153,7 @@ fn templates(workload: &Value) -> impl Iterator<Item = &Value> {
 
 /// Whether a Job has completed or failed.
 pub fn has_ended(job: &Value) -> bool {
-    items(&job["status"]["conditions"])
-        .any(|c| matches!(text(&c["type"]), "Complete" | "Failed") && c["status"] == "True")
+    true_condition(job, "Complete").is_some() || true_condition(job, "Failed").is_some()
 }
 
 /// The replicas that a workload asks for; of a kind without any, 1 unless it is held still.

@@ -15,9 +15,10 @@ mod rpo;
 mod state;
 mod syncs;
 
-use crate::queue;
-use crate::sync::last;
+use crate::sync::{downtime, last};
+use crate::{queue, readiness};
 use farshore_common::meta::{self, time};
+use farshore_common::text::given;
 use farshore_common::{Note, Seen, conditions};
 use farshore_testudo_api::app_backup::PODS_MAY_BE_FROZEN;
 use farshore_testudo_api::app_restore::Part;
@@ -88,30 +89,19 @@ pub fn policy_name<'a>(
             &config.spec.resource_sync_policy,
         ],
     };
-    names
-        .into_iter()
-        .flatten()
-        .map(String::as_str)
-        .find(|name| !name.is_empty())
+    names.into_iter().find_map(given)
 }
 
 /// The status of an instance, and the changes to its syncs.
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let before = seen.instance.status.clone().unwrap_or_default();
     let mut status = before.clone();
-    let generation = seen.instance.metadata.generation;
+    let metadata = &seen.instance.metadata;
     if let Some((roles, applications)) = seen.instance.roles().zip(seen.applications.as_ref()) {
         let (drifted, reason, message) =
             drift::evaluate(roles, applications, &seen.syncs.data.status.volumes);
-        conditions::set(
-            &mut status.conditions,
-            condition::ROLE_DRIFT,
-            drifted,
-            reason,
-            message,
-            generation,
-            now,
-        );
+        let mut report = readiness::Report::new(&mut status.conditions, metadata, now);
+        report.set(condition::ROLE_DRIFT, drifted, reason, &message);
     }
     if let Some(rivals) = &seen.rivals {
         overlap::evaluate(&seen.instance, rivals, &mut status, now);
@@ -157,20 +147,11 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     } = state::of(seen, &status);
     let why = reason.as_deref().unwrap_or(state.as_str());
     let protected = state == FsmState::Protected;
-    conditions::set(
-        &mut status.conditions,
-        condition::PROTECTED,
-        protected.into(),
-        why,
-        &message,
-        generation,
-        now,
-    );
+    let mut report = readiness::Report::new(&mut status.conditions, metadata, now);
+    report.set(condition::PROTECTED, protected, why, &message);
     let checked = recoverable::evaluate(&seen.instance, seen.standby.as_ref(), &mut status, now);
-    let syncs = [&seen.syncs.data.status, &seen.syncs.resources.status];
-    crate::sync::downtime::report(syncs, &mut status.conditions, generation, now);
-    repeat_frozen_pods(&seen.syncs, &mut status, now);
-    conditions::observed(&mut status.conditions, generation);
+    repeat_syncs(seen, &mut status, now);
+    conditions::observed(&mut status.conditions, metadata.generation);
     let mut notes = Vec::from_iter(checked);
     if (Some(state), &reason) != (before.fsm_state, &before.reason) {
         notes.push(Note {
@@ -214,20 +195,17 @@ fn delete_source_pods(seen: &Observed) -> Vec<Action> {
     actions
 }
 
-/// Production may be stalled, so this must not stay in a sync's status alone.
-fn repeat_frozen_pods(syncs: &Syncs, status: &mut DisasterInstanceStatus, now: Timestamp) {
-    let all = &mut status.conditions;
-    match conditions::get(&syncs.data.status.conditions, PODS_MAY_BE_FROZEN) {
-        Some(frozen) => conditions::set(
-            all,
-            PODS_MAY_BE_FROZEN,
-            true.into(),
-            &frozen.reason,
-            &frozen.message,
-            None,
-            now,
-        ),
-        None => conditions::remove(all, PODS_MAY_BE_FROZEN),
+/// The conditions that follow from the syncs.
+fn repeat_syncs(seen: &Observed, status: &mut DisasterInstanceStatus, now: Timestamp) {
+    let mut report = readiness::Report::new(&mut status.conditions, &seen.instance.metadata, now);
+    match downtime::estimate([&seen.syncs.data.status, &seen.syncs.resources.status]) {
+        Some(message) => _ = report.set(downtime::EXPECTED_DOWNTIME, true, "Measured", &message),
+        None => report.warn(downtime::EXPECTED_DOWNTIME, None),
+    }
+    // Production may be stalled, so this must not stay in a sync's status alone.
+    match conditions::get(&seen.syncs.data.status.conditions, PODS_MAY_BE_FROZEN) {
+        Some(frozen) => _ = report.set(PODS_MAY_BE_FROZEN, true, &frozen.reason, &frozen.message),
+        None => report.warn(PODS_MAY_BE_FROZEN, None),
     }
 }
 
@@ -291,11 +269,7 @@ impl Observed {
             Part::Data => PolicyType::DataSync,
             Part::Resources => PolicyType::ResourceSync,
         };
-        match self
-            .policies
-            .iter()
-            .find(|policy| policy.metadata.name.as_deref() == Some(name))
-        {
+        match meta::named(&self.policies, name) {
             None => Err(format!(
                 "DisasterPolicy {name} does not exist. Create it, or use another policy."
             )),

@@ -9,6 +9,7 @@ use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use jiff::Timestamp;
 
 use super::Syncs;
+use crate::readiness;
 use crate::recoverable::Report;
 
 /// Whether to check the standby. `periodic`: the instance's interval has passed.
@@ -83,16 +84,8 @@ pub(super) fn evaluate(
             (truth, why, report.lines(|_| true).unwrap_or_else(fine))
         }
     };
-    let generation = instance.metadata.generation;
-    conditions::set(
-        &mut status.conditions,
-        condition::RECOVERABLE,
-        truth,
-        why,
-        &message,
-        generation,
-        now,
-    );
+    let mut all = readiness::Report::new(&mut status.conditions, &instance.metadata, now);
+    all.set(condition::RECOVERABLE, truth, why, &message);
     let was_incomplete = before
         .as_ref()
         .is_some_and(|known| known.reason == reason::STANDBY_INCOMPLETE);

@@ -3,10 +3,11 @@
 use farshore_common::ObjectRef;
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::instance::DisasterInstanceStatus;
-use farshore_testudo_api::names;
 use farshore_testudo_api::sync::{
     DataSync, ResourceSync, Run, SyncStatus, TrafficlessConfig, Trigger,
 };
+
+use crate::kinds;
 
 /// A DataSync or a ResourceSync. One that does not exist looks like one that has never run.
 #[derive(Clone, Debug)]
@@ -46,14 +47,7 @@ impl SyncView {
 
     /// A reference to it.
     pub fn object(&self, namespace: &str) -> ObjectRef {
-        ObjectRef::new(self.kind(), namespace, &self.name)
-    }
-
-    fn kind(&self) -> &'static str {
-        match self.part {
-            Part::Data => "DataSync",
-            Part::Resources => "ResourceSync",
-        }
+        ObjectRef::new(kinds::sync(self.part).kind, namespace, &self.name)
     }
 }
 
@@ -70,7 +64,7 @@ pub(super) fn is_current(run: &Run, instance: &DisasterInstanceStatus) -> bool {
 
 impl std::fmt::Display for SyncView {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} {}", self.kind(), self.name)
+        write!(f, "{} {}", kinds::sync(self.part).kind, self.name)
     }
 }
 
@@ -86,12 +80,12 @@ pub struct Syncs {
 impl Syncs {
     /// The syncs of the instance of this name.
     pub fn of(instance: &str, data: Option<DataSync>, resources: Option<ResourceSync>) -> Self {
-        let view = |part, name, found: Option<(bool, Trigger, Option<SyncStatus>)>| {
+        let view = |part, found: Option<(bool, Trigger, Option<SyncStatus>)>| {
             let exists = found.is_some();
             let (paused, trigger, status) = found.unwrap_or_default();
             SyncView {
                 part,
-                name,
+                name: kinds::sync_name(part, instance),
                 exists,
                 paused,
                 trigger,
@@ -104,8 +98,8 @@ impl Syncs {
         let data = data.map(|s| (s.spec.paused, s.spec.trigger, s.status));
         let resources = resources.map(|s| (s.spec.paused, s.spec.trigger, s.status));
         Self {
-            data: view(Part::Data, names::data_sync(instance), data),
-            resources: view(Part::Resources, names::resource_sync(instance), resources),
+            data: view(Part::Data, data),
+            resources: view(Part::Resources, resources),
             trafficless,
         }
     }

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::trafficless::{self, BackedUpPod};
 use super::translate::translate;
-use super::{REJECTED, Refusal, refuse};
+use super::{Refusal, reject};
 
 /// A ConfigMap holds 1 MiB.
 const MAX_BYTES: usize = 1_000_000;
@@ -34,15 +34,12 @@ pub fn for_velero(
     }
     let text = json!({"version": "v1", "resourceModifierRules": all}).to_string();
     if text.len() > MAX_BYTES {
-        return refuse(
-            REJECTED,
-            format!(
-                "the resource modifiers for {} rules and {} pods take {} bytes, which exceeds the ConfigMap size limit; split the application into several DisasterInstances",
-                rules.len(),
-                pods.len(),
-                text.len()
-            ),
-        );
+        return reject(format!(
+            "the resource modifiers for {} rules and {} pods take {} bytes, which exceeds the ConfigMap size limit; split the application into several DisasterInstances",
+            rules.len(),
+            pods.len(),
+            text.len()
+        ));
     }
     Ok(Some(text))
 }

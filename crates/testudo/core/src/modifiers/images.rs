@@ -10,7 +10,7 @@ use farshore_testudo_api::restore_policy::{
 use serde_json::Value;
 
 use super::system::{patch, rule};
-use super::{Direction, REJECTED, Refusal, refuse};
+use super::{Direction, Refusal, reject};
 use crate::kinds::{self, Kind};
 
 /// The rewrites of one restore, each from the backup's prefix to the target's. Refused if any action is malformed.
@@ -24,12 +24,8 @@ pub fn rewrites(
         if action.action != BulkAction::RewriteImage || action.enabled == Some(false) {
             continue;
         }
-        let reject = |why: &str| {
-            refuse(
-                REJECTED,
-                format!("restorePolicy.bulkModifierActions[{index}] {why}"),
-            )
-        };
+        let reject =
+            |why: &str| reject(format!("restorePolicy.bulkModifierActions[{index}] {why}"));
         let mut rewrite = action.image_rewrite.clone().unwrap_or_default();
         if bare(&rewrite.source_prefix).is_empty() || bare(&rewrite.target_prefix).is_empty() {
             return reject("needs imageRewrite.sourcePrefix and targetPrefix");
@@ -77,14 +73,11 @@ pub fn rules<'a>(
                     _ = changes.insert((kinds::group_resource(kind), field, image), new)
                 }
                 None if strict => {
-                    return refuse(
-                        REJECTED,
-                        format!(
-                            "no rewriteImage action matches image {image} of {} {}; add one, or set unmatchedPolicy: Keep",
-                            kind.kind,
-                            path(workload)
-                        ),
-                    );
+                    return reject(format!(
+                        "no rewriteImage action matches image {image} of {} {}; add one, or set unmatchedPolicy: Keep",
+                        kind.kind,
+                        path(workload)
+                    ));
                 }
                 _ => {}
             }

@@ -20,11 +20,13 @@ mod user;
 
 pub use classes::{ClassKind, check_classes};
 pub use config_map::for_velero;
+use farshore_testudo_api::config::DisasterConfigSpec;
 use farshore_testudo_api::restore_policy::{
     ApplyTo, DirectionPolicy, ResourceModifierRule, RestorePolicy,
 };
 pub use template::{apply_execution, apply_selection};
 pub use trafficless::BackedUpPod;
+pub(crate) use trafficless::{NOBODY, lacks_user};
 
 /// Why a restore cannot be built.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -41,6 +43,10 @@ fn refuse<T>(reason: &'static str, message: String) -> Result<T, Refusal> {
 }
 
 const REJECTED: &str = "ModifierRuleRejected";
+
+fn reject<T>(message: String) -> Result<T, Refusal> {
+    refuse(REJECTED, message)
+}
 
 /// Which way a restore goes between the clusters of a DisasterConfig.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +75,11 @@ impl<'a> Direction<'a> {
             target,
             forward: from == source,
         })
+    }
+
+    /// As [`Self::of`], with the clusters of this config.
+    pub fn in_config(config: &'a DisasterConfigSpec, from: &str) -> Result<Self, Refusal> {
+        Self::of(&config.source_cluster, &config.target_cluster, from)
     }
 
     fn suits(self, policy: Option<DirectionPolicy>) -> bool {

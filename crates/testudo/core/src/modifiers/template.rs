@@ -3,7 +3,7 @@
 use farshore_testudo_api::restore_policy::RestorePolicy;
 use serde_json::{Value, json};
 
-use super::{REJECTED, Refusal, refuse};
+use super::{Refusal, reject};
 
 pub(super) fn check(policy: &RestorePolicy, protected: &[String]) -> Result<(), Refusal> {
     let Some(selection) = &policy.resource_selection else {
@@ -11,20 +11,14 @@ pub(super) fn check(policy: &RestorePolicy, protected: &[String]) -> Result<(), 
     };
     let field = "restorePolicy.resourceSelection";
     if !selection.included_cluster_scoped_resources.is_empty() {
-        return refuse(
-            REJECTED,
-            format!(
-                "{field}.includedClusterScopedResources is not supported; create those objects on both clusters and remove the field"
-            ),
-        );
+        return reject(format!(
+            "{field}.includedClusterScopedResources is not supported; create those objects on both clusters and remove the field"
+        ));
     }
     if selected(policy, protected).is_empty() {
-        return refuse(
-            REJECTED,
-            format!(
-                "{field} selects none of the protected namespaces; change includedNamespaces or excludedNamespaces"
-            ),
-        );
+        return reject(format!(
+            "{field} selects none of the protected namespaces; change includedNamespaces or excludedNamespaces"
+        ));
     }
     Ok(())
 }

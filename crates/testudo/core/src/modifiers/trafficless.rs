@@ -9,7 +9,7 @@ use super::system::{COMMAND, IMAGE, LABELS, patch, rule};
 use super::translate::{merging, translate};
 
 /// The user `nobody`.
-const NOBODY: i64 = 65534;
+pub(crate) const NOBODY: i64 = 65534;
 
 /// A pod of a backup.
 #[derive(Clone, Debug, PartialEq)]
@@ -193,10 +193,7 @@ impl Rule {
         let volumes: Vec<Value> = items(&old["volumes"]).map(volume).collect();
         let mut spec = json!({"containers": containers, "volumes": volumes});
         // The application's image names a user; busybox runs as root, and Velero's helper has no numeric one.
-        let contexts = [&security, &old["securityContext"]];
-        if contexts.iter().any(|c| c["runAsNonRoot"] == true)
-            && contexts.iter().all(|c| c["runAsUser"].is_null())
-        {
+        if lacks_user([&security, &old["securityContext"]]) {
             spec["securityContext"] = json!({"runAsUser": NOBODY});
         }
         spec
@@ -252,6 +249,12 @@ fn security(pod: &Value) -> Value {
         fields.remove("privileged");
     }
     security
+}
+
+/// Whether the security contexts of a pod and its container forbid root, and name no other user.
+pub(crate) fn lacks_user(contexts: [&Value; 2]) -> bool {
+    contexts.iter().any(|c| c["runAsNonRoot"] == true)
+        && contexts.iter().all(|c| c["runAsUser"].is_null())
 }
 
 /// A volume that can always be mounted. Its name stays: `restore-wait` mounts every volume that was backed up.

@@ -6,7 +6,7 @@ use farshore_testudo_api::restore_policy::{
 };
 
 use super::system::patch;
-use super::{Direction, REJECTED, Refusal, refuse};
+use super::{Direction, Refusal, refuse, reject};
 
 const MAX_RULES: usize = 1000;
 const OPERATIONS: [&str; 6] = ["add", "remove", "replace", "test", "move", "copy"];
@@ -115,7 +115,8 @@ fn written(policy: &RestorePolicy) -> Result<(&[ModifierRule], &'static str), Re
         .iter()
         .any(|a| a.enabled != Some(false) && a.action != BulkAction::RewriteImage)
     {
-        return refuse(REJECTED, "restorePolicy.bulkModifierActions other than rewriteImage are not expanded by this operator; write them as modifierRules, or supply modifierRuleSnapshot".into());
+        let why = "restorePolicy.bulkModifierActions other than rewriteImage are not expanded by this operator; write them as modifierRules, or supply modifierRuleSnapshot";
+        return reject(why.into());
     } else {
         (&policy.modifier_rules, "restorePolicy.modifierRules")
     };
@@ -126,10 +127,10 @@ fn written(policy: &RestorePolicy) -> Result<(&[ModifierRule], &'static str), Re
         );
     }
     if all.len() > MAX_RULES {
-        return refuse(
-            REJECTED,
-            format!("{list} has {} rules; use at most {MAX_RULES}", all.len()),
-        );
+        return reject(format!(
+            "{list} has {} rules; use at most {MAX_RULES}",
+            all.len()
+        ));
     }
     Ok((all, list))
 }
@@ -183,7 +184,7 @@ fn check_conditions(
     } else {
         return Ok(());
     };
-    refuse(REJECTED, format!("{field}.conditions.{problem}"))
+    reject(format!("{field}.conditions.{problem}"))
 }
 
 fn patches(
@@ -200,12 +201,9 @@ fn patches(
             native.patches.clone()
         }
         (ModifierMode::VeleroNative, ..) => {
-            return refuse(
-                REJECTED,
-                format!(
-                    "{field}: mode veleroNative needs veleroRule.patches, and allows no pair, mergePatches or strategicPatches"
-                ),
-            );
+            return reject(format!(
+                "{field}: mode veleroNative needs veleroRule.patches, and allows no pair, mergePatches or strategicPatches"
+            ));
         }
         (ModifierMode::Reversible, None, Some(pair)) if !pair.path.ends_with("/-") => {
             let (back, forth) = (
@@ -236,7 +234,7 @@ fn patches(
     for patch in &mut patches {
         patch.operation = patch.operation.to_lowercase();
         if let Some(problem) = problem_of(patch) {
-            return refuse(REJECTED, format!("{field}: {problem}"));
+            return reject(format!("{field}: {problem}"));
         }
     }
     Ok(patches)
@@ -292,12 +290,9 @@ fn fill(value: &str, field: &str, direction: Direction) -> Result<String, Refusa
             ".Flow" if direction.forward => "forward",
             ".Flow" => "reverse",
             _ => {
-                return refuse(
-                    REJECTED,
-                    format!(
-                        "{field}.pair has an unknown placeholder; use .SourceCluster, .TargetCluster or .Flow"
-                    ),
-                );
+                return reject(format!(
+                    "{field}.pair has an unknown placeholder; use .SourceCluster, .TargetCluster or .Flow"
+                ));
             }
         };
         filled += rest;

@@ -10,7 +10,7 @@ use farshore_testudo_api::operation::{
 use farshore_testudo_api::restore_policy::ApplyTo;
 
 use super::scaling::skips_scale_down;
-use super::step::{Halt, Outcome, Step, UNREACHABLE_AFTER, fail, wait, wait_on};
+use super::step::{Halt, Outcome, Step, UNREACHABLE_AFTER, fail, refuse, wait, wait_on};
 use super::{Observed, step_at_work};
 use crate::modifiers::{Direction, compile};
 use crate::readiness::cluster_ref;
@@ -97,21 +97,15 @@ impl Step<'_> {
         if let Some(workload) = standby.running().next()
             && !self.out.status.resumed
         {
-            return fail(
-                reason::INVALID_STATE,
-                format!(
-                    "{workload} already runs on cluster {target}. Stop it there, or fail over with spec.force: true."
-                ),
-            );
+            return refuse(format!(
+                "{workload} already runs on cluster {target}. Stop it there, or fail over with spec.force: true."
+            ));
         }
         if !self.spec.skip_final_sync {
             if self.out.status.resumed {
-                return fail(
-                    reason::INVALID_STATE,
-                    format!(
-                        "An earlier failover may have started the application on cluster {target}, so a final sync is not possible. Continue with spec.skipFinalSync: true, or cancel first."
-                    ),
-                );
+                return refuse(format!(
+                    "An earlier failover may have started the application on cluster {target}, so a final sync is not possible. Continue with spec.skipFinalSync: true, or cancel first."
+                ));
             }
             self.check_restore_policy()?;
         }
@@ -192,15 +186,7 @@ impl Step<'_> {
                         .notes
                         .push(Note::warning(STANDBY_INCOMPLETE, &message));
                 }
-                conditions::set(
-                    all,
-                    STANDBY_INCOMPLETE,
-                    true.into(),
-                    STANDBY_INCOMPLETE,
-                    message,
-                    None,
-                    self.now,
-                );
+                self.warn(STANDBY_INCOMPLETE, STANDBY_INCOMPLETE, message);
             }
             None if unreachable.is_none() => conditions::remove(all, STANDBY_INCOMPLETE),
             None => {}
@@ -214,12 +200,9 @@ impl Step<'_> {
         let primary = self.reach(self.source, "Reprotect when the cluster is back.")?;
         let secondary = self.reach(self.target, "Reprotect when the cluster is back.")?;
         if secondary.runs() && !primary.runs() {
-            return fail(
-                reason::INVALID_STATE,
-                format!(
-                    "The application runs only on cluster {target}, and its data would be overwritten. Start it on {source}, or make {target} the primary with a reset operation."
-                ),
-            );
+            return refuse(format!(
+                "The application runs only on cluster {target}, and its data would be overwritten. Start it on {source}, or make {target} the primary with a reset operation."
+            ));
         }
         self.check_restore_policy()?;
         // It lags behind a cluster that has just come back.
@@ -252,13 +235,10 @@ impl Step<'_> {
         let empty = (source.workloads.is_empty() && had_workloads)
             || (source.claims.is_empty() && had_volumes);
         if empty && !self.is(OperationType::Reprotect) {
-            return fail(
-                reason::INVALID_STATE,
-                format!(
-                    "Cluster {} has no workloads or no volumes to return to. {stays} Reprotect first, then fail over.",
-                    self.source.cluster
-                ),
-            );
+            return refuse(format!(
+                "Cluster {} has no workloads or no volumes to return to. {stays} Reprotect first, then fail over.",
+                self.source.cluster
+            ));
         }
         let replaced = self
             .seen
@@ -267,13 +247,10 @@ impl Step<'_> {
             .and_then(|config| config.replaced(self.source.cluster));
         let synced = self.seen.syncs.data.status.last_success.as_ref();
         if replaced > synced.map(|run| &run.start_time) && !self.is(OperationType::Reprotect) {
-            return fail(
-                reason::INVALID_STATE,
-                format!(
-                    "Cluster {} was replaced since the last sync. {stays} Reprotect first, then fail over.",
-                    self.source.cluster
-                ),
-            );
+            return refuse(format!(
+                "Cluster {} was replaced since the last sync. {stays} Reprotect first, then fail over.",
+                self.source.cluster
+            ));
         }
         // Whoever scaled it down by hand left no note of its replicas, and nothing would be started.
         let scaled = || {
@@ -286,13 +263,10 @@ impl Step<'_> {
             && scaled().all(|w| w.replicas == 0 && w.original_replicas.is_none())
             && let Some(workload) = scaled().next()
         {
-            return fail(
-                reason::INVALID_STATE,
-                format!(
-                    "{workload} was scaled down manually on cluster {}, so an undo would start nothing. Annotate each workload there with {ORIGINAL_REPLICAS}=<count>, then undo again.",
-                    self.source.cluster
-                ),
-            );
+            return refuse(format!(
+                "{workload} was scaled down manually on cluster {}, so an undo would start nothing. Annotate each workload there with {ORIGINAL_REPLICAS}=<count>, then undo again.",
+                self.source.cluster
+            ));
         }
         Ok(())
     }
@@ -303,11 +277,7 @@ impl Step<'_> {
         let compiled = [ApplyTo::ResourceSync, ApplyTo::DataSync]
             .into_iter()
             .try_for_each(|restore| {
-                let direction = Direction::of(
-                    &config.source_cluster,
-                    &config.target_cluster,
-                    self.source.cluster,
-                )?;
+                let direction = Direction::in_config(config, self.source.cluster)?;
                 compile(
                     spec.restore_policy.as_ref(),
                     restore,

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::meta::name;
+use farshore_common::meta::{entry, name, named};
 use farshore_common::{ObjectRef, Seen};
 
 use farshore_testudo_api::app_restore::{AppRestore, Part, RestorePhase};
@@ -74,11 +74,7 @@ pub fn labelled(mark: &str) -> BTreeMap<String, String> {
 }
 
 fn label_of(metadata: &ObjectMeta) -> Option<&str> {
-    metadata
-        .labels
-        .as_ref()?
-        .get(labels::DRILL)
-        .map(String::as_str)
+    entry(&metadata.labels, labels::DRILL)
 }
 
 /// Each protected namespace with the namespace of its copy.
@@ -264,11 +260,7 @@ impl<'a> Step<'a> {
     }
 
     fn found(&self, restore: &str) -> Option<&'a AppRestore> {
-        self.seen
-            .drill
-            .restores
-            .iter()
-            .find(|found| name(&found.metadata) == restore)
+        named(&self.seen.drill.restores, restore)
     }
 
     fn wait_for_restore(&self, name: &str, clause: &str) -> Outcome {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::queue;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::meta::{name, namespace, time};
+use farshore_common::meta::{name, named, namespace, time};
 use farshore_common::{Note, words};
 use farshore_testudo_api::group::{DisasterGroup, FailPolicy, GroupPolicy};
 use farshore_testudo_api::instance::{DisasterInstance, FsmState};
@@ -100,11 +100,10 @@ fn repeat_warnings(seen: &Observed, out: &mut Decision, now: Timestamp) {
             "Unknown" => Truth::Unknown,
             known => (known == "True").into(),
         };
-        let own = &mut out.status.conditions;
-        if conditions::get(own, type_).is_none() {
+        if conditions::get(&out.status.conditions, type_).is_none() {
             out.notes.push(Note::warning(&first.reason, &message));
         }
-        conditions::set(own, type_, truth, &first.reason, message, None, now);
+        out.set(type_, truth, &first.reason, &message, now);
     }
 }
 
@@ -187,11 +186,7 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
     let (mut running, mut waiting) = (Vec::new(), Vec::new());
     for member in &level.instances {
         let wanted = child(&seen.operation, member, &policy);
-        match seen
-            .operations
-            .iter()
-            .find(|op| op.metadata.name == wanted.metadata.name)
-        {
+        match named(&seen.operations, name(&wanted.metadata)) {
             _ if level.failed_instances.contains(member) => {}
             None if has_arrived(seen, member) => {}
             None => waiting.push((member, wanted)),
@@ -294,10 +289,7 @@ fn passed_over(seen: &Observed) -> String {
 
 /// Whether a member is where the operation would take it. So an operation that failed halfway can be repeated.
 fn has_arrived(seen: &Observed, member: &str) -> bool {
-    let instance = seen
-        .instances
-        .iter()
-        .find(|instance| name(&instance.metadata) == member);
+    let instance = named(&seen.instances, member);
     instance.is_some_and(|instance| match seen.operation.spec.operation_type {
         OperationType::Failover => instance.state() == FsmState::Active,
         OperationType::Undo => {

@@ -23,7 +23,7 @@ use farshore_testudo_api::sync::Run;
 use serde_json::Value;
 
 use super::source_pods::{self, OPERATION, Plan, Planner, Source};
-use super::step::{Halt, Outcome, Step, fail, readable, skip, wait, wait_on};
+use super::step::{Halt, Outcome, Step, fail, readable, refuse, skip, wait, wait_on};
 use super::syncing::FORCED_SYNC;
 use super::{Action, step_at_work};
 use crate::sync::{downtime, last};
@@ -106,24 +106,13 @@ impl<'a> Step<'a> {
         Ok(Planner {
             instance: self.instance()?,
             syncs: &self.seen.syncs,
-            operation: self
-                .seen
-                .operation
-                .metadata
-                .uid
-                .as_deref()
-                .unwrap_or_default(),
+            operation: meta::uid(&self.seen.operation.metadata),
         })
     }
 
     fn source_contents(&self) -> Outcome<&'a Source> {
         let seen = self.seen.lossless.source.as_ref();
         readable(self.source.cluster, seen.unwrap_or(&Seen::Absent))
-    }
-
-    fn set_lossless(&mut self, truth: Truth, reason: &str, message: &str) {
-        let all = &mut self.out.status.conditions;
-        conditions::set(all, LOSSLESS, truth, reason, message, None, self.now);
     }
 
     /// Checks that a last sync can work, before anything is stopped. Returns what to expect, after a space; nothing unless
@@ -134,7 +123,12 @@ impl<'a> Step<'a> {
         };
         let why = match self.prepare_last_sync(stage) {
             Ok(expected) => {
-                self.set_lossless(Truth::Unknown, reason::LAST_SYNC_PENDING, &expected);
+                self.report(
+                    LOSSLESS,
+                    Truth::Unknown,
+                    reason::LAST_SYNC_PENDING,
+                    &expected,
+                );
                 return Ok(format!(" {expected}"));
             }
             Err(Halt::Fail(_, why)) if self.spec.force => why,
@@ -173,7 +167,7 @@ impl<'a> Step<'a> {
             let why = format!(
                 "PVC {claim} has no pod or workload that shows how to mount it. Start its pod."
             );
-            return fail(reason::INVALID_STATE, why);
+            return refuse(why);
         }
         plan.pods
             .iter()
@@ -208,14 +202,14 @@ impl<'a> Step<'a> {
     fn check_switches(&self, stage: Stage) -> Outcome<()> {
         if self.leaves_source_running() {
             let why = "skipScaleDownSource lets the application go on writing.";
-            return fail(reason::INVALID_STATE, why);
+            return refuse(why);
         }
         if self.out.status.resumed {
             let why = format!(
                 "An earlier failover may have started the application on cluster {}. Cancel first.",
                 self.target.cluster
             );
-            return fail(reason::INVALID_STATE, why);
+            return refuse(why);
         }
         let instance = self.instance()?.status.clone().unwrap_or_default();
         let mut syncs = self.seen.syncs.both();
@@ -330,11 +324,7 @@ impl<'a> Step<'a> {
             }
             false => "",
         };
-        let events = format!(
-            "kubectl --context {} -n {} get events",
-            shell(self.source.cluster),
-            namespace(pod)
-        );
+        let events = words::kubectl(self.source.cluster, namespace(pod), "get events");
         fail(reason::STEP_FAILED, problem.advise(advice).run(events))
     }
 
@@ -402,7 +392,7 @@ impl<'a> Step<'a> {
             self.source.cluster
         );
         self.out.actions.clear();
-        self.set_lossless(Truth::False, reason::LAST_SYNC_SKIPPED, &message);
+        self.report(LOSSLESS, Truth::False, reason::LAST_SYNC_SKIPPED, &message);
         self.out
             .notes
             .push(Note::warning(reason::LAST_SYNC_SKIPPED, message));
@@ -461,7 +451,7 @@ impl<'a> Step<'a> {
             true => reason::LAST_SYNC_COMPLETED,
             false => reason::VOLUMES_SKIPPED,
         };
-        self.set_lossless(is_complete.into(), reason, &sentences.join(" "));
+        self.report(LOSSLESS, is_complete.into(), reason, &sentences.join(" "));
     }
 
     /// Has both syncs run from a source that is stopped, and stays so.
@@ -551,11 +541,7 @@ impl<'a> Step<'a> {
         let is_other = |of: &str| others.iter().any(|pod| uid(pod) == of);
         let trafficless = self.source.application()?.trafficless_pods.iter();
         for pod in trafficless.filter(|pod| pod.deletion_time.is_none() && is_other(&pod.uid)) {
-            self.out.actions.push(Action::DeletePod {
-                cluster: self.source.cluster.into(),
-                pod: pod.clone(),
-                force: false,
-            });
+            self.delete_pod(self.source.cluster, pod, false);
         }
         // In the backup, a pod that was left out would fail the run.
         let mut outcome = match others.iter().find(|pod| source_pods::is_additional(pod)) {
@@ -592,11 +578,7 @@ impl<'a> Step<'a> {
         {
             left.push(ObjectRef::new("Pod", &pod.namespace, &pod.name).on(cluster));
             if pod.deletion_time.is_none() {
-                self.out.actions.push(Action::DeletePod {
-                    cluster: cluster.into(),
-                    pod: pod.clone(),
-                    force: false,
-                });
+                self.delete_pod(cluster, pod, false);
             }
         }
         left

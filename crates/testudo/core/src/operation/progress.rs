@@ -184,13 +184,12 @@ fn add_last_sync(seen: &Observed, out: &mut Decision, now: Timestamp) {
             .splice(begun.., pending(&lossless_plan()[begun..]));
         return;
     }
-    conditions::set(
-        &mut status.conditions,
+    let message = "The failover is not lossless: spec.lossless was set after the stop of the source had begun.";
+    out.set(
         condition::LOSSLESS,
         Truth::False,
         reason::LAST_SYNC_SKIPPED,
-        "The failover is not lossless: spec.lossless was set after the stop of the source had begun.",
-        None,
+        message,
         now,
     );
 }
@@ -363,8 +362,7 @@ fn follow_hold(seen: &Observed, out: &mut Decision, step: StepName, now: Timesta
     match hold {
         Hold::Until(_) if step == StepName::ScaleUpTarget => {
             let message = hold::waiting().to_string();
-            let all = &mut out.status.conditions;
-            conditions::set(all, HELD, Truth::True, HELD, &message, None, now);
+            out.set(HELD, Truth::True, HELD, &message, now);
             out.status.message = Some(message);
             return true;
         }
@@ -506,6 +504,12 @@ impl Decision {
         }
     }
 
+    /// Sets a condition. All get their generation when the decision is complete.
+    pub(super) fn set(&mut self, type_: &str, truth: Truth, why: &str, text: &str, now: Timestamp) {
+        let all = &mut self.status.conditions;
+        conditions::set(all, type_, truth, why, text, None, now);
+    }
+
     pub(super) fn start(&mut self, kind: OperationType, now: Timestamp) {
         self.status.state = Some(OperationState::Running);
         self.status.start_time = Some(time(now));
@@ -583,15 +587,7 @@ impl Decision {
     }
 
     fn end(&mut self, state: OperationState, condition: &str, note: Note, now: Timestamp) {
-        conditions::set(
-            &mut self.status.conditions,
-            condition,
-            Truth::True,
-            &note.reason,
-            &note.message,
-            None,
-            now,
-        );
+        self.set(condition, Truth::True, &note.reason, &note.message, now);
         self.status.state = Some(state);
         self.status.message = Some(note.message.clone());
         self.status.completion_time = Some(time(now));

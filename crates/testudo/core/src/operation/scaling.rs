@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::meta;
 use farshore_common::text::shell;
 use farshore_common::{Note, words};
+use farshore_common::{meta, schedule};
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::meta::annotations::SKIP_SCALE_DOWN_SOURCE;
 use farshore_testudo_api::operation::{
@@ -90,11 +90,7 @@ impl Step<'_> {
                     "pods of {} are not ready on {cluster}",
                     words::list_by(&unready, ToString::to_string)
                 ),
-                format!(
-                    "kubectl --context {} -n {} get pods,pvc",
-                    shell(cluster),
-                    first.namespace
-                ),
+                words::kubectl(cluster, &first.namespace, "get pods,pvc"),
             ),
         }
     }
@@ -131,24 +127,7 @@ impl Step<'_> {
         let since = conditions::get(&self.out.status.conditions, side.fenced)?
             .last_transition_time
             .0;
-        Some(
-            self.now
-                .duration_since(since)
-                .try_into()
-                .unwrap_or_default(),
-        )
-    }
-
-    fn set_fenced(&mut self, side: Side, truth: Truth, reason: &str, message: &str) {
-        conditions::set(
-            &mut self.out.status.conditions,
-            side.fenced,
-            truth,
-            reason,
-            message,
-            None,
-            self.now,
-        );
+        Some(schedule::until(self.now, since))
     }
 
     /// Stops the application on a side and sees its pods gone; or, when forced, says that it could not.
@@ -183,8 +162,8 @@ impl Step<'_> {
                 self.check_stop()?;
             }
             // In status before the first write, so that a rollback knows whether there is anything to start again.
-            self.set_fenced(
-                side,
+            self.report(
+                side.fenced,
                 Truth::False,
                 reason::STILL_RUNNING,
                 &format!("Stopping the application on {cluster}."),
@@ -276,8 +255,8 @@ impl Step<'_> {
         sentences.extend(application.unusable_kinds(cluster));
         let message = sentences.join(" ");
         match left {
-            None => self.set_fenced(side, Truth::True, reason::STOPPED, &message),
-            Some(_) => self.set_fenced(side, Truth::False, UNHELD_PODS_RUNNING, &message),
+            None => self.report(side.fenced, Truth::True, reason::STOPPED, &message),
+            Some(_) => self.report(side.fenced, Truth::False, UNHELD_PODS_RUNNING, &message),
         }
         if left.is_some() || !application.restarters.is_empty() {
             self.out.notes.push(Note::warning("NotFenced", &message));
@@ -298,7 +277,7 @@ impl Step<'_> {
             }
             Some(_) => {
                 let message = format!("The application does not run on cluster {}.", side.cluster);
-                self.set_fenced(side, Truth::True, reason::STOPPED, &message);
+                self.report(side.fenced, Truth::True, reason::STOPPED, &message);
                 return skip(message);
             }
         };
@@ -306,7 +285,7 @@ impl Step<'_> {
             "The application may still run on cluster {}: {why}. Keep clients away from it.",
             side.cluster
         );
-        self.set_fenced(side, truth, reason, &message);
+        self.report(side.fenced, truth, reason, &message);
         self.out.notes.push(Note::warning("NotFenced", &message));
         skip(message)
     }

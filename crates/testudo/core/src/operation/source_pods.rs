@@ -11,26 +11,24 @@ use farshore_common::object::{
     path, phase, text,
 };
 use farshore_common::projection::Claim;
-use farshore_common::{meta, quantity};
+use farshore_common::{hub, meta, quantity};
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::app_restore::skeleton;
 use crate::application::{EXCLUDED_VOLUMES, excludes};
 use crate::instance::Syncs;
 use crate::instance::overlap::Contents;
-use crate::sync::last;
+use crate::modifiers::{NOBODY, lacks_user};
+use crate::sync::{last, templates};
 
 /// Label of a source pod: the UID of the operation that created it.
 pub const OPERATION: &str = "testudo.softcdata.com/operation-uid";
 
 const EXCLUDED: &str = "velero.io/exclude-from-backup";
-
-/// The user `nobody`.
-const NOBODY: i64 = 65534;
 
 /// What the source has in the instance's namespaces.
 #[derive(Clone, Debug, Default)]
@@ -283,12 +281,7 @@ impl<'a> Planner<'a> {
     }
 
     fn container(self, original: &Value, mounts: Vec<Value>) -> Value {
-        let config = self.syncs.trafficless.clone().unwrap_or_default();
-        let image = config.image.filter(|image| !image.is_empty());
-        let command = match config.command.is_empty() {
-            true => json!(["sleep", "3600"]),
-            false => json!(config.command),
-        };
+        let (image, command) = templates::trafficless(self.syncs.trafficless.as_ref());
         let mut security = original["securityContext"]
             .as_object()
             .cloned()
@@ -303,7 +296,7 @@ impl<'a> Planner<'a> {
         json!({
             // Restore hooks name it.
             "name": original["name"],
-            "image": image.as_deref().unwrap_or("busybox:1.36"),
+            "image": image,
             "command": command,
             "resources": {"requests": requests, "limits": limits},
             "securityContext": security,
@@ -342,11 +335,7 @@ fn template(workload: &Value, claim: &Claim) -> Option<Value> {
 
 /// Those of these fields that an object has.
 fn only(object: &Value, fields: &[&str]) -> Value {
-    let present = fields.iter().filter_map(|&field| {
-        let value = object.get(field).filter(|value| !value.is_null())?;
-        Some((field.to_owned(), value.clone()))
-    });
-    present.collect::<Map<_, _>>().into()
+    hub::only(object, |field| fields.contains(&field))
 }
 
 /// Volumes, mounts, and the volumes that Velero shall skip. All keep their names, which restore hooks may mount.
@@ -430,9 +419,7 @@ fn security(original: &Value) -> Value {
     // Else the kubelet would change the group and mode of every file before the backup.
     security.insert("fsGroupChangePolicy".into(), "OnRootMismatch".into());
     // The application's image names a user, and BusyBox runs as root.
-    if contexts.iter().any(|c| c["runAsNonRoot"] == true)
-        && contexts.iter().all(|c| c["runAsUser"].is_null())
-    {
+    if lacks_user(contexts) {
         security.insert("runAsUser".into(), NOBODY.into());
     }
     security.into()

@@ -18,8 +18,9 @@ use farshore_testudo_api::sync::{Run, SyncState};
 use serde_json::json;
 
 use super::Action;
-use super::step::{Outcome, Step, fail, wait_on};
+use super::step::{Outcome, Step, fail, refuse, wait_on};
 use crate::application::Application;
+use crate::volumes::claim_name;
 
 impl Step<'_> {
     pub(super) fn lock(&self) -> Option<StandbyLock> {
@@ -175,9 +176,7 @@ impl Step<'_> {
             volume.state == VolumeState::Verified
                 || (volume.state == VolumeState::PodNotRunning && volume.backup_time.is_some())
         });
-        volumes
-            .map(|volume| format!("PVC {}/{}", volume.namespace, volume.pvc))
-            .collect()
+        volumes.map(claim_name).collect()
     }
 
     /// A reset: the cluster that alone runs the application is the primary. Nothing is started or stopped.
@@ -192,7 +191,6 @@ impl Step<'_> {
             .workloads
             .iter()
             .find(|w| w.replicas == 0 && w.original_replicas.is_some());
-        let refuse = |why: String| fail(reason::INVALID_STATE, why);
         match (primary.runs(), secondary.runs(), self.lock(), half_stopped) {
             (true, true, ..) => refuse(format!(
                 "The application runs on both {source} and {target}. Stop it on one of them, then reset again."

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use farshore_common::conditions::Truth;
 use farshore_common::meta::namespace;
 use farshore_common::text::shell;
 use farshore_common::{Cause, ObjectRef, Problem, Seen};
@@ -47,6 +48,11 @@ pub(super) fn skip<T>(why: impl Into<String>) -> Outcome<T> {
 
 pub(super) fn fail<T>(reason: &'static str, why: impl Into<String>) -> Outcome<T> {
     Err(Halt::Fail(reason, why.into()))
+}
+
+/// Fails because the application or the instance is in no state for the operation.
+pub(super) fn refuse<T>(why: impl Into<String>) -> Outcome<T> {
+    fail(reason::INVALID_STATE, why)
 }
 
 /// What was read from a cluster; a wait while it is unreachable.
@@ -127,6 +133,11 @@ impl<'a> Step<'a> {
 
     pub fn is_rollback(&self) -> bool {
         self.out.status.auto_cancel_triggered
+    }
+
+    /// Sets a condition of the operation.
+    pub fn report(&mut self, type_: &str, truth: Truth, reason: &str, message: &str) {
+        self.out.set(type_, truth, reason, message, self.now);
     }
 
     /// In a rollback: whether the failover had come that far.

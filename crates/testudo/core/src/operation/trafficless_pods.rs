@@ -42,11 +42,7 @@ impl Step<'_> {
                     .deletion_time
                     .is_some_and(|at| self.now >= at + STUCK_AFTER);
             if force || (left && pod.deletion_time.is_none()) {
-                self.out.actions.push(Action::DeletePod {
-                    cluster: cluster.into(),
-                    pod: pod.clone(),
-                    force,
-                });
+                self.delete_pod(cluster, pod, force);
             }
             if !(force && self.age >= FORCED_WAIT) {
                 outcome = wait(
@@ -59,6 +55,14 @@ impl Step<'_> {
             }
         }
         outcome
+    }
+
+    pub(super) fn delete_pod(&mut self, cluster: &str, pod: &TrafficlessPod, force: bool) {
+        self.out.actions.push(Action::DeletePod {
+            cluster: cluster.into(),
+            pod: pod.clone(),
+            force,
+        });
     }
 }
 

@@ -1,7 +1,7 @@
 //! Warning conditions of an operation that completes.
 
 use farshore_common::{conditions, words};
-use farshore_testudo_api::app_restore::{Volume, VolumeState};
+use farshore_testudo_api::app_restore::Volume;
 use farshore_testudo_api::operation::DisasterOperationStatus;
 use farshore_testudo_api::operation::condition::{
     LOSSLESS, MIXED_RECOVERY_POINTS, SOURCE_FENCED, STANDBY_DIFFERS, TARGET_FENCED,
@@ -13,6 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::step::Step;
 use crate::recoverable::STANDBY_INCOMPLETE;
+use crate::volumes::{claim_name, left_behind};
 
 /// The conditions that warn, the gravest first.
 pub(super) fn of(status: &DisasterOperationStatus) -> impl Iterator<Item = &Condition> {
@@ -38,12 +39,7 @@ impl Step<'_> {
     pub(super) fn warn_of_standby(&mut self) {
         let syncs = &self.seen.syncs;
         let volumes = || syncs.data.status.volumes.iter();
-        let left: Vec<_> = volumes()
-            .filter(|v| {
-                !v.state.is_carried()
-                    && !matches!(v.state, VolumeState::Excluded | VolumeState::Gone)
-            })
-            .collect();
+        let left = left_behind(&syncs.data.status.volumes);
         if !left.is_empty() {
             let message = format!(
                 "The last sync did not copy {}. Save that data from cluster {} before a reprotect.",
@@ -83,9 +79,8 @@ impl Step<'_> {
         }
     }
 
-    fn warn(&mut self, type_: &str, reason: &str, message: String) {
-        let all = &mut self.out.status.conditions;
-        conditions::set(all, type_, true.into(), reason, message, None, self.now);
+    pub(super) fn warn(&mut self, type_: &str, reason: &str, message: String) {
+        self.report(type_, true.into(), reason, &message);
     }
 }
 
@@ -95,11 +90,6 @@ fn dated(volumes: &[&Volume]) -> String {
             .backup_time
             .as_ref()
             .map(|at| format!(" (data from {})", words::moment(at.0)));
-        format!(
-            "PVC {}/{}{}",
-            volume.namespace,
-            volume.pvc,
-            date.unwrap_or_default()
-        )
+        claim_name(volume) + &date.unwrap_or_default()
     })
 }

@@ -1,12 +1,13 @@
 //! The restore that a lost hub has not confirmed. The sites are asked, because the copy is written seconds after the fact.
 
 use farshore_common::hub::rebuild::Facts;
+use farshore_common::object::{name, phase};
 use farshore_common::{Cause, meta};
 use farshore_testudo_api::sync::reason::RESTORE_INTERRUPTED;
 use farshore_testudo_api::sync::{Run, RunResult, SyncState, SyncStatus};
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::site::Found;
 use crate::kinds;
@@ -23,19 +24,6 @@ struct RestoreSpec {
     backup_name: String,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Backup {
-    metadata: ObjectMeta,
-    status: BackupStatus,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct BackupStatus {
-    phase: String,
-}
-
 /// The names of one site's backups.
 pub(super) struct Backups<'a> {
     cluster: &'a str,
@@ -48,15 +36,15 @@ impl<'a> Backups<'a> {
     pub fn of(facts: &Facts, site: &'a Found) -> Result<Self, Cause> {
         let all = |kind| site.place.all(kind, &site.velero);
         let restores = facts.list::<Restore>(&all(kinds::RESTORE), "");
-        let backups = facts.list::<Backup>(&all(kinds::BACKUP), "")?.into_iter();
-        let completed = backups.filter(|it| it.status.phase == "Completed");
+        let backups = facts.list::<Value>(&all(kinds::BACKUP), "")?.into_iter();
+        let completed = backups.filter(|it| phase(it) == "Completed");
         Ok(Self {
             cluster: site.cluster(),
             restored: restores?
                 .into_iter()
                 .map(|it| it.spec.backup_name)
                 .collect(),
-            completed: completed.filter_map(|it| it.metadata.name).collect(),
+            completed: completed.map(|it| name(&it).into()).collect(),
         })
     }
 }

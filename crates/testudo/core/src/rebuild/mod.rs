@@ -103,8 +103,7 @@ fn check_hub(
         let checked = access.check(claimed, copy, || {
             let names = site.index.index.instances.iter();
             let copies = names.filter_map(|own| site.copy(&name_of(own))?.decode());
-            let cluster = (clusters.iter()).find(|it| meta::name(&it.metadata) == site.cluster());
-            let cluster = cluster.map(|it| &it.metadata);
+            let cluster = meta::named(&clusters, site.cluster()).map(|it| &it.metadata);
             hub_copy::wrote(&site.stored, &Vec::from_iter(copies), cluster, &syncs)
         });
         if matches!(checked, Err(Refusal::Superseded { .. })) && syncs.iter().any(Runs::has_synced)
@@ -141,7 +140,7 @@ fn hold(
         facts.list(&Place::Hub.all(INSTANCE, &copied.namespace), "")?;
     for instance in &copied.instances {
         let own = name(&instance.object.manifest);
-        if let Some(known) = existing.iter().find(|it| meta::name(&it.metadata) == own)
+        if let Some(known) = meta::named(&existing, own)
             && meta::annotation(&known.metadata, RECOVERING).is_empty()
         {
             if !takes_over {

@@ -5,7 +5,7 @@
 
 use farshore_common::hub::rebuild::{CLUSTER_ROLE_BINDING, Facts, Place, Rebuild, Site};
 use farshore_common::hub::{Stored, epoch_in};
-use farshore_common::kind::{CONFIG_MAP, DEPLOYMENT, Kind, kind};
+use farshore_common::kind::{CONFIG_MAP, DEPLOYMENT};
 use farshore_common::{meta, words};
 use farshore_testudo_api::hub_copy::{CLAIM, EPOCH, INDEX, LABEL, SLOT};
 use k8s_openapi::api::apps::v1::Deployment;
@@ -14,15 +14,11 @@ use k8s_openapi::api::rbac::v1::RoleBinding;
 use serde_json::json;
 
 use crate::hub_copy::SiteIndex;
+use crate::kinds::ROLE_BINDING;
 use crate::velero_install::manifests::SERVER;
 
 /// Namespace and name of the ServiceAccount of `charts/testudo-access.yaml`. Its RoleBinding has the same name.
 pub(super) const ACCOUNT: (&str, &str) = ("testudo-access", "testudo");
-const ROLE_BINDING: Kind = kind(
-    "rbac.authorization.k8s.io/v1",
-    "RoleBinding",
-    "rolebindings",
-);
 
 /// What one site has.
 pub(super) struct Found {
@@ -41,18 +37,14 @@ impl Found {
         &self.index.index.cluster
     }
 
-    fn map(&self, name: &str) -> Option<&ConfigMap> {
-        self.maps.iter().find(|it| meta::name(&it.metadata) == name)
-    }
-
     /// The copy in a ConfigMap.
     pub fn copy(&self, name: &str) -> Option<Stored> {
-        SLOT.read(&json!(self.map(name)?))
+        SLOT.read(&json!(meta::named(&self.maps, name)?))
     }
 
     /// The epoch of its claim.
     pub fn claimed(&self) -> i64 {
-        (self.map(CLAIM)).map_or(0, |claim| epoch_in(&claim.metadata, EPOCH))
+        meta::named(&self.maps, CLAIM).map_or(0, |claim| epoch_in(&claim.metadata, EPOCH))
     }
 }
 
@@ -94,8 +86,7 @@ pub(super) fn read(facts: &Facts, place: Place, site: &Site, plan: &mut Rebuild)
     }
     let velero = trusted.pop().unwrap_or_default();
     maps.retain(|it| meta::namespace(&it.metadata) == velero);
-    let index = maps.iter().find(|it| meta::name(&it.metadata) == INDEX);
-    let stored = index.and_then(|index| SLOT.read(&json!(index)));
+    let stored = meta::named(&maps, INDEX).and_then(|index| SLOT.read(&json!(index)));
     let Some((index, stored)) = stored.and_then(|it| Some((it.decode()?, it))) else {
         plan.warn_of_missing_copy(site, "Testudo's hub");
         return None;

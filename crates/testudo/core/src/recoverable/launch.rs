@@ -71,7 +71,7 @@ impl Launch {
     /// None for a workload without a pod template, such as an operator's resource.
     fn of(workload: &Workload, replicas: i64) -> Option<Self> {
         let (mut object, release) = (workload.object.clone(), workload.release(replicas));
-        merge(&mut object, &release);
+        json_patch::merge(&mut object, &release);
         let launch = Self {
             api: workload.kind.api(),
             object,
@@ -189,22 +189,6 @@ impl Standby {
             };
             Some((launch, pod.ok()?))
         })
-    }
-}
-
-/// Applies a JSON merge patch.
-fn merge(object: &mut Value, patch: &Value) {
-    let Value::Object(changes) = patch else {
-        return object.clone_from(patch);
-    };
-    if !object.is_object() {
-        *object = json!({});
-    }
-    for (key, change) in changes {
-        match object.as_object_mut() {
-            Some(fields) if change.is_null() => drop(fields.remove(key)),
-            _ => merge(&mut object[key], change),
-        }
     }
 }
 

@@ -26,9 +26,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::object::{find, is_deleted, name, text};
 use farshore_common::projection::{Node, Pod};
 use farshore_common::{Cause, ObjectRef, Problem, meta, words};
-use farshore_testudo_api::app_restore::{Volume, VolumeState};
+use farshore_testudo_api::app_restore::{Part, Volume, VolumeState};
 use farshore_testudo_api::instance::{DisasterInstance, NODES_ON_DEMAND};
-use farshore_testudo_api::names;
 use farshore_testudo_api::sync::condition::{STALE_FILES, differences};
 use farshore_testudo_api::sync::{Run, SyncStatus};
 pub use launch::{Admission, Launch, Trial};
@@ -40,6 +39,7 @@ use serde_json::Value;
 
 use crate::readiness::unavailable;
 use crate::velero_install::grant;
+use crate::volumes::{claim_name, left_behind};
 
 /// What was read from the standby's cluster.
 #[derive(Clone, Debug, Default)]
@@ -171,19 +171,12 @@ fn lost(seen: &Observed, standby: &Standby, report: &mut Report) {
 
 fn judge_syncs(seen: &Observed, report: &mut Report) {
     let (instance, target) = (&seen.instance.metadata, seen.target);
-    for (kind, name, status) in [
-        (
-            "ResourceSync",
-            names::resource_sync(meta::name(instance)),
-            seen.resources,
-        ),
-        (
-            "DataSync",
-            names::data_sync(meta::name(instance)),
-            seen.data,
-        ),
-    ] {
-        let sync = ObjectRef::new(kind, meta::namespace(instance), &name);
+    let sync_of = |part| {
+        let name = kinds::sync_name(part, meta::name(instance));
+        ObjectRef::new(kinds::sync(part).kind, meta::namespace(instance), &name)
+    };
+    for (part, status) in [(Part::Resources, seen.resources), (Part::Data, seen.data)] {
+        let sync = sync_of(part);
         let torn = status.torn.as_ref();
         let state = if !seen.has_arrived(status) {
             Some(format!("has not synced to cluster {target} yet"))
@@ -210,16 +203,9 @@ fn judge_syncs(seen: &Observed, report: &mut Report) {
             }
         }
     }
-    let is_left = |v: &&Volume| {
-        !v.state.is_carried() && !matches!(v.state, VolumeState::Excluded | VolumeState::Gone)
-    };
-    let left: Vec<_> = seen.data.volumes.iter().filter(is_left).collect();
+    let left = left_behind(&seen.data.volumes);
     if !left.is_empty() {
-        let sync = names::data_sync(meta::name(instance));
-        let cause = Cause::of(
-            ObjectRef::new("DataSync", meta::namespace(instance), &sync),
-            "could not copy it",
-        );
+        let cause = Cause::of(sync_of(Part::Data), "could not copy it");
         let claims = words::list_by(&left, |volume| claim_name(volume));
         let fact = format!("Cluster {target} lacks the latest data of {claims}");
         report.add(Severity::Differs, Problem::new(fact, cause));
@@ -237,10 +223,6 @@ fn denied(cluster: &str, denied: &Denied, report: &mut Report) {
         Severity::Denied,
         Problem::new("Some checks are skipped", cause).run(command),
     );
-}
-
-fn claim_name(volume: &Volume) -> String {
-    format!("PVC {}/{}", volume.namespace, volume.pvc)
 }
 
 impl Observed<'_> {

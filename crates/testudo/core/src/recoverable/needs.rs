@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::object::{
-    Object, annotation, find, items, label, matches, name, namespace, path, text,
+    Object, annotation, find, items, label, matches, name, namespace, owners, path, text,
 };
 use farshore_common::projection::Claim;
 use farshore_common::text::shell;
@@ -243,7 +243,7 @@ impl BackupNeeds {
             // An owned one is generated, often by an add-on that only the source has.
             let versions = objects
                 .iter()
-                .filter(|object| !has_owner(object))
+                .filter(|object| owners(object).is_empty())
                 .filter_map(|object| text(&object["apiVersion"]).split_once('/'));
             apis.extend(versions.map(|(_, version)| Api {
                 group: group.clone(),
@@ -253,7 +253,7 @@ impl BackupNeeds {
         }
         // A Service with an owner is that controller's to create.
         let services = plan.contents.of(kinds::SERVICE).iter().filter(|service| {
-            takes(&spec.template, kinds::SERVICE, service) && !has_owner(service)
+            takes(&spec.template, kinds::SERVICE, service) && owners(service).is_empty()
         });
         Self {
             restore: restore.into(),
@@ -272,12 +272,6 @@ impl BackupNeeds {
             find(there, namespace, name).is_none()
         })
     }
-}
-
-fn has_owner(object: &Value) -> bool {
-    items(&object["metadata"]["ownerReferences"])
-        .next()
-        .is_some()
 }
 
 fn node_ports(service: &Value) -> impl Iterator<Item = i64> {

@@ -1,9 +1,6 @@
 //! How long a lossless failover is expected to stop the application.
 
-use farshore_common::conditions::{self, Truth};
 use farshore_testudo_api::sync::{Cause, SyncStatus};
-use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 /// Condition of a DisasterInstance. Its message has the estimate.
 pub const EXPECTED_DOWNTIME: &str = "ExpectedDowntime";
@@ -33,32 +30,9 @@ pub fn estimate(syncs: [&SyncStatus; 2]) -> Option<String> {
     ))
 }
 
-/// Keeps the estimate in an instance's conditions.
-pub fn report(
-    syncs: [&SyncStatus; 2],
-    all: &mut Vec<Condition>,
-    generation: Option<i64>,
-    now: Timestamp,
-) {
-    match estimate(syncs) {
-        Some(message) => {
-            let type_ = EXPECTED_DOWNTIME;
-            conditions::set(
-                all,
-                type_,
-                Truth::True,
-                "Measured",
-                message,
-                generation,
-                now,
-            );
-        }
-        None => conditions::remove(all, EXPECTED_DOWNTIME),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use jiff::Timestamp;
     use serde_json::{Value, from_value, json};
 
     use super::*;

@@ -95,10 +95,7 @@ impl AnySync {
 
     /// Its kind.
     pub fn kind(&self) -> &'static str {
-        match self.part {
-            Part::Data => "DataSync",
-            Part::Resources => "ResourceSync",
-        }
+        crate::kinds::sync(self.part).kind
     }
 
     /// The labels of what it makes.

@@ -12,6 +12,7 @@ use farshore_testudo_api::sync::{Run, RunResult, SyncState, condition, reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Pass, Step};
+use crate::volumes::{claim_name, entry};
 
 /// Pause after one failure. It doubles with each further one.
 const FIRST_RETRY: Duration = Duration::from_secs(30);
@@ -57,11 +58,6 @@ impl Pass<'_> {
     fn record_volumes(&mut self, run: &Run, volumes: &[Volume]) -> Result<(), String> {
         let before = &self.observed.sync.status.volumes;
         let whole = self.take_volumes(run, volumes);
-        let earlier = |volume: &Volume| {
-            before
-                .iter()
-                .find(|v| v.namespace == volume.namespace && v.pvc == volume.pvc)
-        };
         let skipped: Vec<&Volume> = volumes.iter().filter(|v| is_skipped(v)).collect();
         let lacks = |volumes: &[&Volume]| {
             format!(
@@ -77,14 +73,7 @@ impl Pass<'_> {
         );
         let stale: Vec<String> = volumes
             .iter()
-            .filter_map(|v| {
-                Some(format!(
-                    "PVC {}/{} ({})",
-                    v.namespace,
-                    v.pvc,
-                    v.message.as_ref()?
-                ))
-            })
+            .filter_map(|v| Some(format!("{} ({})", claim_name(v), v.message.as_ref()?)))
             .collect();
         self.warn(
             condition::STALE_FILES,
@@ -108,7 +97,7 @@ impl Pass<'_> {
         let is_missed = |v: &&Volume| {
             v.state != VolumeState::NotMounted
                 || nothing_copied
-                || earlier(v).is_some_and(|was| {
+                || entry(before, &v.namespace, &v.pvc).is_some_and(|was| {
                     was.state != VolumeState::NotMounted && !super::last::was_idle(was)
                 })
         };
@@ -129,10 +118,7 @@ impl Pass<'_> {
             .as_ref()
             .is_some_and(|torn| torn.target_cluster == run.target_cluster);
         let still_torn = |now: &Volume| {
-            let was = before
-                .volumes
-                .iter()
-                .find(|v| v.namespace == now.namespace && v.pvc == now.pvc)?;
+            let was = entry(&before.volumes, &now.namespace, &now.pvc)?;
             (torn_here
                 && is_skipped(now)
                 && matches!(was.state, VolumeState::Pending | VolumeState::Failed))
@@ -151,10 +137,7 @@ impl Pass<'_> {
             if volume.state == VolumeState::Verified {
                 volume.backup_time = Some(run.backup_time.clone());
             } else if same_standby && !volume.state.is_carried() {
-                let was = before
-                    .volumes
-                    .iter()
-                    .find(|v| v.namespace == volume.namespace && v.pvc == volume.pvc);
+                let was = entry(&before.volumes, &volume.namespace, &volume.pvc);
                 volume.backup_time = was.and_then(|was| was.backup_time.clone());
             }
         }
@@ -296,5 +279,5 @@ fn why_skipped(volume: &Volume) -> String {
         VolumeState::NotMounted => "no pod mounts it".into(),
         _ => "skipped by Velero, as are block and hostPath volumes".into(),
     };
-    format!("PVC {}/{} ({why})", volume.namespace, volume.pvc)
+    format!("{} ({why})", claim_name(volume))
 }

@@ -22,6 +22,7 @@ use crate::app_restore::skeleton;
 use crate::location;
 use crate::modifiers::{ClassKind, Direction, check_classes};
 use crate::readiness::Fault;
+use crate::volumes::entry;
 
 /// On a PVC that was deleted and created again: its content may replace the standby's.
 const ACCEPT_RECREATED: &str = "testudo.softcdata.com/accept-recreated";
@@ -263,13 +264,11 @@ impl<'a> Pass<'a> {
         };
         if let Some(policy) = &instance.spec.restore_policy {
             let used = inventory.used_classes(instance);
-            Direction::of(
-                &config.source_cluster,
-                &config.target_cluster,
-                &run.source_cluster,
-            )
-            .and_then(|direction| check_classes(policy, kind, direction, &used, &inventory.classes))
-            .map_err(|refusal| Fault::new(BUILD_RESTORE_SPEC_FAILED, refusal.to_string()))?;
+            Direction::in_config(config, &run.source_cluster)
+                .and_then(|direction| {
+                    check_classes(policy, kind, direction, &used, &inventory.classes)
+                })
+                .map_err(|refusal| Fault::new(BUILD_RESTORE_SPEC_FAILED, refusal.to_string()))?;
         }
         Ok(true)
     }
@@ -287,10 +286,7 @@ impl<'a> Pass<'a> {
             .and_then(|last| last.completion_time.as_ref());
         let created = creation_time(claim);
         let is_ephemeral = owners(claim).first().is_some_and(|it| it.kind == "Pod");
-        let volume = status
-            .volumes
-            .iter()
-            .find(|v| v.namespace == namespace(claim) && v.pvc == name(claim));
+        let volume = entry(&status.volumes, namespace(claim), name(claim));
         // When a disk dies, runs skip its volume before anybody replaces it.
         let copied = volume.and_then(|v| {
             if v.state.is_carried() {

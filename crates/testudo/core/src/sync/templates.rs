@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::object::items;
+use farshore_common::text::given;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part};
 use farshore_testudo_api::config::DisasterConfigSpec;
 use farshore_testudo_api::instance::DisasterInstance;
@@ -147,7 +149,8 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
     let (apply_to, system) = match part {
         Part::Data => {
             template["includedResources"] = json!(data_resources());
-            let mut rules = vec![trafficless(request.trafficless)];
+            let (image, command) = trafficless(request.trafficless);
+            let mut rules = vec![system::trafficless(image, &command, &BTreeMap::new())];
             // Velero matches the namespace in the backup, not the mapped one.
             let copies = mapping.values().filter(|to| !namespaces.contains(to));
             let rebound: Vec<String> = namespaces.iter().chain(copies).cloned().collect();
@@ -172,12 +175,8 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
         .and_then(|drill| drill.policy)
         .or(instance.spec.restore_policy.as_ref());
     let apply_to = drill.map_or(apply_to, |_| ApplyTo::Drill);
-    let direction = Direction::of(
-        &config.source_cluster,
-        &config.target_cluster,
-        &point.source_cluster,
-    )
-    .map_err(|refusal| refusal.to_string())?;
+    let direction = Direction::in_config(config, &point.source_cluster)
+        .map_err(|refusal| refusal.to_string())?;
     let replaced = drill
         .and_then(|drill| drill.policy)
         .and(instance.spec.restore_policy.as_ref());
@@ -270,28 +269,22 @@ fn drill_rules(policy: &RestorePolicy) -> RestorePolicy {
     }
 }
 
-fn trafficless(config: Option<&TrafficlessConfig>) -> ResourceModifierRule {
-    let image = config
-        .and_then(|c| c.image.as_deref())
-        .filter(|image| !image.is_empty());
+/// The image and the command of a trafficless pod.
+pub(crate) fn trafficless(config: Option<&TrafficlessConfig>) -> (&str, Vec<String>) {
+    let image = config.and_then(|c| given(&c.image));
     let command = config
         .map(|c| c.command.clone())
         .filter(|command| !command.is_empty());
     let command = command.unwrap_or_else(|| vec!["sleep".into(), "3600".into()]);
-    system::trafficless(image.unwrap_or("busybox:1.36"), &command, &BTreeMap::new())
+    (image.unwrap_or("busybox:1.36"), command)
 }
 
 /// Velero selects pods for init hooks before their labels are replaced, and for exec hooks after. So each hook with a
 /// selector gets a twin that selects a marker, and the pods that were meant get that marker.
 fn retarget(hooks: &Value, rules: &mut Vec<ResourceModifierRule>) -> Result<Value, String> {
     let mut all = Vec::new();
-    for (index, hook) in hooks["resources"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .enumerate()
-    {
-        let steps = hook["postHooks"].as_array().into_iter().flatten();
+    for (index, hook) in items(&hooks["resources"]).enumerate() {
+        let steps = items(&hook["postHooks"]);
         let (exec, init): (Vec<&Value>, Vec<&Value>) =
             steps.partition(|step| step["exec"].is_object());
         if exec.is_empty() || hook["labelSelector"].is_null() {

@@ -1,16 +1,13 @@
 //! When a run starts.
 
 use farshore_common::conditions;
+use farshore_common::text::given;
 use farshore_testudo_api::sync::Cause;
 use farshore_testudo_api::sync::condition::INVALID_TRIGGER;
 use jiff::Timestamp;
 
 use super::{AnySync, Observed};
 use crate::schedule::{self, Schedule};
-
-fn given(text: &Option<String>) -> Option<&str> {
-    text.as_deref().filter(|text| !text.is_empty())
-}
 
 impl AnySync {
     fn schedule(&self) -> Option<Result<Schedule, String>> {

@@ -8,7 +8,7 @@ pub mod manifests;
 mod tests;
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::object::{self, items, text};
+use farshore_common::object::{self, items, text, true_condition};
 use farshore_common::projection::Pod;
 use farshore_common::text::shell;
 use farshore_common::{Cause, CauseKind, ObjectRef, Problem, Seen, meta, words};
@@ -208,7 +208,7 @@ impl Observed {
         parts.is_some_and(|(parts, wanted)| {
             !self.has_crds
                 || !is_job_of(&parts.job, &wanted.crd_job())
-                || ended(&parts.job, "Complete").is_none()
+                || true_condition(&parts.job, "Complete").is_none()
         })
     }
 
@@ -394,11 +394,6 @@ fn advance(wanted: &Manifests<'_>, seen: &Observed, parts: &Parts, now: Timestam
     }
 }
 
-/// The condition of a Job that has ended in this way.
-fn ended<'a>(job: &'a Value, how: &str) -> Option<&'a Value> {
-    items(&job["status"]["conditions"]).find(|c| c["type"] == how && c["status"] == "True")
-}
-
 /// None when the CRDs are those of the wanted image.
 fn apply_crds(
     wanted: &Manifests<'_>,
@@ -426,10 +421,10 @@ fn apply_crds(
         at.map_or(true, |at| now.duration_since(at) >= JOB_RETRY)
             .then(|| delete.clone())
     };
-    if let Some(complete) = ended(&parts.job, "Complete") {
+    if let Some(complete) = true_condition(&parts.job, "Complete") {
         return (!seen.has_crds).then(|| applying(retry(complete)));
     }
-    if let Some(failure) = ended(&parts.job, "Failed") {
+    if let Some(failure) = true_condition(&parts.job, "Failed") {
         let cause = Cause::of(job, format!("failed ({})", text(&failure["reason"])));
         let problem = cannot_install(wanted, cause).advise("It is repeated after five minutes");
         return Some(Decision {

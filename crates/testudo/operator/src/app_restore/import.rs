@@ -1,19 +1,12 @@
 //! Imports a stored backup on the target.
 
-use farshore_common::kind::{Kind, kind};
 use farshore_common::object::name;
 use farshore_testudo_api::{names, velero};
 use farshore_testudo_core::app_restore::import::{self, Import};
-use farshore_testudo_core::kinds;
+use farshore_testudo_core::kinds::{self, SELF_ACCESS_REVIEW};
 use serde_json::{Value, json};
 
 use crate::{ClusterClient, Result, Velero};
-
-const ACCESS_REVIEW: Kind = kind(
-    "authorization.k8s.io/v1",
-    "SelfSubjectAccessReview",
-    "selfsubjectaccessreviews",
-);
 
 /// Whether the credential allows an import. That of release 0.1.0 could create the Backup, but not complete it.
 pub(super) async fn is_allowed(cluster: &ClusterClient) -> Result<bool> {
@@ -22,8 +15,8 @@ pub(super) async fn is_allowed(cluster: &ClusterClient) -> Result<bool> {
         ("patch", kinds::BACKUP),
     ] {
         let attributes = json!({"group": "velero.io", "resource": of.plural, "verb": verb, "namespace": cluster.namespace});
-        let review = json!({"apiVersion": ACCESS_REVIEW.api_version, "kind": ACCESS_REVIEW.kind, "spec": {"resourceAttributes": attributes}});
-        let reviews = cluster.json(ACCESS_REVIEW, "");
+        let review = json!({"apiVersion": SELF_ACCESS_REVIEW.api_version, "kind": SELF_ACCESS_REVIEW.kind, "spec": {"resourceAttributes": attributes}});
+        let reviews = cluster.json(SELF_ACCESS_REVIEW, "");
         if reviews.create_new(&review).await?["status"]["allowed"] != true {
             return Ok(false);
         }

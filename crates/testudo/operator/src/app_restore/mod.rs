@@ -6,7 +6,6 @@ pub(crate) mod stored;
 
 use std::time::Duration;
 
-use farshore_common::Note;
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{AppRestore, names};
 use farshore_testudo_core::app_restore::{Step, decide, is_at_rest};
@@ -47,11 +46,7 @@ pub(crate) async fn reconcile(cx: &Context, mut restore: AppRestore) -> Result<R
     cx.write_status(&mut restore, &decision.status).await?;
     cx.publish(&restore, &decision.notes).await;
     if let Err(error) = act(cx, &observed.restore, &decision.steps).await {
-        cx.publish(
-            &restore,
-            &[Note::warning("ReconcileError", error.to_string())],
-        )
-        .await;
+        cx.warn(&restore, "ReconcileError", error.to_string()).await;
         return Err(error);
     }
     Ok(decision.requeue.into())
@@ -99,11 +94,8 @@ async fn act(cx: &Context, restore: &AppRestore, steps: &[Step]) -> Result<()> {
                 let claims = target.json(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
                 let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}});
                 if let Err(error) = claims.merge(name, &patch).await {
-                    cx.publish(
-                        restore,
-                        &[Note::warning("VolumeResizeFailed", error.to_string())],
-                    )
-                    .await;
+                    cx.warn(restore, "VolumeResizeFailed", error.to_string())
+                        .await;
                 }
             }
             Step::DeletePod {

@@ -2,6 +2,7 @@
 
 use farshore_common::object::{label, name as name_of, phase, text};
 use farshore_common::projection::{Claim, Pod};
+use farshore_common::text::given;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::upstream_fields::{RestoreSettings, RestoreTemplateFields};
@@ -32,13 +33,7 @@ pub(super) async fn observe(cx: &Context, mut restore: AppRestore) -> Observed {
         let added = added_fields(cx, &restore).await?;
         resource_modifier = added.resource_modifier.map(|given| json!(given));
         if let Some(schedule) = added.schedule_name.filter(|name| !name.is_empty())
-            && restore
-                .spec
-                .template
-                .backup_name
-                .as_deref()
-                .unwrap_or_default()
-                .is_empty()
+            && given(&restore.spec.template.backup_name).is_none()
         {
             match backup_of_schedule(cx, &cluster, &restore, &schedule).await? {
                 Some(backup) => restore.spec.backup_source = backup,
@@ -189,7 +184,6 @@ async fn has_priority(cx: &Context, restore: &AppRestore) -> Result<bool> {
 
 /// The StorageRepository that holds the backup, and the cluster on which it was taken. `known` is its Backup on the target.
 fn place<'a>(spec: &'a AppRestoreSpec, known: Option<&'a Value>) -> Option<(&'a str, &'a str)> {
-    let given = |name: &'a Option<String>| name.as_deref().filter(|name| !name.is_empty());
     let source = given(&spec.source_cluster).unwrap_or(&spec.cluster);
     let of_location =
         || text(&known?["spec"]["storageLocation"]).strip_suffix(&format!("-{source}"));

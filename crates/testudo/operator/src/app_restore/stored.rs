@@ -110,7 +110,7 @@ pub(crate) async fn json(cx: &Context, repository: &str, key: &str) -> Seen<Valu
     }
 }
 
-fn unpack(archive: &[u8], volume_backups: Vec<Value>) -> io::Result<Contents> {
+pub(crate) fn unpack(archive: &[u8], volume_backups: Vec<Value>) -> io::Result<Contents> {
     let mut contents = Contents {
         volume_backups,
         ..Contents::default()

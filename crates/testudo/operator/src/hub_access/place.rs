@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use farshore_common::Cause;
 use farshore_common::hub::Stored;
 use farshore_common::object::name;
-use farshore_common::{Cause, Seen};
 use farshore_runtime::frame::{ClusterClient, Objects};
 use farshore_testudo_api::hub_copy::{INDEX, Index, SLOT, name_of};
 use farshore_testudo_core::kinds;
@@ -26,10 +26,7 @@ impl Place {
     /// Null if it is absent or damaged.
     pub async fn get(&self, name: &str) -> Result<Value, Cause> {
         let found = match self {
-            Self::Site(maps) => match maps.look(name).await {
-                Seen::Unknown(why) => return Err(why),
-                seen => seen.present().cloned(),
-            },
+            Self::Site(maps) => maps.look(name).await.known()?,
             Self::Bucket(store, prefix) => {
                 let stored = store.bucket.get(&format!("{prefix}{name}.json")).await?;
                 stored.and_then(|stored| serde_json::from_slice(&stored).ok())

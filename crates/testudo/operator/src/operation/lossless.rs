@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{name, namespace, path, text};
-use farshore_common::{Cause, CauseKind, Note, Seen};
+use farshore_common::object::{name, namespace, path, uid};
+use farshore_common::{Cause, CauseKind, Seen, meta};
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_api::operation_settings::OperationSettings;
-use farshore_testudo_core::kinds::{self, Kind};
+use farshore_testudo_core::kinds;
 use farshore_testudo_core::operation::Observed;
 use farshore_testudo_core::operation::lossless::{self, Refusal, Stage};
 use farshore_testudo_core::operation::source_pods::{OPERATION, Planner, Source};
@@ -17,7 +17,6 @@ use serde_json::{Value, json};
 
 use crate::{ClusterClient, Context, Result, application};
 
-const RESOURCE_QUOTA: Kind = kinds::kind("v1", "ResourceQuota", "resourcequotas");
 /// How long an operation's end or deletion waits for an unreachable source. The instance removes what is left.
 const CLEANUP_LIMIT: Duration = Duration::from_secs(30);
 
@@ -53,11 +52,7 @@ pub(super) async fn observe(cx: &Context, seen: &Observed) -> Result<lossless::O
     if !out.wanted || operation.spec.operation_type != OperationType::Failover {
         return Ok(out);
     }
-    let record = cx
-        .hub_json(kinds::CONFIG_MAP)
-        .get(&record_name(operation))
-        .await?;
-    let pods = record.and_then(|record| serde_json::from_str(text(&record["data"]["pods"])).ok());
+    let pods: Option<Vec<Value>> = cx.record(&record_name(operation), "pods").await?;
     out.recorded = pods.unwrap_or_default();
     if stage == Stage::Stopped
         && seen.syncs.data.trigger.manual == queue::last_sync_trigger(operation)
@@ -86,12 +81,7 @@ async fn read_source(
     stage: Stage,
     out: &mut lossless::Observed,
 ) -> Result<Source, Cause> {
-    let contents = match application::contents(cx, cluster, &planner.instance.spec.namespaces).await
-    {
-        Seen::Present(contents) => contents,
-        Seen::Unknown(why) => return Err(why),
-        Seen::Absent => Default::default(),
-    };
+    let contents = application::contents(cx, cluster, &planner.instance.spec.namespaces).await?;
     let remote = cx.cluster(cluster).await;
     out.velero_namespace.clone_from(&remote.namespace);
     let mut volumes = Vec::new();
@@ -130,7 +120,7 @@ async fn dry_run(cluster: &ClusterClient, pod: &Value) -> Result<Option<Refusal>
         // The API server gives this refusal no reason of its own. Quota is its last check, so all others have passed.
         CauseKind::Forbidden if cause.to_string().contains("exceeded quota") => Some(
             cluster
-                .json(RESOURCE_QUOTA, namespace(pod))
+                .json(kinds::RESOURCE_QUOTA, namespace(pod))
                 .list("")
                 .await?,
         ),
@@ -172,10 +162,7 @@ pub(super) async fn hold(cx: &Context, operation: &mut DisasterOperation) -> Res
 /// Deletes the source pods of an operation that has ended or is being deleted. Returns whether it had to.
 pub(super) async fn clean_up(cx: &Context, operation: &mut DisasterOperation) -> Result<bool> {
     let status = operation.status.clone().unwrap_or_default();
-    let is_held = operation
-        .finalizers()
-        .iter()
-        .any(|f| f == finalizers::COMMON);
+    let is_held = meta::has_finalizer(&operation.metadata, finalizers::COMMON);
     let over = status
         .completion_time
         .or(operation.metadata.deletion_timestamp.clone());
@@ -191,8 +178,7 @@ pub(super) async fn clean_up(cx: &Context, operation: &mut DisasterOperation) ->
         let message = format!(
             "Pods of the last sync may be left on cluster {cluster}: {error}. They are deleted when it is reachable again."
         );
-        cx.publish(operation, &[Note::warning("SourcePodLeft", message)])
-            .await;
+        cx.warn(operation, "SourcePodLeft", message).await;
     }
     cx.remove_finalizer(operation, finalizers::COMMON).await?;
     Ok(true)
@@ -206,8 +192,7 @@ async fn delete_pods(cx: &Context, cluster: &str, operation: &str) -> Result<()>
         .await?
     {
         let pods = cluster.json(kinds::POD, namespace(&pod));
-        pods.delete_uid(name(&pod), text(&pod["metadata"]["uid"]))
-            .await?;
+        pods.delete_uid(name(&pod), uid(&pod)).await?;
     }
     Ok(())
 }

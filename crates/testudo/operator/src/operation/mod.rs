@@ -23,11 +23,11 @@ pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) ->
     if operation.has_ended() {
         return expire(cx, &operation).await;
     }
-    // The instance finds its operations by this label.
+    // The instance finds its operations by this label. A mistyped name may be no valid label.
     let label = operation.spec.instance_name.as_deref().map(names::label);
     if label.is_some()
         && operation.labels().get(labels::INSTANCE) != label.as_ref()
-        && names_an_instance(cx, &operation).await?
+        && observe::instance_of(cx, &operation).await?.is_some()
     {
         let patch = json!({"metadata": {"labels": {labels::INSTANCE: label}}});
         cx.hub::<DisasterOperation>()
@@ -81,9 +81,4 @@ async fn expire(cx: &Context, operation: &DisasterOperation) -> Result<Requeue> 
         None => {}
     }
     Ok(Requeue::Change)
-}
-
-/// A mistyped name may be no valid label.
-async fn names_an_instance(cx: &Context, operation: &DisasterOperation) -> Result<bool> {
-    Ok(observe::instance_of(cx, operation).await?.is_some())
 }

@@ -6,7 +6,7 @@ mod standby;
 
 use std::time::Duration;
 
-use farshore_common::{Cause, Seen};
+use farshore_common::Cause;
 use farshore_runtime::failure::timed_out;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_core::application::Application;
@@ -94,19 +94,9 @@ async fn look(
     if let Some(known) = known {
         return Ok(known.clone());
     }
-    match application::look(
-        cx,
-        cluster,
-        instance,
-        &instance.spec.namespaces,
-        Depth::Pods,
-    )
-    .await
-    {
-        Seen::Present(application) => Ok(application),
-        Seen::Absent => Ok(Application::default()),
-        Seen::Unknown(why) => Err(why),
-    }
+    let namespaces = &instance.spec.namespaces;
+    let seen = application::look(cx, cluster, instance, namespaces, Depth::Pods).await;
+    Ok(seen.known()?.unwrap_or_default())
 }
 
 /// The check for a failover that has yet to stop its source. None for any other operation or step.

@@ -1,23 +1,20 @@
 //! Keeps the record of an application's needs: a ConfigMap on the hub, which only its instance writes.
 
-use std::io;
-
-use farshore_common::{Cause, Seen};
+use farshore_common::Cause;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::sync::Run;
 use farshore_testudo_api::{AppRestore, names};
-use farshore_testudo_core::app_restore::Contents;
 use farshore_testudo_core::application::Application;
 use farshore_testudo_core::instance::Syncs;
 use farshore_testudo_core::readiness::unavailable;
 use farshore_testudo_core::recoverable::{BackupNeeds, Launch, Needs, SourceNeeds, kinds};
-use flate2::read::GzDecoder;
 use futures::try_join;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
 use super::reader::Reader;
+use crate::app_restore::stored::unpack;
 use crate::{Context, Result};
 
 /// When the source and the backup are read.
@@ -40,12 +37,8 @@ pub(super) async fn load(
     refresh: Refresh,
 ) -> Result<(Needs, Option<Cause>)> {
     let name = names::label(&format!("needs-{}", instance.name_any()));
-    let records = cx.hub_json(kinds::CONFIG_MAP);
-    let stored = records.get(&name).await?.unwrap_or_default();
-    let stored =
-        serde_json::from_str::<Needs>(stored["data"]["needs"].as_str().unwrap_or_default());
+    let stored = cx.record::<Needs>(&name, "needs").await?;
     let stored = stored
-        .ok()
         .filter(|needs| needs.cluster == source)
         .unwrap_or(Needs {
             cluster: source.into(),
@@ -105,7 +98,7 @@ pub(super) async fn load(
             "data": {"needs": json!(needs).to_string()},
         });
         // The instance must go on giving operations their turn, whatever the hub says to a ConfigMap.
-        if let Err(why) = records.apply(&record).await {
+        if let Err(why) = cx.hub_json(kinds::CONFIG_MAP).apply(&record).await {
             unread = Some(why.into());
         }
     }
@@ -149,21 +142,10 @@ async fn of_backup(cx: &Context, run: &Run) -> Result<Option<BackupNeeds>, Cause
     };
     let backup = &restore.spec.backup_source;
     let key = format!("{}/backups/{backup}/{backup}.tar.gz", run.source_cluster);
-    let archive = match cx.stored(&run.storage_repository, &key).await {
-        Seen::Present(archive) => archive,
-        Seen::Absent => return Ok(None),
-        Seen::Unknown(why) => return Err(why),
+    let Some(archive) = cx.stored(&run.storage_repository, &key).await.known()? else {
+        return Ok(None);
     };
-    let contents = unpack(&archive).map_err(|why| format!("{key} is corrupt ({why})"))?;
+    let contents =
+        unpack(&archive, Vec::new()).map_err(|why| format!("{key} is corrupt ({why})"))?;
     Ok(Some(BackupNeeds::of(name, &restore.spec, contents)))
-}
-
-fn unpack(archive: &[u8]) -> io::Result<Contents> {
-    let mut contents = Contents::default();
-    for entry in tar::Archive::new(GzDecoder::new(archive)).entries()? {
-        let entry = entry?;
-        let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-        contents.add(&path, entry)?;
-    }
-    Ok(contents)
 }

@@ -7,7 +7,7 @@ use farshore_common::{Cause, CauseKind, Note, Seen, conditions};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, RestorePhase};
 use farshore_testudo_api::instance_settings::InstanceSettings;
 use farshore_testudo_api::sync::condition::OBJECTS_OUTDATED;
-use farshore_testudo_api::{API_VERSION, AppRestore, names};
+use farshore_testudo_api::{AppRestore, names};
 use farshore_testudo_core::app_restore::ROUTES;
 use farshore_testudo_core::app_restore::endpoints::ENDPOINTS;
 use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
@@ -15,7 +15,7 @@ use farshore_testudo_core::kinds::{self, group_resource};
 use farshore_testudo_core::sync::follow::{CONDITIONS, Id, Observed, Record, Step, decide, scope};
 use farshore_testudo_core::sync::{self, AnySync};
 use kube::ResourceExt;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::app_restore::stored::{self, Stored};
 use crate::{ClusterClient, Context};
@@ -85,12 +85,11 @@ async fn follow(
     };
     let contents = stored.contents().await.map_err(|fault| fault.cause)?;
     let velero_restore = names::restore(&restore.name_any());
-    let results = match stored::results(cx, repository, source, &velero_restore).await {
-        Seen::Present(results) => results,
-        Seen::Absent => Value::Null,
-        Seen::Unknown(why) => return Err(why),
-    };
-    let mut record = read_record(cx, sync).await?;
+    let results = stored::results(cx, repository, source, &velero_restore).await;
+    let results = results.known()?.unwrap_or_default();
+    // An empty one if it is gone or damaged: then nothing is deleted.
+    let record = cx.record::<Record>(&record_name(sync), "record").await?;
+    let mut record = record.unwrap_or_default();
     record.take(scope(&backup.spec.template), spec, &contents, &results);
     if restore.phase() != RestorePhase::Succeeded {
         return write_record(cx, sync, &record).await.map(|()| None);
@@ -195,24 +194,7 @@ fn record_name(sync: &AnySync) -> String {
     names::label(&format!("objects-{}", sync.name()))
 }
 
-/// An empty one if it is gone or damaged: then nothing is deleted.
-async fn read_record(cx: &Context, sync: &AnySync) -> Result<Record, Cause> {
-    let found = cx
-        .hub_json(kinds::CONFIG_MAP)
-        .get(&record_name(sync))
-        .await?;
-    let record =
-        found.and_then(|found| serde_json::from_str(found["data"]["record"].as_str()?).ok());
-    Ok(record.unwrap_or_default())
-}
-
 async fn write_record(cx: &Context, sync: &AnySync, record: &Record) -> Result<(), Cause> {
-    let owner = json!({"apiVersion": API_VERSION, "kind": sync.kind(), "name": sync.name(), "uid": sync.metadata.uid, "controller": true});
-    let manifest = json!({
-        "apiVersion": "v1",
-        "kind": "ConfigMap",
-        "metadata": {"name": record_name(sync), "labels": sync.labels(), "ownerReferences": [owner]},
-        "data": {"record": json!(record).to_string()},
-    });
-    Ok(cx.hub_json(kinds::CONFIG_MAP).ensure(&manifest).await?)
+    let data = json!({"record": json!(record).to_string()});
+    Ok(super::write_record(cx, sync, &record_name(sync), data).await?)
 }

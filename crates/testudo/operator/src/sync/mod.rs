@@ -6,7 +6,6 @@ mod retention;
 
 use std::collections::BTreeMap;
 
-use farshore_common::Note;
 use farshore_runtime::frame::Own;
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::hub_copy::RECOVERING;
@@ -17,7 +16,7 @@ use farshore_testudo_core::kinds;
 use farshore_testudo_core::sync::{AnySync, Step, decide, record};
 use kube::ResourceExt;
 use kube::core::object::HasStatus;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{Context, Requeue, Result};
 
@@ -48,11 +47,7 @@ where
     if let Some(step) = &decision.step
         && let Err(error) = Box::pin(act(cx, &observed.sync, step)).await
     {
-        cx.publish(
-            &object,
-            &[Note::warning("ReconcileError", error.to_string())],
-        )
-        .await;
+        cx.warn(&object, "ReconcileError", error.to_string()).await;
         return Err(error);
     }
     cx.write_status(&mut object, &decision.status).await?;
@@ -64,11 +59,7 @@ where
         if let Err(error) =
             Box::pin(retention::prune(&cx.unwatched(), &object.clone().into())).await
         {
-            cx.publish(
-                &object,
-                &[Note::warning("RetentionFailed", error.to_string())],
-            )
-            .await;
+            cx.warn(&object, "RetentionFailed", error.to_string()).await;
         }
     }
     Ok(decision.requeue.into())
@@ -98,24 +89,28 @@ pub(crate) async fn replica_record(
     cx: &Context,
     sync: &str,
 ) -> Result<Option<BTreeMap<String, i32>>> {
-    let found = cx
-        .hub_json(kinds::CONFIG_MAP)
-        .get(&names::replica_record(sync))
-        .await?;
-    Ok(found.and_then(|found| serde_json::from_str(found["data"]["replicas"].as_str()?).ok()))
+    cx.record(&names::replica_record(sync), "replicas").await
+}
+
+/// The metadata of an object that belongs to a sync.
+fn metadata(sync: &AnySync, name: &str) -> Value {
+    let owner = json!({"apiVersion": API_VERSION, "kind": sync.kind(), "name": sync.name(), "uid": sync.metadata.uid, "controller": true});
+    json!({"name": name, "labels": sync.labels(), "ownerReferences": [owner]})
+}
+
+async fn write_record(cx: &Context, sync: &AnySync, name: &str, data: Value) -> Result<()> {
+    let record = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata(sync, name), "data": data});
+    cx.hub_json(kinds::CONFIG_MAP).ensure(&record).await
 }
 
 async fn act(cx: &Context, sync: &AnySync, step: &Step) -> Result<()> {
-    let owner = json!({"apiVersion": API_VERSION, "kind": sync.kind(), "name": sync.name(), "uid": sync.metadata.uid, "controller": true});
-    let metadata =
-        |name: &str| json!({"name": name, "labels": sync.labels(), "ownerReferences": [owner]});
     match step {
         Step::RequestBackup(spec) => {
-            let backup = json!({"apiVersion": API_VERSION, "kind": "AppBackup", "metadata": metadata(&sync.app_backup()), "spec": spec});
+            let backup = json!({"apiVersion": API_VERSION, "kind": "AppBackup", "metadata": metadata(sync, &sync.app_backup()), "spec": spec});
             cx.hub::<AppBackup>().ensure(&backup).await
         }
         Step::CreateRestore(name, spec) => {
-            let mut restore = json!({"apiVersion": API_VERSION, "kind": "AppRestore", "metadata": metadata(name), "spec": spec});
+            let mut restore = json!({"apiVersion": API_VERSION, "kind": "AppRestore", "metadata": metadata(sync, name), "spec": spec});
             restore["metadata"]["finalizers"] = json!([finalizers::COMMON]);
             cx.hub::<AppRestore>().create(&restore).await.map(drop)
         }
@@ -126,14 +121,11 @@ async fn act(cx: &Context, sync: &AnySync, step: &Step) -> Result<()> {
                 .await
         }
         Step::Record(replicas) => {
-            let (records, name) = (
-                cx.hub_json(kinds::CONFIG_MAP),
-                names::replica_record(sync.name()),
-            );
             let before = replica_record(cx, sync.name()).await?.unwrap_or_default();
             let replicas = record::updated(before, replicas.clone());
+            let name = names::replica_record(sync.name());
             let data = json!({"replicas": json!(replicas).to_string()});
-            records.ensure(&json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata(&name), "data": data})).await
+            write_record(cx, sync, &name, data).await
         }
     }
 }

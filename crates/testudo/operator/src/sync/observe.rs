@@ -1,6 +1,7 @@
 //! Reads what the decision about a sync needs.
 
 use farshore_common::Problem;
+use farshore_common::object::name;
 use farshore_common::projection::{Claim, Pod};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
@@ -162,10 +163,7 @@ async fn inventory(
     }
     if mapped {
         let classes = cx.cluster(target).await.json(classes, "").list("").await?;
-        inventory.classes = classes
-            .iter()
-            .filter_map(|class| class["metadata"]["name"].as_str().map(Into::into))
-            .collect();
+        inventory.classes = classes.iter().map(|class| name(class).into()).collect();
     }
     Ok(inventory)
 }

@@ -1,7 +1,6 @@
 //! Reads and writes the Velero installation of a Cluster with `veleroInstall`.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_common::kind::{Kind, kind};
 use farshore_common::object::{owners, uid};
 use farshore_common::projection::Pod;
 use farshore_common::{ObjectRef, Seen, object};
@@ -19,13 +18,6 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use crate::{ClusterClient, Context, Result, Velero};
-
-const SERVICE_ACCOUNT: Kind = kind("v1", "ServiceAccount", "serviceaccounts");
-const BINDING: Kind = kind(
-    "rbac.authorization.k8s.io/v1",
-    "ClusterRoleBinding",
-    "clusterrolebindings",
-);
 
 /// The Deployments that run Velero, except the one that the Cluster names.
 pub(crate) async fn other_servers(remote: &ClusterClient) -> Result<Vec<ObjectRef>> {
@@ -69,12 +61,12 @@ async fn parts(
     let namespaces = remote.json(kinds::NAMESPACE, "");
     let mut parts = Parts {
         has_namespace: namespaces.get(&remote.namespace).await?.is_some(),
-        account: objects(SERVICE_ACCOUNT)
+        account: objects(kinds::SERVICE_ACCOUNT)
             .get(ACCOUNT)
             .await?
             .unwrap_or_default(),
         binding: remote
-            .json(BINDING, "")
+            .json(kinds::CLUSTER_ROLE_BINDING, "")
             .get(ACCOUNT)
             .await?
             .unwrap_or_default(),

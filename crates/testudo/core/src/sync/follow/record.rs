@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::object::{items, name, namespace, text};
+use farshore_common::object::{items, name, namespace, owners, text};
 use farshore_common::text::shell;
 use farshore_testudo_api::app_restore::AppRestoreSpec;
 use farshore_testudo_api::velero::{self, BackupSpec};
@@ -157,9 +157,7 @@ impl Record {
         let (template, actions) = (&restore.template, actions(results));
         for (resource, object) in contents.all() {
             let id = Id::of(&resource, object);
-            let is_owned = items(&object["metadata"]["ownerReferences"])
-                .next()
-                .is_some();
+            let is_owned = !owners(object).is_empty();
             let is_restored = match &*resource {
                 NAMESPACES => takes_namespace(template, &id.name),
                 "replicasets.apps" | "replicationcontrollers" if is_owned => false,

@@ -1,0 +1,27 @@
+//! The entries of `status.volumes`, which restores, syncs and operations all report on.
+
+use farshore_testudo_api::app_restore::{Volume, VolumeState};
+use farshore_velero::errors;
+
+/// The entry of a PVC.
+pub(crate) fn entry<'a>(all: &'a [Volume], namespace: &str, pvc: &str) -> Option<&'a Volume> {
+    all.iter()
+        .find(|v| v.namespace == namespace && v.pvc == pvc)
+}
+
+/// `PVC <namespace>/<name>`.
+pub(crate) fn claim_name(volume: &Volume) -> String {
+    format!("PVC {}/{}", volume.namespace, volume.pvc)
+}
+
+/// The PVC, and why its copy failed.
+pub(crate) fn failure(volume: &Volume) -> String {
+    let why = errors::quote(volume.message.as_deref().unwrap_or_default());
+    format!("{}: {why}", claim_name(volume))
+}
+
+/// The PVCs that the last sync should have copied, and did not.
+pub(crate) fn left_behind(all: &[Volume]) -> Vec<&Volume> {
+    let wanted = |v: &&Volume| !matches!(v.state, VolumeState::Excluded | VolumeState::Gone);
+    Vec::from_iter(all.iter().filter(wanted).filter(|v| !v.state.is_carried()))
+}
