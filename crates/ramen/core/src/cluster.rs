@@ -18,7 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use super::cidrs;
 use super::cluster_config::Config;
 use super::fence::{State, Verdict};
-use super::policy::unreadable;
+use super::policy::{policy_of, unreadable};
 use super::report::Report;
 
 /// Reason of `Validated` while the name leads to another cluster than at first.
@@ -83,13 +83,7 @@ pub fn asked(
     policies: &[DRPolicy],
     drpcs: &[DRPlacementControl],
 ) -> (BTreeSet<String>, BTreeSet<RequiredMode>) {
-    let here = || {
-        drpcs.iter().filter(|drpc| {
-            policies
-                .iter()
-                .any(|policy| policy.metadata.name == drpc.spec.dr_policy_ref.name)
-        })
-    };
+    let here = || drpcs.iter().filter(|it| policy_of(it, policies).is_some());
     let vrg = |drpc: &DRPlacementControl| {
         // The annotation may have been edited since.
         let used = (drpc.status.as_ref()).and_then(|status| status.resource_conditions.as_ref());

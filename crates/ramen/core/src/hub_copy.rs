@@ -177,9 +177,7 @@ pub fn keep(read: Result<(&Hub, &Objects), Cause>, config: Carrier, now: Timesta
     let (stored, clusters) = (SLOT.read(shown), typed::<DRCluster>(&objects.clusters));
     let access = access(config.site, hub.uid.as_deref(), &clusters);
     let checked = access.check(epoch(shown), stored.as_ref(), || {
-        let cluster = clusters
-            .iter()
-            .find(|it| meta::name(&it.metadata) == config.site);
+        let cluster = meta::named(&clusters, config.site);
         (stored.as_ref()).is_some_and(|it| wrote(it, cluster, &typed(&objects.drpcs)))
     });
     if let Err(refusal) = checked {

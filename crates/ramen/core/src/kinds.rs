@@ -28,6 +28,5 @@ kinds! {
     PLACEMENT = "cluster.open-cluster-management.io/v1beta1" "Placement" "placements";
     PLACEMENT_DECISION = "cluster.open-cluster-management.io/v1beta1" "PlacementDecision" "placementdecisions";
     PLACEMENT_RULE = "apps.open-cluster-management.io/v1" "PlacementRule" "placementrules";
-    CRD = "apiextensions.k8s.io/v1" "CustomResourceDefinition" "customresourcedefinitions";
     APPLICATION_SET = "argoproj.io/v1alpha1" "ApplicationSet" "applicationsets";
 }

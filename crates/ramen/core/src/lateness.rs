@@ -9,11 +9,7 @@ const ALLOWANCE: SignedDuration = SignedDuration::from_mins(1);
 
 /// The time from which a sync at `last` is late. None if the interval leaves the timing to the storage.
 pub fn deadline(interval: &str, last: Timestamp) -> Option<Timestamp> {
-    let units = [('m', 60), ('h', 3600), ('d', 86_400)];
-    let seconds = units.into_iter().find_map(|(unit, seconds)| {
-        let count: i64 = interval.strip_suffix(unit)?.parse().ok()?;
-        count.checked_mul(seconds * INTERVALS)
-    });
+    let seconds = crate::policy::interval_seconds(interval)?.checked_mul(INTERVALS);
     let allowed = SignedDuration::from_secs(seconds.filter(|seconds| *seconds > 0)?);
     last.checked_add(allowed.checked_add(ALLOWANCE)?).ok()
 }

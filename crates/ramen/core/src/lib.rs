@@ -26,13 +26,11 @@ pub mod superseded;
 pub mod vrg;
 mod write;
 
-use farshore_common::meta;
+use farshore_common::hub::epoch_in;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 pub use write::Write;
 
 /// A VRG's epoch; 0 for one that no hub of ours has written.
 pub fn epoch(of: &ObjectMeta) -> i64 {
-    meta::annotation(of, farshore_ramen_api::meta::annotations::EPOCH)
-        .parse()
-        .unwrap_or(0)
+    epoch_in(of, farshore_ramen_api::meta::annotations::EPOCH)
 }

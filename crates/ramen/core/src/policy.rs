@@ -8,7 +8,7 @@ use farshore_common::{Cause, CauseKind, Problem, Seen, conditions, words};
 use farshore_ramen_api::conditions::VALIDATED;
 use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::policy::{DRPolicyStatus, DrType, PeerClass, PeerClasses};
-use farshore_ramen_api::{DRCluster, DRPolicy};
+use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
 use jiff::Timestamp;
 
 use super::peer_classes::{self, Classes, Wanted};
@@ -42,6 +42,11 @@ pub struct Observed {
 pub fn needs_users(policy: &DRPolicy) -> bool {
     policy.metadata.deletion_timestamp.is_some()
         || (is_metro(policy.status.as_ref()) && !policy.spec.scheduling_interval.is_empty())
+}
+
+/// The one of these policies that a DRPC names.
+pub fn policy_of<'a>(drpc: &DRPlacementControl, all: &'a [DRPolicy]) -> Option<&'a DRPolicy> {
+    meta::named(all, drpc.spec.dr_policy_ref.name.as_deref()?)
 }
 
 /// Clause for a cluster that could not be read. One that responds is not called unreachable.

@@ -59,6 +59,16 @@ impl Report {
         conditions::remove(&mut self.conditions, type_);
     }
 
+    /// A condition, if it was evaluated for this generation.
+    pub fn current(&self, type_: &str) -> Option<&Condition> {
+        current(&self.conditions, type_, self.generation)
+    }
+
+    /// Whether that is True.
+    pub fn holds(&self, type_: &str) -> bool {
+        holds(&self.conditions, type_, self.generation)
+    }
+
     /// Names the fields that are set and have no effect.
     pub fn unsupported(&mut self, fields: &[(&str, bool)]) {
         let set: Vec<&str> = fields

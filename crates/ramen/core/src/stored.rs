@@ -8,6 +8,7 @@ use farshore_common::projection::Claim;
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::added::VrgAdded;
 use farshore_ramen_api::meta::annotations;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Map, Value, json};
 
 use super::epoch;
@@ -165,6 +166,11 @@ fn to_destination(found: &Value, content: &mut Value) {
         );
         content["metadata"]["annotations"][annotations::SOURCE_GROUP_HANDLE] = source;
     }
+    map_handles(found, content);
+}
+
+/// Gives the volumes of a content their handles on the other cluster, where the status of `found` has others.
+pub(super) fn map_handles(found: &Value, content: &mut Value) {
     let Some(Value::Array(handles)) = content.pointer_mut("/spec/source/volumeHandles") else {
         return;
     };
@@ -192,6 +198,22 @@ pub fn portable(kind: Kind, object: &Value) -> Value {
         annotations.retain(|key, _| !LOCAL.contains(&key.as_str()));
     }
     json!({"apiVersion": kind.api_version, "kind": kind.kind, "metadata": metadata, "spec": object["spec"]})
+}
+
+/// The same for a VRG.
+pub(super) fn portable_vrg(vrg: &VolumeReplicationGroup) -> VolumeReplicationGroup {
+    let of = &vrg.metadata;
+    VolumeReplicationGroup {
+        metadata: ObjectMeta {
+            name: of.name.clone(),
+            namespace: of.namespace.clone(),
+            labels: of.labels.clone(),
+            annotations: of.annotations.clone(),
+            ..ObjectMeta::default()
+        },
+        spec: vrg.spec.clone(),
+        status: None,
+    }
 }
 
 /// A VolumeGroupReplicationContent without the reference to its group, which has another UID on the other cluster.

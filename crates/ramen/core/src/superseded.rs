@@ -38,7 +38,7 @@ pub struct Superseded {
 impl Superseded {
     /// From the hub's identity, all its DRClusters, and what the site has shown to this process.
     pub fn of(site: &str, shown: &Shown, uid: Option<&str>, all: &[DRCluster]) -> Option<Self> {
-        let cluster = all.iter().find(|it| meta::name(&it.metadata) == site);
+        let cluster = meta::named(all, site);
         let remembered = cluster.map_or(0, |it| epoch_in(&it.metadata, SUPERSEDED_BY));
         let claimed = shown.claimed.max(remembered);
         let checked = access(site, uid, all).check(claimed, shown.copy.as_ref(), || false);

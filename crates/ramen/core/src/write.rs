@@ -46,6 +46,10 @@ impl Write {
         Self::PatchStatus(kind, aimed(of, json!({"status": status})))
     }
 
+    pub(super) fn finalizers(kind: Kind, of: &dyn Object, all: Value) -> Self {
+        Self::patch(kind, of, json!({"metadata": {"finalizers": all}}))
+    }
+
     pub(super) fn delete(kind: Kind, of: &dyn Object) -> Self {
         Self::Delete(kind, aimed(of, json!({"metadata": {"uid": uid(of)}})))
     }

@@ -57,7 +57,7 @@ impl Chart {
     }
 
     async fn compare(&self, frame: &Frame) -> Result<Option<Mismatch>> {
-        let (installed, mut all) = (frame.local::<Value>(kinds::CRD, ""), Vec::new());
+        let (installed, mut all) = (frame.local::<Value>(kinds::DEFINITION, ""), Vec::new());
         for wanted in &self.1 {
             match installed.look(name(&wanted.whole)).await {
                 Seen::Unknown(cause) if cause.kind != CauseKind::Forbidden => {

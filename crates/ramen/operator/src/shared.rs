@@ -1,18 +1,72 @@
 //! What both processes do alike.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::object::{name, namespace, text};
+use farshore_common::object::{name, namespace, text, uid};
 use farshore_ramen_api::GROUP;
-use farshore_ramen_api::config;
+use farshore_ramen_api::config::{self, RamenConfig};
 use farshore_ramen_core::{Write, kinds};
 use farshore_runtime::Process;
-use farshore_runtime::frame::{Collection, Engine, FindKubeconfig, Frame, Readable, Watch};
+use farshore_runtime::frame::{Collection, Engine, FindKubeconfig, Frame, Own, Readable, Watch};
+use farshore_runtime::reconcile::Requeue;
+use futures::future::BoxFuture;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::crds::{Crds, Reconcile};
+use crate::store::{Buckets, Store};
 use crate::{ReconcileError, Result};
+
+/// The context of one reconcile. `S` is the state that only this process has.
+#[derive(Clone)]
+pub(crate) struct Context<S> {
+    pub frame: Frame,
+    pub state: S,
+    pub crds: Arc<Crds>,
+    buckets: Arc<Buckets>,
+    config_map: &'static str,
+}
+
+impl<S> AsMut<Frame> for Context<S> {
+    fn as_mut(&mut self) -> &mut Frame {
+        &mut self.frame
+    }
+}
+
+impl<S: Sync> Context<S> {
+    pub fn new(frame: Frame, config_map: &'static str, state: S) -> Self {
+        Self {
+            frame,
+            state,
+            crds: Arc::default(),
+            buckets: Arc::default(),
+            config_map,
+        }
+    }
+
+    pub async fn config(&self) -> Result<RamenConfig> {
+        config(&self.frame, self.config_map).await
+    }
+
+    /// Reconciles an object, if the installed CRDs allow it.
+    pub fn guarded<'a, K: Own>(
+        &'a self,
+        object: K,
+        reconcile: Reconcile<'a, Self, K>,
+    ) -> BoxFuture<'a, Result<Requeue>> {
+        self.crds.guard(&self.frame, self, object, reconcile)
+    }
+
+    pub fn store<'a>(&'a self, config: &'a RamenConfig) -> Store<'a> {
+        Store {
+            frame: &self.frame,
+            buckets: &self.buckets,
+            config,
+        }
+    }
+}
 
 /// The frame of a process. `kubeconfig` finds that of another cluster.
 pub(crate) fn frame(
@@ -91,10 +145,6 @@ pub(crate) async fn write(frame: &Frame, write: &Write) -> Result<()> {
         Write::Create(..) => objects.create(object).await.map(drop),
         Write::Patch(..) => objects.merge(name(object), object).await,
         Write::PatchStatus(..) => objects.merge_status(name(object), object).await,
-        Write::Delete(..) => {
-            objects
-                .delete_uid(name(object), text(&object["metadata"]["uid"]))
-                .await
-        }
+        Write::Delete(..) => objects.delete_uid(name(object), uid(object)).await,
     }
 }

@@ -126,15 +126,9 @@ impl Store<'_> {
         let profiles = profiles
             .iter()
             .filter(|profile| *profile != NO_S3 && reading != Reading::Nothing);
-        let mut stores: Stores = profiles
-            .map(|profile| {
-                (
-                    profile.clone(),
-                    Seen::Unknown("it responded slower than another store".into()),
-                )
-            })
-            .collect();
-        let names: Vec<String> = stores.iter().map(|(profile, _)| profile.clone()).collect();
+        let names = Vec::from_iter(profiles.cloned());
+        let slow = || Seen::Unknown("it responded slower than another store".into());
+        let mut stores: Stores = names.iter().map(|name| (name.clone(), slow())).collect();
         let mut reads = FuturesUnordered::new();
         for (at, profile) in names.iter().enumerate() {
             reads.push(

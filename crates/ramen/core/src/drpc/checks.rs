@@ -3,6 +3,7 @@
 use farshore_common::Problem;
 use farshore_common::meta::{self, annotation, label, path};
 use farshore_common::object::{self, has_finalizer, is_deleted};
+use farshore_common::text::given;
 use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use serde_json::{Value, json};
 
@@ -28,14 +29,7 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
             o.invalid("The DRPC is invalid and has no effect", why),
         );
     }
-    if !o
-        .drpc
-        .metadata
-        .finalizers
-        .iter()
-        .flatten()
-        .any(|it| it == finalizers::DRPC)
-    {
+    if !meta::has_finalizer(&o.drpc.metadata, finalizers::DRPC) {
         pass.steps.push(Step::AddFinalizer);
     }
     mark(pass);
@@ -67,11 +61,7 @@ pub(super) fn fault(o: &Observed) -> Option<String> {
     let asked = annotation(&o.drpc.metadata, annotations::APP_NAMESPACE);
     Some(if name.len() > 63 {
         "metadata.name exceeds the label limit of 63 characters".into()
-    } else if reference
-        .namespace
-        .as_ref()
-        .is_some_and(|other| !other.is_empty() && other != namespace)
-    {
+    } else if given(&reference.namespace).is_some_and(|other| other != namespace) {
         format!("spec.placementRef.namespace must be the DRPC's namespace, {namespace}")
     } else if matches!(o.placement, Placement::Missing) {
         format!(

@@ -10,8 +10,8 @@ use farshore_ramen_api::conditions::{GLOBAL_ACTION, READY_TO_MOVE};
 use farshore_ramen_api::drpc::{Phase, Progression, Stage};
 use farshore_ramen_api::{Action, DRPlacementControl};
 
-use super::{Blocked, Observed, Outcome, Pass, describe_action, underway};
-use crate::report::{current, holds};
+use super::{Observed, Outcome, Pass, blocked, describe_action, underway};
+use crate::report::holds;
 
 /// What one DRPC of a group needs to know of another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,9 +59,7 @@ impl From<&DRPlacementControl> for Peer {
 /// What was said of another spec is no longer so, and must not keep an alert firing.
 pub(super) fn forget_old(pass: &mut Pass) {
     for type_ in [GLOBAL_ACTION, READY_TO_MOVE] {
-        if current(&pass.report.conditions, type_, pass.report.generation).is_none()
-            || pass.o.drpc.spec.action.is_none()
-        {
+        if pass.report.current(type_).is_none() || pass.o.drpc.spec.action.is_none() {
             pass.report.remove(type_);
         }
     }
@@ -148,13 +146,8 @@ pub(super) fn check(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
         } else {
             Phase::Initiating
         };
-        Err(Box::new(Blocked {
-            phase,
-            progression: Some(Progression::WaitOnGlobalAction),
-            reason: "Waiting",
-            problem,
-            routine: false,
-        }))
+        let progression = Some(Progression::WaitOnGlobalAction);
+        blocked(phase, progression, "Waiting", problem)
     };
     if !pending.is_empty() {
         let wish = |peer: &&Peer| {

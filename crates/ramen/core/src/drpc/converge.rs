@@ -22,7 +22,6 @@ use super::{
     Observed, Outcome, Pass, Placement, Site, Step, at, desired_vrg, failover, namespaces, refused,
     routine,
 };
-use crate::report::holds;
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
@@ -40,12 +39,7 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     };
     namespaces::ensure(pass, &primary);
     if primary.stage == Stage::Vacating {
-        pass.report.set(
-            PEER_READY,
-            false,
-            "NotStarted",
-            format!("Relocation in progress to cluster {:?}", peer.name),
-        );
+        report_move(pass, Action::Relocate, &peer.name);
         return Ok(());
     }
     // An action that names the cluster where the application is has nothing to do but to be its last action.
@@ -306,18 +300,7 @@ fn report_peer(pass: &mut Pass, primary: &Primary, peer: &Site) -> bool {
     let ready = primary.stage == Stage::Placed && follows;
     match (primary.stage, primary.action) {
         _ if ready => pass.report.set(PEER_READY, true, "Success", "Ready"),
-        (Stage::Promoting, Some(Action::Failover)) => pass.report.set(
-            PEER_READY,
-            false,
-            "NotStarted",
-            format!("Started failover to cluster {:?}", primary.cluster),
-        ),
-        (Stage::Promoting, Some(Action::Relocate)) => pass.report.set(
-            PEER_READY,
-            false,
-            "NotStarted",
-            format!("Relocation in progress to cluster {:?}", primary.cluster),
-        ),
+        (Stage::Promoting, Some(action)) => report_move(pass, action, &primary.cluster),
         _ if follows => pass.report.set(
             PEER_READY,
             false,
@@ -357,6 +340,15 @@ fn report_peer(pass: &mut Pass, primary: &Primary, peer: &Site) -> bool {
     ready
 }
 
+/// Sets PeerReady while an action takes the application to this cluster.
+fn report_move(pass: &mut Pass, action: Action, target: &str) {
+    let message = match action {
+        Action::Failover => format!("Started failover to cluster {target:?}"),
+        Action::Relocate => format!("Relocation in progress to cluster {target:?}"),
+    };
+    pass.report.set(PEER_READY, false, "NotStarted", message);
+}
+
 /// Leaves in the DRPC's annotations, which a backup of the hub keeps, where the application was placed.
 fn record(pass: &mut Pass, primary: &Primary) {
     let o = pass.o;
@@ -394,7 +386,7 @@ fn report_running(pass: &mut Pass, primary: &Primary, home: &Site, cleaned: bool
         return pass.report.set(AVAILABLE, true, phase.as_str(), message);
     }
     let other = o.pair(&home.name).map_or("", |(_, other)| &other.name);
-    let peer_ready = holds(&pass.report.conditions, PEER_READY, pass.report.generation);
+    let peer_ready = pass.report.holds(PEER_READY);
     let mut problem = Problem::new(
         "Cannot confirm that the application is running",
         home.unready(),

@@ -130,10 +130,8 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
 fn obstacle(o: &Observed, target: &str) -> Option<Problem> {
     let (spec, policy) = (&o.drpc.spec, o.policy.as_ref()?);
     let name = meta::name(&policy.metadata);
-    let validated = policy
-        .status
-        .as_ref()
-        .and_then(|status| conditions::get(&status.conditions, VALIDATED));
+    let is_validated =
+        (policy.status.iter()).any(|it| conditions::is_true(&it.conditions, VALIDATED));
     let fact = "The application is not protected";
     let of_policy = |why: String| {
         Problem::new(
@@ -167,7 +165,7 @@ fn obstacle(o: &Observed, target: &str) -> Option<Problem> {
         ))
     } else if policy.metadata.deletion_timestamp.is_some() {
         of_policy(format!("drPolicy '{name}' referred by the DRPC is deleted"))
-    } else if validated.is_none_or(|validated| validated.status != "True") {
+    } else if !is_validated {
         of_policy(format!("DRPolicy {name} is not Validated"))
     } else if !elsewhere.is_empty() && !from_store {
         let cause = format!(

@@ -14,6 +14,7 @@ use serde_json::json;
 
 use super::site::DesiredState;
 use super::{Observed, Pass, Site, Step};
+use crate::stored;
 
 /// Asks a cluster for this, unless it has been asked. Nothing is sent over a VRG that nobody has seen.
 pub(super) fn send(pass: &mut Pass, site: &Site, want: &DesiredState) {
@@ -46,33 +47,10 @@ pub(super) fn adopt(o: &Observed, site: &Site) -> Option<Step> {
         .view
         .present()
         .filter(|vrg| site.sent.is_absent() && vrg.metadata.deletion_timestamp.is_none())?;
-    let ObjectMeta {
-        name,
-        namespace,
-        labels,
-        annotations: marks,
-        ..
-    } = shown.metadata.clone();
-    let mut marks = marks.unwrap_or_default();
-    marks.insert(
-        annotations::DRPC_UID.into(),
-        o.drpc.metadata.uid.clone().unwrap_or_default(),
-    );
-    let metadata = ObjectMeta {
-        name,
-        namespace,
-        labels,
-        annotations: Some(marks),
-        ..ObjectMeta::default()
-    };
-    Some(Step::Send(
-        site.name.clone(),
-        Box::new(VolumeReplicationGroup {
-            metadata,
-            spec: shown.spec.clone(),
-            status: None,
-        }),
-    ))
+    let (mut vrg, uid) = (stored::portable_vrg(shown), meta::uid(&o.drpc.metadata));
+    let marks = vrg.metadata.annotations.get_or_insert_default();
+    marks.insert(annotations::DRPC_UID.into(), uid.into());
+    Some(Step::Send(site.name.clone(), Box::new(vrg)))
 }
 
 fn covers(sent: &VolumeReplicationGroup, wanted: &VolumeReplicationGroup) -> bool {
@@ -96,10 +74,7 @@ fn manifest(o: &Observed, site: &Site, want: &DesiredState) -> VolumeReplication
     let marks = [
         (annotations::DRPC_NAME, name),
         (annotations::DRPC_NAMESPACE, namespace),
-        (
-            annotations::DRPC_UID,
-            o.drpc.metadata.uid.as_deref().unwrap_or_default(),
-        ),
+        (annotations::DRPC_UID, meta::uid(&o.drpc.metadata)),
         (annotations::DESTINATION, &site.name),
         (annotations::EPOCH, &epoch),
         (annotations::PRIMARY_CLUSTER, &want.primary),

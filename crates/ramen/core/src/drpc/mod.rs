@@ -312,26 +312,29 @@ struct Blocked {
 
 type Outcome<T = ()> = Result<T, Box<Blocked>>;
 
-/// The action waits at this step.
-fn at<T>(phase: Phase, progression: Progression, problem: Problem) -> Outcome<T> {
+fn blocked<T>(
+    phase: Phase,
+    progression: Option<Progression>,
+    reason: &'static str,
+    problem: Problem,
+) -> Outcome<T> {
     Err(Box::new(Blocked {
         phase,
-        progression: Some(progression),
-        reason: phase.as_str(),
+        progression,
+        reason,
         problem,
         routine: false,
     }))
 }
 
+/// The action waits at this step.
+fn at<T>(phase: Phase, progression: Progression, problem: Problem) -> Outcome<T> {
+    blocked(phase, Some(progression), phase.as_str(), problem)
+}
+
 /// The action has not started, for this reason.
 fn refused<T>(reason: &'static str, problem: Problem) -> Outcome<T> {
-    Err(Box::new(Blocked {
-        phase: Phase::Initiating,
-        progression: None,
-        reason,
-        problem,
-        routine: false,
-    }))
+    blocked(Phase::Initiating, None, reason, problem)
 }
 
 /// Marks a wait as normal progress, if `healthy`.

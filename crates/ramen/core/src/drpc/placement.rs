@@ -137,16 +137,13 @@ impl Placement {
 }
 
 fn decision_of(placement: &Value) -> Value {
+    let owner = json!({"apiVersion": PLACEMENT.api_version, "kind": PLACEMENT.kind, "name": name(placement), "uid": placement["metadata"]["uid"], "controller": true});
     json!({"metadata": {
         "namespace": namespace(placement),
         "name": format!("{}-decision-1", name(placement)),
         "labels": {labels::PLACEMENT: name(placement), labels::CREATED_BY_RAMEN: "true", NO_BACKUP: "true"},
-        "ownerReferences": [owner(PLACEMENT, placement)],
+        "ownerReferences": [owner],
     }})
-}
-
-fn owner(kind: Kind, object: &Value) -> Value {
-    json!({"apiVersion": kind.api_version, "kind": kind.kind, "name": name(object), "uid": object["metadata"]["uid"], "controller": true})
 }
 
 /// The namespace that an ApplicationSet deploys the application to.

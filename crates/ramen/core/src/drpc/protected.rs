@@ -20,7 +20,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::vrg_namespace::NO_PVCS;
 use super::{Observed, Pass, Site, checks, converge, gaps, ignored};
-use crate::report::current;
 
 /// The conditions of a primary that must hold, and what each is about.
 const NEEDED: [(&str, &str); 5] = [
@@ -81,11 +80,9 @@ pub(super) fn report(pass: &mut Pass) {
     let broken = fault(o, home, peer).map(|problem| (Truth::False, "Error", problem.into()));
     let (truth, reason, message) =
         match broken.unwrap_or_else(|| verdict(pass, &primary, home, peer)) {
-            (Truth::True, ..) if primary.stage != Stage::Placed => (
-                Truth::False,
-                "Progressing",
-                "The application is being placed; see the condition Available".into(),
-            ),
+            (Truth::True, ..) if primary.stage != Stage::Placed => {
+                progressing("The application is being placed; see the condition Available")
+            }
             verdict => verdict,
         };
     pass.report.set(PROTECTED, truth, reason, message);
@@ -178,20 +175,23 @@ pub(super) fn remember(pass: &mut Pass, vrg: &VolumeReplicationGroup) {
 
 type Verdict = (Truth, &'static str, String);
 
+fn progressing(message: impl Into<String>) -> Verdict {
+    (Truth::False, "Progressing", message.into())
+}
+
+fn unknown(message: impl Into<String>) -> Verdict {
+    (Truth::Unknown, "Unknown", message.into())
+}
+
 fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict {
     let (Some(vrg), Some(status)) = (home.view.present(), home.status()) else {
-        return (
-            Truth::Unknown,
-            "Unknown",
-            Problem::new(
-                format!(
-                    "Missing VolumeReplicationGroup status from cluster {}",
-                    home.name
-                ),
-                home.unready(),
-            )
-            .into(),
-        );
+        return unknown(Problem::new(
+            format!(
+                "Missing VolumeReplicationGroup status from cluster {}",
+                home.name
+            ),
+            home.unready(),
+        ));
     };
     let subject = |site: &Site| {
         format!(
@@ -207,24 +207,20 @@ fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict 
         }
     }
     for (type_, about) in NEEDED {
-        match current(&status.conditions, type_, status.observed_generation) {
+        match home.condition(type_) {
             Some(said)
                 if said.status == "True"
                     || (type_ == DATA_PROTECTED && said.reason == "Replicating") => {}
             Some(said) if said.status == "False" => return unmet(&own, home, said, about),
             _ => {
-                return (
-                    Truth::Unknown,
-                    "Unknown",
-                    format!(
-                        "{own} is not reporting any status about {about}, retrying till {type_} condition is met"
-                    ),
-                );
+                return unknown(format!(
+                    "{own} is not reporting any status about {about}, retrying till {type_} condition is met"
+                ));
             }
         }
     }
     if vrg.spec.role() != Some(Role::Primary) || status.state != Some(State::Primary) {
-        return (Truth::False, "Progressing", format!("{own} is not primary"));
+        return progressing(format!("{own} is not primary"));
     }
     let has_pvcs = !status.protected_pvcs.is_empty();
     if !has_pvcs && !pass.o.protects_kube_objects() {
@@ -246,38 +242,23 @@ fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict 
         .as_ref()
         .is_some_and(|spec| spec.scheduling_interval != UNSCHEDULED);
     if scheduled && has_pvcs && status.last_group_sync_time.is_none() {
-        return (
-            Truth::False,
-            "Progressing",
-            format!(
-                "{own} is not reporting any lastGroupSyncTime as primary, retrying till status is met"
-            ),
-        );
+        return progressing(format!(
+            "{own} is not reporting any lastGroupSyncTime as primary, retrying till status is met"
+        ));
     }
     if let Some(gap) = gaps::first(pass.o, home, peer, pass.report.now) {
         let reason = if gap.passing { "Progressing" } else { "Error" };
         return (Truth::False, reason, gap.problem.into());
     }
-    let conflict = peer.status().and_then(|status| {
-        current(
-            &status.conditions,
-            NO_CLUSTER_DATA_CONFLICT,
-            status.observed_generation,
-        )
-    });
+    let conflict = peer.condition(NO_CLUSTER_DATA_CONFLICT);
     match conflict.filter(|said| said.reason == "ClusterDataConflictSecondary") {
         Some(said) => unmet(&subject(peer), peer, said, "checking for conflicts"),
         None if !converge::is_secondary(primary, peer) => match peer.view.unknown() {
-            Some(_) => (
-                Truth::Unknown,
-                "Unknown",
-                Problem::new("The state of the replica is unknown", peer.unready()).into(),
-            ),
-            None => (
-                Truth::False,
-                "Progressing",
-                format!("There is no replica yet: {}", peer.unready()),
-            ),
+            Some(_) => unknown(Problem::new(
+                "The state of the replica is unknown",
+                peer.unready(),
+            )),
+            None => progressing(format!("There is no replica yet: {}", peer.unready())),
         },
         None => (
             Truth::True,
@@ -290,11 +271,10 @@ fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict 
 /// Repeats the VRG's message, which names the PVC.
 fn unmet(subject: &str, site: &Site, said: &Condition, about: &str) -> Verdict {
     match said.reason.as_str() {
-        "Progressing" | "Uploading" => (
-            Truth::False,
-            "Progressing",
-            format!("{subject} is progressing on {about}. {}", said.message),
-        ),
+        "Progressing" | "Uploading" => progressing(format!(
+            "{subject} is progressing on {about}. {}",
+            said.message
+        )),
         _ => {
             let fact = format!("{subject} is reporting errors {about}");
             let message = match &*said.type_ {

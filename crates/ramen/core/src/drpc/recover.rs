@@ -12,7 +12,7 @@ use farshore_ramen_api::vrg::{Role, State};
 use farshore_ramen_api::{Action, VolumeReplicationGroup};
 
 use super::{
-    Blocked, Observed, Outcome, Pass, Site, describe_action, desired_vrg, protected, refused,
+    Observed, Outcome, Pass, Site, blocked, describe_action, desired_vrg, protected, refused,
     routine,
 };
 use crate::{epoch, stored};
@@ -221,13 +221,8 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
             .set(PEER_READY, true, "Success", "Failover allowed"),
     }
 
-    Err(Box::new(Blocked {
-        phase: Phase::WaitForUser,
-        progression: Some(Progression::Paused),
-        reason: "Paused",
-        problem,
-        routine: false,
-    }))
+    let progression = Some(Progression::Paused);
+    blocked(Phase::WaitForUser, progression, "Paused", problem)
 }
 
 fn is_paused(o: &Observed) -> bool {

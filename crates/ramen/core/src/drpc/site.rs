@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use crate::cluster::ID_CHANGED;
 use crate::epoch;
-use crate::report::{current, holds};
+use crate::report::current;
 
 /// The part of a VRG that changes during an action.
 #[derive(Clone, Debug)]
@@ -52,17 +52,10 @@ impl DesiredState {
 
     pub fn is_spec_of(&self, vrg: &VolumeReplicationGroup) -> bool {
         let spec = &vrg.spec;
-        (
-            spec.role(),
-            spec.action,
-            spec.prepare_for_final_sync,
-            spec.run_final_sync,
-        ) == (
-            Some(self.role),
-            self.action,
-            self.prepare_for_final_sync,
-            self.run_final_sync,
-        )
+        spec.role() == Some(self.role)
+            && spec.action == self.action
+            && spec.prepare_for_final_sync == self.prepare_for_final_sync
+            && spec.run_final_sync == self.run_final_sync
     }
 }
 
@@ -177,8 +170,7 @@ impl Site {
 
     /// Whether a condition of the view is True for its spec.
     pub(super) fn is_true(&self, type_: &str) -> bool {
-        self.status()
-            .is_some_and(|status| holds(&status.conditions, type_, status.observed_generation))
+        self.condition(type_).is_some_and(|it| it.status == "True")
     }
 
     /// A condition of the view, if it was evaluated for its spec.

@@ -129,8 +129,7 @@ pub(super) fn plan(
 fn annotated(cluster: &DRCluster) -> Result<Value, String> {
     let get = |key: &str| {
         let key = format!("{STORAGE_PREFIX}{key}");
-        let all = cluster.metadata.annotations.as_ref();
-        all.and_then(|all| all.get(&key)).ok_or(key)
+        meta::entry(&cluster.metadata.annotations, &key).ok_or(key)
     };
     Ok(json!({"spec": {
         "networkFenceClassName": "",

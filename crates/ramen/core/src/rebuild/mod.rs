@@ -162,10 +162,7 @@ fn check_hub(
         (true, remembered.max().unwrap_or(0) > access("").highest);
     for site in sites {
         let (stored, own) = (site.stored.as_ref(), &site.name);
-        let cluster = hub
-            .clusters
-            .iter()
-            .find(|it| meta::name(&it.metadata) == own);
+        let cluster = meta::named(&hub.clusters, own);
         let checked = access(own).check(site.claimed, stored, || {
             stored.is_some_and(|it| wrote(it, cluster, &hub.drpcs))
         });

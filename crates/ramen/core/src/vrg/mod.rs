@@ -448,14 +448,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         pass.report.set(DATA_READY, false, "Error", why);
         kube_objects::interrupt(&mut pass, "the spec of the VRG is invalid");
     } else {
-        if !o
-            .vrg
-            .metadata
-            .finalizers
-            .iter()
-            .flatten()
-            .any(|it| it == finalizers::VRG)
-        {
+        if !meta::has_finalizer(&o.vrg.metadata, finalizers::VRG) {
             pass.steps.push(Step::AddFinalizer);
         }
         pass.status.observed_epoch = Some(epoch(&o.vrg.metadata))

@@ -69,8 +69,8 @@ pub(super) fn rejoin(group: &Value, claim: &Pvc) -> Option<Write> {
         && !is_deleted(claim)
         && listed.any(|entry| entry["name"] == name(claim))
         && selector.is_ok_and(|selector| matches(&selector, claim));
-    let patch = json!({"metadata": {"finalizers": write::finalizers(claim, GROUP_MEMBER, true)}});
-    lacks.then(|| Write::patch(PERSISTENT_VOLUME_CLAIM, claim, patch))
+    let all = write::finalizers(claim, GROUP_MEMBER, true);
+    lacks.then(|| Write::finalizers(PERSISTENT_VOLUME_CLAIM, claim, all))
 }
 
 /// Keeps a volume beyond its PVC, unless it is kept already.
@@ -156,11 +156,6 @@ pub(super) fn make_way(claim: &Pvc) -> Option<Write> {
     let holds =
         |finalizer: &&str| *finalizer == finalizers::PVC || finalizer.starts_with(CSI_ADDONS);
     let (held, others): (Vec<_>, Vec<_>) = object::finalizers(claim).into_iter().partition(holds);
-    held.first().map(|_| {
-        Write::patch(
-            PERSISTENT_VOLUME_CLAIM,
-            claim,
-            json!({"metadata": {"finalizers": others}}),
-        )
-    })
+    held.first()
+        .map(|_| Write::finalizers(PERSISTENT_VOLUME_CLAIM, claim, json!(others)))
 }

@@ -174,11 +174,7 @@ impl ReplicationRef {
             && pass.has_lasted(deletion_time(single), STUCK)
         {
             let others = write::finalizers(single, CSI_ADDONS_FINALIZER, false);
-            pass.write([Write::patch(
-                VR,
-                single,
-                json!({"metadata": {"finalizers": others}}),
-            )]);
+            pass.write([Write::finalizers(VR, single, others)]);
         }
     }
 

@@ -1,18 +1,17 @@
 //! Restores PVs and PVCs from the S3 store before a cluster becomes primary, so that the application finds its volumes and is
 //! not given empty ones.
 
-use farshore_common::Problem;
-use farshore_common::conditions::{self, whole_second};
 use farshore_common::object::{
     deletion_time, find, has_finalizer, is_deleted, label, name, namespace, path, text, uid,
 };
 use farshore_common::words::list;
+use farshore_common::{Problem, conditions};
 use farshore_ramen_api::conditions::CLUSTER_DATA_READY;
 use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_api::meta::labels::CONSISTENCY_GROUP;
 use farshore_ramen_api::vrg::State;
 use jiff::SignedDuration;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -146,12 +145,7 @@ pub(super) fn run(pass: &mut Pass) -> bool {
     pass.report
         .set(CLUSTER_DATA_READY, true, "Restored", message);
     if last(o).is_none() {
-        let now = Time(whole_second(pass.report.now));
-        pass.report
-            .conditions
-            .iter_mut()
-            .filter(|c| c.type_ == CLUSTER_DATA_READY)
-            .for_each(|c| c.last_transition_time = now.clone());
+        pass.report.restart(CLUSTER_DATA_READY);
     }
     true
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::object::{is_deleted, items, path, text};
+use farshore_common::object::{is_deleted, path, text, true_condition};
 use farshore_common::words::list;
 use farshore_common::{Problem, conditions};
 use farshore_ramen_api::Action;
@@ -155,8 +155,7 @@ fn is_unproven(pass: &Pass, unit: &ReplicationRef, claim: &Pvc) -> bool {
 }
 
 fn is_resyncing(replication: &Value) -> bool {
-    items(&replication["status"]["conditions"])
-        .any(|condition| condition["type"] == "Resyncing" && condition["status"] == "True")
+    true_condition(replication, "Resyncing").is_some()
 }
 
 /// Ceph RBD reports a resync for as long as the other side is primary. It refuses the deletion until the resync has ended,
@@ -210,20 +209,12 @@ fn demote_shared(pass: &mut Pass, unit: &ReplicationRef, foreign: &[&Pvc]) -> Ve
         None => Ok(()),
         Some(claim) => Err(format!("PVC {} is still in use", path(claim))),
     };
-    match own {
-        Ok(()) => pass.report.set(
-            GLOBAL_SECONDARY,
-            true,
-            "PVCsNotInUse",
-            "PVCs are not in use",
-        ),
-        Err(_) => pass.report.set(
-            GLOBAL_SECONDARY,
-            false,
-            "PVCsInUse",
-            "PVCs are still in use",
-        ),
-    }
+    let (reason, message) = match own {
+        Ok(()) => ("PVCsNotInUse", "PVCs are not in use"),
+        Err(_) => ("PVCsInUse", "PVCs are still in use"),
+    };
+    pass.report
+        .set(GLOBAL_SECONDARY, own.is_ok(), reason, message);
     let Some(found) = unit.find(o) else {
         return Verdict::Synced;
     };

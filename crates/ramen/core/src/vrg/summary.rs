@@ -208,21 +208,13 @@ pub(super) fn report(pass: &mut Pass, mut lines: Vec<PvcState>, others: Vec<Stri
         }
     } else {
         let provider_managed = all(|verdict| *verdict == Verdict::ProviderManaged);
-        match primary {
-            true if provider_managed => pass.report.set(DATA_READY, true, "Ready", READY),
-            true => pass.report.set(
-                DATA_READY,
-                true,
-                "Ready",
-                "PVCs in the VolumeReplicationGroup are ready for use",
-            ),
-            false => pass.report.set(
-                DATA_READY,
-                true,
-                "Replicating",
-                "PVCs in the VolumeReplicationGroup group are replicating",
-            ),
-        }
+        let message = match primary {
+            true if provider_managed => READY,
+            true => "PVCs in the VolumeReplicationGroup are ready for use",
+            false => "PVCs in the VolumeReplicationGroup group are replicating",
+        };
+        let reason = if primary { "Ready" } else { "Replicating" };
+        pass.report.set(DATA_READY, true, reason, message);
         let mut degraded: Vec<&String> = lines
             .iter()
             .filter_map(|line| {
@@ -235,38 +227,31 @@ pub(super) fn report(pass: &mut Pass, mut lines: Vec<PvcState>, others: Vec<Stri
             .collect();
         degraded.sort();
         degraded.dedup();
-        match all(Verdict::is_protected) {
+        let protected = all(Verdict::is_protected);
+        let (reason, message) = match protected {
             false if !unreplicated.is_empty() => {
                 let mut problem = Problem::new("Not all PVCs are replicated", list(&unreplicated))
                     .advise("Move that data to a replicated class, correct the class, or deselect the PVC");
                 if !degraded.is_empty() {
                     problem = problem.advise(list(&degraded));
                 }
-                pass.report.set(DATA_PROTECTED, false, "Error", problem)
+                ("Error", problem.to_string())
             }
-            false if !degraded.is_empty() => pass.report.set(
-                DATA_PROTECTED,
-                false,
+            false if !degraded.is_empty() => (
                 "Error",
                 format!("{}. Check the storage's replication link", list(&degraded)),
             ),
-            true if provider_managed => {
-                pass.report
-                    .set(DATA_PROTECTED, true, "DataProtected", VOUCHED)
-            }
-            true => pass.report.set(
-                DATA_PROTECTED,
-                true,
+            true if provider_managed => ("DataProtected", VOUCHED.into()),
+            true => (
                 "DataProtected",
-                "PVCs in the VolumeReplicationGroup are data protected ",
+                "PVCs in the VolumeReplicationGroup are data protected ".into(),
             ),
-            false => pass.report.set(
-                DATA_PROTECTED,
-                false,
+            false => (
                 "Replicating",
-                "VolumeReplicationGroup is replicating",
+                "VolumeReplicationGroup is replicating".into(),
             ),
-        }
+        };
+        pass.report.set(DATA_PROTECTED, protected, reason, message);
     }
     let entries: Vec<ProtectedPvc> = lines
         .into_iter()

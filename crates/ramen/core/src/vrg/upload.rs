@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{find, items, name, namespace, path, text};
+use farshore_common::object::{find, name, namespace, path, text};
 use farshore_common::words::list;
 use farshore_common::{Problem, Seen, quantity};
-use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::added::VrgAdded;
 use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, NOT_REPLICATED};
 use farshore_ramen_api::meta::annotations;
 use farshore_ramen_api::vrg::VolumeReplicationGroupStatus;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -166,50 +165,28 @@ pub(super) fn contents(pass: &Pass) -> Stored {
             }
         }
     }
-    let meta = &o.vrg.metadata;
-    let mut metadata = ObjectMeta {
-        name: meta.name.clone(),
-        namespace: meta.namespace.clone(),
-        labels: meta.labels.clone(),
-        annotations: meta.annotations.clone(),
-        ..ObjectMeta::default()
-    };
-    let digest = Sha256::digest(json!([objects, metadata, o.vrg.spec]).to_string());
-    metadata
+    let mut vrg = stored::portable_vrg(&o.vrg);
+    let digest = Sha256::digest(json!([objects, vrg.metadata, vrg.spec]).to_string());
+    vrg.metadata
         .annotations
         .get_or_insert_default()
         .insert(annotations::DIGEST.into(), format!("{digest:x}"));
-    let status = VolumeReplicationGroupStatus {
+    vrg.status = Some(VolumeReplicationGroupStatus {
         last_update_time: Some(Time(pass.report.now)),
         ..pass.status.clone()
-    };
+    });
     Stored {
-        vrg: Some(VolumeReplicationGroup {
-            metadata,
-            spec: o.vrg.spec.clone(),
-            status: Some(status),
-        }),
+        vrg: Some(vrg),
         added: stored_captures(pass),
         objects,
         whole: true,
     }
 }
 
-/// A volume's handle on the other cluster, where the storage gives it another.
-fn destination<'a>(content: &'a Value, handle: &Value) -> Option<&'a Value> {
-    let mapping = items(&content["status"]["persistentVolumeMappingList"])
-        .find(|mapping| mapping["volumeHandle"] == *handle)?;
-    Some(&mapping["destinationVolumeHandle"]).filter(|there| !text(there).is_empty())
-}
-
 fn portable_content(content: &Value) -> Value {
     let mut stored = stored::unbound(portable(kinds::VGR_CONTENT, content));
+    stored::map_handles(content, &mut stored);
     let spec = &mut stored["spec"];
-    if let Some(Value::Array(handles)) = spec.pointer_mut("/source/volumeHandles") {
-        for handle in handles {
-            *handle = destination(content, handle).unwrap_or(handle).clone();
-        }
-    }
     if let there @ Value::String(_) = &content["status"]["destinationVolumeGroupID"] {
         let source = std::mem::replace(&mut spec["volumeGroupReplicationHandle"], there.clone());
         stored["metadata"]["annotations"][annotations::SOURCE_GROUP_HANDLE] = source;

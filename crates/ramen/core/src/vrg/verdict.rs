@@ -153,9 +153,8 @@ impl ReplicationRef {
         let time = |value: &Value| text(value).parse::<Timestamp>().ok();
         let (interval, last) = (interval(pass.o), time(&found["status"]["lastSyncTime"]));
         let since = last.or_else(|| time(&condition(found, "Completed")?["lastTransitionTime"]))?;
-        let left = lateness::deadline(interval, since)?.duration_since(pass.report.now);
-        if left.is_positive() {
-            pass.requeue = pass.requeue.min(left.unsigned_abs());
+        let allowed = lateness::deadline(interval, since)?.duration_since(since);
+        if !pass.has_lasted(Some(since), allowed) {
             return None;
         }
         let state = match last {

@@ -40,14 +40,8 @@ pub(super) async fn reconcile(
     };
     let classes = Classes {
         fence,
-        snapshot: frame
-            .local(kinds::SNAPSHOT_CLASS, "")
-            .list_if_served("")
-            .await?,
-        group_snapshot: frame
-            .local(kinds::GROUP_SNAPSHOT_CLASS, "")
-            .list_if_served("")
-            .await?,
+        snapshot: classes_of(frame, kinds::SNAPSHOT_CLASS).await?,
+        group_snapshot: classes_of(frame, kinds::GROUP_SNAPSHOT_CLASS).await?,
         ..replication_classes(frame).await?
     };
     let all = frame.own::<DRClusterConfig>("").list("").await?;
@@ -67,10 +61,7 @@ pub(super) async fn reconcile(
 
 /// The NetworkFenceClasses, and the CSIAddonsNodes that report their clients.
 async fn fencing(frame: &Frame) -> Result<(Vec<Value>, Vec<Value>)> {
-    let classes = frame
-        .local(kinds::FENCE_CLASS, "")
-        .list_if_served("")
-        .await?;
+    let classes = classes_of(frame, kinds::FENCE_CLASS).await?;
     if classes.is_empty() {
         return Ok((classes, Vec::new()));
     }
@@ -84,8 +75,13 @@ async fn fencing(frame: &Frame) -> Result<(Vec<Value>, Vec<Value>)> {
 pub(super) async fn replication_classes(frame: &Frame) -> Result<Classes> {
     Ok(Classes {
         storage: frame.local(kinds::STORAGE_CLASS, "").list("").await?,
-        replication: frame.local(kinds::VR_CLASS, "").list_if_served("").await?,
-        group_replication: frame.local(kinds::VGR_CLASS, "").list_if_served("").await?,
+        replication: classes_of(frame, kinds::VR_CLASS).await?,
+        group_replication: classes_of(frame, kinds::VGR_CLASS).await?,
         ..Classes::default()
     })
+}
+
+/// The classes of a kind whose CRD is optional.
+async fn classes_of(frame: &Frame, kind: kinds::Kind) -> Result<Vec<Value>> {
+    frame.local(kind, "").list_if_served("").await
 }

@@ -11,67 +11,28 @@ use std::sync::Arc;
 
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::added::With;
-use farshore_ramen_api::config::{CLUSTER, RamenConfig};
+use farshore_ramen_api::config::CLUSTER;
 use farshore_ramen_core::vrg::Sibling;
-use farshore_runtime::frame::{self, Controller, Frame, Own};
+use farshore_runtime::frame::{self, Controller};
 use farshore_runtime::metrics::Metrics;
-use farshore_runtime::reconcile::Requeue;
 use farshore_runtime::{Process, ProcessError, beside, leader, serve};
 use futures::future::BoxFuture;
 
-use crate::Result;
-use crate::crds::{self, Crds};
+use crate::crds;
 use crate::members::GroupMembers;
 use crate::shared;
-use crate::store::{Buckets, Store};
 
 /// Field manager of the process, and its Lease.
 const NAME: &str = "ramen-dr-cluster";
 
-/// The context of one reconcile.
-#[derive(Clone)]
-struct Context {
-    frame: Frame,
-    state: Arc<SharedState>,
-}
+type Context = shared::Context<Arc<SharedState>>;
 
 /// What outlasts a reconcile. Nothing in it is lost with the process.
 struct SharedState {
     siblings: GroupMembers<VolumeReplicationGroup, Sibling>,
     /// Held from the last look at a group until its shared VGR is written.
     vgr_lock: tokio::sync::Mutex<()>,
-    buckets: Buckets,
     tasks: kube_objects::Tasks,
-    crds: Crds,
-}
-
-impl AsMut<Frame> for Context {
-    fn as_mut(&mut self) -> &mut Frame {
-        &mut self.frame
-    }
-}
-
-impl Context {
-    async fn config(&self) -> Result<RamenConfig> {
-        shared::config(&self.frame, CLUSTER).await
-    }
-
-    /// Reconciles an object, if the installed CRDs allow it.
-    fn guarded<'a, K: Own>(
-        &'a self,
-        object: K,
-        reconcile: crds::Reconcile<'a, Self, K>,
-    ) -> BoxFuture<'a, Result<Requeue>> {
-        self.state.crds.guard(&self.frame, self, object, reconcile)
-    }
-
-    fn store<'a>(&'a self, config: &'a RamenConfig) -> Store<'a> {
-        Store {
-            frame: &self.frame,
-            buckets: &self.state.buckets,
-            config,
-        }
-    }
 }
 
 /// Runs the process until it is shut down or loses its Lease.
@@ -83,11 +44,9 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         let state = Arc::new(SharedState {
             siblings,
             vgr_lock: ().into(),
-            buckets: Buckets::default(),
             tasks: kube_objects::Tasks::new(&frame),
-            crds: Crds::default(),
         });
-        let cx = Context { frame, state };
+        let cx = Context::new(frame, CLUSTER, state);
         let controllers = vec![
             Controller::new(&cx, |cx, object| {
                 cx.guarded(object, |cx, With { object, added }| {
@@ -105,7 +64,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             tokio::select! {
                 biased;
                 () = cx.state.siblings.run(&cx.frame, new_groups, |_, _, _| Box::pin(async { Ok(()) })) => {}
-                () = cx.state.crds.run(&cx.frame, &crds::CLUSTER, controllers) => {}
+                () = cx.crds.run(&cx.frame, &crds::CLUSTER, controllers) => {}
             }
             Ok(())
         }));

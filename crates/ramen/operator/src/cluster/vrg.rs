@@ -86,17 +86,8 @@ fn claims_more(o: &Observed, decision: &Decision) -> bool {
     };
     let is_known = |new: &Condition| {
         let same = |old: &Condition| {
-            (
-                &old.type_,
-                &old.status,
-                &old.reason,
-                old.observed_generation,
-            ) == (
-                &new.type_,
-                &new.status,
-                &new.reason,
-                new.observed_generation,
-            )
+            (&old.type_, &old.status, &old.reason) == (&new.type_, &new.status, &new.reason)
+                && old.observed_generation == new.observed_generation
         };
         new.status != "True" || old.conditions.iter().any(same)
     };

@@ -27,7 +27,7 @@ pub(super) fn interval(drpcs: usize) -> Option<Duration> {
 pub(super) async fn read(cx: &Context, policies: &[DRPolicy]) -> Result<(Hub, Objects)> {
     let (frame, process) = (&cx.frame, cx.frame.process());
     let mut values = process.image_values();
-    values["transport"] = json!(match cx.transport {
+    values["transport"] = json!(match cx.state.transport {
         Transport::Ocm => "ocm",
         Transport::Direct => "direct",
     });

@@ -75,7 +75,7 @@ async fn once(cx: &Context, mut drpc: DRPlacementControl, added: DrpcAdded) -> R
         crds::write_status(frame, &mut o.drpc, &status, &added, &added).await?;
         return Ok(SUPERSEDED);
     }
-    if let Some(pause) = cx.state.polling.adjust(cx.transport, &o).await {
+    if let Some(pause) = cx.state.polling.adjust(cx.state.transport, &o).await {
         return Ok(pause);
     }
     let decision = decide(&o, frame.now());
@@ -119,6 +119,7 @@ async fn once(cx: &Context, mut drpc: DRPlacementControl, added: DrpcAdded) -> R
 async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
     let (frame, meta) = (&cx.frame, o.drpc.metadata.clone());
     let (namespace, name) = meta::namespace_and_name(&meta);
+    let drpcs = frame.own::<DRPlacementControl>(namespace);
     let vrg = RemoteObject::vrg(&meta, o.namespace().unwrap_or_default());
     let namespace_of = |name: &str| RemoteObject::namespace(&meta, name);
     // What one cluster refuses must not keep the other from being told, nor the placement from being written: each step is
@@ -133,18 +134,8 @@ async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
                     .await?
             }
             Step::RemoveFinalizer => {}
-            Step::PatchMetadata(marks) => {
-                frame
-                    .own::<DRPlacementControl>(namespace)
-                    .merge(name, &json!({"metadata": marks}))
-                    .await?
-            }
-            Step::Delete => {
-                frame
-                    .own::<DRPlacementControl>(namespace)
-                    .delete(name)
-                    .await?
-            }
+            Step::PatchMetadata(marks) => drpcs.merge(name, &json!({"metadata": marks})).await?,
+            Step::Delete => drpcs.delete(name).await?,
             Step::Write(write) => shared::write(frame, write).await?,
             Step::WriteIfAllowed(write) => match shared::write(frame, write).await {
                 Err(error) if error.0.kind == CauseKind::Forbidden => {}

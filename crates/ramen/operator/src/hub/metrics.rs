@@ -7,7 +7,7 @@ use farshore_ramen_api::drpc::{DRPlacementControlStatus, Progression};
 use farshore_ramen_api::meta::{UNSCHEDULED, annotations};
 use farshore_ramen_api::policy::DrType;
 use farshore_ramen_api::{DRPlacementControl, DRPolicy};
-use farshore_ramen_core::policy::interval_seconds;
+use farshore_ramen_core::policy::{interval_seconds, policy_of};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::metrics::{Application, Figures, Labels, labels};
 use jiff::{SignedDuration, Timestamp};
@@ -33,6 +33,11 @@ impl App<'_> {
             labels(more),
         ]
         .concat()
+    }
+
+    /// The sample of a gauge that is 0 or 1.
+    fn flag(&self, holds: bool) -> Option<(Labels, i64)> {
+        Some((self.labels([]), holds.into()))
     }
 
     /// Its interval, if Ramen keeps the time.
@@ -71,18 +76,13 @@ fn dr_type(policy: &DRPolicy) -> Option<DrType> {
 pub(super) async fn read(frame: Frame) -> Result<Figures> {
     let drpcs = frame.own::<DRPlacementControl>("").list("").await?;
     let policies = frame.own::<DRPolicy>("").list("").await?;
-    let policy = |drpc: &DRPlacementControl| {
-        policies
-            .iter()
-            .find(|policy| policy.metadata.name == drpc.spec.dr_policy_ref.name)
-    };
     let apps: Vec<App> = drpcs
         .iter()
         .filter_map(|drpc| {
             Some(App {
                 drpc,
                 status: drpc.status.as_ref()?,
-                policy: policy(drpc),
+                policy: policy_of(drpc, &policies),
             })
         })
         .collect();
@@ -160,32 +160,17 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
     each(
         "ramen_workload_protection_status",
         "1 if the DRPC is Protected",
-        |app| {
-            Some((
-                app.labels([]),
-                is_true(&app.status.conditions, PROTECTED).into(),
-            ))
-        },
+        |app| app.flag(is_true(&app.status.conditions, PROTECTED)),
     );
     each(
         "ramen_global_action_consensus_status",
         "1 if all DRPCs of the group request the same action",
-        |app| {
-            Some((
-                app.labels([]),
-                (get(&app.status.conditions, GLOBAL_ACTION)?.status == "True").into(),
-            ))
-        },
+        |app| app.flag(get(&app.status.conditions, GLOBAL_ACTION)?.status == "True"),
     );
     each(
         "ramen_unsupported_consistency_grouping_enabled",
         "1 if the DRPC has the annotation is-cg-enabled",
-        |app| {
-            Some((
-                app.labels([]),
-                (annotation(&app.drpc.metadata, annotations::IS_CG_ENABLED) == "true").into(),
-            ))
-        },
+        |app| app.flag(annotation(&app.drpc.metadata, annotations::IS_CG_ENABLED) == "true"),
     );
     each(
         "ramen_progression_state",
@@ -201,12 +186,7 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
     each(
         "ramen_action_stalled",
         "1 if the DRPC's action is past its deadline",
-        |app| {
-            Some((
-                app.labels([]),
-                is_true(&app.status.conditions, STALLED).into(),
-            ))
-        },
+        |app| app.flag(is_true(&app.status.conditions, STALLED)),
     );
     each(
         "ramen_last_sync_timestamp_seconds",

@@ -15,74 +15,39 @@ use std::time::Duration;
 
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::added::With;
-use farshore_ramen_api::config::{HUB, RamenConfig};
+use farshore_ramen_api::config::HUB;
 use farshore_ramen_core::drpc::Peer;
-use farshore_runtime::frame::{self, Controller, Frame, Own, Pace};
+use farshore_runtime::frame::{self, Controller, Pace};
 use farshore_runtime::metrics::Metrics;
-use farshore_runtime::reconcile::Requeue;
 use farshore_runtime::{Process, ProcessError, beside, leader};
 use futures::future::BoxFuture;
 use transport::{Claims, Polling, Transport};
 
-use crate::Result;
-use crate::crds::{self, Crds};
+use crate::crds;
 use crate::members::GroupMembers;
 use crate::shared;
-use crate::store::{Buckets, Store};
 
 /// Field manager of the process, and its Lease.
 const NAME: &str = farshore_ramen_api::meta::HUB_LEASE;
 /// Shortest time between two looks at a DRCluster, each of which reads all DRPCs.
 const CLUSTER_PACE: Pace = Pace::every(Duration::from_secs(2));
 
-/// The context of one reconcile.
-#[derive(Clone)]
-struct Context {
-    frame: Frame,
-    transport: Transport,
-    state: Arc<SharedState>,
-}
+type Context = shared::Context<Arc<SharedState>>;
 
 /// What outlasts a reconcile. Nothing in it is lost with the process.
 struct SharedState {
     claims: Claims,
     polling: Polling,
     peers: GroupMembers<DRPlacementControl, Peer>,
-    buckets: Buckets,
-    crds: Crds,
-}
-
-impl AsMut<Frame> for Context {
-    fn as_mut(&mut self) -> &mut Frame {
-        &mut self.frame
-    }
+    transport: Transport,
 }
 
 impl Context {
-    async fn config(&self) -> Result<RamenConfig> {
-        shared::config(&self.frame, HUB).await
-    }
-
-    /// Reconciles an object, if the installed CRDs allow it.
-    fn guarded<'a, K: Own>(
-        &'a self,
-        object: K,
-        reconcile: crds::Reconcile<'a, Self, K>,
-    ) -> BoxFuture<'a, Result<Requeue>> {
-        self.state.crds.guard(&self.frame, self, object, reconcile)
-    }
-
-    fn store<'a>(&'a self, config: &'a RamenConfig) -> Store<'a> {
-        Store {
-            frame: &self.frame,
-            buckets: &self.state.buckets,
-            config,
-        }
-    }
-
     /// The way to a cluster.
     fn to<'a>(&'a self, cluster: &'a str) -> transport::ClusterLink<'a> {
-        self.transport.to(&self.frame, &self.state.claims, cluster)
+        self.state
+            .transport
+            .to(&self.frame, &self.state.claims, cluster)
     }
 }
 
@@ -97,17 +62,13 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         );
         let (peers, new_groups) = GroupMembers::new(|drpc: &DRPlacementControl| Peer::from(drpc));
         let polling = Polling::new(&frame);
-        let cx = Context {
-            frame,
+        let state = Arc::new(SharedState {
+            peers,
+            polling,
+            claims: Claims::default(),
             transport,
-            state: Arc::new(SharedState {
-                peers,
-                polling,
-                claims: Claims::default(),
-                buckets: Buckets::default(),
-                crds: Crds::default(),
-            }),
-        };
+        });
+        let cx = Context::new(frame, HUB, state);
         let controllers = vec![
             Controller::new(&cx, |cx, object| {
                 cx.guarded(object, |cx, object| {
@@ -136,7 +97,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             tokio::select! {
                 biased;
                 () = cx.state.peers.run(&cx.frame, new_groups, |frame, name, drpcs| Box::pin(group::show(frame, name, drpcs))) => {}
-                () = cx.state.crds.run(&cx.frame, &crds::HUB, controllers) => {}
+                () = cx.crds.run(&cx.frame, &crds::HUB, controllers) => {}
             }
             Ok(())
         }));

@@ -10,8 +10,8 @@ use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy, VolumeReplicationGroup};
 use farshore_ramen_core::drpc::{Delivery, Namespace, Observed, Placement, Site};
 use farshore_ramen_core::kinds;
+use farshore_ramen_core::policy::policy_of;
 use farshore_ramen_core::vrg::Reading;
-use kube::ResourceExt;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -49,11 +49,7 @@ pub(super) async fn drpc(
     };
     let (namespace, name) = meta::namespace_and_name(&o.drpc.metadata);
     // Without the finalizer nothing would remove the views that reading makes.
-    let held = o
-        .drpc
-        .finalizers()
-        .iter()
-        .any(|finalizer| finalizer == finalizers::DRPC);
+    let held = meta::has_finalizer(&o.drpc.metadata, finalizers::DRPC);
     if o.reads_application_sets() {
         o.application_sets = frame
             .unwatched()
@@ -192,7 +188,7 @@ async fn placement(cx: &Context, drpc: &DRPlacementControl) -> Result<Placement>
     }
     // Release 0.1.0 deployed a DRPC without a kind even if its name led nowhere.
     let deployed = (drpc.status.as_ref()).is_some_and(|status| status.primary.is_some());
-    let by_hand = cx.transport == Transport::Direct && kind.is_empty();
+    let by_hand = cx.state.transport == Transport::Direct && kind.is_empty();
     Ok(match found {
         Some((kinds::PLACEMENT, placement)) => {
             let selector = format!("{}={name}", labels::PLACEMENT);
@@ -220,17 +216,9 @@ async fn neighbours(
         .list("")
         .await?;
     let policies = frame.own::<DRPolicy>("").list("").await?;
-    let clusters = |drpc: &DRPlacementControl| {
-        let policy = policies
-            .iter()
-            .find(|policy| policy.metadata.name == drpc.spec.dr_policy_ref.name);
-        policy
-            .map(|policy| policy.spec.dr_clusters.clone())
-            .unwrap_or_default()
+    let with_clusters = |drpc: DRPlacementControl| {
+        let clusters = policy_of(&drpc, &policies).map(|it| it.spec.dr_clusters.clone());
+        (drpc, clusters.unwrap_or_default())
     };
-    Ok(drpcs
-        .into_iter()
-        .map(|drpc| (clusters(&drpc), drpc))
-        .map(|(clusters, drpc)| (drpc, clusters))
-        .collect())
+    Ok(drpcs.into_iter().map(with_clusters).collect())
 }

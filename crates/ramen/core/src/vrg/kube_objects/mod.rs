@@ -41,7 +41,6 @@ use super::{POLL, Pass};
 use crate::Write;
 use crate::kinds::Kind;
 use crate::recipe::hook::{Operation, Purpose};
-use crate::report::holds;
 
 /// Time between two checks that Velero is alive.
 const RECHECK: Duration = Duration::from_mins(2);
@@ -232,13 +231,7 @@ pub(super) fn run(pass: &mut Pass) {
     };
     pass.look_again(POLL);
     // The original's hub reads this one only.
-    if o.is_home()
-        && holds(
-            &pass.report.conditions,
-            CLUSTER_DATA_PROTECTED,
-            pass.report.generation,
-        )
-    {
+    if o.is_home() && pass.report.holds(CLUSTER_DATA_PROTECTED) {
         pass.report
             .set(CLUSTER_DATA_PROTECTED, false, reason, problem.clone());
     }

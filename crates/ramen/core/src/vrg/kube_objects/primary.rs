@@ -16,7 +16,6 @@ use super::record::record;
 use super::runs::{proceed, start};
 use super::{CAPTURE_ERROR, RESTORED, Step, Unprotected, age, last_capture, unprotected, velero};
 use crate::recipe::Plan;
-use crate::report::current;
 
 const DEFAULT_INTERVAL: SignedDuration = SignedDuration::from_mins(5);
 const SHORTEST_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
@@ -63,12 +62,10 @@ pub(super) fn run(
     if conditions::is_true(&pass.report.conditions, KUBE_OBJECTS_READY) {
         pass.keep(KUBE_OBJECTS_READY, "");
     }
-    if current(
-        &pass.report.conditions,
-        KUBE_OBJECTS_READY,
-        pass.report.generation,
-    )
-    .is_none_or(|ready| ready.reason != RESTORED)
+    if pass
+        .report
+        .current(KUBE_OBJECTS_READY)
+        .is_none_or(|ready| ready.reason != RESTORED)
     {
         pass.report
             .set(KUBE_OBJECTS_READY, true, RESTORED, "Nothing to restore");
@@ -261,8 +258,7 @@ fn capture(
         ));
     }
     // A routine capture does not unprotect anything for the moment that its record takes.
-    let was_protected = conditions::get(&pass.report.conditions, KUBE_OBJECTS_PROTECTED)
-        .is_some_and(|old| old.status == "True");
+    let was_protected = conditions::is_true(&pass.report.conditions, KUBE_OBJECTS_PROTECTED);
     match unrecorded {
         Some(why) if !was_protected || o.is_vacated() => Err(unprotected(
             "Uploading",

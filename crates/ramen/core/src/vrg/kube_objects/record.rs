@@ -8,7 +8,6 @@ use farshore_ramen_api::conditions::CLUSTER_DATA_PROTECTED;
 
 use super::super::{Pass, Step, upload};
 use super::last_capture;
-use crate::report::current;
 use crate::stored::{self, Stored};
 
 /// Takes over the capture that the stores name, before a new primary overwrites their VRG.
@@ -34,11 +33,7 @@ pub(super) fn record(pass: &mut Pass) -> Option<String> {
             .is_some_and(|stored| stored.digest() == contents.digest())
     };
     if o.stores.is_empty() || !o.stores.iter().all(is_current) {
-        let uploaded = current(
-            &pass.report.conditions,
-            CLUSTER_DATA_PROTECTED,
-            pass.report.generation,
-        );
+        let uploaded = pass.report.current(CLUSTER_DATA_PROTECTED);
         return Some(
             match uploaded.filter(|uploaded| uploaded.reason == "UploadError") {
                 Some(failed) => failed.message.clone(),

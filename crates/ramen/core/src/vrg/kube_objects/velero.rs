@@ -2,6 +2,7 @@
 
 use farshore_common::meta::{self, path};
 use farshore_common::object::{find, is_deleted, items, name, namespace, phase, text};
+use farshore_common::text::given;
 use farshore_common::{Cause, ObjectRef, Problem, Seen};
 use farshore_ramen_api::config::S3Profile;
 use farshore_ramen_api::meta::{annotations, labels};
@@ -226,10 +227,7 @@ fn location_spec(o: &Observed, profile: &S3Profile, number: i64, credential: [&s
         prefix: &format!("{}/", prefix(o, number)),
         path_style: true,
         checksum_algorithm: Some(""),
-        ca: profile
-            .ca_certificates
-            .as_deref()
-            .filter(|ca| !ca.is_empty()),
+        ca: given(&profile.ca_certificates),
         credential,
     };
     let mut spec = location.spec();

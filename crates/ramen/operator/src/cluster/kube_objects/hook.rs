@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{annotation, is_deleted, label, name, path, text};
+use farshore_common::object::{annotation, is_deleted, label, name, path, text, uid};
 use farshore_common::words::list;
 use farshore_common::{CauseKind, meta};
 use farshore_ramen_api::meta::labels::{CREATED_BY_RAMEN, OWNER_NAME, OWNER_NAMESPACE};
@@ -245,10 +245,7 @@ impl Hook {
                     path(&job)
                 )));
             }
-            Some(job) => {
-                jobs.delete_uid(name(&job), text(&job["metadata"]["uid"]))
-                    .await
-            }
+            Some(job) => jobs.delete_uid(name(&job), uid(&job)).await,
         };
         Err(written.err().map_or_else(
             || format!("Job {} has not finished", path(manifest)),

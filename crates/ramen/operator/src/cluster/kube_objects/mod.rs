@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_common::object::{label, name, namespace, phase, text};
+use farshore_common::object::{label, name, namespace, phase, uid};
 use farshore_common::{Seen, meta};
 use farshore_ramen_api::config::CLUSTER;
 use farshore_ramen_api::meta::labels::CREATED_BY_RAMEN;
@@ -380,12 +380,8 @@ async fn copy_recipe(
 }
 
 async fn credential(cx: &Context, o: &Observed, profile: &str) -> Result<(), String> {
-    let Some(profile) = o
-        .config
-        .s3_store_profiles
-        .iter()
-        .find(|known| known.s3_profile_name == profile)
-    else {
+    let store = cx.store(&o.config);
+    let Ok(profile) = store.profile(profile) else {
         return Ok(());
     };
     let (secrets, name) = (
@@ -438,10 +434,7 @@ async fn release(frame: &Frame, o: &Observed) -> crate::Result<()> {
             .list_if_served(&selector)
             .await?
         {
-            frame
-                .local::<Value>(kind, namespace(&object))
-                .delete_uid(name(&object), text(&object["metadata"]["uid"]))
-                .await?;
+            shared::write(frame, &Write::Delete(kind, object)).await?;
         }
     }
     let velero = o.kube_objects.namespace();
@@ -459,9 +452,7 @@ async fn release(frame: &Frame, o: &Observed) -> crate::Result<()> {
                 .await?
                 .filter(|secret| label(secret, MANAGED_BY) == NAME)
         {
-            secrets
-                .delete_uid(&unused, text(&secret["metadata"]["uid"]))
-                .await?;
+            secrets.delete_uid(&unused, uid(&secret)).await?;
         }
     }
     Ok(())

@@ -41,13 +41,8 @@ pub(super) async fn objects(link: &ClusterLink<'_>, object: &RemoteObject) -> Ob
 }
 
 pub(super) async fn identity(link: &ClusterLink<'_>) -> Result<String, Cause> {
-    let system = link
-        .frame
-        .cluster(link.cluster)
-        .await
-        .json(kinds::NAMESPACE, "")
-        .require("kube-system")
-        .await?;
+    let system = RemoteObject::class(kinds::NAMESPACE, "kube-system");
+    let system = objects(link, &system).await.require(&system.name).await?;
     Ok(text(&system["metadata"]["uid"]).into())
 }
 

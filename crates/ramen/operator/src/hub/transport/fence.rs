@@ -6,17 +6,12 @@ use farshore_ramen_api::meta::annotations::DR_CLUSTER;
 use farshore_ramen_api::meta::labels::CREATED_BY_RAMEN;
 use farshore_ramen_core::fence::{self, Sent};
 use farshore_ramen_core::kinds::{MANIFEST_WORK, NETWORK_FENCE};
-use farshore_runtime::frame::Objects;
 use serde_json::{Value, json};
 
 use super::{ClusterLink, RemoteObject, Transport, ocm};
 use crate::{ReconcileError, Result};
 
 impl ClusterLink<'_> {
-    fn fence_works(&self) -> Objects<Value> {
-        self.frame.local(MANIFEST_WORK, self.cluster)
-    }
-
     fn fence_work_name(&self, fenced: &str, fence: &Value) -> Result<String> {
         fence::work_name(fenced, self.cluster, fence).ok_or_else(|| {
             ReconcileError::new(format!("NetworkFence {} is not for {fenced}", name(fence)))
@@ -36,7 +31,7 @@ impl ClusterLink<'_> {
                     refusal: ocm::refusal(&work),
                 })
             };
-            return Ok(self.fence_works().filter_map("app=NF", of_work).await?);
+            return Ok(ocm::works(self).filter_map("app=NF", of_work).await?);
         }
         let fences = self
             .frame
@@ -64,7 +59,7 @@ impl ClusterLink<'_> {
             return self.send(&object, fence.clone()).await.map(drop);
         }
         self.may_write().await?;
-        let (works, own) = (self.fence_works(), self.fence_work_name(fenced, fence)?);
+        let (works, own) = (ocm::works(self), self.fence_work_name(fenced, fence)?);
         let spec = json!({"workload": {"manifests": [object.address(fence.clone())]}});
         let Some(work) = works.get(&own).await? else {
             let labels = json!({"app": "NF", CREATED_BY_RAMEN: "true"});
@@ -93,7 +88,7 @@ impl ClusterLink<'_> {
             Transport::Ocm => {
                 self.may_write().await?;
                 let own = self.fence_work_name(fenced, fence)?;
-                self.fence_works().delete(&own).await
+                ocm::works(self).delete(&own).await
             }
             Transport::Direct => self.withdraw(&object).await,
         }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::object::{annotation, is_deleted, items, name, text};
+use farshore_common::object::{self, annotation, is_deleted, items, name, text, true_condition};
 use farshore_common::{Cause, CauseKind, ObjectRef, Seen};
 use farshore_ramen_api::meta::annotations::{DRPC_NAME, DRPC_NAMESPACE};
 use farshore_ramen_api::meta::labels::{CREATED_BY_RAMEN, MAINTENANCE_MODES};
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::{ClusterLink, RemoteObject, View};
 use crate::{ReconcileError, Result};
 
-fn works(link: &ClusterLink) -> Objects<Value> {
+pub(super) fn works(link: &ClusterLink) -> Objects<Value> {
     link.frame.local(kinds::MANIFEST_WORK, link.cluster)
 }
 
@@ -119,11 +119,6 @@ fn carrier(kind: Kind, name: String, object: &RemoteObject, spec: &Value) -> Val
     json!({"apiVersion": kind.api_version, "kind": kind.kind, "metadata": {"name": name, "labels": labels, "annotations": object.annotations()}, "spec": spec})
 }
 
-fn is_true(object: &Value, type_: &str) -> bool {
-    items(&object["status"]["conditions"])
-        .any(|condition| condition["type"] == type_ && condition["status"] == "True")
-}
-
 /// A view keeps its last result when its cluster dies, so only the ManagedCluster tells whether that means anything.
 async fn available(link: &ClusterLink<'_>) -> Result<Value, Cause> {
     let cluster = link
@@ -132,9 +127,9 @@ async fn available(link: &ClusterLink<'_>) -> Result<Value, Cause> {
         .local::<Value>(kinds::MANAGED_CLUSTER, "")
         .require(link.cluster)
         .await?;
-    let state = if !is_true(&cluster, "ManagedClusterJoined") {
+    let state = if true_condition(&cluster, "ManagedClusterJoined").is_none() {
         "has not joined the hub"
-    } else if !is_true(&cluster, "ManagedClusterConditionAvailable") {
+    } else if true_condition(&cluster, "ManagedClusterConditionAvailable").is_none() {
         "is not Available"
     } else {
         return Ok(cluster);
@@ -269,11 +264,7 @@ fn applied<'a>(work: &Value, holder: &'a Value) -> Option<&'a Value> {
 }
 
 fn reference(work: &Value) -> ObjectRef {
-    ObjectRef::new(
-        "ManifestWork",
-        text(&work["metadata"]["namespace"]),
-        name(work),
-    )
+    ObjectRef::new("ManifestWork", object::namespace(work), name(work))
 }
 
 /// Why the work agent cannot apply a work. It puts the API server's words into the status of the manifest.
@@ -314,11 +305,7 @@ pub(super) async fn send(
     if object.kind == kinds::NAMESPACE {
         spec["deleteOption"] = json!({"propagationPolicy": "Orphan"});
     }
-    let work = match look_at_work(link, &own).await {
-        Seen::Present(work) => Some(work),
-        Seen::Absent => None,
-        Seen::Unknown(why) => return Err(why.into()),
-    };
+    let work = look_at_work(link, &own).await.known()?;
     match work {
         None => works.create(&carrier(kinds::MANIFEST_WORK, own, object, &spec)).await.map(drop),
         Some(work) if object.drpc.is_some() && !is_for(object, &carried(&work)["metadata"]) => Err(taken("ManifestWork", &own).into()),
