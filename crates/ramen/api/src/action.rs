@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde_json::{Value, json};
 
 use crate::conditions::ROLLED_BACK;
-use crate::drpc::DRPlacementControlStatus;
+use crate::drpc::{DRPlacementControlStatus, Primary, ResourceMeta};
 use crate::meta::{annotations, labels};
 use crate::{Action, DRPlacementControl};
 
@@ -21,14 +21,16 @@ impl Action {
 }
 
 impl DRPlacementControlStatus {
+    /// Whether a PVC of the application is known to be protected.
+    pub fn knows_pvcs(&self) -> bool {
+        let known = self.resource_conditions.as_ref();
+        known.is_some_and(|vrg| !vrg.resource_meta.protectedpvcs.is_empty())
+    }
+
     /// Whether the application would find something to start from on `target`: a protected PVC, or what it has left there.
     pub fn has_data_for(&self, target: &str) -> bool {
-        let (vrg, placed) = (
-            self.resource_conditions.as_ref(),
-            self.preferred_decision.as_ref(),
-        );
-        vrg.is_some_and(|vrg| !vrg.resource_meta.protectedpvcs.is_empty())
-            || placed.is_some_and(|placed| placed.cluster_name == target)
+        let placed = self.preferred_decision.as_ref();
+        self.knows_pvcs() || placed.is_some_and(|placed| placed.cluster_name == target)
     }
 }
 
@@ -36,6 +38,22 @@ impl DRPlacementControl {
     /// Its conditions.
     pub fn conditions(&self) -> &[Condition] {
         self.status.as_ref().map_or(&[], |it| &it.conditions)
+    }
+
+    /// One of them, whichever spec it is for.
+    pub fn condition(&self, type_: &str) -> Option<&Condition> {
+        conditions::get(self.conditions(), type_)
+    }
+
+    /// The record of its last promotion.
+    pub fn primary(&self) -> Option<&Primary> {
+        self.status.as_ref()?.primary.as_ref()
+    }
+
+    /// What is on record of its primary VRG.
+    pub fn vrg_meta(&self) -> Option<&ResourceMeta> {
+        let repeated = self.status.as_ref()?.resource_conditions.as_ref()?;
+        Some(&repeated.resource_meta)
     }
 
     /// The cluster on which the application was last placed.
@@ -73,7 +91,7 @@ impl DRPlacementControl {
             all.push(("Replica", why.into()));
         }
         let relocates = action == Action::Relocate && self.placed_on() != Some(target);
-        let back = conditions::get(self.conditions(), ROLLED_BACK);
+        let back = self.condition(ROLLED_BACK);
         if let Some(back) = back.filter(|it| relocates && it.status == "True") {
             let fix = "Fix the cause, and remove spec.action from all members.";
             all.push((ROLLED_BACK, format!("{} {fix}", back.message)));

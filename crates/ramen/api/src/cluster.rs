@@ -190,3 +190,10 @@ pub struct MaintenanceModeStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
+
+impl DRCluster {
+    /// A condition, whichever spec it is for.
+    pub fn condition(&self, type_: &str) -> Option<&Condition> {
+        farshore_common::conditions::get(&self.status.as_ref()?.conditions, type_)
+    }
+}

@@ -47,3 +47,11 @@ pub struct S3Profile {
     /// PEM of the store's certificate authority, in base64.
     pub ca_certificates: Option<String>,
 }
+
+impl RamenConfig {
+    /// The S3 profile of this name.
+    pub fn profile(&self, name: &str) -> Option<&S3Profile> {
+        let mut all = self.s3_store_profiles.iter();
+        all.find(|profile| profile.s3_profile_name == name)
+    }
+}

@@ -78,6 +78,23 @@ pub struct VolumeReplicationGroupSpec {
     pub static_ip_translation_spec: Option<Opaque>,
 }
 
+impl VolumeReplicationGroup {
+    /// A condition, whichever spec it is for.
+    pub fn condition(&self, type_: &str) -> Option<&Condition> {
+        farshore_common::conditions::get(&self.status.as_ref()?.conditions, type_)
+    }
+
+    /// The state that it has last reported.
+    pub fn state(&self) -> Option<State> {
+        self.status.as_ref()?.state
+    }
+
+    /// The epoch that it has last followed.
+    pub fn observed_epoch(&self) -> Option<i64> {
+        self.status.as_ref()?.observed_epoch
+    }
+}
+
 impl VolumeReplicationGroupSpec {
     /// `replicationState`, if it is valid.
     pub fn role(&self) -> Option<Role> {

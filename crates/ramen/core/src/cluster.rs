@@ -28,8 +28,8 @@ const IN_PROGRESS: &str = "DRClusterConfigInProgress";
 
 /// The condition `Validated` of a cluster, while it reports a certificate error.
 pub fn certificate_fault(cluster: &DRCluster) -> Option<&Condition> {
-    conditions::get(&cluster.status.as_ref()?.conditions, VALIDATED)
-        .filter(|validated| validated.reason == CERTIFICATE_INVALID)
+    let validated = cluster.condition(VALIDATED);
+    validated.filter(|it| it.reason == CERTIFICATE_INVALID)
 }
 
 /// What the decision needs.
@@ -86,9 +86,8 @@ pub fn asked(
     let here = || drpcs.iter().filter(|it| policy_of(it, policies).is_some());
     let vrg = |drpc: &DRPlacementControl| {
         // The annotation may have been edited since.
-        let used = (drpc.status.as_ref()).and_then(|status| status.resource_conditions.as_ref());
         let asked = annotation(&drpc.metadata, annotations::APP_NAMESPACE);
-        let namespace = used.map_or(asked, |vrg| &vrg.resource_meta.namespace);
+        let namespace = drpc.vrg_meta().map_or(asked, |vrg| &vrg.namespace);
         format!("{namespace}/{}", meta::name(&drpc.metadata))
     };
     let arriving = here()
@@ -116,20 +115,15 @@ pub fn awaits_takeover(cluster: &str, drpcs: &[DRPlacementControl]) -> bool {
 
 /// [`Observed::store`] as the status has it.
 pub fn last_store(cluster: &DRCluster) -> Result<(), (&'static str, String)> {
-    let status = cluster.status.as_ref();
-    let validated = status.and_then(|status| conditions::get(&status.conditions, VALIDATED));
-    let fault = validated.and_then(|validated| {
-        let mut reasons = [
-            "s3ConnectionFailed",
-            "s3BucketNotFound",
-            "s3ListFailed",
-            "ConfigMapGetFailed",
-        ]
-        .into_iter();
-        Some((
-            reasons.find(|reason| *reason == validated.reason)?,
-            validated.message.clone(),
-        ))
+    let reasons = [
+        "s3ConnectionFailed",
+        "s3BucketNotFound",
+        "s3ListFailed",
+        "ConfigMapGetFailed",
+    ];
+    let fault = cluster.condition(VALIDATED).and_then(|validated| {
+        let reason = reasons.into_iter().find(|it| *it == validated.reason)?;
+        Some((reason, validated.message.clone()))
     });
     fault.map_or(Ok(()), Err)
 }
@@ -167,12 +161,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     let (valid, reason, message) = cidrs::validate(&o.cluster);
     report.set(CIDRS_VALIDATED, valid, reason, message);
     if let Some((reason, message)) = &o.copied {
-        report.set(
-            COPIED,
-            Truth::from(*reason == COPIED),
-            reason,
-            message.clone(),
-        );
+        report.set(COPIED, *reason == COPIED, reason, message);
     }
     let before = o.cluster.status.clone().unwrap_or_default();
     if o.fence.state == State::Available

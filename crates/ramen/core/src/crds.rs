@@ -97,17 +97,11 @@ pub fn conditions(
     now: Timestamp,
 ) -> Option<Vec<Condition>> {
     let mut report = Report::new(old, generation, now);
-    let Some(
-        mismatch @ Mismatch {
-            truth,
-            reason,
-            message,
-        },
-    ) = mismatch
-    else {
+    let Some(mismatch) = mismatch else {
         report.remove(CRD_CURRENT);
         return (report.conditions != old).then_some(report.conditions);
     };
+    let (reason, message) = (mismatch.reason, &mismatch.message);
     let is_drpc = kind == "DRPlacementControl";
     // Printer columns rely on the order of a DRPC's conditions, so its first decision comes first.
     if is_drpc && old.is_empty() && !mismatch.pauses() {
@@ -129,7 +123,7 @@ pub fn conditions(
             report.set(type_, false, reason, message);
         }
     }
-    report.set(CRD_CURRENT, *truth, reason, message);
+    report.set(CRD_CURRENT, mismatch.truth, reason, message);
     (report.conditions != old).then_some(report.conditions)
 }
 

@@ -18,10 +18,7 @@ pub fn view(drpcs: &[DRPlacementControl]) -> DRGlobalGroupStatus {
     let mut members: Vec<GroupMember> = drpcs.iter().map(member).collect();
     members.sort_by_key(|member| member.waits_for.is_empty());
     // An application that runs does not wait, although its old cluster may still be lost.
-    let available = |drpc: &&DRPlacementControl| {
-        (drpc.status.as_ref())
-            .is_some_and(|status| conditions::is_true(&status.conditions, AVAILABLE))
-    };
+    let available = |drpc: &&DRPlacementControl| conditions::is_true(drpc.conditions(), AVAILABLE);
     let waiting = drpcs.len() - drpcs.iter().filter(available).count();
     members
         .iter_mut()
@@ -37,7 +34,7 @@ pub fn view(drpcs: &[DRPlacementControl]) -> DRGlobalGroupStatus {
     }
     let clusters: BTreeSet<&str> = drpcs
         .iter()
-        .filter_map(|drpc| Some(drpc.status.as_ref()?.primary.as_ref()?.cluster.as_str()))
+        .filter_map(|drpc| Some(drpc.primary()?.cluster.as_str()))
         .collect();
     let wishes: Vec<String> = wishes
         .iter()
@@ -57,7 +54,7 @@ fn member(drpc: &DRPlacementControl) -> GroupMember {
     let status = drpc.status.as_ref();
     let unmet = [AVAILABLE, PEER_READY, PROTECTED]
         .into_iter()
-        .filter_map(|type_| conditions::get(&status?.conditions, type_))
+        .filter_map(|type_| drpc.condition(type_))
         .find(|condition| condition.status != "True");
     GroupMember {
         namespace: namespace.into(),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::hub::{self, Access, Hub, Stored, only, portable};
 use farshore_common::object::{annotation, has_finalizer, is_deleted, items, label, name};
 use farshore_common::object::{namespace, text};
-use farshore_common::{Cause, Seen, conditions, meta, words};
+use farshore_common::{Cause, Seen, meta, words};
 use farshore_ramen_api::conditions::{CLEAN, FENCED};
 use farshore_ramen_api::hub_copy::{
     ACCESS_STORED_AT, Application, COPY, EPOCH, HubCopy, RECOVERING, SAVED_AT, SLOT, SUPERSEDED_BY,
@@ -110,8 +110,7 @@ pub fn wrote(stored: &Stored, cluster: Option<&DRCluster>, own: &[DRPlacementCon
 
 /// Whether the hub with this identity may delete the DRClusterConfig of a DRCluster that leaves, and with it the copy.
 pub fn may_delete(cluster: &DRCluster, uid: Option<&str>, shown: &Seen<Value>) -> bool {
-    let copied =
-        (cluster.status.as_ref()).and_then(|it| conditions::get(&it.conditions, hub::COPIED));
+    let copied = cluster.condition(hub::COPIED);
     let is_refused =
         copied.map(|it| [hub::SUPERSEDED, hub::NOT_RECOVERED].contains(&it.reason.as_str()));
     match shown

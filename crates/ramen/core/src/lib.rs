@@ -27,10 +27,16 @@ pub mod vrg;
 mod write;
 
 use farshore_common::hub::epoch_in;
+use farshore_common::meta::path;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 pub use write::Write;
 
 /// A VRG's epoch; 0 for one that no hub of ours has written.
 pub fn epoch(of: &ObjectMeta) -> i64 {
     epoch_in(of, farshore_ramen_api::meta::annotations::EPOCH)
+}
+
+/// Of two objects that compete, the older one wins. Their names break a tie.
+fn is_older(one: &ObjectMeta, other: &ObjectMeta) -> bool {
+    (&one.creation_timestamp, path(one)) < (&other.creation_timestamp, path(other))
 }

@@ -4,7 +4,7 @@
 
 use farshore_common::meta;
 use farshore_common::text::shell;
-use farshore_common::{Cause, CauseKind, Problem, Seen, conditions, words};
+use farshore_common::{Cause, CauseKind, Problem, Seen, words};
 use farshore_ramen_api::conditions::VALIDATED;
 use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::policy::{DRPolicyStatus, DrType, PeerClass, PeerClasses};
@@ -172,13 +172,10 @@ fn fault(o: &Observed, status: &DRPolicyStatus) -> Option<(&'static str, String)
             ),
         ));
     }
-    let invalid = |side: &Side| {
-        let status = side.cluster.as_ref()?.status.as_ref();
-        match status.and_then(|status| conditions::get(&status.conditions, VALIDATED)) {
-            Some(validated) if validated.status == "True" => None,
-            Some(validated) => Some(format!("{} reports {}", side.name, validated.reason)),
-            None => Some(format!("{} has no status yet", side.name)),
-        }
+    let invalid = |side: &Side| match side.cluster.as_ref()?.condition(VALIDATED) {
+        Some(validated) if validated.status == "True" => None,
+        Some(validated) => Some(format!("{} reports {}", side.name, validated.reason)),
+        None => Some(format!("{} has no status yet", side.name)),
     };
     if let Some(causes) = o.sides.iter().map(invalid).collect::<Option<Vec<_>>>() {
         let names = spec.dr_clusters.iter().map(|name| shell(name));
@@ -195,12 +192,6 @@ fn fault(o: &Observed, status: &DRPolicyStatus) -> Option<(&'static str, String)
             .run("kubectl get drclusterconfig -o yaml");
         return Some(("ValidationFailed", problem.into()));
     }
-    let age = |policy: &DRPolicy| {
-        (
-            policy.metadata.creation_timestamp.clone(),
-            policy.metadata.name.clone(),
-        )
-    };
     let older = o.policies.iter().find(|other| {
         let shared = other
             .spec
@@ -210,7 +201,7 @@ fn fault(o: &Observed, status: &DRPolicyStatus) -> Option<(&'static str, String)
         is_metro(Some(status))
             && is_metro(other.status.as_ref())
             && shared
-            && age(other) < age(&o.policy)
+            && crate::is_older(&other.metadata, &o.policy.metadata)
     })?;
     let older = meta::name(&older.metadata);
     Some((
@@ -247,6 +238,7 @@ pub fn interval_seconds(interval: &str) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
+    use farshore_common::conditions;
     use farshore_ramen_api::meta::labels::{REPLICATION_ID, STORAGE_ID};
     use serde_json::{Value, json};
 

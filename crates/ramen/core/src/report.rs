@@ -41,6 +41,19 @@ impl Report {
         );
     }
 
+    /// Sets a condition that does not apply, and so holds nothing up.
+    pub fn unused(&mut self, type_: &str, message: &str) {
+        self.set(type_, true, "Unused", message);
+    }
+
+    /// Sets a condition on which the members of a global group must agree.
+    pub fn consensus(&mut self, type_: &str, is_reached: bool, message: String) {
+        match is_reached {
+            true => self.set(type_, true, "ConsensusReached", message),
+            false => self.set(type_, false, "ConsensusNotReached", message),
+        }
+    }
+
     /// Sets a condition that is not there yet.
     pub fn init(&mut self, type_: &str, truth: Truth, reason: &str, message: &str) {
         if conditions::get(&self.conditions, type_).is_none() {

@@ -15,8 +15,6 @@ use farshore_ramen_api::{
 use farshore_ramen_core::crds::{Mismatch, Wanted, compare, conditions};
 use farshore_ramen_core::kinds;
 use farshore_runtime::frame::{self, Controller, Frame, Own, lock};
-use farshore_runtime::reconcile::Requeue;
-use futures::future::BoxFuture;
 use kube::CustomResourceExt;
 use kube::core::object::HasStatus;
 use serde::{Deserialize, Serialize};
@@ -28,8 +26,6 @@ use crate::{ReconcileError, Result};
 
 /// Pause after the CRDs could not be read.
 const RETRY: Duration = Duration::from_secs(2);
-
-pub(crate) type Reconcile<'a, C, K> = fn(&'a C, K) -> BoxFuture<'a, Result<Requeue>>;
 
 /// The CRDs of a chart. Of each kind that is reconciled, the fields of release 0.1.0 are essential.
 pub(crate) struct Chart(&'static str, Vec<Wanted>);
@@ -147,31 +143,20 @@ impl Crds {
         }
     }
 
-    /// Runs a reconcile, unless the CRDs forbid it. What is wrong with them is shown on the object first.
-    pub fn guard<'a, C: Sync, K: Own>(
-        &'a self,
-        frame: &'a Frame,
-        cx: &'a C,
-        object: K,
-        reconcile: Reconcile<'a, C, K>,
-    ) -> BoxFuture<'a, Result<Requeue>> {
-        Box::pin(async move {
-            let mismatch = lock(&self.mismatch).clone();
-            let kind = K::kind(&());
-            // These are deleted without regard to their status.
-            let leaves = object.meta().deletion_timestamp.is_some()
-                && !matches!(&*kind, "DRPlacementControl" | "VolumeReplicationGroup");
-            let whole = json!(object);
-            let is_marked = items(&whole["status"]["conditions"]).any(|c| c["type"] == CRD_CURRENT);
-            if !leaves && (mismatch.is_some() || is_marked) {
-                let written = show(frame, &K::plural(&()), &whole, mismatch.as_ref()).await?;
-                if written || mismatch.is_some_and(|mismatch| mismatch.pauses()) {
-                    return Ok(Requeue::Change);
-                }
-            }
-            drop(whole);
-            reconcile(cx, object).await
-        })
+    /// Whether the CRDs allow the object to be reconciled. What is wrong with them is shown on it first.
+    pub async fn allow<K: Own>(&self, frame: &Frame, object: &K) -> Result<bool> {
+        let mismatch = lock(&self.mismatch).clone();
+        let kind = K::kind(&());
+        // These are deleted without regard to their status.
+        let leaves = object.meta().deletion_timestamp.is_some()
+            && !matches!(&*kind, "DRPlacementControl" | "VolumeReplicationGroup");
+        let whole = json!(object);
+        let is_marked = items(&whole["status"]["conditions"]).any(|c| c["type"] == CRD_CURRENT);
+        if !leaves && (mismatch.is_some() || is_marked) {
+            let written = show(frame, &K::plural(&()), &whole, mismatch.as_ref()).await?;
+            return Ok(!written && mismatch.is_none_or(|mismatch| !mismatch.pauses()));
+        }
+        Ok(true)
     }
 }
 

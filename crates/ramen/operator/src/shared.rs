@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::crds::{Crds, Reconcile};
+use crate::crds::Crds;
 use crate::store::{Buckets, Store};
 use crate::{ReconcileError, Result};
 
@@ -54,9 +54,14 @@ impl<S: Sync> Context<S> {
     pub fn guarded<'a, K: Own>(
         &'a self,
         object: K,
-        reconcile: Reconcile<'a, Self, K>,
+        reconcile: fn(&'a Self, K) -> BoxFuture<'a, Result<Requeue>>,
     ) -> BoxFuture<'a, Result<Requeue>> {
-        self.crds.guard(&self.frame, self, object, reconcile)
+        Box::pin(async move {
+            if !self.crds.allow(&self.frame, &object).await? {
+                return Ok(Requeue::Change);
+            }
+            reconcile(self, object).await
+        })
     }
 
     pub fn store<'a>(&'a self, config: &'a RamenConfig) -> Store<'a> {

@@ -9,7 +9,7 @@ use farshore_common::Seen;
 use farshore_common::kind::Kind;
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::added::{VrgAdded, With};
-use farshore_ramen_api::config::{RamenConfig, S3Profile};
+use farshore_ramen_api::config::RamenConfig;
 use farshore_ramen_api::meta::NO_S3;
 use farshore_ramen_core::stored::{self, Stored, Stores, VRG_KEY};
 use farshore_ramen_core::vrg::Reading;
@@ -47,14 +47,6 @@ pub(crate) struct Store<'a> {
 }
 
 impl Store<'_> {
-    pub fn profile(&self, name: &str) -> Result<&S3Profile, String> {
-        let mut all = self.config.s3_store_profiles.iter();
-        all.find(|profile| profile.s3_profile_name == name).ok_or_else(|| {
-            let namespace = &self.frame.process().namespace;
-            format!("it is not in s3StoreProfiles of the operator's ConfigMap in namespace {namespace}; add it to config.s3StoreProfiles of the Helm release")
-        })
-    }
-
     /// Whether a profile can be used; otherwise a condition's reason and message.
     pub async fn check(&self, profile: &str) -> Result<(), (&'static str, String)> {
         let failed = |reason, why| {
@@ -78,8 +70,11 @@ impl Store<'_> {
     }
 
     pub async fn bucket(&self, name: &str) -> Result<Arc<Bucket>, String> {
-        let profile = self.profile(name)?;
-        let (namespace, secret) = (&self.frame.process().namespace, &profile.s3_secret_ref.name);
+        let namespace = &self.frame.process().namespace;
+        let profile = self.config.profile(name).ok_or_else(|| {
+            format!("it is not in s3StoreProfiles of the operator's ConfigMap in namespace {namespace}; add it to config.s3StoreProfiles of the Helm release")
+        })?;
+        let secret = &profile.s3_secret_ref.name;
         if secret.is_empty() {
             return Err("s3SecretRef.name is not set".into());
         }

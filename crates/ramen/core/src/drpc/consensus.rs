@@ -36,7 +36,7 @@ pub struct Peer {
 
 impl From<&DRPlacementControl> for Peer {
     fn from(drpc: &DRPlacementControl) -> Self {
-        let status = drpc.status.as_ref();
+        let primary = drpc.primary();
         let returns_to = underway::returns_to(drpc);
         let asked = drpc.spec.action.filter(|_| !drpc.spec.dry_run);
         Self {
@@ -45,13 +45,9 @@ impl From<&DRPlacementControl> for Peer {
             target: returns_to.unwrap_or(drpc.spec.target()).into(),
             placed: underway::home(drpc).map(Into::into),
             deleted: drpc.metadata.deletion_timestamp.is_some(),
-            ready: status.is_some_and(|status| {
-                holds(&status.conditions, READY_TO_MOVE, drpc.metadata.generation)
-            }),
-            vacating: status
-                .and_then(|status| status.primary.as_ref())
-                .is_some_and(|primary| primary.stage == Stage::Vacating),
-            primary: status.and_then(|status| Some(status.primary.as_ref()?.cluster.clone())),
+            ready: holds(drpc.conditions(), READY_TO_MOVE, drpc.metadata.generation),
+            vacating: primary.is_some_and(|primary| primary.stage == Stage::Vacating),
+            primary: primary.map(|primary| primary.cluster.clone()),
         }
     }
 }
@@ -105,20 +101,13 @@ pub(super) fn check(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
     let Some(group) = o.group() else { return own };
     let target = o.drpc.spec.target();
     let pending: Vec<&Peer> = dissenters(o).collect();
-    match list_by(&pending, |peer| peer.path.clone()) {
-        _ if pending.is_empty() => pass.report.set(
-            GLOBAL_ACTION,
-            true,
-            "ConsensusReached",
-            format!("Consensus reached for action {action}"),
-        ),
-        names => pass.report.set(
-            GLOBAL_ACTION,
-            false,
-            "ConsensusNotReached",
-            format!("Expected {action} to {target}, pending: {names}"),
-        ),
-    }
+    let names = list_by(&pending, |peer| peer.path.clone());
+    let message = match pending.is_empty() {
+        true => format!("Consensus reached for action {action}"),
+        false => format!("Expected {action} to {target}, pending: {names}"),
+    };
+    pass.report
+        .consensus(GLOBAL_ACTION, pending.is_empty(), message);
     match &own {
         Ok(()) => arrived(pass),
         Err(_) => pass.report.set(

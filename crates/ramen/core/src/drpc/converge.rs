@@ -9,9 +9,7 @@ use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{
     AVAILABLE, CLUSTER_DATA_READY, DATA_PROTECTED, KUBE_OBJECTS_READY, PEER_READY, ROLLED_BACK,
 };
-use farshore_ramen_api::drpc::{
-    DRPlacementControlStatus, Phase, PreferredDecision, Primary, Progression, Stage,
-};
+use farshore_ramen_api::drpc::{DRPlacementControlStatus, Phase, Primary, Progression, Stage};
 use farshore_ramen_api::meta::annotations;
 use farshore_ramen_api::vrg::{Role, State};
 use serde_json::json;
@@ -22,6 +20,7 @@ use super::{
     Observed, Outcome, Pass, Placement, Site, Step, at, desired_vrg, failover, namespaces, refused,
     routine,
 };
+use crate::report::holds;
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
@@ -180,7 +179,7 @@ fn is_still_fenced(pass: &Pass, primary: &Primary, peer: &Site) -> Outcome {
 fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &DesiredState) -> Outcome {
     let (o, phase, name) = (pass.o, phases(primary.action).0, &home.name);
 
-    if (home.answer(want)).is_none_or(|status| status.state != Some(State::Primary)) {
+    if !home.has_reached(want) {
         let progression = match (home.answer(want), primary.action) {
             (Some(_), _) if home.is_true(CLUSTER_DATA_READY) => Progression::WaitForReadiness,
             (_, None) => Progression::CreatingMw,
@@ -194,7 +193,7 @@ fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &DesiredStat
         return routine(home.is_healthy(), at(phase, progression, wait));
     }
     let missing = missing_pvcs(&pass.status, home);
-    if !missing.is_empty() && primary.action.is_some() && !o.accepts_loss_on(name) {
+    if !missing.is_empty() && primary.action.is_some() && !o.drpc.accepts_loss_on(name) {
         let by = format!(
             "PVC {} is in no S3 store (it was not replicated or not uploaded), so it would be recreated empty",
             list(&missing)
@@ -206,10 +205,7 @@ fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &DesiredStat
         return at(phase, Progression::WaitingForResourceRestore, problem);
     }
     primary.stage = Stage::Placed;
-    pass.status.preferred_decision = Some(PreferredDecision {
-        cluster_name: name.clone(),
-        cluster_namespace: name.clone(),
-    });
+    pass.place_on(name);
     match primary.action {
         Some(Action::Failover) => *pass.status.failovers.get_or_insert(0) += 1,
         Some(Action::Relocate) => *pass.status.relocations.get_or_insert(0) += 1,
@@ -254,9 +250,7 @@ pub(super) fn secondary(primary: &Primary, peer: &Site) -> DesiredState {
 
 /// Whether the other cluster has become the secondary of this primary, and is not in the middle of a resync.
 pub(super) fn is_secondary(primary: &Primary, peer: &Site) -> bool {
-    peer.answer(&secondary(primary, peer))
-        .is_some_and(|status| status.state == Some(State::Secondary))
-        && peer.is_true(DATA_PROTECTED)
+    peer.has_reached(&secondary(primary, peer)) && peer.is_true(DATA_PROTECTED)
 }
 
 /// Makes the other cluster the secondary. Returns whether its VRG has taken that in.
@@ -329,7 +323,7 @@ fn report_peer(pass: &mut Pass, primary: &Primary, peer: &Site) -> bool {
                 problem.advise(advice),
                 advice.is_empty() && peer.is_healthy(),
             );
-            let truth = if peer.view.unknown().is_some() && !peer.pending {
+            let truth = if peer.is_unreadable() {
                 Truth::Unknown
             } else {
                 Truth::False
@@ -358,7 +352,7 @@ fn record(pass: &mut Pass, primary: &Primary) {
     let mut marks =
         json!({annotations::LAST_CLUSTER: primary.cluster, annotations::LAST_ACTION: action});
     // A person's consent holds for one move.
-    let used = o.accepts_loss_on(&primary.cluster);
+    let used = o.drpc.accepts_loss_on(&primary.cluster);
     if used {
         marks[annotations::ACCEPT_DATA_LOSS] = json!(null);
     }
@@ -386,7 +380,7 @@ fn report_running(pass: &mut Pass, primary: &Primary, home: &Site, cleaned: bool
         return pass.report.set(AVAILABLE, true, phase.as_str(), message);
     }
     let other = o.pair(&home.name).map_or("", |(_, other)| &other.name);
-    let peer_ready = pass.report.holds(PEER_READY);
+    let peer_ready = holds(&pass.report.conditions, PEER_READY, pass.report.generation);
     let mut problem = Problem::new(
         "Cannot confirm that the application is running",
         home.unready(),

@@ -3,7 +3,7 @@
 use farshore_common::meta::annotation;
 use farshore_common::object::has_finalizer;
 
-use farshore_common::{Problem, Seen, conditions};
+use farshore_common::{Problem, Seen};
 use farshore_ramen_api::conditions::{DATA_READY, GLOBAL_ACTION, GLOBAL_DELETION, PEER_READY};
 use farshore_ramen_api::drpc::{Phase, Progression};
 use farshore_ramen_api::meta::{annotations, finalizers};
@@ -70,10 +70,7 @@ pub(super) fn withdraw(pass: &mut Pass) -> Outcome {
         pass.steps.extend(step(o, site));
         let name = &site.name;
         let never_sent = pass.status.primary.is_none() && site.sent.present().is_none();
-        let kept = site
-            .view
-            .present()
-            .and_then(|vrg| conditions::get(&vrg.status.as_ref()?.conditions, GLOBAL_DELETION));
+        let kept = site.last_condition(GLOBAL_DELETION);
         match (&site.view, kept) {
             _ if site.is_retired() => {}
             (Seen::Absent, _) if site.sent.is_absent() => {}

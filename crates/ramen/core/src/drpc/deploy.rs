@@ -6,7 +6,7 @@ use farshore_common::{Cause, ObjectRef, Problem, conditions};
 use farshore_common::words::{list, list_by};
 use farshore_ramen_api::conditions::VALIDATED;
 use farshore_ramen_api::meta::{global_vgr, labels};
-use farshore_ramen_api::vrg::State;
+use farshore_ramen_api::vrg::Role;
 use farshore_ramen_api::{Action, DRPlacementControl};
 use serde_json::json;
 
@@ -87,10 +87,7 @@ pub(super) fn join(pass: &mut Pass) -> Outcome {
         return Ok(());
     };
     // One whose volumes were primary is a member, wherever the others have gone meanwhile.
-    let was_member = primary.action.is_some()
-        || site
-            .status()
-            .is_some_and(|status| status.state == Some(State::Primary));
+    let was_member = primary.action.is_some() || site.reports(Role::Primary);
     if let (false, Err(refusal)) = (was_member, is_with_group(o, &primary.cluster)) {
         pass.status.refused_by_group = group.into();
         pass.status.primary = None;
@@ -147,7 +144,7 @@ fn obstacle(o: &Observed, target: &str) -> Option<Problem> {
         .filter(|cluster| cluster != target)
         .collect();
     let from_store =
-        spec.action == Some(Action::Failover) && o.accepts_loss_on(target) && !spec.dry_run;
+        spec.action == Some(Action::Failover) && o.drpc.accepts_loss_on(target) && !spec.dry_run;
     Some(if spec.action == Some(Action::Failover) && !from_store {
         Problem::new(fact, "no cluster has a VRG to fail over")
             .advise(first)
@@ -188,17 +185,7 @@ fn obstacle(o: &Observed, target: &str) -> Option<Problem> {
 
 /// Whether another DRPC protects one of the same namespaces, and came first.
 fn competes(o: &Observed, other: &DRPlacementControl) -> bool {
-    let age = |drpc: &DRPlacementControl| {
-        (
-            drpc.metadata.creation_timestamp.clone(),
-            path(&drpc.metadata),
-        )
-    };
-    let first = other
-        .status
-        .as_ref()
-        .is_some_and(|status| status.primary.is_some())
-        || age(other) < age(&o.drpc);
+    let first = other.primary().is_some() || crate::is_older(&other.metadata, &o.drpc.metadata);
     first
         && other.metadata.uid != o.drpc.metadata.uid
         && namespaces::of(other)

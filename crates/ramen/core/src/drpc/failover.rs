@@ -5,7 +5,7 @@ use farshore_common::{Problem, Seen, conditions};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{DATA_PROTECTED, FAILOVER_ACTIVATED};
 use farshore_ramen_api::drpc::{Phase, Progression};
-use farshore_ramen_api::vrg::{Role, State};
+use farshore_ramen_api::vrg::Role;
 
 use super::{Observed, Outcome, Pass, Site, at, consensus, desired_vrg, refused};
 use crate::fence;
@@ -57,7 +57,7 @@ pub(super) fn has_replica(pass: &Pass, target: &Site) -> Outcome {
     let (o, name) = (pass.o, &target.name);
     if pass.status.has_data_for(name)
         || (o.protects_kube_objects() && o.added.last_kube_object_protection_time.is_some())
-        || o.accepts_loss_on(name)
+        || o.drpc.accepts_loss_on(name)
     {
         return Ok(());
     }
@@ -86,9 +86,7 @@ fn is_valid(pass: &Pass, target: &Site) -> Outcome {
         "unable to start failover, spec.FailoverCluster ({name}) is not a valid Secondary target"
     );
     let is_secondary = target.role() == Some(Role::Secondary)
-        && target
-            .status()
-            .is_some_and(|status| status.state == Some(State::Secondary))
+        && target.reports(Role::Secondary)
         && target.is_true(DATA_PROTECTED);
     // A relocation promotes its target only after that has all the data.
     let was_synced = (pass.status.primary.as_ref()).is_some_and(|primary| {
@@ -99,7 +97,7 @@ fn is_valid(pass: &Pass, target: &Site) -> Outcome {
         _ if is_secondary
             || was_synced
             || pass.last_placed() == name
-            || o.accepts_loss_on(name) =>
+            || o.drpc.accepts_loss_on(name) =>
         {
             return Ok(());
         }

@@ -1,8 +1,8 @@
 //! What a DRPC asks for without effect: features of RamenDR that Farshore lacks, and a `kubeObjectProtection` from release
 //! 0.1.0, which an upgrade alone must not activate.
 
+use farshore_common::Problem;
 use farshore_common::meta::annotation;
-use farshore_common::{Problem, conditions};
 use farshore_ramen_api::conditions::UNSUPPORTED;
 use farshore_ramen_api::kube_objects::ENABLE;
 use farshore_ramen_api::meta::annotations::{APP_NAMESPACE, INACTIVE_KUBE_OBJECTS, IS_CG_ENABLED};
@@ -36,8 +36,8 @@ fn inactive_field(o: &Observed) -> Option<String> {
     let inactive = match annotation(&o.drpc.metadata, INACTIVE_KUBE_OBJECTS) {
         // That release left no other record of it.
         "" => o
-            .status()
-            .and_then(|status| conditions::get(&status.conditions, UNSUPPORTED))
+            .drpc
+            .condition(UNSUPPORTED)
             .is_some_and(|said| said.message.contains(KUBE_OBJECTS)),
         seen => seen == field,
     };

@@ -40,7 +40,7 @@ use std::time::Duration;
 
 pub use consensus::Peer;
 use farshore_common::conditions::{self, Truth, whole_second};
-use farshore_common::meta::{self, annotation, label};
+use farshore_common::meta::{self, annotation};
 use farshore_common::text::{is_name, shell};
 use farshore_common::{Cause, CauseKind, Note, Problem, status_differs};
 use farshore_ramen_api::added::DrpcAdded;
@@ -48,8 +48,10 @@ use farshore_ramen_api::conditions::{
     AVAILABLE, PEER_READY, PROTECTED, READY_TO_MOVE, ROLLED_BACK, STALLED,
 };
 use farshore_ramen_api::config::RamenConfig;
-use farshore_ramen_api::drpc::{DRPlacementControlStatus, Phase, Primary, Progression, Stage};
-use farshore_ramen_api::meta::{annotations, labels};
+use farshore_ramen_api::drpc::{
+    DRPlacementControlStatus, Phase, PreferredDecision, Primary, Progression, Stage,
+};
+use farshore_ramen_api::meta::annotations;
 use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy, VolumeReplicationGroup};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -155,7 +157,7 @@ impl Observed {
     }
 
     fn primary(&self) -> Option<&Primary> {
-        self.status()?.primary.as_ref()
+        self.drpc.primary()
     }
 
     /// The namespace of its VRGs, once that is settled.
@@ -177,7 +179,7 @@ impl Observed {
 
     /// The global group that it is a member of.
     pub fn group(&self) -> Option<&str> {
-        Some(label(&self.drpc.metadata, labels::GLOBAL_VGR)).filter(|name| !name.is_empty())
+        self.drpc.global_group()
     }
 
     /// The global group whose members the decision needs, once the sites are read.
@@ -195,11 +197,7 @@ impl Observed {
 
     /// Whether the stores must be read, once the sites are.
     pub fn reads_stores(&self) -> bool {
-        recover::is_needed(self)
-            && self
-                .sites
-                .iter()
-                .any(|site| site.view.unknown().is_some() && !site.pending)
+        recover::is_needed(self) && self.sites.iter().any(Site::is_unreadable)
     }
 
     /// Whether the spec asks for something else than what the record leads to.
@@ -234,25 +232,11 @@ impl Observed {
 
     /// The command that changes its spec.
     fn set_action(&self, action: Action, cluster: &str) -> String {
-        let field = if action == Action::Failover {
-            "failoverCluster"
-        } else {
-            "preferredCluster"
-        };
-        self.kubectl(
-            "patch",
-            &format!(
-                r#"--type=merge -p '{{"spec":{{"action":"{action}","{field}":"{cluster}"}}}}'"#
-            ),
-        )
+        let patch = serde_json::json!({ "spec": action.spec(cluster) });
+        self.kubectl("patch", &format!("--type=merge -p '{patch}'"))
     }
 
-    /// Whether the user accepts this cluster's replica as it is.
-    fn accepts_loss_on(&self, cluster: &str) -> bool {
-        annotation(&self.drpc.metadata, annotations::ACCEPT_DATA_LOSS) == cluster
-    }
-
-    /// The command that gives this consent.
+    /// The command by which the user accepts this cluster's replica as it is.
     fn accept_loss_on(&self, cluster: &str) -> String {
         let consent = format!("{}={}", annotations::ACCEPT_DATA_LOSS, shell(cluster));
         self.kubectl("annotate", &consent)
@@ -270,13 +254,10 @@ fn is_recent(status: &DRPlacementControlStatus, now: Timestamp) -> bool {
 
 /// Whether a DRPC has carried out its spec and is protected, so that nobody waits for news of its VRGs.
 pub fn is_at_rest(drpc: &DRPlacementControl) -> bool {
-    let is_done = |status: &DRPlacementControlStatus| {
-        let holds =
-            |type_| crate::report::holds(&status.conditions, type_, drpc.metadata.generation);
-        status.progression == Some(Progression::Completed)
-            && [AVAILABLE, PEER_READY, PROTECTED].into_iter().all(holds)
-    };
-    drpc.metadata.deletion_timestamp.is_none() && drpc.status.as_ref().is_some_and(is_done)
+    let holds = |type_| holds(drpc.conditions(), type_, drpc.metadata.generation);
+    drpc.metadata.deletion_timestamp.is_none()
+        && drpc.status.as_ref().and_then(|it| it.progression) == Some(Progression::Completed)
+        && [AVAILABLE, PEER_READY, PROTECTED].into_iter().all(holds)
 }
 
 /// Whether a namespace can have this name.
@@ -286,9 +267,7 @@ pub fn is_namespace(name: &str) -> bool {
 
 /// Where a DRPC's VRGs are, or are about to be.
 fn namespace_of(drpc: &DRPlacementControl) -> Option<&str> {
-    let status = drpc.status.as_ref();
-    let used = status.and_then(|status| status.resource_conditions.as_ref());
-    let used = used.map(|vrg| vrg.resource_meta.namespace.as_str());
+    let used = drpc.vrg_meta().map(|vrg| vrg.namespace.as_str());
     used.filter(|name| !name.is_empty())
         .or(Some(annotation(&drpc.metadata, annotations::APP_NAMESPACE)))
         .filter(|name| is_namespace(name))
@@ -393,10 +372,12 @@ impl Pass<'_> {
         }
     }
 
-    /// Whether a PVC of the application is known to be protected.
-    fn knows_pvcs(&self) -> bool {
-        let known = self.status.resource_conditions.as_ref();
-        known.is_some_and(|vrg| !vrg.resource_meta.protectedpvcs.is_empty())
+    /// Records that the application runs on this cluster.
+    fn place_on(&mut self, cluster: &str) {
+        self.status.preferred_decision = Some(PreferredDecision {
+            cluster_name: cluster.into(),
+            cluster_namespace: cluster.into(),
+        });
     }
 
     /// The cluster that has the application's newest data.

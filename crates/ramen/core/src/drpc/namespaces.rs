@@ -59,7 +59,7 @@ fn fault(o: &Observed, name: &str) -> Option<String> {
     }
     let (other, _) = o.neighbours.iter().find(|(other, clusters)| {
         other.metadata.uid != o.drpc.metadata.uid
-            && (other.status.as_ref()).is_some_and(|status| status.primary.is_some())
+            && other.primary().is_some()
             && clusters.iter().any(|cluster| o.site(cluster).is_some())
             && of(other).contains(&name)
     })?;
@@ -107,7 +107,7 @@ pub(super) fn ensure(pass: &mut Pass, primary: &Primary) {
     let Some((origin, standby)) = o.pair(origin.unwrap_or(&primary.cluster)) else {
         return;
     };
-    let (wanted, is_new) = (o.protected_namespaces(), !pass.knows_pvcs());
+    let (wanted, is_new) = (o.protected_namespaces(), !pass.status.knows_pvcs());
     for site in [origin, standby] {
         let held = site.vrg().map(|vrg| &vrg.spec.protected_namespaces);
         for name in held.into_iter().flatten() {

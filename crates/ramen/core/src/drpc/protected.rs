@@ -55,17 +55,11 @@ pub(super) fn report(pass: &mut Pass) {
             "The application is not protected; see the condition Available",
         );
     };
-    let (namespace, name) = (
-        o.namespace().unwrap_or_default(),
-        meta::name(&o.drpc.metadata),
-    );
     let repeated = pass.status.resource_conditions.get_or_insert_default();
     let meta = &mut repeated.resource_meta;
-    (meta.kind, meta.namespace, meta.name) = (
-        "VolumeReplicationGroup".into(),
-        namespace.into(),
-        name.into(),
-    );
+    meta.kind = "VolumeReplicationGroup".into();
+    meta.namespace = o.namespace().unwrap_or_default().into();
+    meta.name = meta::name(&o.drpc.metadata).into();
     meta.generation = home.view.present().and_then(|vrg| vrg.metadata.generation);
     repeated.conditions = home
         .view

@@ -3,12 +3,12 @@
 //! The spec may be as old as the backup. So the hub goes on by itself only where spec and clusters tell the same story, and
 //! otherwise changes nothing until a person has set the action anew.
 
+use farshore_common::Problem;
 use farshore_common::meta::annotation;
-use farshore_common::{Problem, Seen, conditions};
 use farshore_ramen_api::conditions::{AVAILABLE, CLUSTER_DATA_READY, PEER_READY, READY_TO_MOVE};
-use farshore_ramen_api::drpc::{Phase, PreferredDecision, Primary, Progression, Stage};
+use farshore_ramen_api::drpc::{Phase, Primary, Progression, Stage};
 use farshore_ramen_api::meta::annotations::{DESTINATION, PRIMARY_CLUSTER};
-use farshore_ramen_api::vrg::{Role, State};
+use farshore_ramen_api::vrg::Role;
 use farshore_ramen_api::{Action, VolumeReplicationGroup};
 
 use super::{
@@ -31,14 +31,8 @@ fn vrgs(o: &Observed) -> impl Iterator<Item = (&str, &VolumeReplicationGroup)> {
 
 /// The highest epoch that anybody has heard of.
 pub(super) fn latest_epoch(o: &Observed) -> i64 {
-    let heard = |vrg: &VolumeReplicationGroup| {
-        vrg.status
-            .as_ref()
-            .and_then(|status| status.observed_epoch)
-            .unwrap_or(0)
-    };
     vrgs(o)
-        .map(|(_, vrg)| epoch(&vrg.metadata).max(heard(vrg)))
+        .map(|(_, vrg)| epoch(&vrg.metadata).max(vrg.observed_epoch().unwrap_or(0)))
         .max()
         .unwrap_or(0)
 }
@@ -80,12 +74,9 @@ fn last_primary(o: &Observed) -> Option<&Site> {
 
 /// Old ManifestWorks overwrite the specs of both VRGs. These do not follow, so their status still tells what they are.
 fn was_primary_in(site: &Site, epoch: i64) -> bool {
-    let status = site.view.present().and_then(|vrg| vrg.status.as_ref());
-    status.is_some_and(|status| {
-        status.observed_epoch == Some(epoch)
-            && conditions::get(&status.conditions, CLUSTER_DATA_READY)
-                .is_some_and(|restore| restore.reason != "Unused")
-    })
+    let restore = site.last_condition(CLUSTER_DATA_READY);
+    site.view.present().and_then(|vrg| vrg.observed_epoch()) == Some(epoch)
+        && restore.is_some_and(|restore| restore.reason != "Unused")
 }
 
 /// What a site's VRG is known to be, if only from a store.
@@ -120,10 +111,7 @@ fn find(o: &Observed) -> Finding {
         return Finding::Stop("both clusters are unreachable".into());
     }
     if vrgs(o).next().is_none() {
-        let unread = !o.stores.is_empty()
-            && o.stores
-                .iter()
-                .all(|(_, seen)| matches!(seen, Seen::Unknown(_)));
+        let unread = !o.stores.is_empty() && stored::unreadable(&o.stores).len() == o.stores.len();
         return match unreadable.first() {
             Some(site) if unread || !reaches_target => Finding::Stop(format!(
                 "{} and may be running the application",
@@ -226,8 +214,8 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
 }
 
 fn is_paused(o: &Observed) -> bool {
-    o.status()
-        .and_then(|status| conditions::get(&status.conditions, AVAILABLE))
+    o.drpc
+        .condition(AVAILABLE)
         .is_some_and(|available| available.reason == "Paused")
 }
 
@@ -251,9 +239,7 @@ fn adopt(pass: &mut Pass) -> Outcome {
     let overwritten = vrg.is_some_and(|vrg| epoch(&vrg.metadata) < latest_epoch(o));
     let vacating = !overwritten && vrg.is_some_and(is_vacated);
     let rising = site.view.present().is_some()
-        && site
-            .status()
-            .is_none_or(|status| status.state != Some(State::Primary))
+        && !site.reports(Role::Primary)
         && !o.placement.active().contains(&site.name);
     // A failover that had not placed the application yet: it still runs, and writes, where it is retained.
     let entries = o.placement.entries();
@@ -282,11 +268,7 @@ fn adopt(pass: &mut Pass) -> Outcome {
         stage,
     });
     pass.reopen();
-    let placed = source.unwrap_or(&site.name);
-    pass.status.preferred_decision = Some(PreferredDecision {
-        cluster_name: placed.clone(),
-        cluster_namespace: placed.clone(),
-    });
+    pass.place_on(source.unwrap_or(&site.name));
     let kept = stored::newest(&o.stores).and_then(|stored| stored.vrg.as_ref());
     if let Some(vrg) = site.view.present().or(kept) {
         protected::remember(pass, vrg);

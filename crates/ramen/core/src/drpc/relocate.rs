@@ -8,12 +8,12 @@ use farshore_ramen_api::conditions::{
     NO_CLUSTER_DATA_CONFLICT, PEER_READY,
 };
 use farshore_ramen_api::drpc::{Phase, Primary, Progression, Stage};
-use farshore_ramen_api::vrg::{Role, State};
+use farshore_ramen_api::vrg::Role;
 use farshore_ramen_api::{Action, VolumeReplicationGroup};
 
 use super::site::DesiredState;
 use super::{
-    Blocked, Delivery, Observed, Outcome, Pass, Site, Step, at, consensus, converge, desired_vrg,
+    Delivery, Observed, Outcome, Pass, Site, Step, at, blocked, consensus, converge, desired_vrg,
     failover, gaps, refused, routine,
 };
 use crate::epoch;
@@ -225,13 +225,8 @@ fn wait_for_release(pass: &Pass) -> Outcome {
     if Hold::of(&pass.o.drpc.metadata, pass.report.now) == Hold::Released {
         return Ok(());
     }
-    Err(Box::new(Blocked {
-        phase: Phase::Relocating,
-        progression: Some(Progression::EnsuringVolumesAreSecondary),
-        reason: hold::HELD,
-        problem: hold::waiting(),
-        routine: false,
-    }))
+    let progression = Some(Progression::EnsuringVolumesAreSecondary);
+    blocked(Phase::Relocating, progression, hold::HELD, hold::waiting())
 }
 
 /// You are not asked to remove an application that could not start on the target.
@@ -259,16 +254,13 @@ fn has_refused_promotion(pass: &Pass, primary: &Primary, site: &Site) -> bool {
     refuses
         && site.role() == Some(Role::Secondary)
         && site.view.present().is_some_and(is_old)
-        && (site.status()).is_some_and(|status| status.state == Some(State::Secondary))
+        && site.reports(Role::Secondary)
 }
 
 fn demote(pass: &mut Pass, site: &Site, want: &DesiredState) -> Outcome {
     desired_vrg::send(pass, site, want);
     // After Relocate a VRG is Secondary only once the other side has all its data.
-    if site
-        .answer(want)
-        .is_some_and(|status| status.state == Some(State::Secondary))
-    {
+    if site.has_reached(want) {
         return Ok(());
     }
     let (progression, next) = if converge::is_by_hand(pass.o) {

@@ -11,7 +11,7 @@ use farshore_common::{Cause, Note, Problem, conditions};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{PEER_READY, ROLLED_BACK};
 use farshore_ramen_api::drpc::Stage;
-use farshore_ramen_api::vrg::{Role, State};
+use farshore_ramen_api::vrg::Role;
 use jiff::{SignedDuration, Timestamp};
 
 use super::underway::{home, is_rolled_back, is_under_way};
@@ -136,14 +136,12 @@ fn reason_to_return(o: &Observed, home: &str, report: &Report) -> Option<Cause> 
     // You may be deleting the application at this moment, and would delete what has just been brought back.
     let is_being_removed = source.role() == Some(Role::Secondary)
         && source.failure().is_none()
-        && source
-            .status()
-            .is_none_or(|status| status.state != Some(State::Secondary));
+        && !source.reports(Role::Secondary);
     if converge::is_by_hand(o) && is_being_removed {
         return None;
     }
     let missing = converge::missing_pvcs(o.status()?, target);
-    let lacks = (!missing.is_empty() && !o.accepts_loss_on(&target.name))
+    let lacks = (!missing.is_empty() && !o.drpc.accepts_loss_on(&target.name))
         .then(|| format!("PVC {} is in no S3 store", list(&missing)).into());
     let gap = gaps::first(o, source, target, report.now);
     let gap = gap.filter(|gap| !gap.passing && primary.cluster == home);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::meta::{self, annotation};
-use farshore_common::{Cause, ObjectRef, Seen, conditions, words};
+use farshore_common::{Cause, ObjectRef, Seen, words};
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_READY, CRD_CURRENT, CRD_MISMATCH, DATA_PROTECTED, DATA_READY, FOREIGN_PVCS,
     RECONCILED, VALIDATED,
@@ -107,10 +107,7 @@ impl Site {
     /// The same, with nothing known if its name leads to another cluster.
     #[must_use]
     pub fn confirmed(mut self) -> Self {
-        let validated = self
-            .cluster
-            .as_ref()
-            .and_then(|cluster| conditions::get(&cluster.status.as_ref()?.conditions, VALIDATED));
+        let validated = self.cluster.as_ref().and_then(|it| it.condition(VALIDATED));
         let made_for = self
             .view
             .present()
@@ -168,6 +165,21 @@ impl Site {
         })
     }
 
+    /// Whether that answer reports the desired role.
+    pub(super) fn has_reached(&self, want: &DesiredState) -> bool {
+        self.answer(want).is_some() && self.reports(want.role)
+    }
+
+    /// Whether the view reports this role for its spec.
+    pub(super) fn reports(&self, role: Role) -> bool {
+        self.status().and_then(|status| status.state) == Some(role.achieved())
+    }
+
+    /// Whether the view is unknown, and has not just been asked for.
+    pub(super) fn is_unreadable(&self) -> bool {
+        self.view.unknown().is_some() && !self.pending
+    }
+
     /// Whether a condition of the view is True for its spec.
     pub(super) fn is_true(&self, type_: &str) -> bool {
         self.condition(type_).is_some_and(|it| it.status == "True")
@@ -181,7 +193,7 @@ impl Site {
 
     /// A condition of the view, whichever spec it is for.
     pub(super) fn last_condition(&self, type_: &str) -> Option<&Condition> {
-        conditions::get(&self.view.present()?.status.as_ref()?.conditions, type_)
+        self.view.present()?.condition(type_)
     }
 
     /// What its VRG reports in this condition.
@@ -205,7 +217,7 @@ impl Site {
     /// Why its VRG cannot follow the hub, although the cluster is reachable.
     pub(super) fn fault(&self) -> Option<Cause> {
         match &self.delivery {
-            _ if self.view.unknown().is_some() && !self.pending => None,
+            _ if self.is_unreadable() => None,
             Delivery::Refused(why) => Some(why.clone()),
             _ => match self.last_condition(CRD_CURRENT) {
                 Some(said) if said.reason == CRD_MISMATCH => Some(self.quote(said)),
@@ -216,7 +228,7 @@ impl Site {
 
     /// Why the cluster is unreachable, or the error that it reports.
     pub(super) fn failure(&self) -> Option<Cause> {
-        if self.view.unknown().is_some() && !self.pending {
+        if self.is_unreadable() {
             return Some(self.unready());
         }
         let mut conditions = self.status().into_iter().flat_map(|it| &it.conditions);

@@ -1,5 +1,6 @@
 use farshore_common::Seen;
 use farshore_ramen_api::conditions::{GLOBAL_ACTION, READY_TO_MOVE};
+use farshore_ramen_api::meta::labels;
 use farshore_ramen_api::vrg::{Role, VolumeReplicationGroupStatus};
 use serde_json::json;
 

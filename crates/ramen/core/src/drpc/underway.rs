@@ -1,20 +1,17 @@
 //! What a DRPC's status says of a relocation that has begun. The other members of its group read the same.
 
-use farshore_common::conditions;
 use farshore_ramen_api::conditions::ROLLED_BACK;
 use farshore_ramen_api::drpc::{Primary, Stage};
 use farshore_ramen_api::{Action, DRPlacementControl};
 
 /// The cluster on which the application last ran.
 pub(super) fn home(drpc: &DRPlacementControl) -> Option<&str> {
-    let placed = drpc.status.as_ref()?.preferred_decision.as_ref()?;
-    Some(placed.cluster_name.as_str()).filter(|name| !name.is_empty())
+    drpc.placed_on().filter(|name| !name.is_empty())
 }
 
 /// Whether a relocation has begun to stop the application, and has not placed it.
 pub(super) fn is_under_way(drpc: &DRPlacementControl) -> bool {
-    let primary = (drpc.status.as_ref()).and_then(|status| status.primary.as_ref());
-    primary
+    drpc.primary()
         .is_some_and(|primary| primary.stage == Stage::Vacating || is_relocating_to(drpc, primary))
 }
 
@@ -27,8 +24,7 @@ pub(super) fn is_relocating_to(drpc: &DRPlacementControl, primary: &Primary) -> 
 
 /// An edit of another field is no new attempt. Two edits are: the action may have been removed and set again.
 pub(super) fn is_rolled_back(drpc: &DRPlacementControl) -> bool {
-    let said =
-        (drpc.status.as_ref()).and_then(|status| conditions::get(&status.conditions, ROLLED_BACK));
+    let said = drpc.condition(ROLLED_BACK);
     let edits = said.and_then(|said| Some(drpc.metadata.generation? - said.observed_generation?));
     let leaves =
         drpc.spec.action == Some(Action::Relocate) && home(drpc) != Some(drpc.spec.target());

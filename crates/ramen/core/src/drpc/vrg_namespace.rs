@@ -1,8 +1,8 @@
 //! The namespace of a DRPC's VRGs. An ApplicationSet or an annotation may name it late; the VRGs follow for as long as they
 //! have protected nothing.
 
+use farshore_common::Problem;
 use farshore_common::meta::{self, annotation};
-use farshore_common::{Problem, conditions};
 use farshore_ramen_api::conditions::PROTECTED;
 use farshore_ramen_api::meta::annotations::APP_NAMESPACE;
 use serde_json::json;
@@ -15,9 +15,7 @@ pub(super) const NO_PVCS: &str = "NoPVCs";
 impl Observed {
     /// Whether [`Self::application_sets`] must be read.
     pub fn reads_application_sets(&self) -> bool {
-        let protected = self
-            .status()
-            .and_then(|status| conditions::get(&status.conditions, PROTECTED));
+        let protected = self.drpc.condition(PROTECTED);
         let is_default = self.namespace() == Some(meta::namespace(&self.drpc.metadata));
         self.drpc.spec.protected_namespaces.is_empty()
             && (self.namespace().is_none()
@@ -36,7 +34,7 @@ fn may_change(pass: &Pass) -> bool {
     spec.action.is_none()
         && spec.protected_namespaces.is_empty()
         && (pass.o.primary()).is_some_and(|primary| primary.action.is_none())
-        && !pass.knows_pvcs()
+        && !pass.status.knows_pvcs()
         && pass.o.added.last_kube_object_protection_time.is_none()
 }
 

@@ -2,7 +2,7 @@
 
 use farshore_common::object::{annotation, label, name};
 use farshore_common::{Cause, meta, words};
-use farshore_ramen_api::meta::annotations::{FENCED_FROM, STORAGE_PREFIX};
+use farshore_ramen_api::meta::annotations::STORAGE_PREFIX;
 use farshore_ramen_api::meta::labels::STORAGE_ID;
 use farshore_ramen_api::{DRCluster, DRPolicy};
 use serde_json::{Value, json};
@@ -42,8 +42,7 @@ pub fn peer<'a>(
     let mut others = all
         .iter()
         .filter(|other| other.metadata.name != cluster.metadata.name);
-    let carrier = meta::annotation(&cluster.metadata, FENCED_FROM);
-    if !carrier.is_empty() {
+    if let Some(carrier) = super::state::carrier(cluster) {
         return others.find(|other| meta::name(&other.metadata) == carrier);
     }
     let mut others = others.filter(|other| other.metadata.deletion_timestamp.is_none());

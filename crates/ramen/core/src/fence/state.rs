@@ -1,6 +1,6 @@
 //! A fence as the DRCluster's status shows it.
 
-use farshore_common::conditions::{self, Truth};
+use farshore_common::conditions::Truth;
 use farshore_common::text::shell;
 use farshore_common::{Problem, meta};
 use farshore_ramen_api::DRCluster;
@@ -78,9 +78,7 @@ pub(super) fn phase(cluster: &DRCluster) -> &str {
 }
 
 pub(super) fn reason<'a>(cluster: &'a DRCluster, type_: &str) -> &'a str {
-    let status = cluster.status.as_ref();
-    let found = status.and_then(|status| conditions::get(&status.conditions, type_));
-    found.map_or("", |condition| &condition.reason)
+    cluster.condition(type_).map_or("", |it| &it.reason)
 }
 
 pub(super) fn carrier(cluster: &DRCluster) -> Option<&str> {

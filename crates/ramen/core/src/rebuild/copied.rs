@@ -101,13 +101,8 @@ fn application(
 ) -> Option<Application> {
     let beside = namespace(&copy.drpc);
     let (mut drpc, mut typed) = admit::<DRPlacementControl>(plan, &copy.drpc, (DRPC, beside))?;
-    let (own, status) = (
-        meta::path(&typed.metadata),
-        typed.status.clone().unwrap_or_default(),
-    );
-    let used = status
-        .resource_conditions
-        .map(|it| it.resource_meta.namespace);
+    let own = meta::path(&typed.metadata);
+    let used = typed.vrg_meta().map(|it| it.namespace.clone());
     let home = (used.filter(|it| !it.is_empty()))
         .unwrap_or_else(|| annotation(&typed.metadata, APP_NAMESPACE).into());
     let name = meta::name(&typed.metadata);
@@ -122,7 +117,7 @@ fn application(
         ));
         return None;
     }
-    let at_rest = status.primary.filter(|primary| {
+    let at_rest = typed.primary().cloned().filter(|primary| {
         primary.stage == Stage::Placed
             && vrgs.iter().all(|(site, vrg)| confirms(site, vrg, primary))
     });

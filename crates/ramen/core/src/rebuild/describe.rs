@@ -32,19 +32,14 @@ pub(super) fn describe(copied: &Copied, is_direct: bool, plan: &mut Rebuild) {
 
     plan.table.0 = "DRPC POLICY PRIMARY PHASE";
     for drpc in applications.iter().map(|it| &it.typed) {
-        let (own, status) = (
-            meta::path(&drpc.metadata),
-            drpc.status.clone().unwrap_or_default(),
-        );
-        let (policy, primary) = (
-            &drpc.spec.dr_policy_ref.name,
-            status.primary.map(|it| it.cluster),
-        );
+        let (own, policy) = (meta::path(&drpc.metadata), &drpc.spec.dr_policy_ref.name);
+        let primary = drpc.primary().map(|it| it.cluster.clone());
+        let phase = drpc.status.as_ref().and_then(|it| it.phase);
         let cells = [
             Some(own.clone()),
             policy.clone(),
             primary.clone(),
-            status.phase.map(|it| it.to_string()),
+            phase.map(|it| it.to_string()),
         ];
         plan.table
             .1

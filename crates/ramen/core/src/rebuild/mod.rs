@@ -84,15 +84,9 @@ pub fn plan(facts: &Facts, situation: &Situation) -> Result<Rebuild, String> {
     let homes = Vec::from_iter(homes);
     plan.install_in_place(facts, operator, &homes);
     for cluster in &copied.clusters {
-        let mut known = existing
-            .clusters
-            .iter()
-            .filter(|it| is(&it.metadata, cluster));
-        let has_state = known.any(|it| {
-            it.status
-                .as_ref()
-                .is_some_and(|it| !it.cluster_id.is_empty())
-        });
+        let known = meta::named(&existing.clusters, name(&cluster.manifest));
+        let status = known.and_then(|it| it.status.as_ref());
+        let has_state = status.is_some_and(|it| !it.cluster_id.is_empty());
         let mut cluster = cluster.clone();
         if has_state {
             cluster.manifest = only(&cluster.manifest, |key| key != "status");
@@ -114,15 +108,9 @@ pub fn plan(facts: &Facts, situation: &Situation) -> Result<Rebuild, String> {
         credential(facts, situation, site, &newest.namespace, &mut plan);
     }
     for (policy, _) in &copied.policies {
-        let mut known = existing
-            .policies
-            .iter()
-            .filter(|it| is(&it.metadata, policy));
-        let has_state = known.any(|it| {
-            it.status
-                .as_ref()
-                .is_some_and(|it| it.async_.is_some() || it.sync.is_some())
-        });
+        let known = meta::named(&existing.policies, name(&policy.manifest));
+        let status = known.and_then(|it| it.status.as_ref());
+        let has_state = status.is_some_and(|it| it.async_.is_some() || it.sync.is_some());
         plan.steps.push(hold(policy, takes_over && !has_state));
         plan.steps.push(Step::Release(policy.address(), RECOVERING));
     }
@@ -132,10 +120,6 @@ pub fn plan(facts: &Facts, situation: &Situation) -> Result<Rebuild, String> {
     plan.steps
         .push(await_operator(&copied, &newest.namespace, is_direct));
     Ok(plan)
-}
-
-fn is(known: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta, copied: &Object) -> bool {
-    meta::namespace_and_name(known) == (namespace(&copied.manifest), name(&copied.manifest))
 }
 
 fn hold(object: &Object, adopt: bool) -> Step {
@@ -170,7 +154,7 @@ fn check_hub(
         is_new &= checked.is_err() || stored.is_none();
         plan.must_exceed(site.claimed, stored, checked);
     }
-    match is_superseded && hub.drpcs.iter().any(has_roles) {
+    match is_superseded && hub.drpcs.iter().any(|it| it.primary().is_some()) {
         true => Err(earlier_hub("Ramen")),
         // An interrupted rebuild has its grant already, and still holds the DRClusters.
         false => Ok(is_new
@@ -179,10 +163,6 @@ fn check_hub(
                 .iter()
                 .any(|it| !meta::annotation(&it.metadata, RECOVERING).is_empty())),
     }
-}
-
-fn has_roles(drpc: &DRPlacementControl) -> bool {
-    drpc.status.as_ref().is_some_and(|it| it.primary.is_some())
 }
 
 /// These CRDs are Open Cluster Management's, and are not ours to install.
@@ -237,7 +217,8 @@ fn credential(facts: &Facts, situation: &Situation, site: &Found, home: &str, pl
 fn applications(all: &[Application], hub: &Existing, takes_over: bool, plan: &mut Rebuild) {
     // An application that the hub has may have moved since the copy. A record fits only the action that it was made for.
     let is_restored = |it: &&Application| {
-        let known = hub.drpcs.iter().find(|known| is(&known.metadata, &it.drpc));
+        let own = meta::path(&it.typed.metadata);
+        let known = hub.drpcs.iter().find(|it| meta::path(&it.metadata) == own);
         known.is_none_or(|known| {
             let asked = |of: &DRPlacementControl| {
                 of.spec
@@ -245,7 +226,7 @@ fn applications(all: &[Application], hub: &Existing, takes_over: bool, plan: &mu
                     .map(|action| (action, of.spec.target().to_owned()))
             };
             !meta::annotation(&known.metadata, RECOVERING).is_empty()
-                || (takes_over && !has_roles(known) && asked(known) == asked(&it.typed))
+                || (takes_over && known.primary().is_none() && asked(known) == asked(&it.typed))
         })
     };
     let all = Vec::from_iter(all.iter().filter(is_restored));
@@ -319,7 +300,7 @@ fn await_operator(copied: &Copied, home: &str, is_direct: bool) -> Step {
             Err(why) => return Some(why.into()),
         };
         let is_waiting = |it: &&DRPlacementControl| {
-            let first = it.status.as_ref().and_then(|it| it.conditions.first());
+            let first = it.conditions().first();
             own.contains(&meta::path(&it.metadata))
                 && first.is_none_or(|it| is_direct && it.reason == "Initiating")
         };

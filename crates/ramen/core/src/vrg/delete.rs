@@ -25,12 +25,9 @@ const DELETION_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;
-    let within_timeout = o
-        .vrg
-        .metadata
-        .deletion_timestamp
-        .as_ref()
-        .is_some_and(|since| pass.report.now.duration_since(since.0) < DELETION_TIMEOUT);
+    let since = o.vrg.metadata.deletion_timestamp.as_ref();
+    let within_timeout =
+        since.is_some_and(|since| pass.report.now.duration_since(since.0) < DELETION_TIMEOUT);
     let released = release(pass, within_timeout);
     let left = released && forget(pass, within_timeout) && leave_group(pass);
     if left {
@@ -196,14 +193,10 @@ fn leave_group(pass: &mut Pass) -> bool {
     let Some(found) = unit.find(o) else {
         return true;
     };
-    pass.report.set(
-        GLOBAL_DELETION,
-        true,
-        "ConsensusReached",
-        format!(
-            "All VRGs of the group are being deleted. Waiting for the storage to release {unit}."
-        ),
+    let message = format!(
+        "All VRGs of the group are being deleted. Waiting for the storage to release {unit}."
     );
+    pass.report.consensus(GLOBAL_DELETION, true, message);
     if !is_deleted(found) && global::others(o).all(|other| !other.releasing) {
         pass.steps
             .push(Step::WriteShared(Write::delete(unit.kind, found)));

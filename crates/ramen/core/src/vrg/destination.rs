@@ -12,6 +12,12 @@ use super::{Observed, Pass};
 use crate::kinds::{VGR_CONTENT, VR};
 use crate::stored::Pvc;
 
+/// The content of a VolumeGroupReplication.
+pub(super) fn content_of<'a>(o: &'a Observed, group: &Value) -> Option<&'a Value> {
+    let name = text(&group["spec"]["volumeGroupReplicationContentName"]);
+    find(&o.contents, "", name)
+}
+
 /// The handle of a held PVC's volume there; none if it is the same. An error says why it is not known.
 pub(super) fn handle<'a>(o: &'a Observed, claim: &Pvc) -> Result<Option<&'a str>, String> {
     let unit = ReplicationRef::of_held(o, claim);
@@ -23,8 +29,7 @@ pub(super) fn handle<'a>(o: &'a Observed, claim: &Pvc) -> Result<Option<&'a str>
         let state = "has no destination information yet";
         return Err(unit.says(state, &[&said["message"]]));
     }
-    let content = text(&found["spec"]["volumeGroupReplicationContentName"]);
-    let content = find(&o.contents, "", content);
+    let content = content_of(o, found);
     let status = content.map_or(&Value::Null, |content| &content["status"]);
     let mapping = items(&status["persistentVolumeMappingList"])
         .find(|mapping| mapping["volumeHandle"] == volume["spec"]["csi"]["volumeHandle"]);

@@ -13,7 +13,6 @@ use farshore_ramen_api::{Action, VolumeReplicationGroup};
 use serde_json::Value;
 
 use super::{Observed, Pass, pvc};
-use crate::report::current;
 use crate::stored::Pvc;
 
 /// What one VRG of a group needs to know of another.
@@ -36,13 +35,8 @@ pub struct Sibling {
 impl From<&VolumeReplicationGroup> for Sibling {
     fn from(vrg: &VolumeReplicationGroup) -> Self {
         let status = vrg.status.as_ref();
-        let said = status.and_then(|status| {
-            current(
-                &status.conditions,
-                GLOBAL_SECONDARY,
-                vrg.metadata.generation,
-            )
-        });
+        let said = vrg.condition(GLOBAL_SECONDARY);
+        let said = said.filter(|it| it.observed_generation == vrg.metadata.generation);
         let deleted = vrg.metadata.deletion_timestamp.is_some();
         Self {
             path: path(&vrg.metadata),
@@ -67,21 +61,13 @@ pub(super) fn agree(pass: &mut Pass, role: Role) -> Result<(), String> {
         .filter(|other| !other.deleted && other.role != Some(role))
         .collect();
     if pending.is_empty() {
-        pass.report.set(
-            GLOBAL_STATE,
-            true,
-            "ConsensusReached",
-            format!("Consensus reached for state {role}"),
-        );
+        let message = format!("Consensus reached for state {role}");
+        pass.report.consensus(GLOBAL_STATE, true, message);
         return Ok(());
     }
     let names = list_by(&pending, |other| other.path.clone());
-    pass.report.set(
-        GLOBAL_STATE,
-        false,
-        "ConsensusNotReached",
-        format!("Waiting for VRGs to agree on state {role}, pending: {names}"),
-    );
+    let message = format!("Waiting for VRGs to agree on state {role}, pending: {names}");
+    pass.report.consensus(GLOBAL_STATE, false, message);
     let wish = |other: &&Sibling| {
         format!(
             "VRG {} wants {}",

@@ -236,7 +236,7 @@ impl Observed {
 
     /// How much of the stores must be read, once the PVCs are.
     pub fn reads_stores(&self) -> Reading {
-        match self.vrg.status.as_ref().and_then(|status| status.state) {
+        match self.vrg.state() {
             _ if !self.is_primary() && !self.is_deleted() && self.asks_stores() => Reading::Any,
             _ if !self.is_primary() => Reading::Nothing,
             _ if self.is_deleted() => Reading::All,
@@ -303,9 +303,10 @@ impl Observed {
         self.claims.iter().filter(|claim| self.holds(claim))
     }
 
-    fn has_stores(&self) -> bool {
-        let profiles = &self.vrg.spec.s3_profiles;
-        profiles.iter().any(|profile| profile != NO_S3)
+    /// Its S3 profiles that name a store.
+    fn store_profiles(&self) -> Vec<String> {
+        let profiles = self.vrg.spec.s3_profiles.iter();
+        profiles.filter(|it| *it != NO_S3).cloned().collect()
     }
 
     /// Whether a stored copy is known to come from this cluster.
@@ -422,12 +423,8 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
             "Initializing VolumeReplicationGroup",
         );
     }
-    pass.report.set(
-        AUTO_CLEANUP,
-        true,
-        "Unused",
-        "Workloads are not removed by the operator",
-    );
+    pass.report
+        .unused(AUTO_CLEANUP, "Workloads are not removed by the operator");
     pass.report.unsupported(&[
         (
             "spec.staticIPTranslationSpec",
@@ -555,13 +552,7 @@ fn invalid_requirement(selector: &LabelSelector) -> Option<usize> {
 /// Why nothing can be done with this spec.
 fn fault(o: &Observed) -> Option<String> {
     let spec = &o.vrg.spec;
-    let (given, seen) = (
-        epoch(&o.vrg.metadata),
-        o.vrg
-            .status
-            .as_ref()
-            .and_then(|status| status.observed_epoch),
-    );
+    let (given, seen) = (epoch(&o.vrg.metadata), o.vrg.observed_epoch());
     Some(if spec.role().is_none() {
         format!(
             "VolumeReplicationGroup state is invalid: spec.replicationState is {:?}; set it to primary or secondary",

@@ -28,12 +28,8 @@ pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;
     let mut agreed = Ok(());
     if o.global().is_some() {
-        pass.report.set(
-            GLOBAL_SECONDARY,
-            true,
-            "Unused",
-            "Not applicable when Primary",
-        );
+        pass.report
+            .unused(GLOBAL_SECONDARY, "Not applicable when Primary");
         agreed = global::agree(pass, Role::Primary);
     }
     let foreign = foreign::on_primary(pass);
@@ -159,12 +155,7 @@ fn replicate<'a>(
     pass.status.last_group_sync_bytes = bytes.reduce(i64::saturating_add);
     // An application without PVCs moves with its group, too.
     let others = agreed.clone().err().filter(|_| {
-        lines.is_empty()
-            && !holds(
-                &pass.status.conditions,
-                DATA_READY,
-                o.vrg.metadata.generation,
-            )
+        lines.is_empty() && !holds(&pass.status.conditions, DATA_READY, pass.report.generation)
     });
     summary::report(pass, lines, others.into_iter().collect())
 }
@@ -299,11 +290,6 @@ fn promote(
 }
 
 fn was_ready(pass: &Pass, claim: &Pvc) -> bool {
-    summary::entry(pass, claim).is_some_and(|entry| {
-        holds(
-            &entry.conditions,
-            DATA_READY,
-            pass.o.vrg.metadata.generation,
-        )
-    })
+    summary::entry(pass, claim)
+        .is_some_and(|entry| holds(&entry.conditions, DATA_READY, pass.report.generation))
 }

@@ -41,11 +41,7 @@ pub(super) fn is_needed(o: &Observed) -> bool {
                 .is_some_and(|at| at.duration_since(last.last_transition_time.0) < LATE_REMOVAL)
     };
     // The hub may find a PVC missing, which a store has that was silent at first.
-    let held_back = o.awaits_application()
-        && o.vrg
-            .status
-            .as_ref()
-            .is_some_and(|status| status.state == Some(State::Primary));
+    let held_back = o.awaits_application() && o.vrg.state() == Some(State::Primary);
     held_back || (o.vrg.spec.action.is_some() && !o.is_vacated() && o.claims.iter().any(is_late))
 }
 
@@ -215,11 +211,7 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Pvc) -> Result<(), NotRestored>
                 )));
             }
             if orphaned {
-                pass.write([Write::patch(
-                    PERSISTENT_VOLUME,
-                    volume,
-                    json!({"spec": {"claimRef": {"uid": null, "resourceVersion": null}}}),
-                )]);
+                pass.write(pvc::reserve(volume));
             } else if let Some(old) = live.filter(is_deleted) {
                 pass.write(match pvc::is_in_use(old) {
                     true => pvc::retain(volume),

@@ -24,16 +24,12 @@ use crate::{Write, stored};
 
 pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;
-    pass.report.set(
+    pass.report.unused(
         CLUSTER_DATA_READY,
-        true,
-        "Unused",
         "PV and PVC restore skipped as Secondary",
     );
-    pass.report.set(
+    pass.report.unused(
         CLUSTER_DATA_PROTECTED,
-        true,
-        "Unused",
         "Cluster data is not protected as Secondary",
     );
     pass.report.remove(DESTINATION_INFO_AVAILABLE);
@@ -115,7 +111,7 @@ pub(super) fn run(pass: &mut Pass) {
 fn check_stores(pass: &mut Pass) {
     let o = pass.o;
     let unreadable = stored::unreadable(&o.stores);
-    if o.stores.is_empty() && o.has_stores() {
+    if o.stores.is_empty() && !o.store_profiles().is_empty() {
         return;
     }
     if unreadable.is_empty() || unreadable.len() < o.stores.len() {

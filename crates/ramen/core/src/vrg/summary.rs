@@ -107,43 +107,28 @@ impl PvcState {
         report
             .conditions
             .retain(|c| [DATA_READY, DATA_PROTECTED].contains(&c.type_.as_str()));
-        let reached = if pass.o.is_primary() {
-            "Ready"
-        } else {
-            "Replicated"
-        };
-        let (ready, protected) = match &self.verdict {
-            Verdict::Waiting(why) => (("Progressing", &**why), ("Progressing", &**why)),
-            Verdict::Failed(why) => (("Error", &**why), ("Error", &**why)),
-            Verdict::Unreplicated(why) => ((NOT_REPLICATED, &**why), (NOT_REPLICATED, &**why)),
-            Verdict::Degraded(why) => ((reached, READY), ("Error", &**why)),
-            Verdict::Replicating if pass.o.is_primary() => {
-                ((reached, READY), ("Replicating", READY))
-            }
-            Verdict::Replicating => (
-                ("Replicating", "The volume is resyncing"),
-                ("Replicating", "The volume is resyncing"),
-            ),
-            Verdict::Synced if pass.o.is_primary() => (
-                (reached, READY),
-                ("DataProtected", "Both clusters share the volume"),
-            ),
+        let primary = pass.o.is_primary();
+        let (reason, message) = match &self.verdict {
+            Verdict::Waiting(why) => ("Progressing", &**why),
+            Verdict::Failed(why) | Verdict::Degraded(why) => ("Error", &**why),
+            Verdict::Unreplicated(why) => (NOT_REPLICATED, &**why),
+            Verdict::Replicating if primary => ("Replicating", READY),
+            Verdict::Replicating => ("Replicating", "The volume is resyncing"),
+            Verdict::Synced if primary => ("DataProtected", "Both clusters share the volume"),
             Verdict::Synced => (
-                (reached, READY),
-                (
-                    "DataProtected",
-                    "VolumeReplication resource for the pvc as Secondary is in sync with Primary",
-                ),
+                "DataProtected",
+                "VolumeReplication resource for the pvc as Secondary is in sync with Primary",
             ),
-            Verdict::ProviderManaged => ((reached, READY), ("DataProtected", VOUCHED)),
+            Verdict::ProviderManaged => ("DataProtected", VOUCHED),
         };
-        report.set(DATA_READY, self.verdict.is_reached(), ready.0, ready.1);
-        report.set(
-            DATA_PROTECTED,
-            self.verdict.is_protected(),
-            protected.0,
-            protected.1,
-        );
+        match self.verdict.is_reached() {
+            true if primary => report.set(DATA_READY, true, "Ready", READY),
+            true if self.verdict != Verdict::Replicating => {
+                report.set(DATA_READY, true, "Replicated", READY)
+            }
+            reached => report.set(DATA_READY, reached, reason, message),
+        }
+        report.set(DATA_PROTECTED, self.verdict.is_protected(), reason, message);
         ProtectedPvc {
             conditions: report.conditions,
             ..self.entry
@@ -152,17 +137,24 @@ impl PvcState {
 }
 
 /// Each cause once, with the PVCs that it holds up.
-fn causes(lines: &[PvcState], of: fn(&Verdict) -> bool) -> Vec<String> {
+fn by_cause(lines: &[PvcState], of: fn(&Verdict) -> bool) -> BTreeMap<&str, Vec<&ProtectedPvc>> {
     let mut causes = BTreeMap::<&str, Vec<&ProtectedPvc>>::new();
     for line in lines.iter().filter(|line| of(&line.verdict)) {
-        if let Verdict::Waiting(why) | Verdict::Failed(why) | Verdict::Unreplicated(why) =
-            &line.verdict
+        if let Verdict::Waiting(why)
+        | Verdict::Failed(why)
+        | Verdict::Unreplicated(why)
+        | Verdict::Degraded(why) = &line.verdict
         {
             causes.entry(why).or_default().push(&line.entry);
         }
     }
-    let path = |pvc: &&ProtectedPvc| format!("{}/{}", pvc.namespace, pvc.name);
     causes
+}
+
+/// The same, as clauses.
+fn causes(lines: &[PvcState], of: fn(&Verdict) -> bool) -> Vec<String> {
+    let path = |pvc: &&ProtectedPvc| format!("{}/{}", pvc.namespace, pvc.name);
+    by_cause(lines, of)
         .iter()
         .map(|(why, pvcs)| format!("PVC {}: {why}", list_by(pvcs, path)))
         .collect()
@@ -204,7 +196,7 @@ pub(super) fn report(pass: &mut Pass, mut lines: Vec<PvcState>, others: Vec<Stri
             } else {
                 NONE_AS_SECONDARY
             };
-            pass.report.set(type_, true, "Unused", message);
+            pass.report.unused(type_, message);
         }
     } else {
         let provider_managed = all(|verdict| *verdict == Verdict::ProviderManaged);
@@ -215,18 +207,8 @@ pub(super) fn report(pass: &mut Pass, mut lines: Vec<PvcState>, others: Vec<Stri
         };
         let reason = if primary { "Ready" } else { "Replicating" };
         pass.report.set(DATA_READY, true, reason, message);
-        let mut degraded: Vec<&String> = lines
-            .iter()
-            .filter_map(|line| {
-                if let Verdict::Degraded(why) = &line.verdict {
-                    Some(why)
-                } else {
-                    None
-                }
-            })
-            .collect();
-        degraded.sort();
-        degraded.dedup();
+        let degraded = by_cause(&lines, |v| matches!(v, Verdict::Degraded(_)));
+        let degraded = Vec::from_iter(degraded.into_keys());
         let protected = all(Verdict::is_protected);
         let (reason, message) = match protected {
             false if !unreplicated.is_empty() => {

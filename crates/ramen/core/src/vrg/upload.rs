@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{find, name, namespace, path, text};
+use farshore_common::object::{name, namespace, path, text};
 use farshore_common::words::list;
 use farshore_common::{Problem, Seen, quantity};
 use farshore_ramen_api::added::VrgAdded;
@@ -136,13 +136,7 @@ pub(super) fn contents(pass: &Pass) -> Stored {
         // An offloaded group is made anew on the other side.
         let group = replication
             .filter(|found| found["kind"] == kinds::VGR.kind && found["spec"]["external"] != true);
-        let content = group.and_then(|vgr| {
-            find(
-                &o.contents,
-                "",
-                text(&vgr["spec"]["volumeGroupReplicationContentName"]),
-            )
-        });
+        let content = group.and_then(|vgr| super::destination::content_of(o, vgr));
         let mut pv = portable(kinds::PERSISTENT_VOLUME, volume);
         pv["spec"]["claimRef"] = json!({"namespace": namespace(claim), "name": name(claim)});
         if let Ok(Some(there)) = super::destination::handle(o, claim) {

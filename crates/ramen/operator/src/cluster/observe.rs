@@ -59,14 +59,9 @@ pub(super) async fn vrg(
         Reading::Nothing if o.is_standby() && frame.is_due(VERIFY_EVERY) => Reading::Any,
         reading => reading,
     };
-    o.stores = cx
-        .store(&o.config)
-        .read(&o.vrg.spec.s3_profiles, &own, reading)
-        .await;
-    o.former_stores = cx
-        .store(&o.config)
-        .read(&o.former_profiles(), &own, Reading::All)
-        .await;
+    let store = cx.store(&o.config);
+    o.stores = store.read(&o.vrg.spec.s3_profiles, &own, reading).await;
+    o.former_stores = store.read(&o.former_profiles(), &own, Reading::All).await;
     for name in o.volume_names() {
         o.volumes.extend(
             frame
@@ -122,15 +117,12 @@ async fn marked_in(frame: &Frame, o: &Observed, kinds: &[Kind]) -> Result<BTreeS
 
 /// Reads the shared VGR.
 pub(super) async fn shared(frame: &Frame, o: &mut Observed) -> Result<()> {
+    let (namespace, name) = (&o.operator_namespace, o.global().unwrap_or_default());
     let vgr = frame
-        .local::<Value>(kinds::VGR, &o.operator_namespace)
-        .get(o.global().unwrap_or_default())
+        .local::<Value>(kinds::VGR, namespace)
+        .get(name)
         .await?;
-    let shared = format!(
-        "{}/{}",
-        o.operator_namespace,
-        o.global().unwrap_or_default()
-    );
+    let shared = format!("{namespace}/{name}");
     o.replications.retain(|old| object::path(old) != shared);
     o.replications.extend(vgr);
     Ok(())

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_common::conditions::get;
 use farshore_common::meta::{self, annotation, label};
 use farshore_common::{Cause, CauseKind};
 use farshore_ramen_api::cluster::{DRClusterConfigSpec, Fence, MaintenanceModeSpec, Mode};
@@ -264,7 +263,7 @@ pub(super) async fn measure(frame: &Frame, figures: &mut Figures) -> Result<()> 
     let clusters = frame.own::<DRCluster>("").list("").await?;
     let series = |is: fn(&str, &str) -> bool| {
         clusters.iter().filter_map(move |cluster| {
-            let valid = get(&cluster.status.as_ref()?.conditions, CIDRS_VALIDATED)?;
+            let valid = cluster.condition(CIDRS_VALIDATED)?;
             let name = meta::name(&cluster.metadata);
             let labels = metrics::labels([("obj_type", "DRCluster"), ("obj_name", name)]);
             Some((labels, i64::from(is(&valid.status, &valid.reason))))

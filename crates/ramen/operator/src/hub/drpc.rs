@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use farshore_common::meta::{self, path};
-use farshore_common::{CauseKind, Note, conditions};
+use farshore_common::{CauseKind, Note};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::added::DrpcAdded;
 use farshore_ramen_api::conditions::AVAILABLE;
@@ -27,9 +27,7 @@ const SUPERSEDED: Duration = Duration::from_mins(10);
 
 /// An application that may be down goes before one that runs and only cleans up.
 pub(super) fn pace(drpc: &DRPlacementControl) -> Pace {
-    let status = drpc.status.as_ref();
-    let available = status.and_then(|status| conditions::get(&status.conditions, AVAILABLE));
-    let runs = available.is_some_and(|it| {
+    let runs = drpc.condition(AVAILABLE).is_some_and(|it| {
         it.status == "True" && it.observed_generation == drpc.metadata.generation
     });
     Pace::default().first((!runs).into())

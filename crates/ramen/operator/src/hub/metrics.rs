@@ -51,7 +51,7 @@ impl App<'_> {
 
     fn application(&self, now: Timestamp) -> Application<'_> {
         let is_protected = is_true(&self.status.conditions, PROTECTED);
-        let synced = self.status.last_group_sync_time.as_ref();
+        let synced = self.drpc.recovery_point();
         let rpo_seconds = match self.policy.and_then(dr_type) {
             Some(DrType::Metro) => is_protected.then_some(0),
             _ => self
@@ -198,10 +198,7 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
             ]);
             Some((
                 labels,
-                app.status
-                    .last_group_sync_time
-                    .as_ref()
-                    .map_or(0, |at| at.0.as_second()),
+                app.drpc.recovery_point().map_or(0, |at| at.0.as_second()),
             ))
         },
     );

@@ -45,9 +45,12 @@ struct SharedState {
 impl Context {
     /// The way to a cluster.
     fn to<'a>(&'a self, cluster: &'a str) -> transport::ClusterLink<'a> {
-        self.state
-            .transport
-            .to(&self.frame, &self.state.claims, cluster)
+        transport::ClusterLink {
+            transport: self.state.transport,
+            frame: &self.frame,
+            claims: &self.state.claims,
+            cluster,
+        }
     }
 }
 

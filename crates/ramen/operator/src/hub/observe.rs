@@ -187,7 +187,7 @@ async fn placement(cx: &Context, drpc: &DRPlacementControl) -> Result<Placement>
         }
     }
     // Release 0.1.0 deployed a DRPC without a kind even if its name led nowhere.
-    let deployed = (drpc.status.as_ref()).is_some_and(|status| status.primary.is_some());
+    let deployed = drpc.primary().is_some();
     let by_hand = cx.state.transport == Transport::Direct && kind.is_empty();
     Ok(match found {
         Some((kinds::PLACEMENT, placement)) => {

@@ -48,6 +48,7 @@ const RECHECK: Duration = Duration::from_mins(2);
 const NOT_ENABLED: &str = "NotEnabled";
 const CAPTURE_ERROR: &str = "KubeObjectsCaptureError";
 const RESTORED: &str = "KubeObjectsRestored";
+const SKIPPED: &str = "k8s resource restore skipped as Secondary";
 
 /// One thing to do. Its error is [`KubeObjects::error`] of the next decision.
 #[derive(Clone, Debug, PartialEq)]
@@ -162,7 +163,7 @@ impl Pass<'_> {
             Some(old) => self
                 .report
                 .set(type_, old.status == "True", &old.reason, old.message),
-            None => self.report.set(type_, true, "Unused", unused),
+            None => self.report.unused(type_, unused),
         }
     }
 }
@@ -245,26 +246,23 @@ fn inactive(pass: &mut Pass) {
     let message = if o.is_primary() {
         "Only PVs and PVCs are restored"
     } else {
-        "k8s resource restore skipped as Secondary"
+        SKIPPED
     };
-    pass.report.set(KUBE_OBJECTS_READY, true, "Unused", message);
+    pass.report.unused(KUBE_OBJECTS_READY, message);
     if o.has_started() && interrupt(pass, "kubeObjectProtection was turned off") {
         // The captures stay until the VRG is deleted: the field may be gone only to get past a failing restore.
         let _ = release_objects(pass, Vec::new());
         // No further workflow could show that the pods run again. The event HookNotReverted has named them.
         pass.captures().progress.not_reverted.clear();
-        pass.report
-            .set(HOOKS_READY, true, "Unused", "No hook has run");
+        pass.report.unused(HOOKS_READY, "No hook has run");
     }
     let (namespace, name) = meta::namespace_and_name(&o.vrg.metadata);
+    let no_effect = |cause: &str| Problem::new("kubeObjectProtection has no effect", cause);
     let (reason, problem) = match &o.vrg.spec.kube_object_protection {
         None => return pass.report.remove(KUBE_OBJECTS_PROTECTED),
         Some(spec) if o.is_dormant() => {
             pass.captures().progress.ignored_spec = digest(spec);
-            let problem = Problem::new(
-                "kubeObjectProtection has no effect",
-                "release 0.1.0 ignored it, and an upgrade does not turn it on",
-            );
+            let problem = no_effect("release 0.1.0 ignored it, and an upgrade does not turn it on");
             let enable = o.kubectl(&format!("-n {namespace} annotate vrg {name} {ENABLE}=true"));
             (
                 NOT_ENABLED,
@@ -274,10 +272,8 @@ fn inactive(pass: &mut Pass) {
             )
         }
         Some(_) => {
-            let problem = Problem::new(
-                "kubeObjectProtection has no effect",
-                "kubeObjectProtection.disabled is set in the operator's ConfigMap",
-            );
+            let problem =
+                no_effect("kubeObjectProtection.disabled is set in the operator's ConfigMap");
             let edit = format!(
                 "-n {} edit configmap {}",
                 o.operator_namespace,
@@ -294,12 +290,7 @@ fn inactive(pass: &mut Pass) {
 fn secondary(pass: &mut Pass, stores: &velero::Locations) -> Result<String, Unprotected> {
     let o = pass.o;
     let k = &o.kube_objects;
-    pass.report.set(
-        KUBE_OBJECTS_READY,
-        true,
-        "Unused",
-        "k8s resource restore skipped as Secondary",
-    );
+    pass.report.unused(KUBE_OBJECTS_READY, SKIPPED);
     if interrupt(pass, "the VRG became secondary") {
         pass.captures().progress.failure = None;
         velero::delete_requests(pass);

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::Seen;
 use farshore_common::meta::{self, annotation};
 use farshore_common::object::{has_finalizer, label, matches, name, namespace, phase};
-use farshore_common::{Seen, conditions};
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_READY, KUBE_OBJECTS_PROTECTED, KUBE_OBJECTS_READY, UNSUPPORTED,
 };
 use farshore_ramen_api::kube_objects::{Config, ENABLE, KubeObjectProtection, Progress, Run};
-use farshore_ramen_api::meta::{NO_S3, finalizers, labels};
+use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_velero::stored::{backup_file, restore_file};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
 
 use super::super::{Observed, invalid_requirement};
@@ -149,7 +149,7 @@ impl Observed {
         };
         let profile = |backup: &Value| {
             let location = &backup["spec"]["storageLocation"];
-            self.capture_profiles()
+            self.store_profiles()
                 .into_iter()
                 .find(|profile| *location == velero::location(self, run.number, profile))
         };
@@ -264,23 +264,13 @@ impl Observed {
         }
     }
 
-    pub(super) fn capture_profiles(&self) -> Vec<String> {
-        self.vrg
-            .spec
-            .s3_profiles
-            .iter()
-            .filter(|profile| *profile != NO_S3)
-            .cloned()
-            .collect()
-    }
-
     /// Changes when a new capture is needed. Warnings are not part of it.
     pub(super) fn plan_digest(&self, plan: &Plan) -> String {
         digest(&(
             &plan.backup,
             &plan.restore,
             &plan.operations,
-            self.capture_profiles(),
+            self.store_profiles(),
         ))
     }
 
@@ -296,24 +286,22 @@ impl Observed {
         self.progress().is_some_and(|progress| progress.started)
     }
 
-    fn reported(&self, type_: &str) -> Option<&Condition> {
-        conditions::get(&self.vrg.status.as_ref()?.conditions, type_)
-    }
-
     /// Whether the CRD has dropped what the last decision recorded. No hook could then be run only once.
     pub(super) fn status_is_pruned(&self) -> bool {
         let active = self
-            .reported(KUBE_OBJECTS_PROTECTED)
+            .vrg
+            .condition(KUBE_OBJECTS_PROTECTED)
             .is_some_and(|old| ![NOT_ENABLED, "Disabled"].contains(&&*old.reason));
         active && !self.has_started()
     }
 
     /// Whether release 0.1.0 has ignored the field, and nobody has edited or enabled it since.
     pub(super) fn is_dormant(&self) -> bool {
-        let ignored = match self.reported(KUBE_OBJECTS_PROTECTED) {
+        let ignored = match self.vrg.condition(KUBE_OBJECTS_PROTECTED) {
             Some(old) => old.reason == NOT_ENABLED,
             None => self
-                .reported(UNSUPPORTED)
+                .vrg
+                .condition(UNSUPPORTED)
                 .is_some_and(|old| old.observed_generation == self.vrg.metadata.generation),
         };
         let recorded = self
@@ -325,7 +313,8 @@ impl Observed {
     }
 
     pub(super) fn has_restored_volumes(&self) -> bool {
-        self.reported(CLUSTER_DATA_READY)
+        self.vrg
+            .condition(CLUSTER_DATA_READY)
             .is_some_and(|old| old.reason == "Restored")
     }
 
@@ -333,7 +322,8 @@ impl Observed {
     pub(in crate::vrg) fn is_recovering(&self) -> bool {
         self.is_primary()
             && self
-                .reported(KUBE_OBJECTS_READY)
+                .vrg
+                .condition(KUBE_OBJECTS_READY)
                 .is_some_and(|old| old.status == "False")
     }
 

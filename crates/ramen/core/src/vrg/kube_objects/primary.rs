@@ -148,8 +148,7 @@ fn recover(
     let skip = "To continue without them, remove spec.kubeObjectProtection from the DRPC";
     let fact = "kubeObjectProtection cannot restore the resources";
     let failed = |cause: &str| unprotected("Error", Problem::new(fact, cause).advise(skip));
-    if !o.is_home() || o.vrg.status.as_ref().and_then(|status| status.state) != Some(State::Primary)
-    {
+    if !o.is_home() || o.vrg.state() != Some(State::Primary) {
         return progressing("the volumes must be primary and the application placed first");
     }
     if o.run().is_none() {

@@ -110,12 +110,9 @@ pub(super) fn proceed(
             format!("{workflow} hooks executed successfully"),
         ),
         // An earlier failure of a hook must not hide the cause of this one.
-        None if !conditions::is_true(&pass.report.conditions, HOOKS_READY) => pass.report.set(
-            HOOKS_READY,
-            true,
-            "Unused",
-            "No hook of the last workflow has failed",
-        ),
+        None if !conditions::is_true(&pass.report.conditions, HOOKS_READY) => pass
+            .report
+            .unused(HOOKS_READY, "No hook of the last workflow has failed"),
         None => {}
     }
     if succeeded && run.restores {

@@ -72,8 +72,8 @@ pub(super) fn location(o: &Observed, number: i64, profile: &str) -> String {
 }
 
 pub(super) fn metadata(o: &Observed, namespace: &str, name: &str) -> Value {
-    let owner = meta::namespace_and_name(&o.vrg.metadata);
-    let labels = json!({labels::OWNER_NAMESPACE: owner.0, labels::OWNER_NAME: owner.1, labels::CREATED_BY_RAMEN: "true"});
+    let mut labels = crate::vrg::pvc::owner_labels(o);
+    labels[labels::CREATED_BY_RAMEN] = json!("true");
     json!({"namespace": namespace, "name": name, "labels": labels})
 }
 
@@ -133,18 +133,13 @@ pub(super) fn locations(pass: &mut Pass) -> Locations {
             return all;
         }
     };
-    let (profiles, mut wanted) = (o.capture_profiles(), Vec::new());
+    let (profiles, mut wanted) = (o.store_profiles(), Vec::new());
     if profiles.is_empty() {
         all.obstruct("spec.s3Profiles names no S3 store", false);
     }
     for named in &profiles {
         wanted.extend([0, 1].map(|number| location(o, number, named)));
-        let Some(profile) = o
-            .config
-            .s3_store_profiles
-            .iter()
-            .find(|profile| profile.s3_profile_name == *named)
-        else {
+        let Some(profile) = o.config.profile(named) else {
             all.obstruct(
                 format!("S3 profile {named} is not in s3StoreProfiles of the operator's ConfigMap"),
                 false,

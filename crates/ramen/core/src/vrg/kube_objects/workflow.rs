@@ -369,7 +369,7 @@ fn prepare(pass: &mut Pass, run: &Run, plan: &Plan) -> Outcome {
         .map(|(name, check)| (name.clone(), check.clone()));
     let task = Task::Clear {
         checks: checks.collect(),
-        profiles: o.capture_profiles(),
+        profiles: o.store_profiles(),
         prefix: format!("{}{}/", velero::captures(o), run.number),
         recipe: k
             .recipe
@@ -383,7 +383,7 @@ fn backup(pass: &mut Pass, run: &Run, group: &Group) -> Outcome {
     let o = pass.o;
     let k = &o.kube_objects;
     let (mut missing, mut unfinished) = (Vec::new(), None);
-    for profile in o.capture_profiles() {
+    for profile in o.store_profiles() {
         let name = velero::backup_name(o, run.number, &group.backup, &profile);
         let found = find(&k.backups, k.namespace(), &name);
         if found.is_none() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use farshore_common::object::{annotation, is_deleted, label, name, path, text, uid};
 use farshore_common::words::list;
-use farshore_common::{CauseKind, meta};
+use farshore_common::{Cause, CauseKind, meta};
 use farshore_ramen_api::meta::labels::{CREATED_BY_RAMEN, OWNER_NAME, OWNER_NAMESPACE};
 use farshore_ramen_core::kinds::{JOB, POD, REPLICA_SET};
 use farshore_ramen_core::recipe::hook::{
@@ -23,7 +23,7 @@ const POLL: Duration = Duration::from_secs(2);
 const STEP: &str = "ramendr.openshift.io/hook-step";
 
 /// The outer error is what a hook waits for. Failed requests are among them, since they may succeed in time.
-type Look<T> = Result<Result<T, String>, String>;
+type Look<T> = Result<Result<T, String>, Cause>;
 
 struct Hook {
     frame: Frame,
@@ -90,7 +90,8 @@ pub(super) async fn run(
                     .find(|object| !condition.holds(object))
                 {
                     Some(object) => {
-                        Err(format!("its condition does not hold for {}", path(object)))
+                        let why = format!("its condition does not hold for {}", path(object));
+                        Err(Cause::from(why))
                     }
                     None => Ok(Ok(None)),
                 }
@@ -164,25 +165,16 @@ impl Hook {
         self.frame.home().of_resource(&targets.plural, &place)
     }
 
-    async fn selected(&self, targets: &Targets) -> Result<Vec<Value>, String> {
-        let all = self
-            .objects(targets)
-            .list("")
-            .await
-            .map_err(|error| error.to_string())?;
+    async fn selected(&self, targets: &Targets) -> Result<Vec<Value>, Cause> {
+        let all = self.objects(targets).list("").await?;
         Ok(targets.select(all))
     }
 
-    async fn some(&self, targets: &Targets) -> Result<Vec<Value>, String> {
-        let nothing = || {
-            format!(
-                "it selects no {} in namespace {}",
-                targets.plural, self.operation.namespace
-            )
-        };
+    async fn some(&self, targets: &Targets) -> Result<Vec<Value>, Cause> {
+        let (plural, namespace) = (&targets.plural, &self.operation.namespace);
         Some(self.selected(targets).await?)
             .filter(|all| !all.is_empty())
-            .ok_or_else(nothing)
+            .ok_or_else(|| format!("it selects no {plural} in namespace {namespace}").into())
     }
 
     async fn pods(
@@ -198,27 +190,18 @@ impl Hook {
         };
         let owned = |pods: Vec<&Value>| Ok(pods.into_iter().cloned().collect());
         if targets.plural == POD.plural {
-            return hook::running(&selected, single, purpose).map(owned);
+            return Ok(owned(hook::running(&selected, single, purpose)?));
         }
-        let (mut sets, mut pods) = (Vec::new(), Vec::new());
-        for (kind, all) in [(REPLICA_SET, &mut sets), (POD, &mut pods)] {
-            *all = self
-                .frame
-                .local::<Value>(kind, &self.operation.namespace)
-                .list("")
-                .await
-                .map_err(|error| error.to_string())?;
-        }
-        hook::pods_of(&selected, &sets, &pods, single, purpose).map(owned)
+        let all = |kind| self.frame.local::<Value>(kind, &self.operation.namespace);
+        let (sets, pods) = (all(REPLICA_SET).list("").await?, all(POD).list("").await?);
+        let running = hook::pods_of(&selected, &sets, &pods, single, purpose)?;
+        Ok(owned(running))
     }
 
     async fn scale(&self, targets: &Targets, scale: Scale) -> Look<Option<String>> {
         for workload in self.some(targets).await? {
             if let Some(patch) = hook::scale(scale, &workload)? {
-                self.objects(targets)
-                    .merge(name(&workload), &patch)
-                    .await
-                    .map_err(|error| error.to_string())?;
+                self.objects(targets).merge(name(&workload), &patch).await?;
             }
         }
         Ok(Ok(None))
@@ -226,11 +209,7 @@ impl Hook {
 
     async fn job(&self, manifest: &Value, recreate: bool) -> Look<Option<String>> {
         let jobs = self.frame.local::<Value>(JOB, &self.operation.namespace);
-        let written = match jobs
-            .get(name(manifest))
-            .await
-            .map_err(|error| error.to_string())?
-        {
+        let written = match jobs.get(name(manifest)).await? {
             None => jobs.create_pruned(manifest).await.map(drop),
             Some(job) if is_deleted(&job) => Ok(()),
             Some(job) if !recreate || annotation(&job, STEP) == annotation(manifest, STEP) => {
@@ -247,9 +226,7 @@ impl Hook {
             }
             Some(job) => jobs.delete_uid(name(&job), uid(&job)).await,
         };
-        Err(written.err().map_or_else(
-            || format!("Job {} has not finished", path(manifest)),
-            |error| error.to_string(),
-        ))
+        written?;
+        Err(format!("Job {} has not finished", path(manifest)).into())
     }
 }

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_common::object::{label, name, namespace, phase, uid};
-use farshore_common::{Seen, meta};
+use farshore_common::object::{label, name, namespace, path, phase, uid};
+use farshore_common::{Cause, Seen, meta};
 use farshore_ramen_api::config::CLUSTER;
 use farshore_ramen_api::meta::labels::CREATED_BY_RAMEN;
 use farshore_ramen_core::Write;
@@ -57,16 +57,8 @@ impl Tasks {
     }
 
     fn of<T>(&self, o: &Observed, access: impl FnOnce(&mut Memory) -> T) -> T {
-        access(
-            lock(&self.by_uid)
-                .entry(o.vrg.metadata.uid.clone().unwrap_or_default())
-                .or_default(),
-        )
-    }
-
-    /// For a VRG that is gone.
-    fn forget(&self, o: &Observed) {
-        lock(&self.by_uid).remove(o.vrg.metadata.uid.as_deref().unwrap_or_default());
+        let uid = meta::uid(&o.vrg.metadata).to_owned();
+        access(lock(&self.by_uid).entry(uid).or_default())
     }
 }
 
@@ -157,39 +149,10 @@ pub(super) async fn act(cx: &Context, o: &Observed, steps: &[vrg::Step]) {
             continue;
         };
         cx.frame.confirm().await;
-        let done = match step {
-            // It was just found missing, so one that exists is somebody else's.
-            Step::Write(Write::Create(kind, object)) => {
-                let created = cx
-                    .frame
-                    .local::<Value>(*kind, namespace(object))
-                    .create_new(object)
-                    .await;
-                created.map(drop).map_err(|error| error.to_string())
-            }
-            // Velero writes to its objects all the time, and the next decision sees that.
-            Step::Write(write) => shared::write(&cx.frame, write).await.or_else(|error| {
-                if error.is_conflict() {
-                    Ok(())
-                } else {
-                    Err(error.to_string())
-                }
-            }),
-            Step::Credential(profile) => credential(cx, o, profile).await,
-            Step::CopyRecipe {
-                profiles,
-                key,
-                metadata,
-            } => copy_recipe(cx, o, profiles, key, metadata).await,
-            Step::Start(key, task) => {
-                start(cx, o, key, task).await;
-                Ok(())
-            }
-        };
-        error = error.or(done.err());
+        error = error.or(take(cx, o, step).await.err().map(String::from));
     }
     if steps.contains(&vrg::Step::RemoveFinalizer) {
-        cx.state.tasks.forget(o);
+        lock(&cx.state.tasks.by_uid).remove(meta::uid(&o.vrg.metadata));
     } else if cx.state.tasks.of(o, |memory| {
         std::mem::replace(&mut memory.error, error.clone())
     }) != error
@@ -197,6 +160,29 @@ pub(super) async fn act(cx: &Context, o: &Observed, steps: &[vrg::Step]) {
         let (namespace, name) = meta::namespace_and_name(&o.vrg.metadata);
         cx.frame.wake(VRG.kind, namespace, name);
     }
+}
+
+async fn take(cx: &Context, o: &Observed, step: &Step) -> Result<(), Cause> {
+    match step {
+        // It was just found missing, so one that exists is somebody else's.
+        Step::Write(Write::Create(kind, object)) => {
+            let objects = cx.frame.local::<Value>(*kind, namespace(object));
+            objects.create_new(object).await?;
+        }
+        // Velero writes to its objects all the time, and the next decision sees that.
+        Step::Write(write) => match shared::write(&cx.frame, write).await {
+            Err(error) if error.is_conflict() => {}
+            written => written?,
+        },
+        Step::Credential(profile) => credential(cx, o, profile).await?,
+        Step::CopyRecipe {
+            profiles,
+            key,
+            metadata,
+        } => copy_recipe(cx, o, profiles, key, metadata).await?,
+        Step::Start(key, task) => start(cx, o, key, task).await,
+    }
+    Ok(())
 }
 
 async fn start(cx: &Context, o: &Observed, key: &str, task: &Task) {
@@ -339,9 +325,8 @@ async fn import(cx: &Context, o: &Observed, sources: &[Source]) -> Result<(), St
                 {
                     Some(_) => Ok(()),
                     None => Err(format!(
-                        "Backup {}/{} exists, but does not belong to this VRG",
-                        namespace(&backup),
-                        name(&backup)
+                        "Backup {} exists, but does not belong to this VRG",
+                        path(&backup)
                     )),
                 };
             }
@@ -360,38 +345,31 @@ async fn copy_recipe(
     profiles: &[String],
     key: &str,
     metadata: &Value,
-) -> Result<(), String> {
+) -> Result<(), Cause> {
     let mut errors = Vec::new();
     for profile in profiles {
         match json_file(cx, o, profile, key).await {
             Ok(found) => {
                 let recipe = json!({"apiVersion": RECIPE.api_version, "kind": RECIPE.kind, "metadata": metadata, "spec": found["spec"]});
-                let created = cx
-                    .frame
-                    .local::<Value>(RECIPE, namespace(&recipe))
-                    .create_pruned(&recipe)
-                    .await;
-                return created.map(drop).map_err(|error| error.to_string());
+                let recipes = cx.frame.local::<Value>(RECIPE, namespace(&recipe));
+                recipes.create_pruned(&recipe).await?;
+                return Ok(());
             }
             Err(why) => errors.push(why),
         }
     }
-    Err(errors.join("; "))
+    Err(errors.join("; ").into())
 }
 
-async fn credential(cx: &Context, o: &Observed, profile: &str) -> Result<(), String> {
-    let store = cx.store(&o.config);
-    let Ok(profile) = store.profile(profile) else {
+async fn credential(cx: &Context, o: &Observed, profile: &str) -> Result<(), Cause> {
+    let Some(profile) = o.config.profile(profile) else {
         return Ok(());
     };
     let (secrets, name) = (
         cx.frame.local::<Value>(SECRET, o.kube_objects.namespace()),
         credential_secret(profile),
     );
-    let live = secrets
-        .get(&name)
-        .await
-        .map_err(|error| error.to_string())?;
+    let live = secrets.get(&name).await?;
     if live
         .as_ref()
         .is_some_and(|live| label(live, MANAGED_BY) != NAME)
@@ -402,14 +380,13 @@ async fn credential(cx: &Context, o: &Observed, profile: &str) -> Result<(), Str
     let keys = cx
         .frame
         .secret(source, ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"])
-        .await
-        .map_err(|cause| cause.to_string())?;
+        .await?;
     let keys = keys.map(|key| String::from_utf8_lossy(&key).trim().to_owned());
     if !keys.iter().all(|key| is_valid_key(key)) {
-        return Err(format!(
+        return Err(Cause::from(format!(
             "a key in Secret {}/{source} is empty or contains a line break",
             o.operator_namespace
-        ));
+        )));
     }
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "labels": {MANAGED_BY: NAME, CREATED_BY_RAMEN: "true"}},
@@ -420,7 +397,7 @@ async fn credential(cx: &Context, o: &Observed, profile: &str) -> Result<(), Str
         Some(live) if live["data"] != secret["data"] => secrets.merge(&name, &secret).await,
         Some(_) => Ok(()),
     };
-    written.map_err(|error| error.to_string())
+    Ok(written?)
 }
 
 /// Deletes the VRG's Jobs and copies of Recipes, and the credentials that no location uses any more.

@@ -8,7 +8,7 @@ use farshore_ramen_core::fence::{self, Sent};
 use farshore_ramen_core::kinds::{MANIFEST_WORK, NETWORK_FENCE};
 use serde_json::{Value, json};
 
-use super::{ClusterLink, RemoteObject, Transport, ocm};
+use super::{ClusterLink, RemoteObject, Transport, direct, ocm};
 use crate::{ReconcileError, Result};
 
 impl ClusterLink<'_> {
@@ -33,11 +33,7 @@ impl ClusterLink<'_> {
             };
             return Ok(ocm::works(self).filter_map("app=NF", of_work).await?);
         }
-        let fences = self
-            .frame
-            .cluster(self.cluster)
-            .await
-            .json(NETWORK_FENCE, "");
+        let fences = direct::objects(self, &RemoteObject::class(NETWORK_FENCE, "")).await;
         match fences.look_if_served("").await {
             Seen::Present(all) => Ok(all
                 .into_iter()

@@ -45,15 +45,6 @@ impl Transport {
             ))),
         }
     }
-
-    pub fn to<'a>(self, frame: &'a Frame, claims: &'a Claims, cluster: &'a str) -> ClusterLink<'a> {
-        ClusterLink {
-            transport: self,
-            frame,
-            claims,
-            cluster,
-        }
-    }
 }
 
 /// One object on a workload cluster.
@@ -131,10 +122,10 @@ pub(super) struct View {
 
 /// The way to one cluster. What is read through it wakes the reader when it changes.
 pub(super) struct ClusterLink<'a> {
-    transport: Transport,
-    frame: &'a Frame,
-    claims: &'a Claims,
-    cluster: &'a str,
+    pub transport: Transport,
+    pub frame: &'a Frame,
+    pub claims: &'a Claims,
+    pub cluster: &'a str,
 }
 
 impl ClusterLink<'_> {
@@ -148,17 +139,16 @@ impl ClusterLink<'_> {
 
     /// The object with its status.
     pub async fn view(&self, object: &RemoteObject) -> View {
-        match self.transport {
-            Transport::Ocm => Box::pin(ocm::view(self, object))
-                .await
-                .unwrap_or_else(|why| View {
-                    seen: Seen::Unknown(why),
-                    pending: false,
-                }),
-            Transport::Direct => View {
-                seen: direct::objects(self, object).await.look(&object.name).await,
-                pending: false,
+        let seen = match self.transport {
+            Transport::Ocm => match Box::pin(ocm::view(self, object)).await {
+                Ok(view) => return view,
+                Err(why) => Seen::Unknown(why),
             },
+            Transport::Direct => direct::objects(self, object).await.look(&object.name).await,
+        };
+        View {
+            seen,
+            pending: false,
         }
     }
 

@@ -23,13 +23,13 @@ fn views(link: &ClusterLink) -> Objects<Value> {
     link.frame.local(kinds::VIEW, link.cluster)
 }
 
+fn cached(link: &ClusterLink, kind: Kind) -> Objects<Value> {
+    link.frame.cached().local(kind, link.cluster)
+}
+
 /// A work from the cache, if it is there. Only this process writes its spec, and its status names the generation that it is for.
 async fn look_at_work(link: &ClusterLink<'_>, name: &str) -> Seen<Value> {
-    let cached = link
-        .frame
-        .cached()
-        .local(kinds::MANIFEST_WORK, link.cluster);
-    match cached.look(name).await {
+    match cached(link, kinds::MANIFEST_WORK).look(name).await {
         Seen::Absent => works(link).look(name).await,
         seen => seen,
     }
@@ -74,10 +74,7 @@ pub(super) fn view_names(kind: Kind, namespace: &str, name: &str) -> [String; 2]
 async fn find_view(link: &ClusterLink<'_>, object: &RemoteObject) -> Result<Option<Value>> {
     let [own, released] = view_names(object.kind, &object.namespace, &object.name);
     // A view is itself a copy of any age, so a live read would prove no more than the cache.
-    let views = link
-        .frame
-        .cached()
-        .local::<Value>(kinds::VIEW, link.cluster);
+    let views = cached(link, kinds::VIEW);
     match views.get(&own).await? {
         // Only these have one name in all releases.
         None if ![kinds::VRG, kinds::NAMESPACE].contains(&object.kind) => {
@@ -380,12 +377,7 @@ pub(super) async fn release(link: &ClusterLink<'_>, vrg: &RemoteObject) -> Resul
         orphan(link, &work).await?;
     }
     // These are of earlier specs, so the cache has them.
-    let all = |kind| {
-        link.frame
-            .unwatched()
-            .cached()
-            .local::<Value>(kind, link.cluster)
-    };
+    let all = |kind| cached(link, kind).unwatched();
     let own = |carrier: Value| {
         let is_own = !annotation(&carrier, DRPC_NAME).is_empty() && !is_of_another(&carrier, vrg);
         is_own.then_some(carrier)
@@ -418,8 +410,7 @@ pub(super) async fn retain(
             continue;
         }
         // Only this process creates them, so the cache has all.
-        let cached = link.frame.unwatched().cached();
-        let objects = cached.local::<Value>(carrier, link.cluster);
+        let objects = cached(link, carrier).unwatched();
         for old in objects.list(&label_of(kind)).await? {
             let object = RemoteObject::class(kind, old.pointer(pointer).map_or("", text));
             let is_ours = match carrier {
