@@ -234,6 +234,16 @@ pub struct Approval {
     pub groups: Vec<String>,
 }
 
+impl RecoveryPlanSpec {
+    /// The site of this name, and the other. Any name but the primary's is the recovery site's.
+    pub fn pair(&self, name: &str) -> (&Site, &Site) {
+        match self.primary.name == name {
+            true => (&self.primary, &self.recovery),
+            false => (&self.recovery, &self.primary),
+        }
+    }
+}
+
 impl Probe {
     /// Its host or VM, with the port.
     pub fn address(&self) -> String {

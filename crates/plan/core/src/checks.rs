@@ -1,6 +1,6 @@
 //! The checks of all steps, as one list.
 
-use farshore_common::{Cause, Seen, object, words};
+use farshore_common::{Cause, object, words};
 use farshore_plan_api::plan::{Check, CheckResult, Mode, RecoveryPlanSpec, Site, Step};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -110,10 +110,7 @@ pub(crate) fn unreadable<'a>(
     facts: &'a Facts,
 ) -> impl Iterator<Item = (Key, Cause)> + 'a {
     let all = plan.steps.iter().flat_map(crate::validate::workloads);
-    all.filter_map(|(_, key)| match facts.get::<Value>(&key) {
-        Seen::Unknown(cause) => Some((key, cause)),
-        _ => None,
-    })
+    all.filter_map(|(_, key)| Some((key.clone(), facts.get::<Value>(&key).known().err()?)))
 }
 
 /// The checks of each group and application in a namespace, or in all, whether or not it is in a plan. A kind that cannot be

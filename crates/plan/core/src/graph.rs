@@ -35,14 +35,9 @@ pub fn resolve(spec: &RecoveryPlanSpec, facts: &Facts) -> Result<RecoveryPlanSpe
         last_of.insert(&step.name, before);
     }
     validate::each_workload_once(&steps)?;
-    if steps.len() > MAX_STEPS {
-        return Err(Invalid {
-            field: "spec.steps".into(),
-            why: format!(
-                "with the members of its DisasterGroups, the plan has over {MAX_STEPS} steps"
-            ),
-        });
-    }
+    let why =
+        format!("with the members of its DisasterGroups, the plan has over {MAX_STEPS} steps");
+    validate::require(steps.len() <= MAX_STEPS, "spec.steps", why)?;
     Ok(RecoveryPlanSpec {
         steps,
         test: None,
@@ -85,6 +80,11 @@ pub fn is_in(step: &Step, mode: Mode) -> bool {
         [] => true,
         modes => modes.contains(&mode),
     }
+}
+
+/// Whether an action starts a workload, or its test copy, on the target.
+pub(crate) fn is_move(task: &Task) -> bool {
+    matches!(task.action, Action::Start | Action::Failover | Action::Test)
 }
 
 /// Such as `stop/db`.

@@ -89,9 +89,8 @@ pub(crate) fn predict(tasks: &mut [Task], times: &BTreeMap<String, i64>) -> Pred
     let mut critical_path = Vec::from_iter(std::iter::successors(last, before));
     critical_path.reverse();
 
-    let moves =
-        |task: &&Task| matches!(task.action, Action::Start | Action::Failover | Action::Test);
-    let is_known = (tasks.iter().filter(moves)).any(|task| task.predicted_milliseconds.is_some());
+    let mut moves = tasks.iter().filter(|task| graph::is_move(task));
+    let is_known = moves.any(|task| task.predicted_milliseconds.is_some());
     let mut message = String::from(match (is_known, from_tests) {
         (false, _) => "No earlier run or test has measured these steps.",
         (true, false) => "From earlier runs.",

@@ -8,7 +8,7 @@ use farshore_common::hub::rebuild::{
 use farshore_common::hub::{self, Hub, Stored, only};
 use farshore_common::kind::{CONFIG_MAP, SECRET, SERVICE_ACCOUNT};
 use farshore_common::object::{name, text};
-use farshore_common::{pod, words};
+use farshore_common::words;
 use farshore_plan_api::{COPY, NAMESPACE, OPERATOR, RESTORED, RecoveryPlan, SITE_NAMESPACE, crds};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -206,15 +206,8 @@ fn describe(facts: &Facts, restored: &RecoveryPlan, is_new: bool, plan: &mut Reb
         ));
     }
     for needed in needs::on_hub(spec, namespace) {
-        let pod::Reference {
-            kind,
-            namespace: home,
-            name: own,
-        } = &needed;
-        if facts
-            .get::<IgnoredAny>(&Place::Hub.object(*kind, home, own))
-            .is_absent()
-        {
+        let address = Place::Hub.object(needed.kind, &needed.namespace, &needed.name);
+        if facts.get::<IgnoredAny>(&address).is_absent() {
             (plan.not_restored).push(format!(
                 "{needed}, which a Job of plan {name} needs: create it"
             ));

@@ -107,10 +107,7 @@ fn is_named_for(site: &Site, other: &Site, facts: &Facts) -> bool {
 
 /// Judges the Secret of the site with this name.
 pub(crate) fn identity(plan: &RecoveryPlanSpec, name: &str, facts: &Facts) -> Identity {
-    let (site, other) = match plan.primary.name == name {
-        true => (&plan.primary, &plan.recovery),
-        false => (&plan.recovery, &plan.primary),
-    };
+    let (site, other) = plan.pair(name);
     let unverified = |cause: Cause| match cause.kind {
         CauseKind::Forbidden => Identity::Denied(cause),
         _ => Identity::Unknown(cause),

@@ -26,7 +26,11 @@ impl fmt::Display for Invalid {
     }
 }
 
-fn require(holds: bool, field: impl Into<String>, why: impl Into<String>) -> Result<(), Invalid> {
+pub(crate) fn require(
+    holds: bool,
+    field: impl Into<String>,
+    why: impl Into<String>,
+) -> Result<(), Invalid> {
     holds.then_some(()).ok_or_else(|| Invalid {
         field: field.into(),
         why: why.into(),

@@ -1,6 +1,6 @@
 //! The actions `check` and `recheck`: nothing is requested until every step has passed.
 
-use farshore_common::{Seen, meta, words};
+use farshore_common::{meta, words};
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::plan::{CheckResult, Mode};
 use farshore_plan_api::run::{Action, Task};
@@ -62,28 +62,17 @@ impl Round<'_> {
 
     /// Of two runs of a plan, the one that supersedes the other goes first, and else the older.
     fn wait_for_turn(&self) -> Outcome<()> {
-        let others = match self.others() {
-            Seen::Unknown(cause) => {
-                return Err(Halt::Wait(format!("Cannot list the other runs: {cause}.")));
-            }
-            others => others.present().cloned().unwrap_or_default(),
-        };
+        let unread = |cause| Halt::Wait(format!("Cannot list the other runs: {cause}."));
+        let others = self.others().known().map_err(unread)?.unwrap_or_default();
+        // One that has begun counts as older than one that has not.
         let age = |run: &RecoveryRun| {
-            (
-                run.metadata.creation_timestamp.clone(),
-                run.metadata.name.clone(),
-            )
+            let has_begun = run.tasks().first().is_some_and(|t| t.state.has_ended());
+            let created = run.metadata.creation_timestamp.clone();
+            (!has_begun, created, run.metadata.name.clone())
         };
-        let has_begun =
-            |run: &RecoveryRun| run.tasks().first().is_some_and(|t| t.state.has_ended());
         let is_ahead = |other: &&RecoveryRun| {
             let (own, theirs) = (self.scope.mode, other.spec.mode);
-            let is_older = match (has_begun(other), has_begun(self.run)) {
-                (true, false) => true,
-                (false, true) => false,
-                _ => age(other) < age(self.run),
-            };
-            !supersedes(own, theirs) && (is_older || supersedes(theirs, own))
+            !supersedes(own, theirs) && (age(other) < age(self.run) || supersedes(theirs, own))
         };
         others.iter().find(is_ahead).map_or(Ok(()), |other| {
             let name = meta::name(&other.metadata);

@@ -9,8 +9,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
 use super::{Decision, Round, SLOW_POLL};
+use crate::graph::is_move;
 use crate::predict::seconds;
-use crate::steps::request::was_on_target;
+use crate::steps::request::{listed, was_on_target};
 
 pub(super) fn end(
     out: &mut Decision,
@@ -44,10 +45,6 @@ pub(super) fn end(
     (status.phase, status.message) = (Some(phase), Some(message));
     status.completion_time = Some(MicroTime(now));
     out.again = None;
-}
-
-fn is_move(task: &Task) -> bool {
-    matches!(task.action, Action::Start | Action::Failover | Action::Test)
 }
 
 impl Round<'_> {
@@ -212,10 +209,10 @@ impl Round<'_> {
             ("Without a standby".into(), self.names(unprotected)),
             ("May still run".into(), self.names(|t| t.may_still_run)),
         ];
-        let parts = parts.into_iter().filter(|(_, names)| !names.is_empty());
-        let parts = Vec::from_iter(
-            parts.map(|(label, names)| format!("{label}: {}.", words::list(&names))),
-        );
+        let parts = parts
+            .iter()
+            .filter_map(|(label, names)| listed(label, names));
+        let parts = Vec::from_iter(parts);
         if parts.is_empty() {
             "The plan has no workload.".into()
         } else {

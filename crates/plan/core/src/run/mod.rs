@@ -84,11 +84,7 @@ pub fn decide(
         plan,
         namespace: meta::namespace(&run.metadata),
         mode: run.spec.mode,
-        target: if *target == plan.primary.name {
-            &plan.primary
-        } else {
-            &plan.recovery
-        },
+        target: plan.pair(target).0,
         facts,
         settings,
         now,

@@ -114,10 +114,7 @@ impl Scope<'_> {
 
     /// The site that the workloads leave.
     pub fn source(&self) -> &str {
-        match self.target.name == self.plan.primary.name {
-            true => &self.plan.recovery.name,
-            false => &self.plan.primary.name,
-        }
+        &self.plan.pair(&self.target.name).1.name
     }
 
     pub fn already_there<T>(&self) -> Outcome<T> {
@@ -221,6 +218,11 @@ pub(crate) fn with_command(key: &Key, message: &str) -> String {
     }
 }
 
+/// A sentence with these names, unless there are none.
+pub(crate) fn listed(label: &str, names: &[impl AsRef<str>]) -> Option<String> {
+    (!names.is_empty()).then(|| format!("{label}: {}.", words::list(names)))
+}
+
 /// What a request reports, with its name.
 pub(crate) fn quote(key: &Key, message: Option<&str>) -> String {
     let message = message.unwrap_or("Waiting for its operator.");
@@ -279,22 +281,17 @@ impl Context<'_> {
         key: &Key,
         manifest: impl FnOnce(&Self, &Task) -> Outcome<Value>,
     ) -> Outcome<T> {
-        match self.scope.facts.get(key) {
-            Seen::Present(request) => {
-                task.requested = true;
-                Ok(request)
-            }
-            Seen::Unknown(cause) => Err(Halt::Wait(unreadable(key, cause))),
-            Seen::Absent if task.requested || task.action == Action::Start => {
-                Err(Halt::Fail(format!("{} was deleted.", key.object())))
-            }
-            Seen::Absent => {
-                self.accepted(key)?;
-                let manifest = manifest(self, task)?;
-                self.commands.push(Command::Create(key.clone(), manifest));
-                Err(Halt::Wait(format!("Creating {}.", key.object())))
-            }
+        if let Some(request) = self.earlier(key)? {
+            task.requested = true;
+            return Ok(request);
         }
+        if task.requested || task.action == Action::Start {
+            return Err(Halt::Fail(format!("{} was deleted.", key.object())));
+        }
+        self.accepted(key)?;
+        let manifest = manifest(self, task)?;
+        self.commands.push(Command::Create(key.clone(), manifest));
+        Err(Halt::Wait(format!("Creating {}.", key.object())))
     }
 
     /// Fails if the API server has refused the last write of this object as invalid.
@@ -337,13 +334,10 @@ impl Context<'_> {
         }
     }
 
-    /// The request that a rollback or cleanup is about.
+    /// A request that an earlier round may have created.
     pub fn earlier<T: DeserializeOwned>(&self, key: &Key) -> Outcome<Option<T>> {
-        match self.scope.facts.get(key) {
-            Seen::Present(request) => Ok(Some(request)),
-            Seen::Absent => Ok(None),
-            Seen::Unknown(cause) => Err(Halt::Wait(unreadable(key, cause))),
-        }
+        let found = self.scope.facts.get(key).known();
+        found.map_err(|cause| Halt::Wait(unreadable(key, cause)))
     }
 
     /// Renews, releases or ends the hold on a request, as the action needs. One that has expired is never renewed or released.

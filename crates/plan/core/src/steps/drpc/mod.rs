@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use self::pods::Pods;
 use super::request::{
-    Context, Finding, Halt, Outcome, Scope, condition, no_loss, passed, quote, unreadable,
+    Context, Finding, Halt, Outcome, Scope, condition, listed, no_loss, passed, quote, unreadable,
     with_command,
 };
 use crate::facts::{Command, DR_POLICY, DRPC, Facts, Key};
@@ -34,7 +34,7 @@ fn current<'a>(drpc: &'a DRPlacementControl, type_: &str) -> Option<&'a Conditio
 
 /// Whether it is placed on this cluster, and no action is taking it away.
 fn rests_on(drpc: &DRPlacementControl, cluster: &str) -> bool {
-    let primary = drpc.status.as_ref().and_then(|s| s.primary.as_ref());
+    let primary = drpc.primary();
     drpc.placed_on() == Some(cluster)
         && primary.is_some_and(|p| p.stage == Stage::Placed && p.cluster == cluster)
         && (drpc.spec.action.is_none() || drpc.spec.target() == cluster)
@@ -80,15 +80,10 @@ pub(super) fn checks(scope: &Scope, step: &Step) -> Vec<Finding> {
             }
         }
     }
-    let named = |((name, result, message), names): (Finding, Vec<String>)| match names.len() {
-        0 | 1 => (name, result, message),
-        _ => (
-            name,
-            result,
-            format!("It concerns {}. {message}", words::list(&names)),
-        ),
-    };
-    let mut findings = Vec::from_iter(findings.into_iter().map(named));
+    for ((.., message), names) in findings.iter_mut().filter(|(_, names)| names.len() > 1) {
+        *message = format!("It concerns {}. {message}", words::list(&names[..]));
+    }
+    let mut findings = Vec::from_iter(findings.into_iter().map(|(finding, _)| finding));
     findings.extend((!groups.is_empty()).then(|| whole_groups(scope, all, &groups)));
     findings
 }
@@ -228,17 +223,15 @@ impl Tally {
     /// The sentences about those that have ended well.
     fn report(&self, site: &str, target: &str) -> String {
         let parts = [
-            (format!("Placed on {site}"), &self.done),
-            (format!("Already on {target}"), &self.unchanged),
-            ("Kept off by their owners".into(), &self.kept_off),
+            listed(&format!("Placed on {site}"), &self.done),
+            listed(&format!("Already on {target}"), &self.unchanged),
+            listed("Kept off by their owners", &self.kept_off),
         ];
-        let parts = parts.iter().filter(|(_, names)| !names.is_empty());
-        let parts = parts.map(|(label, names)| format!("{label}: {}.", words::list(names)));
         let unverified = self.unverified.first().map(|(_, why)| {
             let names = words::list_by(&self.unverified, |(name, _)| name.clone());
             format!("The pods of {names} are not verified: {why}.")
         });
-        Vec::from_iter(parts.chain(unverified)).join(" ")
+        Vec::from_iter(parts.into_iter().flatten().chain(unverified)).join(" ")
     }
 }
 

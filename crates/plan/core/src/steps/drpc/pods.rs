@@ -1,7 +1,7 @@
 //! Whether an application runs where Ramen has placed it. Ramen only decides the placement; GitOps or a restore deploys it.
 
 use farshore_common::kind::{CRON_JOB, DEPLOYMENT, Kind, POD, STATEFUL_SET};
-use farshore_common::{CauseKind, LocalRef, ObjectRef, Seen, meta, pod, words};
+use farshore_common::{CauseKind, LocalRef, ObjectRef, meta, pod, words};
 use farshore_ramen_api::DRPlacementControl;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::batch::v1::CronJob;
@@ -89,11 +89,8 @@ impl Application<'_> {
             .iter()
             .filter_map(|n| Key::on(target, kind, n, ""));
         for key in keys {
-            match self.scope.facts.ask::<Vec<T>>(Query::List(key)) {
-                Seen::Present(found) => all.extend(found),
-                Seen::Absent => {}
-                Seen::Unknown(cause) => return Err(unread(&cause)),
-            }
+            let found = self.scope.facts.ask::<Vec<T>>(Query::List(key)).known();
+            all.extend(found.map_err(|cause| unread(&cause))?.unwrap_or_default());
         }
         Ok(all)
     }
@@ -111,22 +108,12 @@ impl Application<'_> {
             self.list::<StatefulSet>(STATEFUL_SET),
         );
         let mut all = Vec::new();
-        let mut add = |kind, metadata: &ObjectMeta, wanted: Option<i32>, ready: Option<i32>| {
-            all.push((
-                title(kind, metadata),
-                wanted.unwrap_or(1),
-                ready.unwrap_or(0),
-            ));
-        };
         for it in deployments? {
             let spec = it.spec.unwrap_or_default();
             if self.mounts(spec.template.spec.as_ref()) {
-                add(
-                    DEPLOYMENT,
-                    &it.metadata,
-                    spec.replicas,
-                    it.status.and_then(|s| s.ready_replicas),
-                );
+                let ready = it.status.and_then(|s| s.ready_replicas).unwrap_or(0);
+                let name = title(DEPLOYMENT, &it.metadata);
+                all.push((name, spec.replicas.unwrap_or(1), ready));
             }
         }
         for it in sets? {
@@ -144,12 +131,9 @@ impl Application<'_> {
                     stems.any(|(own, _ordinal)| own == stem)
                 });
             if creates || self.mounts(spec.template.spec.as_ref()) {
-                add(
-                    STATEFUL_SET,
-                    &it.metadata,
-                    spec.replicas,
-                    it.status.and_then(|s| s.ready_replicas),
-                );
+                let ready = it.status.and_then(|s| s.ready_replicas).unwrap_or(0);
+                let name = title(STATEFUL_SET, &it.metadata);
+                all.push((name, spec.replicas.unwrap_or(1), ready));
             }
         }
         Ok(all)
@@ -237,11 +221,7 @@ pub(super) fn on_target(scope: &Scope, drpc: &DRPlacementControl) -> Pods {
             target.name
         ));
     }
-    let vrg = drpc
-        .status
-        .as_ref()
-        .and_then(|s| s.resource_conditions.as_ref());
-    let vrg = vrg.map(|vrg| &vrg.resource_meta);
+    let vrg = drpc.vrg_meta();
     let Some(vrg) = vrg.filter(|vrg| !vrg.protectedpvcs.is_empty() && !vrg.namespace.is_empty())
     else {
         return Pods::Unverified("it reports no PVCs".into());

@@ -199,23 +199,15 @@ fn exists(scope: &Scope, key: &Key) -> Result<bool, Cause> {
     if !is_name(&key.name.to_lowercase()) {
         return Ok(false);
     }
-    let found = if key.kind == SECRET && key.site.is_some() {
+    if key.kind == SECRET && key.site.is_some() {
         let secret =
             json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": key.name } });
         let query = Query::DryRun(key.beside(SECRET, &key.namespace, ""), secret.to_string());
-        scope.facts.ask::<Value>(query).map(|_| false)
-    } else {
-        let found = scope.facts.ask::<ObjectMeta>(Query::Metadata(key.clone()));
-        match found.map(|found| found.deletion_timestamp.is_none()) {
-            Seen::Absent => Seen::Present(false),
-            found => found,
-        }
-    };
-    match found {
-        Seen::Present(exists) => Ok(exists),
-        Seen::Absent => Ok(true),
-        Seen::Unknown(cause) => Err(cause),
+        return Ok(scope.facts.ask::<Value>(query).known()?.is_none());
     }
+    let found = scope.facts.ask::<ObjectMeta>(Query::Metadata(key.clone()));
+    let found = found.known()?;
+    Ok(found.is_some_and(|found| found.deletion_timestamp.is_none()))
 }
 
 /// The names of the keys that an object lacks. None if they cannot be read.
@@ -262,7 +254,8 @@ fn references(scope: &Scope, place: &Key, job: &Value, earlier: Earlier) -> Verd
                 if is_dry_run
                     && sites::may_use_pods("create", place, scope.facts) == Seen::Present(true)
                 {
-                    refused_dry_runs.push(format!("Not verified: {object}: {cause}."));
+                    let note = format!("Not verified: {object}: {cause}.");
+                    refused_dry_runs.push((CheckResult::Passed, note));
                 } else {
                     denied.insert(object);
                 }
@@ -271,11 +264,7 @@ fn references(scope: &Scope, place: &Key, job: &Value, earlier: Earlier) -> Verd
         }
     }
     verdicts.truncate(1);
-    verdicts.extend(
-        refused_dry_runs
-            .into_iter()
-            .map(|note| (CheckResult::Passed, note)),
-    );
+    verdicts.extend(refused_dry_runs);
     let listed = |all: BTreeSet<String>| (!all.is_empty()).then(|| Vec::from_iter(all));
     verdicts.extend(listed(missing).map(|all| earlier.lacks(&all)));
     verdicts.extend(listed(pull_secrets).map(|all| {
