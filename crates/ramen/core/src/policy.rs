@@ -238,7 +238,6 @@ pub fn interval_seconds(interval: &str) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
-    use farshore_common::conditions;
     use farshore_ramen_api::meta::labels::{REPLICATION_ID, STORAGE_ID};
     use serde_json::{Value, json};
 
