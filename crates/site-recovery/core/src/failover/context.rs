@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
-use farshore_site_recovery_api::failover_request::{FailoverState, FailoverVmStatus};
+use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 
 use super::observed::Observed;
@@ -31,48 +31,35 @@ pub struct Member<'a> {
 impl<'a> FailoverContext<'a> {
     /// Finds the VMs of the failover in what was seen.
     pub fn new(seen: &'a Observed) -> Self {
+        use FailoverState::{Blocked, Pending, Validating};
         let stored = seen.request.status.as_ref();
-        let state = stored.and_then(|s| s.state);
-        let open = matches!(
-            state,
-            None | Some(
-                FailoverState::Pending | FailoverState::Validating | FailoverState::Blocked
-            )
-        );
-        let of_group = seen.members.iter().map(|m| (m.vm(), &**m));
-        let vms = match stored.filter(|_| !open) {
-            None => of_group
-                .map(|(vm, request)| Member {
-                    vm,
-                    request: Some(request),
-                    in_group: true,
-                })
-                .collect(),
+        let fixed =
+            stored.filter(|s| !matches!(s.state, None | Some(Pending | Validating | Blocked)));
+        let member = |vm, found: Option<(&'a ProtectionRequest, bool)>| Member {
+            vm,
+            request: found.map(|(request, _)| request),
+            in_group: found.is_some_and(|(_, in_group)| in_group),
+        };
+        let of_group = seen.members.iter().map(|m| (&**m, true));
+        let vms = match fixed {
+            None => of_group.map(|it| member(it.0.vm(), Some(it))).collect(),
             Some(stored) => {
-                type Found<'a> = BTreeMap<(&'a str, &'a str), (&'a ProtectionRequest, bool)>;
-                let former = seen.former.iter().map(|m| (&**m, false));
-                let all = former.chain(seen.members.iter().map(|m| (&**m, true)));
-                let requests: Found = all
-                    .map(|(m, in_group)| {
-                        let key = (m.spec.vm_namespace.as_str(), m.spec.vm_name.as_str());
-                        (key, (m, in_group))
-                    })
-                    .collect();
-                let of = |vm: &FailoverVmStatus| {
-                    let key = (vm.vm_namespace.as_str(), vm.vm_name.as_str());
-                    requests.get(&key).copied()
-                };
-                let listed = stored.vm_statuses.iter();
-                listed
-                    .map(|vm| Member {
-                        request: of(vm).map(|(request, _)| request),
-                        in_group: of(vm).is_some_and(|(_, in_group)| in_group),
-                        vm: VmRef::new(&vm.vm_namespace, &vm.vm_name),
-                    })
-                    .collect()
+                let all = seen.former.iter().map(|m| (&**m, false)).chain(of_group);
+                let key = |m: &'a ProtectionRequest| (&m.spec.vm_namespace, &m.spec.vm_name);
+                let requests = BTreeMap::from_iter(all.map(|it| (key(it.0), it)));
+                Vec::from_iter(stored.vm_statuses.iter().map(|vm| {
+                    let found = requests.get(&(&vm.vm_namespace, &vm.vm_name));
+                    member(VmRef::new(&vm.vm_namespace, &vm.vm_name), found.copied())
+                }))
             }
         };
         Self { seen, vms }
+    }
+
+    /// The VMs whose role is not known to be on the target.
+    pub fn on_source(&self) -> impl Iterator<Item = &Member<'a>> {
+        let vms = self.vms.iter();
+        vms.filter(move |m| !m.request.is_some_and(|r| self.flipped(r)))
     }
 }
 

@@ -252,14 +252,11 @@ pub fn skewed(seen: &Observed) -> Vec<(VmRef, Skew)> {
     seen.members.iter().filter_map(|m| of(m)).collect()
 }
 
-/// The VMs that write to disks of which the target has no copy at all, with what was seen of that.
-pub fn unreplicated(seen: &Observed) -> Vec<(VmRef, String)> {
-    let told = |member: &ProtectionRequest| {
-        let told = member.condition(request::UNREPLICATED_VOLUME)?;
-        Some((member.vm(), told.message.trim_end_matches('.').to_owned()))
-    };
+/// What was seen of each VM that writes to disks of which the target has no copy at all.
+pub fn unreplicated(seen: &Observed) -> Vec<String> {
     let stays = seen.members.iter().filter(|m| !seen.flipped(m));
-    stays.filter_map(|m| told(m)).collect()
+    let told = stays.filter_map(|m| m.condition(request::UNREPLICATED_VOLUME));
+    Vec::from_iter(told.map(|c| c.message.trim_end_matches('.').to_owned()))
 }
 
 /// What the target lacks of each member. The source knows what it could not send, but for its last seconds as Primary:
@@ -269,29 +266,20 @@ pub fn unreplicated(seen: &Observed) -> Vec<(VmRef, String)> {
 pub fn data_at_risk(seen: &Observed) -> (BTreeMap<VmRef, i64>, Vec<VmRef>) {
     let (mut missing, mut unknown) = (BTreeMap::new(), Vec::new());
     let told = |side: &Side, vm: &VmRef, alone: bool| {
-        let resource = side.resource(vm);
-        let status = resource.present().and_then(|r| r.status.as_ref())?;
+        let status = side.status(vm)?;
         let knows = alone || hears_peer(side, vm);
         let bytes = || status.volumes.iter().map(|v| v.out_of_sync_bytes).sum();
         (knows && !status.volumes.is_empty()).then(bytes)
     };
     let connected = |side: &Side, vm: &VmRef| {
-        let resource = side.resource(vm);
-        let status = resource.present().and_then(|r| r.status.as_ref());
-        status?
-            .connection_state
-            .map(|c| c == ConnectionState::Connected)
+        Some(side.status(vm)?.connection_state? == ConnectionState::Connected)
     };
     for vm in seen.members.iter().map(|m| m.vm()) {
         // That nothing is missing is believed of a source that is connected, or has given up the role. One that calls
         // itself connected while the target is not has reported nothing since they were parted.
-        let gave_way = || {
-            let status = seen.source.resource(&vm).present()?.status.as_ref()?;
-            Some(status.role == Some(Role::Secondary))
-        };
         let stale = match connected(&seen.source, &vm) {
             Some(true) => connected(&seen.target, &vm) == Some(false),
-            _ => gave_way() != Some(true),
+            _ => seen.source.status(&vm).and_then(|s| s.role) != Some(Role::Secondary),
         } || seen
             .source
             .resource(&vm)

@@ -28,9 +28,8 @@ pub(super) struct StopTimeouts {
 
 /// The longest that the guests may take: the start orders stop one after the other.
 pub(super) fn seconds(seen: &Observed) -> i64 {
-    let members = seen.source.mirror.present().into_iter();
     let mut waves: BTreeMap<i32, i64> = BTreeMap::new();
-    for member in members.flat_map(|m| &m.spec.members) {
+    for member in seen.source.members() {
         let guest = member.vm_ref.as_ref().and_then(|vm| seen.guests.get(vm));
         let wave = waves.entry(member.start_order).or_default();
         *wave = guest.map_or(0, |g| g.grace_seconds).max(*wave);
@@ -40,16 +39,8 @@ pub(super) fn seconds(seen: &Observed) -> i64 {
 
 /// How many start orders have stopped once this one has. The highest stops first.
 pub(super) fn place_in_stop(seen: &Observed, order: i32) -> i64 {
-    let members = seen
-        .source
-        .mirror
-        .present()
-        .into_iter()
-        .flat_map(|m| &m.spec.members);
-    let earlier: BTreeSet<i32> = members
-        .map(|m| m.start_order)
-        .filter(|o| *o >= order)
-        .collect();
+    let orders = seen.source.members().iter().map(|m| m.start_order);
+    let earlier: BTreeSet<i32> = orders.filter(|o| *o >= order).collect();
     i64::try_from(earlier.len()).unwrap_or(i64::MAX)
 }
 

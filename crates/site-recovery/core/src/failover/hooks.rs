@@ -13,7 +13,8 @@ use serde_json::{Value, json};
 use super::journal::Journal;
 use super::observed::Observed;
 use super::step::Step;
-use farshore_common::conditions::{self, Truth, whole_second};
+use crate::new_condition::NewCondition;
+use farshore_common::conditions::{self, whole_second};
 
 /// Before the source is stopped, or after the target runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,8 +157,8 @@ pub(super) fn remember(seen: &Observed, when: When, journal: &mut Journal) {
     for index in 0..of(seen, when).len() {
         let name = names::hook_job(seen.name(), seen.uid(), when.as_str(), index);
         if let Some(Seen::Present(job)) = seen.jobs.get(&name) {
-            let (truth, why, message) = record(job);
-            journal.fact(&record_type(when.as_str(), index), truth, why, &message);
+            let (type_, found) = (record_type(when.as_str(), index), record(job));
+            journal.fact(&type_, found.truth, &found.reason, &found.message);
         }
     }
 }
@@ -173,15 +174,11 @@ pub(crate) fn record_type(stage: &str, index: usize) -> String {
 }
 
 /// Status, reason and message of that condition.
-pub(crate) fn record(job: &Job) -> (Truth, &'static str, String) {
+pub(crate) fn record(job: &Job) -> NewCondition {
     match outcome(job) {
-        Some(Ok(())) => (Truth::True, "Succeeded", "The Job succeeded.".into()),
-        Some(Err(why)) => (Truth::False, reason::HOOK_FAILED, why),
-        None => (
-            Truth::Unknown,
-            reason::IN_PROGRESS,
-            "The Job has started.".into(),
-        ),
+        Some(Ok(())) => NewCondition::met("Succeeded", "The Job succeeded."),
+        Some(Err(why)) => NewCondition::unmet(reason::HOOK_FAILED, why),
+        None => NewCondition::unknown(reason::IN_PROGRESS, "The Job has started."),
     }
 }
 

@@ -321,6 +321,12 @@ impl Journal {
         );
     }
 
+    /// Records that hooks have failed.
+    pub(super) fn hooks_failed(&mut self, failures: &str) {
+        let type_ = reason::HOOKS_SUCCEEDED;
+        self.fact(type_, Truth::False, reason::HOOK_FAILED, failures);
+    }
+
     /// An event that is not a change of state.
     pub fn note(&mut self, note: Note) {
         self.notes.push(note);

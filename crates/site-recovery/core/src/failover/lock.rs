@@ -160,19 +160,10 @@ fn write(seen: &Observed, purpose: LockPurpose, spec: LeaseSpec) -> Step {
 
 /// The group that the Lease goes with. After the end the group is not looked at, and the owner stays.
 fn owners(seen: &Observed) -> Vec<OwnerReference> {
-    let group = seen.group.as_ref();
-    let owned = group.and_then(|group| {
-        group.metadata.uid.as_ref()?;
-        Some(refs::owner("ProtectionGroup", &group.metadata))
-    });
-    match owned {
-        Some(owner) => vec![owner],
-        None => {
-            let before = seen.lease.as_ref();
-            before
-                .and_then(|l| l.metadata.owner_references.clone())
-                .unwrap_or_default()
-        }
+    let before = || seen.lease.as_ref()?.metadata.owner_references.clone();
+    match seen.group.as_ref().filter(|g| g.metadata.uid.is_some()) {
+        Some(group) => vec![refs::owner("ProtectionGroup", &group.metadata)],
+        None => before().unwrap_or_default(),
     }
 }
 

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::{Cause, ObjectRef, Seen, meta};
+use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
 use farshore_site_recovery_api::failover_request::{FailoverRequest, FailoverState};
 use farshore_site_recovery_api::meta::finalizers;
-use farshore_site_recovery_api::protection_group::CurrentState;
+use farshore_site_recovery_api::protection_group::{CurrentState, GroupMember};
 use farshore_site_recovery_api::{
     DRBDResource, ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names,
 };
@@ -152,9 +153,24 @@ impl Side {
         }
     }
 
+    /// The status of that resource.
+    pub fn status(&self, vm: &VmRef) -> Option<&DRBDResourceStatus> {
+        self.resources.present()?.get(vm)?.status.as_ref()
+    }
+
+    /// The node that it is bound to.
+    pub fn node_name(&self, vm: &VmRef) -> Option<&String> {
+        self.resources.present()?.get(vm)?.spec.node_name.as_ref()
+    }
+
+    /// The members that the mirror lists.
+    pub fn members(&self) -> &[GroupMember] {
+        self.mirror.present().map_or(&[], |m| &m.spec.members)
+    }
+
     /// The node that holds this VM's disks, and whether it reports; None if that is not known.
     pub fn node(&self, vm: &VmRef) -> Option<(&String, bool)> {
-        let node = self.resource(vm).present()?.spec.node_name.as_ref()?;
+        let node = self.node_name(vm)?;
         self.nodes.get(node).map(|reports| (node, *reports))
     }
 }

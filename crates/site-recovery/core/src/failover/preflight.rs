@@ -223,17 +223,13 @@ pub fn disks(seen: &FailoverContext) -> Option<Obstacle> {
 /// Whether disks are being made equal now: that ends by itself, and may take the whole budget.
 pub fn resync_runs(seen: &FailoverContext) -> bool {
     let sides = [&seen.source, &seen.target];
-    let mut resources = seen
-        .vms
-        .iter()
-        .flat_map(|m| sides.map(|side| side.resource(&m.vm)))
-        .filter_map(|r| r.present().and_then(|r| r.status.as_ref()));
+    let statuses = seen.vms.iter().flat_map(|m| sides.map(|s| s.status(&m.vm)));
     let syncs = |s: &DRBDVolumeStatusEntry| {
         use ReplicationState::{Established, Off};
         s.connection_state == ConnectionState::Connected
             && !matches!(s.replication_state, Established | Off)
     };
-    resources.any(|s| s.volumes.iter().any(syncs))
+    statuses.flatten().any(|s| s.volumes.iter().any(syncs))
 }
 
 /// The clusters are reachable.
@@ -457,18 +453,12 @@ fn standby_ready(seen: &FailoverContext) -> Option<Obstacle> {
             Seen::Present(_) | Seen::Absent => bad.push(listed(format!("VM {vm} does not exist"))),
             Seen::Unknown(why) => bad.push(listed(format!("its VMs cannot be read ({why})"))),
         }
-        let node = match seen.target.resource(vm) {
-            Seen::Present(resource) => resource.spec.node_name.as_deref(),
-            Seen::Absent => {
-                bad.push(listed(format!("DRBDResource of VM {vm} does not exist")));
-                continue;
-            }
-            Seen::Unknown(_) => None,
-        };
-        let Some(node) = node else {
-            bad.push(listed(format!(
-                "DRBDResource of VM {vm} is not bound to a node"
-            )));
+        let Some(node) = seen.target.node_name(vm) else {
+            let state = match seen.target.resource(vm) {
+                Seen::Absent => "does not exist",
+                _ => "is not bound to a node",
+            };
+            bad.push(listed(format!("DRBDResource of VM {vm} {state}")));
             continue;
         };
         match seen.nodes.get(node) {
@@ -575,10 +565,7 @@ fn closed(seen: &FailoverContext, name: &str, node: &Node) -> Option<Problem> {
 fn consistent(seen: &FailoverContext) -> Option<Obstacle> {
     let force = seen.request.spec.force;
     let (mut bad, mut split) = (Vec::new(), Vec::new());
-    for member in &seen.vms {
-        if member.request.is_some_and(|r| seen.flipped(r)) {
-            continue;
-        }
+    for member in seen.on_source() {
         let resource = match seen.target.resource(&member.vm) {
             Seen::Present(resource) => resource,
             Seen::Absent => {
@@ -592,11 +579,7 @@ fn consistent(seen: &FailoverContext) -> Option<Obstacle> {
         };
         let status = resource.status.as_ref();
         // One side alone may have found it. What a lost node said last can be old, so `force` overrules the source.
-        let source = seen.source.resource(&member.vm);
-        let source = source
-            .present()
-            .filter(|_| !force)
-            .and_then(|r| r.status.as_ref());
+        let source = seen.source.status(&member.vm).filter(|_| !force);
         if status
             .into_iter()
             .chain(source)
@@ -661,10 +644,7 @@ fn one_moment(seen: &FailoverContext) -> Option<Obstacle> {
 /// before anything is stopped, and again when everything is: only then nothing can be lost.
 fn in_sync(seen: &FailoverContext) -> Option<Obstacle> {
     let mut bad = Vec::new();
-    for Member { vm, request, .. } in &seen.vms {
-        if request.is_some_and(|r| seen.flipped(r)) {
-            continue;
-        }
+    for Member { vm, .. } in seen.on_source() {
         for side in [&seen.source, &seen.target] {
             if let Some(what) = out_of_sync(side, vm) {
                 bad.push((vm, format!("{what} on {}", side.cluster)));

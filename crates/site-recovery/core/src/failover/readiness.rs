@@ -171,9 +171,9 @@ fn last_findings(seen: &Observed, member: &ProtectionRequest) -> Vec<String> {
         return Vec::new();
     }
     let with = |type_, status: &str| conditions::get(all, type_).filter(|c| c.status == status);
-    let standby = seen.target.resource(&member.vm()).present().copied();
+    let standby = seen.target.status(&member.vm());
     let no_node = standby
-        .and_then(|r| conditions::get(&r.status.as_ref()?.conditions, NODE_ELIGIBLE))
+        .and_then(|s| conditions::get(&s.conditions, NODE_ELIGIBLE))
         .filter(|c| c.status == "False" && c.reason != reasons::NO_REPLICATION_ADDRESS);
     let found = [
         with(request::DEPENDENCIES_MISSING, "True"),

@@ -33,7 +33,7 @@ pub struct Request<'a> {
 impl Request<'_> {
     /// The patch that annotates a request that is not annotated under its name yet.
     pub fn mark(&self) -> Option<Value> {
-        let value = format!("{}/{}", meta::name(self.metadata), uid(self.metadata));
+        let value = format!("{}/{}", meta::name(self.metadata), meta::uid(self.metadata));
         (self.accepted_uid().is_none() && self.metadata.deletion_timestamp.is_none())
             .then(|| json!({"metadata": {"annotations": {ACCEPTED_AS: value}}}))
     }
@@ -41,7 +41,7 @@ impl Request<'_> {
     /// Why the request must not run, if it was restored from a backup. `is_new` if it has no status.
     pub fn restored_from_backup(&self, is_new: bool) -> Option<String> {
         let evidence = match self.accepted_uid() {
-            Some(accepted) if accepted != uid(self.metadata) => {
+            Some(accepted) if accepted != meta::uid(self.metadata) => {
                 format!("its annotation {ACCEPTED_AS} has another UID")
             }
             // Release 0.1.0 annotated nothing.
@@ -58,7 +58,7 @@ impl Request<'_> {
 
     /// Why the request must not run, if one of its name ran before the hub was rebuilt.
     pub fn applied_again(&self, mirrors: &[&ProtectionGroup]) -> Option<String> {
-        let group = uid(&self.group?.metadata);
+        let group = meta::uid(&self.group?.metadata);
         let entries: Vec<(&str, &str)> = mirrors.iter().filter_map(|m| self.entry(m)).collect();
         let (time, _) = entries.first()?;
         entries.iter().all(|(_, of)| *of != group).then(|| {
@@ -71,7 +71,7 @@ impl Request<'_> {
 
     /// The patch by which a mirror remembers this request, if it does not yet.
     pub fn reminder(&self, mirror: &ProtectionGroup, now: Timestamp) -> Option<Value> {
-        let group = uid(&self.group?.metadata);
+        let group = meta::uid(&self.group?.metadata);
         if self.entry(mirror).is_some_and(|(_, of)| of == group) {
             return None;
         }
@@ -102,8 +102,4 @@ impl Request<'_> {
         let all = mirror.metadata.annotations.as_ref()?;
         all.get(&self.key())?.split_once('/')
     }
-}
-
-fn uid(of: &ObjectMeta) -> &str {
-    of.uid.as_deref().unwrap_or_default()
 }

@@ -169,12 +169,15 @@ pub fn blocked(seen: &FailoverContext, conflicts: &[String]) -> Problem {
 /// The steps that take the quorum taints off, one for each node.
 pub fn removals(seen: &FailoverContext) -> Vec<Step> {
     let tainted = tainted_nodes(seen).unwrap_or_default();
-    let step = |(name, node): (&str, &Node)| Step::SetTaints {
-        cluster: seen.target.cluster.clone(),
-        node: name.into(),
-        taints: taints_of(node).filter(|t| !is_quorum(t)).cloned().collect(),
-        removed: quorum_keys(node),
-        resource_version: node.metadata.resource_version.clone(),
+    let step = |(name, node): (&str, &Node)| {
+        let (removed, taints): (Vec<_>, Vec<_>) = taints_of(node).cloned().partition(is_quorum);
+        Step::SetTaints {
+            cluster: seen.target.cluster.clone(),
+            node: name.into(),
+            taints,
+            removed: removed.into_iter().map(|taint| taint.key).collect(),
+            resource_version: node.metadata.resource_version.clone(),
+        }
     };
     tainted.into_iter().map(step).collect()
 }
@@ -185,16 +188,12 @@ fn tainted_nodes<'a>(seen: &'a FailoverContext) -> Result<BTreeMap<&'a str, &'a 
     let cluster = &seen.target.cluster;
     let mut tainted = BTreeMap::new();
     for Member { vm, .. } in &seen.vms {
-        let name = match seen.target.resource(vm) {
-            Seen::Present(resource) => resource.spec.node_name.as_deref(),
-            Seen::Absent => None,
-            Seen::Unknown(why) => {
-                return Err(format!(
-                    "DRBDResources on cluster {cluster} cannot be read ({why})"
-                ));
-            }
-        };
-        let Some(name) = name else {
+        if let Some(why) = seen.target.resources.unknown() {
+            return Err(format!(
+                "DRBDResources on cluster {cluster} cannot be read ({why})"
+            ));
+        }
+        let Some(name) = seen.target.node_name(vm).map(String::as_str) else {
             return Err(format!(
                 "VM {vm} is not bound to a node on cluster {cluster}"
             ));
@@ -227,13 +226,6 @@ fn is_quorum(taint: &Taint) -> bool {
 fn taints_of(node: &Node) -> impl Iterator<Item = &Taint> {
     let taints = node.spec.as_ref().and_then(|s| s.taints.as_ref());
     taints.into_iter().flatten()
-}
-
-fn quorum_keys(node: &Node) -> Vec<String> {
-    taints_of(node)
-        .filter(|t| is_quorum(t))
-        .map(|t| t.key.clone())
-        .collect()
 }
 
 fn nodes(names: &[String]) -> String {

@@ -53,14 +53,7 @@ pub(super) fn conflicts(seen: &FailoverContext) -> Vec<String> {
         .filter(|m| !off.contains(&m.vm))
         .filter_map(|Member { vm, .. }| {
             let needs = seen.standby.present()?.get(vm)?;
-            let node = nodes.get(
-                seen.target
-                    .resource(vm)
-                    .present()?
-                    .spec
-                    .node_name
-                    .as_ref()?,
-            )?;
+            let node = nodes.get(seen.target.node_name(vm)?)?;
             Some(Standby { vm, needs, node })
         })
         .collect();

@@ -209,10 +209,7 @@ pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
         let vms = list_all(&Vec::from_iter(unknown.iter().map(VmRef::to_string)));
         sentence += &format!(" Data loss is unknown for VM {vms}.");
     }
-    let lost: Vec<String> = unreplicated(seen)
-        .into_iter()
-        .map(|(_, what)| what)
-        .collect();
+    let lost: Vec<String> = unreplicated(seen);
     if !lost.is_empty() {
         (truth, why) = (Truth::True, condition::UNREPLICATED_VOLUME);
         sentence = format!(

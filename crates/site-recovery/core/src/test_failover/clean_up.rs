@@ -23,7 +23,7 @@ pub(super) fn decide(ctx: &TestContext, decision: &mut Decision) {
     decision.steps.extend(snapshots::let_go(ctx));
     let Some(made) = ctx.seen.target.made.present() else {
         let unread = "it was not read".into();
-        let why = ctx.unknown_cause().unwrap_or(&unread);
+        let why = ctx.seen.target.unknown_cause().unwrap_or(&unread);
         decision.requeue = Some(STANDING);
         return waits(
             ctx,
@@ -78,7 +78,7 @@ fn waits(ctx: &TestContext, decision: &mut Decision, problem: Problem) {
         Some(_) => message::progress(problem, error, since, ctx.now),
         None => message::with_last_error(problem, error).into(),
     };
-    let reason = if ctx.unknown_cause().is_some() {
+    let reason = if ctx.seen.target.unknown_cause().is_some() {
         condition::CLUSTER_UNREACHABLE
     } else {
         condition::IN_PROGRESS

@@ -50,6 +50,7 @@ pub use preflight::target;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::failover::journal::Failure;
 use crate::failover::restored;
 use crate::message;
 use crate::needs::Need;
@@ -133,6 +134,7 @@ impl Target {
         }
     }
 
+    /// Why a part of it is not known.
     fn unknown_cause(&self) -> Option<&Cause> {
         let parts = [
             self.made.unknown(),
@@ -204,18 +206,6 @@ pub struct Decision {
     pub requeue: Option<Duration>,
 }
 
-/// Why a test ends before it did all that was asked.
-pub(crate) struct Failure {
-    pub reason: &'static str,
-    pub message: String,
-}
-
-impl Failure {
-    pub fn new(reason: &'static str, message: String) -> Self {
-        Self { reason, message }
-    }
-}
-
 /// What a phase comes to.
 pub(crate) enum Next {
     /// The phase is over.
@@ -268,11 +258,6 @@ impl TestContext<'_> {
     fn unreachable(&self, fact: &str, why: &Cause) -> Problem {
         let zone = self.hub_namespace().strip_prefix(ZONE_NAMESPACE_PREFIX);
         crate::zone::access::unreachable(zone.unwrap_or("ZONE"), &self.target, why).problem(fact)
-    }
-
-    /// Why nothing is known of the target.
-    fn unknown_cause(&self) -> Option<&Cause> {
-        self.seen.target.unknown_cause()
     }
 }
 
@@ -419,7 +404,7 @@ fn go_on(ctx: &TestContext, decision: &mut Decision) {
     decision.status.expiry_time.get_or_insert(Time(
         whole_second(ctx.now) + SignedDuration::from_secs(ctx.seen.test.spec.ttl_seconds.into()),
     ));
-    if let Some(why) = ctx.unknown_cause() {
+    if let Some(why) = ctx.seen.target.unknown_cause() {
         // What is not known of the cluster is not taken for bad news of the copies.
         decision.requeue = Some(STANDING);
         let problem = ctx.unreachable("The test is waiting", why);
@@ -430,29 +415,24 @@ fn go_on(ctx: &TestContext, decision: &mut Decision) {
         );
     }
     isolation::report(ctx, decision);
-    let mut phase = TestPhase::Pending;
-    loop {
-        let next = match phase {
-            TestPhase::Pending => preflight::ready(ctx, decision),
-            TestPhase::Snapshotting => snapshots::take(ctx, decision),
-            TestPhase::Provisioning => test_vms::make(ctx, decision),
-            TestPhase::Starting => test_vms::started(ctx, decision),
-            TestPhase::Verifying => verify::follow(ctx, decision),
-            _ => break,
-        };
-        match next {
-            Next::Done => phase = after(phase),
+    use TestPhase::{Pending, Provisioning, Snapshotting, Starting, Verifying};
+    type Check = fn(&TestContext, &mut Decision) -> Next;
+    // Each with its line of progress. Verification has a condition of its own.
+    let phases: [(TestPhase, Check, Option<&str>); 5] = [
+        (Pending, preflight::ready, Some("Checking the replicas")),
+        (Snapshotting, snapshots::take, Some("Taking snapshots")),
+        (Provisioning, test_vms::make, Some("Creating the test VMs")),
+        (Starting, test_vms::started, Some("Starting the test VMs")),
+        (Verifying, verify::follow, None),
+    ];
+    for (phase, check, line) in phases {
+        match check(ctx, decision) {
+            Next::Done => {}
             Next::Wait(why, steps) => {
                 decision.status.phase = Some(phase);
                 decision.steps.extend(steps);
                 decision.requeue = Some(MOVING);
-                let line = match phase {
-                    TestPhase::Pending => "Checking the replicas",
-                    TestPhase::Snapshotting => "Taking snapshots",
-                    TestPhase::Provisioning => "Creating the test VMs",
-                    TestPhase::Starting => "Starting the test VMs",
-                    _ => return,
-                };
+                let Some(line) = line else { return };
                 let step = Problem::new(format!("{line} on {}", ctx.target), why).run(format!(
                     "kubectl --context {} -n {} get vm,pvc,volumesnapshot",
                     ctx.target, ctx.namespace
@@ -471,16 +451,6 @@ fn go_on(ctx: &TestContext, decision: &mut Decision) {
     }
     decision.status.phase = Some(TestPhase::Running);
     decision.requeue = Some(STANDING);
-}
-
-fn after(phase: TestPhase) -> TestPhase {
-    match phase {
-        TestPhase::Pending => TestPhase::Snapshotting,
-        TestPhase::Snapshotting => TestPhase::Provisioning,
-        TestPhase::Provisioning => TestPhase::Starting,
-        TestPhase::Starting => TestPhase::Verifying,
-        _ => TestPhase::Running,
-    }
 }
 
 /// Reports what the test VMs wait for, unless they have started: that stays true.

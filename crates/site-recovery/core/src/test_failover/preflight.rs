@@ -18,17 +18,16 @@ fn active(seen: &Observed) -> Option<&str> {
         .map(|r| r.spec.source_cluster.as_str())
 }
 
+fn begun_on(seen: &Observed) -> Option<&str> {
+    seen.test.status.as_ref()?.target_cluster.as_deref()
+}
+
 /// The cluster that the test runs on: the one that it began on, whatever the group does since; else the one that it
 /// names; else the group's standby. Empty when there is none.
 pub fn target(seen: &Observed) -> &str {
-    let begun_on = seen
-        .test
-        .status
-        .as_ref()
-        .and_then(|s| s.target_cluster.as_deref());
     let mut clusters = seen.zone.iter().flat_map(|z| z.cluster_names());
     let standby = || clusters.find(|c| active(seen).is_some_and(|active| active != *c));
-    begun_on
+    begun_on(seen)
         .or(seen.test.spec.target_cluster.as_deref())
         .or_else(standby)
         .unwrap_or_default()
@@ -75,12 +74,7 @@ pub(super) fn choose(ctx: &mut TestContext) -> Result<(), Failure> {
         }
         all.retain(|vm| spec.vm_names.contains(&vm.name));
     }
-    let begun = seen
-        .test
-        .status
-        .as_ref()
-        .is_some_and(|s| s.target_cluster.is_some());
-    if !begun && active(seen) == Some(ctx.target.as_str()) {
+    if begun_on(seen).is_none() && active(seen) == Some(ctx.target.as_str()) {
         let message = format!(
             "ProtectionGroup {named} is running on {}, and a test runs on the standby cluster. Omit spec.targetCluster.",
             ctx.target
@@ -119,13 +113,13 @@ pub(super) fn ready(ctx: &TestContext, decision: &mut Decision) -> Next {
     }
     let since = ctx.since(decision);
     let waits = match lacks(ctx) {
-        Ok(()) => {
+        Next::Done => {
             decision.status.target_cluster = Some(ctx.target.clone());
             decision.status.test_namespace = Some(ctx.namespace.clone());
             return Next::Done;
         }
-        Err(NotReady::Never(failure)) => return Next::Fail(failure),
-        Err(NotReady::NotYet(waits)) => waits,
+        Next::Fail(failure) => return Next::Fail(failure),
+        Next::Wait(waits, _) => waits,
     };
     if ctx.now >= since + SNAPSHOT_LIMIT {
         let message = format!(
@@ -137,12 +131,8 @@ pub(super) fn ready(ctx: &TestContext, decision: &mut Decision) -> Next {
     Next::Wait(waits, vec![])
 }
 
-enum NotReady {
-    NotYet(String),
-    Never(Failure),
-}
-
-fn lacks(ctx: &TestContext) -> Result<(), NotReady> {
+fn lacks(ctx: &TestContext) -> Next {
+    let not_yet = |why: String| Next::Wait(why, vec![]);
     let spec = &ctx.seen.test.spec;
     if spec.start_vms
         && spec.network_isolation == NetworkIsolation::Isolated
@@ -152,32 +142,23 @@ fn lacks(ctx: &TestContext) -> Result<(), NotReady> {
             "The test VMs could reach production, so nothing was started: the network of {} is not known to enforce NetworkPolicies (OVN-Kubernetes is). To start them without isolation, set spec.networkIsolation to None in a new TestFailover. To create only their disks, set spec.startVMs to false.",
             ctx.target
         );
-        return Err(NotReady::Never(Failure::new(
-            condition::CNI_NOT_SUPPORTED,
-            message,
-        )));
+        return Next::Fail(Failure::new(condition::CNI_NOT_SUPPORTED, message));
     }
     let Seen::Present(resources) = &ctx.seen.target.resources else {
-        return Err(NotReady::NotYet(format!(
-            "cluster {} has no DRBDResources",
-            ctx.target
-        )));
+        return not_yet(format!("cluster {} has no DRBDResources", ctx.target));
     };
     for vm in &ctx.vms {
         let Some(resource) = resources.get(vm) else {
-            return Err(NotReady::NotYet(format!(
+            return not_yet(format!(
                 "VM {vm} has no DRBDResource on cluster {}",
                 ctx.target
-            )));
+            ));
         };
         if Options::of(resource).strict {
             let message = format!(
                 "Cannot test VM {vm}: it is in strict mode, so its writes would freeze while replication is held for the snapshots. Turn off spec.strict of its DRBDReplicationPolicy for the test, then create a new TestFailover."
             );
-            return Err(NotReady::Never(Failure::new(
-                condition::STRICT_MODE,
-                message,
-            )));
+            return Next::Fail(Failure::new(condition::STRICT_MODE, message));
         }
         let status = resource.status.clone().unwrap_or_default();
         for volume in &resource.spec.volumes {
@@ -186,10 +167,7 @@ fn lacks(ctx: &TestContext) -> Result<(), NotReady> {
                     "Cannot take snapshots on {}: there is no VolumeSnapshotClass for the driver of StorageClass {} (volume {} of VM {vm}). Install one. Run: kubectl --context {} get volumesnapshotclass",
                     ctx.target, volume.storage_class, volume.name, ctx.target
                 );
-                return Err(NotReady::Never(Failure::new(
-                    condition::SNAPSHOTS_NOT_SUPPORTED,
-                    message,
-                )));
+                return Next::Fail(Failure::new(condition::SNAPSHOTS_NOT_SUPPORTED, message));
             }
         }
         let whole = status.disk_state == Some(DiskState::UpToDate)
@@ -197,16 +175,16 @@ fn lacks(ctx: &TestContext) -> Result<(), NotReady> {
         // A hold of ours is no trouble: it ends by itself.
         if !whole && resource.spec.held_until.is_none() {
             let state = |s: Option<&'static str>| s.unwrap_or("not reported");
-            return Err(NotReady::NotYet(format!(
+            return not_yet(format!(
                 "the disks of VM {vm} on cluster {} are {} and their connection is {}",
                 ctx.target,
                 state(status.disk_state.map(DiskState::as_str)),
                 state(status.connection_state.map(ConnectionState::as_str))
-            )));
+            ));
         }
     }
     match ctx.vms.is_empty() {
-        true => Err(NotReady::NotYet("no VM of the group is protected".into())),
-        false => Ok(()),
+        true => not_yet("no VM of the group is protected".into()),
+        false => Next::Done,
     }
 }

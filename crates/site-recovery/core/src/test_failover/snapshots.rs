@@ -38,22 +38,12 @@ pub(super) fn name(ctx: &TestContext, resource: &DRBDResource, volume: &DRBDVolu
 /// The VolumeSnapshotClass for volumes of a storage class: the default of its driver, else the first by name.
 pub(super) fn class(ctx: &TestContext, storage_class: &str) -> Option<String> {
     let classes = ctx.seen.target.storage_classes.present()?;
-    let driver = &classes
-        .iter()
-        .find(|c| c.metadata.name.as_deref() == Some(storage_class))?
-        .provisioner;
+    let driver = &meta::named(classes, storage_class)?.provisioner;
     let all = ctx.seen.target.snapshot_classes.present()?;
-    let mut fit: Vec<&Value> = all
-        .iter()
-        .filter(|c| c["driver"] == driver.as_str())
-        .collect();
-    fit.sort_by_key(|c| {
-        (
-            c["metadata"]["annotations"][DEFAULT_CLASS] != "true",
-            text(c, "/metadata/name").to_owned(),
-        )
-    });
-    fit.first().map(|c| text(c, "/metadata/name").to_owned())
+    let is_default = |c: &Value| c["metadata"]["annotations"][DEFAULT_CLASS] == "true";
+    let fit = all.iter().filter(|c| c["driver"] == driver.as_str());
+    let ranked = fit.map(|c| (!is_default(c), text(c, "/metadata/name")));
+    ranked.min().map(|(_, name)| name.to_owned())
 }
 
 fn resource<'a>(ctx: &'a TestContext, vm: &VmRef) -> Option<&'a DRBDResource> {
@@ -149,16 +139,15 @@ fn of_vm(
     let Seen::Present(made) = &ctx.seen.target.made else {
         return Err(("the objects of the test cannot be read".into(), vec![]));
     };
-    let names: Vec<(String, &DRBDVolumeSpec)> = resource
-        .spec
-        .volumes
-        .iter()
-        .map(|v| (name(ctx, resource, v), v))
-        .collect();
-    let found: Vec<&Value> = names
-        .iter()
-        .filter_map(|(n, _)| made.get(SNAPSHOT, &vm.namespace, n))
-        .collect();
+    let (mut names, mut found, mut missing) = (Vec::new(), Vec::<&Value>::new(), Vec::new());
+    for volume in &resource.spec.volumes {
+        let name = name(ctx, resource, volume);
+        match made.get(SNAPSHOT, &vm.namespace, &name) {
+            Some(taken) => found.push(taken),
+            None => missing.push(Step::Create(snapshot(ctx, vm, &name, volume))),
+        }
+        names.push(format!("{}/{name}", vm.namespace));
+    }
     let asked = resource.spec.held_until.as_ref().filter(|t| t.0 > ctx.now);
     let held =
         asked.is_some() && resource.status.as_ref().and_then(|s| s.held_until.as_ref()) == asked;
@@ -186,11 +175,6 @@ fn of_vm(
             due,
         ));
     }
-    let missing: Vec<Step> = names
-        .iter()
-        .filter(|(n, _)| made.get(SNAPSHOT, &vm.namespace, n).is_none())
-        .map(|(n, volume)| Step::Create(snapshot(ctx, vm, n, volume)))
-        .collect();
     if !missing.is_empty() {
         return Err((
             format!("the snapshots of VM {vm} are not created yet"),
@@ -210,10 +194,7 @@ fn of_vm(
             vec![],
         ));
     }
-    Ok(names
-        .into_iter()
-        .map(|(n, _)| format!("{}/{n}", vm.namespace))
-        .collect())
+    Ok(names)
 }
 
 fn snapshot(ctx: &TestContext, vm: &VmRef, name: &str, volume: &DRBDVolumeSpec) -> Value {

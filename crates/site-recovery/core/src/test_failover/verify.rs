@@ -60,13 +60,7 @@ pub(super) fn follow(ctx: &TestContext, decision: &mut Decision) -> Next {
             );
         };
         let ended = serde_json::from_value(job.clone()).ok().and_then(|job| {
-            let (truth, reason, message) = hooks::record(&job);
-            set(
-                ctx,
-                decision,
-                &record,
-                NewCondition::new(truth, reason, message),
-            );
+            set(ctx, decision, &record, hooks::record(&job));
             let late = hooks::deadline(&job).is_some_and(|at| at <= ctx.now);
             let in_time =
                 || late.then(|| Err(format!("timed out after {} s", hook.timeout_seconds)));

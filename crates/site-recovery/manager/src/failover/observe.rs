@@ -6,12 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::pod::is_ready;
-use farshore_common::{Seen, meta, object};
+use farshore_common::{Cause, Seen, meta, object};
 use farshore_runtime::failure::timed_out;
 use farshore_runtime::frame::{ClusterClient, Evidence, Frame, Index};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::failover_request::FailoverState;
-use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::zone::{SafetyCheckScope, ZoneCluster};
 use farshore_site_recovery_api::zone_settings::ZoneLimits;
 use farshore_site_recovery_api::{
@@ -22,6 +21,7 @@ use farshore_site_recovery_core::failover::{
     Needs, Neighbour, Observed, Side, accepted, arriving, first_ahead, first_queued, hooks,
     last_move, lock, needs, resolve_members, safety, scheduling, turn, unplanned,
 };
+use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, VM};
 use farshore_site_recovery_core::placement::{self, Binding, Constraints, Placed};
 use farshore_site_recovery_core::replication::known_loss;
@@ -154,9 +154,11 @@ pub(super) async fn observe(
             let (of_source, of_target) =
                 futures::join!(timeout(limit, of_source), timeout(limit, of_target));
             let late = |cluster: &ZoneCluster| Side::unknown(&cluster.name, timed_out(limit));
-            let of_target = of_target.unwrap_or_else(|_| Target::of(late(target)));
             seen.source = of_source.unwrap_or_else(|_| late(source));
-            of_target.put_into(&mut seen);
+            match of_target {
+                Ok(found) => found.put_into(&mut seen),
+                Err(_) => seen.target = late(target),
+            }
             if unplanned::is(&seen) {
                 let silent = hub.cluster_to_read(&seen.zone, source).await.silent_for();
                 seen.source_silent_since = silent.map(|time| hub.now() - time);
@@ -259,11 +261,8 @@ pub(super) async fn reachable(hub: &Hub, seen: &Observed, side: &Side) -> Option
 
 /// The nodes of a side that hold members.
 fn pinned(seen: &Observed, side: &Side) -> BTreeSet<String> {
-    let node_of = |vm: VmRef| side.resource(&vm).present()?.spec.node_name.clone();
-    seen.members
-        .iter()
-        .filter_map(|m| node_of(m.vm()))
-        .collect()
+    let nodes = seen.members.iter().filter_map(|m| side.node_name(&m.vm()));
+    nodes.cloned().collect()
 }
 
 /// Whether each of these nodes is Ready.
@@ -321,46 +320,36 @@ async fn side(hub: &Hub, seen: &Observed, cluster: &ClusterClient, mirror: Evide
 struct Target {
     side: Side,
     nodes: BTreeMap<String, Seen<Node>>,
-    agents: Option<Seen<BTreeSet<String>>>,
-    neighbours: Option<Seen<Vec<Neighbour>>>,
-    standby: Option<Seen<BTreeMap<VmRef, Constraints>>>,
+    agents: Seen<BTreeSet<String>>,
+    neighbours: Seen<Vec<Neighbour>>,
+    standby: Seen<BTreeMap<VmRef, Constraints>>,
     running: Seen<Vec<(Placed, placement::Node)>>,
     jobs: BTreeMap<String, Seen<Job>>,
 }
 
 impl Target {
-    fn of(side: Side) -> Self {
-        Self {
-            side,
-            nodes: BTreeMap::new(),
-            agents: None,
-            neighbours: None,
-            standby: None,
-            running: Seen::Absent,
-            jobs: BTreeMap::new(),
-        }
-    }
-
     fn put_into(self, seen: &mut Observed) {
         seen.target = self.side;
         seen.nodes = self.nodes;
+        seen.agents = self.agents;
+        seen.neighbours = self.neighbours;
+        seen.standby = self.standby;
         seen.running = self.running;
         seen.jobs = self.jobs;
-        if let Some(agents) = self.agents {
-            seen.agents = agents;
-        }
-        if let Some(neighbours) = self.neighbours {
-            seen.neighbours = neighbours;
-        }
-        if let Some(standby) = self.standby {
-            seen.standby = standby;
-        }
     }
 }
 
 async fn look_at_target(hub: &Hub, seen: &Observed, needs: Needs, cluster: &ZoneCluster) -> Target {
     let cluster = hub.cluster(&seen.zone, cluster).await;
-    let mut target = Target::of(side(hub, seen, &cluster, TARGET_MIRROR).await);
+    let mut target = Target {
+        side: side(hub, seen, &cluster, TARGET_MIRROR).await,
+        nodes: BTreeMap::new(),
+        agents: seen.agents.clone(),
+        neighbours: seen.neighbours.clone(),
+        standby: seen.standby.clone(),
+        running: Seen::Absent,
+        jobs: BTreeMap::new(),
+    };
     if target.side.mirror.unknown().is_some() {
         return target;
     }
@@ -378,7 +367,8 @@ async fn look_at_target(hub: &Hub, seen: &Observed, needs: Needs, cluster: &Zone
         {
             // Removing a taint concerns every group there, and is not repaired by a later look.
             hub.read_live(Evidence::ALL).await;
-            target.neighbours = Some(neighbours(hub, seen, needs, &cluster).await);
+            let found = neighbours(hub, seen, needs, &cluster).await;
+            target.neighbours = found.map_or_else(Seen::Unknown, Seen::Present);
         }
         target.nodes = pinned.into_iter().zip(found).collect();
     }
@@ -387,14 +377,14 @@ async fn look_at_target(hub: &Hub, seen: &Observed, needs: Needs, cluster: &Zone
         if let Some(standby) = standby.present().filter(|_| !unplanned::is(seen)) {
             target.running = running(hub, standby, &cluster).await;
         }
-        target.standby = Some(standby);
+        target.standby = standby;
         let agents = reads::agents(hub, &cluster).await;
-        target.agents = Some(agents.map_into(|all| {
+        target.agents = agents.map_into(|all| {
             all.into_iter()
                 .filter(|pod| is_ready(pod))
                 .filter_map(|pod| pod.spec.as_ref()?.node_name.clone())
                 .collect()
-        }));
+        });
     }
     if let Some(when) = needs.hooks {
         for (index, hook) in hooks::of(seen, when).iter().enumerate() {
@@ -412,12 +402,9 @@ async fn neighbours(
     seen: &Observed,
     needs: Needs,
     cluster: &ClusterClient,
-) -> Seen<Vec<Neighbour>> {
-    let arriving = match ZoneFailovers::read(hub).await {
-        Ok(zone) if needs.begins => arriving(&seen.request, zone.all()),
-        Ok(_) => BTreeSet::new(),
-        Err(error) => return Seen::Unknown(error.0),
-    };
+) -> Result<Vec<Neighbour>, Cause> {
+    let zone = ZoneFailovers::read(hub).await.map_err(|error| error.0)?;
+    let arriving = arriving(&seen.request, zone.all().filter(|_| needs.begins));
     let scope = seen.zone.spec.failover.safety_check_scope;
     let own = hub.mirror_namespace(&cluster.name);
     let namespace = if scope == SafetyCheckScope::Namespace {
@@ -425,23 +412,14 @@ async fn neighbours(
     } else {
         ""
     };
-    let groups: Vec<ProtectionGroup> = match cluster
-        .objects(namespace)
-        .look_all(&format!("{}=true", labels::MIRROR))
-        .await
-    {
-        Seen::Present(groups) => groups,
-        Seen::Absent => vec![],
-        Seen::Unknown(why) => return Seen::Unknown(why),
-    };
+    let mirrors = cluster.objects::<ProtectionGroup>(namespace);
+    let groups = mirrors.look_all(&mirror_selector()).await;
+    let groups = groups.known()?.unwrap_or_default();
     let mut pinned = BTreeMap::new();
     if scope == SafetyCheckScope::Node {
         let node = |r: DRBDResource| Some((r.vm(), r.spec.node_name));
-        match cluster.objects("").look_some("", node).await {
-            Seen::Present(all) => pinned.extend(all),
-            Seen::Absent => {}
-            Seen::Unknown(why) => return Seen::Unknown(why),
-        }
+        let all = cluster.objects("").look_some("", node).await;
+        pinned.extend(all.known()?.unwrap_or_default());
     }
     let others = groups
         .into_iter()
@@ -462,7 +440,7 @@ async fn neighbours(
                 .collect(),
         }
     };
-    Seen::Present(others.map(neighbour).collect())
+    Ok(others.map(neighbour).collect())
 }
 
 /// Which of the members' VirtualMachines exist on the target, and what they require of a node.

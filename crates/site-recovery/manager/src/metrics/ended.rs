@@ -17,6 +17,7 @@ use super::Seen;
 const DURATIONS: [f64; 9] = [15.0, 30.0, 45.0, 60.0, 90.0, 120.0, 180.0, 300.0, 900.0];
 
 /// Counts since the process began. What ended before it did was counted by the one before.
+#[derive(Default)]
 pub(super) struct Ended {
     since: Timestamp,
     /// UIDs of what was counted and is still there.
@@ -32,11 +33,7 @@ impl Ended {
     pub(super) fn since(now: Timestamp) -> Self {
         Self {
             since: now,
-            counted: BTreeSet::new(),
-            failovers: BTreeMap::new(),
-            blocked: BTreeMap::new(),
-            durations: BTreeMap::new(),
-            violations: BTreeMap::new(),
+            ..Self::default()
         }
     }
 

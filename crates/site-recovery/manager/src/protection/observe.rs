@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::kind::{
-    Kind, NAMESPACE, PERSISTENT_VOLUME_CLAIM, SECRET, SERVICE, STORAGE_CLASS, kind,
+    DEFINITION, NAMESPACE, PERSISTENT_VOLUME_CLAIM, SECRET, SERVICE, STORAGE_CLASS,
 };
 use farshore_common::object;
 use farshore_common::{CauseKind, Seen, conditions};
@@ -256,13 +256,8 @@ pub async fn observe(
 
 /// Whether the zone's namespace or the CRD of requests is being deleted, which deletes every request.
 async fn is_swept(hub: &Hub) -> Result<bool, ReconcileError> {
-    const CRD: Kind = kind(
-        "apiextensions.k8s.io/v1",
-        "CustomResourceDefinition",
-        "customresourcedefinitions",
-    );
     let crd = format!("protectionrequests.{GROUP}");
-    for (kind, name) in [(NAMESPACE, &hub.namespace), (CRD, &crd)] {
+    for (kind, name) in [(NAMESPACE, &hub.namespace), (DEFINITION, &crd)] {
         match hub.local::<Value>(kind, "").look_metadata(name).await {
             Seen::Present(metadata) if metadata.deletion_timestamp.is_none() => {}
             Seen::Unknown(cause) => return Err(ReconcileError(cause)),

@@ -51,8 +51,8 @@ pub async fn observe(
         reads::agents(hub, cluster),
         classes.look_some("", limited)
     );
-    let agents = known(agents)?.unwrap_or_default();
-    let mut nodes = Node::all(&known(nodes)?.unwrap_or_default(), &agents);
+    let agents = agents.known()?.unwrap_or_default();
+    let mut nodes = Node::all(&nodes.known()?.unwrap_or_default(), &agents);
     let leases = cluster.unwatched().objects::<Lease>(WORKLOAD_NAMESPACE);
     let leases = leases.shared();
     let reports = nodes
@@ -70,23 +70,15 @@ pub async fn observe(
     for claim in side.pvcs.values().filter_map(Seen::present) {
         let name = claim.spec.as_ref().and_then(|s| s.volume_name.as_deref());
         let volume = match name.filter(|name| !name.is_empty()) {
-            Some(name) => known(cluster.objects("").look(name).await)?,
+            Some(name) => cluster.objects("").look(name).await.known()?,
             None => None,
         };
         claims.extend(Topology::of_claim(claim, volume.as_ref()).map(|t| (claim.name_any(), t)));
     }
     Ok(Site {
         nodes,
-        placed: known(placed)?.unwrap_or_default(),
+        placed: placed.known()?.unwrap_or_default(),
         claims,
-        classes: known(classes)?.into_iter().flatten().collect(),
+        classes: classes.known()?.into_iter().flatten().collect(),
     })
-}
-
-fn known<T>(seen: Seen<T>) -> Result<Option<T>, Cause> {
-    match seen {
-        Seen::Present(found) => Ok(Some(found)),
-        Seen::Absent => Ok(None),
-        Seen::Unknown(cause) => Err(cause),
-    }
 }

@@ -109,10 +109,7 @@ fn simulate(seen: &Observed, mut now: Timestamp) -> Plan {
             .as_ref()
             .map(|(name, took)| (name.clone(), took.as_secs())),
         missing,
-        unreplicated: unreplicated(seen)
-            .into_iter()
-            .map(|(_, what)| what)
-            .collect(),
+        unreplicated: unreplicated(seen),
         unknown,
     }
 }
@@ -254,8 +251,7 @@ fn in_waves(seen: &Observed, desired: DesiredState) -> String {
         .map(|m| m.vm())
         .filter(|vm| !off.contains(vm))
     {
-        let mirrors = [&seen.source, &seen.target].map(|side| side.mirror.present());
-        let mut written = mirrors.into_iter().flatten().flat_map(|m| &m.spec.members);
+        let mut written = seen.source.members().iter().chain(seen.target.members());
         let written = written.find(|m| m.vm_ref.as_ref() == Some(&vm));
         let (order, delay) = written.map_or((0, 0), |m| (m.start_order, m.start_delay_seconds));
         let wave = waves.entry(order).or_default();

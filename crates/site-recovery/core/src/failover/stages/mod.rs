@@ -55,6 +55,15 @@ pub enum Next {
 }
 
 impl Next {
+    /// Ends where it stands: what has been changed stays so.
+    fn fail_in_place(cause: Failure, resumable: Option<bool>) -> Self {
+        Self::Fail {
+            cause,
+            rolled_back: Some(false),
+            resumable,
+        }
+    }
+
     /// The same; a wait looks again after this time at the latest.
     fn within(mut self, time: Duration) -> Self {
         if let Self::Wait(wait, _) = &mut self {
@@ -287,29 +296,20 @@ pub fn look(stage: &Stage, journal: &mut Journal) -> Next {
 fn interruption(stage: &Stage) -> Option<Next> {
     let seen = stage.seen;
     if seen.group.is_none() {
-        return Some(Next::Fail {
-            cause: group_is_gone(seen, stage.state),
-            rolled_back: Some(false),
-            resumable: None,
-        });
+        return Some(Next::fail_in_place(group_is_gone(seen, stage.state), None));
     }
     if stage.state == State::RollingBack || stage.state.is_past_flip() {
         return None;
     }
+    let abort = |reason, cause: &str| {
+        let problem = Problem::new("Aborted before the role change", cause);
+        Some(stage.fail_or_roll_back(reason, problem))
+    };
     if seen.request.metadata.deletion_timestamp.is_some() {
-        return Some(stage.fail_or_roll_back(
-            reason::DELETED,
-            Problem::new(
-                "Aborted before the role change",
-                "the FailoverRequest was deleted",
-            ),
-        ));
+        return abort(reason::DELETED, "the FailoverRequest was deleted");
     }
     if seen.request.spec.abort {
-        return Some(stage.fail_or_roll_back(
-            reason::ABORTED,
-            Problem::new("Aborted before the role change", "spec.abort is set"),
-        ));
+        return abort(reason::ABORTED, "spec.abort is set");
     }
     (stage.hold() == Hold::Expired)
         .then(|| stage.fail_or_roll_back(hold::HOLD_EXPIRED, hold::expired()))
@@ -321,20 +321,15 @@ fn within_timeout(stage: &Stage, next: Next) -> Next {
     if !bound || stage.now < stage.deadline {
         return next;
     }
-    match next {
-        Next::Wait(wait, _) => stage.fail_or_roll_back(
-            reason::BUDGET_EXCEEDED,
-            timed_out(stage, wait.obstacle.problem),
+    let problem = match next {
+        Next::Wait(wait, _) => timed_out(stage, wait.obstacle.problem),
+        Next::Enter(..) => Problem::new(
+            format!("Timed out in {}", stage.state),
+            "the role change had not begun",
         ),
-        Next::Enter(..) => stage.fail_or_roll_back(
-            reason::BUDGET_EXCEEDED,
-            Problem::new(
-                format!("Timed out in {}", stage.state),
-                "the role change had not begun",
-            ),
-        ),
-        ended => ended,
-    }
+        ended => return ended,
+    };
+    stage.fail_or_roll_back(reason::BUDGET_EXCEEDED, problem)
 }
 
 /// The problem that a state was waiting for when the failover timed out.
@@ -429,10 +424,7 @@ pub fn may_reverse(stage: &Stage) -> bool {
     }
     let vms = || seen.request.status.iter().flat_map(|s| &s.vm_statuses);
     let is_down = |vm: &FailoverVmStatus| {
-        let guest = seen.guests.get(&VmRef {
-            namespace: vm.vm_namespace.clone(),
-            name: vm.vm_name.clone(),
-        });
+        let guest = seen.guests.get(&VmRef::new(&vm.vm_namespace, &vm.vm_name));
         vm.start_time.is_some() && vm.end_time.is_none() && guest.is_none_or(|g| g.running)
     };
     let arrivals = vms().filter_map(|vm| Some(vm.end_time.as_ref()?.0));
@@ -451,8 +443,7 @@ pub fn may_reverse(stage: &Stage) -> bool {
 }
 
 fn is_schedulable(side: &Side, vm: &VmRef) -> bool {
-    let resource = side.resource(vm);
-    let status = resource.present().and_then(|r| r.status.as_ref());
+    let status = side.status(vm);
     let unfit = status.and_then(|s| farshore_common::conditions::get(&s.conditions, NODE_ELIGIBLE));
     unfit.is_none_or(|c| c.reason == reasons::NO_REPLICATION_ADDRESS)
 }
@@ -535,12 +526,7 @@ fn passed_hooks(passed_over: &[String], journal: &mut Journal) {
         );
         return;
     }
-    journal.fact(
-        reason::HOOKS_SUCCEEDED,
-        Truth::False,
-        reason::HOOK_FAILED,
-        &words::list(&failures),
-    );
+    journal.hooks_failed(&words::list(&failures));
     for failure in passed_over {
         journal.note(Note::warning(
             reason::HOOK_FAILED,

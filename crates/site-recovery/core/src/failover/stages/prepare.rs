@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use farshore_common::conditions::Truth;
 use farshore_common::{Cause, ObjectRef, Problem, words};
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState as State;
@@ -196,12 +195,7 @@ pub(super) fn running_pre_hooks(stage: &Stage, journal: &mut Journal) -> Next {
             hook, cause, step, ..
         } => stage.wait_for_hook(When::Pre, &hook, cause, step),
         Progress::Aborted { failure } => {
-            journal.fact(
-                reason::HOOKS_SUCCEEDED,
-                Truth::False,
-                reason::HOOK_FAILED,
-                &failure,
-            );
+            journal.hooks_failed(&failure);
             stage.fail_or_roll_back(
                 reason::HOOK_FAILED,
                 Problem::new("A pre-failover hook failed", failure),

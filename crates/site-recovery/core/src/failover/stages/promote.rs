@@ -113,7 +113,7 @@ fn may_start_early(seen: &FailoverContext) -> bool {
         false => is_in_sync(seen, &m.vm),
     };
     // Until a VM of the first start order can start, nothing is gained.
-    let members = || (seen.target.mirror.present().into_iter()).flat_map(|m| &m.spec.members);
+    let members = || seen.target.members().iter();
     let first = members().map(|m| m.start_order).min();
     let mut first = members()
         .filter(|m| Some(m.start_order) == first)
@@ -205,21 +205,12 @@ pub(super) fn running_post_hooks(stage: &Stage, journal: &mut Journal) -> Next {
             hook, cause, step, ..
         } => return stage.wait_for_hook(When::Post, &hook, cause, step),
     };
-    journal.fact(
-        reason::HOOKS_SUCCEEDED,
-        Truth::False,
-        reason::HOOK_FAILED,
-        &failure,
-    );
+    journal.hooks_failed(&failure);
     let message = format!(
         "A post-failover hook failed: {failure}. The group is running on {}; only the work of the hook remains to be done.",
         seen.target.cluster
     );
-    Next::Fail {
-        cause: Failure::new(reason::HOOK_FAILED, message),
-        rolled_back: Some(false),
-        resumable: Some(false),
-    }
+    Next::fail_in_place(Failure::new(reason::HOOK_FAILED, message), Some(false))
 }
 
 /// The VMs whose DRBDResource on the target was seen gone, with their ProtectionRequests.
@@ -271,9 +262,7 @@ fn no_data_lost(stage: &Stage) -> String {
 /// UpToDate: it was told of the last write by nobody, and does not become Primary alone.
 fn stranded_on_target<'a>(seen: &'a FailoverContext) -> Vec<&'a Member<'a>> {
     let stranded = |m: &&Member| {
-        let target = seen.target.resource(&m.vm);
-        let status = target.present().and_then(|r| r.status.as_ref());
-        let alone = status.is_some_and(|s| {
+        let alone = seen.target.status(&m.vm).is_some_and(|s| {
             s.role == Some(Role::Secondary)
                 && s.disk_state.is_some_and(|d| d != DiskState::UpToDate)
                 && s.connection_state != Some(ConnectionState::Connected)
@@ -304,11 +293,7 @@ fn fail_finally(problem: Problem) -> Next {
     let message = problem.advise(
         "A new FailoverRequest cannot repair this. The other members continue to the target",
     );
-    Next::Fail {
-        cause: Failure::new(reason::RESOURCE_MISSING, message),
-        rolled_back: Some(false),
-        resumable: Some(false),
-    }
+    Next::fail_in_place(Failure::new(reason::RESOURCE_MISSING, message), Some(false))
 }
 
 /// Names of the ProtectionRequests of these VMs.

@@ -29,11 +29,7 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
             "Cannot roll back: some disks are already assigned to {0}. Create a new FailoverRequest to {0} to continue. {why}",
             seen.target.cluster
         );
-        return Next::Fail {
-            cause: Failure::new(cause, message),
-            rolled_back: Some(false),
-            resumable: Some(true),
-        };
+        return Next::fail_in_place(Failure::new(cause, message), Some(true));
     }
     // The target was told to start, so its guests have to shut down first.
     let mut passed = journal.status().steps.iter();
@@ -111,14 +107,8 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
         }
         // A message ends in one command, and that must be the rollback's.
         let original = why.split(" Run: ").next().unwrap_or_default();
-        return Next::Fail {
-            cause: Failure::new(
-                cause,
-                problem.advise(format!("The failover had failed with: {original}")),
-            ),
-            rolled_back: Some(false),
-            resumable: None,
-        };
+        let problem = problem.advise(format!("The failover had failed with: {original}"));
+        return Next::fail_in_place(Failure::new(cause, problem), None);
     }
     let steps = if waits_for_role {
         return_roles(stage)
@@ -175,11 +165,7 @@ fn wait_for_target(stage: &Stage, cause: &'static str, problem: Problem, timed_o
             "The failover had failed with: {}",
             crate::message::without_command(&stage.cause.1)
         ));
-    Next::Fail {
-        cause: Failure::new(cause, problem),
-        rolled_back: Some(false),
-        resumable: Some(true),
-    }
+    Next::fail_in_place(Failure::new(cause, problem), Some(true))
 }
 
 /// The source runs again: that it had stopped is no longer true. A group that shall be stopped stays so.

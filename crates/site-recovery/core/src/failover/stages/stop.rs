@@ -81,15 +81,9 @@ pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {
             .flat_map(|s| &s.vms)
             .filter(|vm| vm.state == CurrentState::Mixed);
         for status in stopping {
-            let vm = VmRef {
-                namespace: status.namespace.clone(),
-                name: status.name.clone(),
-            };
-            let member = mirror
-                .spec
-                .members
-                .iter()
-                .find(|m| m.vm_ref.as_ref() == Some(&vm));
+            let vm = VmRef::new(&status.namespace, &status.name);
+            let mut members = seen.source.members().iter();
+            let member = members.find(|m| m.vm_ref.as_ref() == Some(&vm));
             let place = member.map_or(1, |m| grace::place_in_stop(seen, m.start_order));
             if stage.now >= stage.since + SignedDuration::from_secs(each * place) {
                 let cluster = source.clone();
