@@ -229,6 +229,11 @@ impl ProtectionRequest {
         status.flat_map(|s| s.volumes.iter().chain(&s.joining))
     }
 
+    /// The replicated disks, without one that joins them.
+    pub fn volumes(&self) -> &[ProtectedVolume] {
+        self.status.as_ref().map_or(&[], |s| &s.volumes)
+    }
+
     /// Its condition of this type.
     pub fn condition(&self, type_: &str) -> Option<&Condition> {
         farshore_common::conditions::get(&self.status.as_ref()?.conditions, type_)

@@ -5,6 +5,7 @@
 
 use farshore_common::Note;
 use farshore_common::conditions::{self, Truth};
+use farshore_common::meta::entry;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::Role;
@@ -25,17 +26,13 @@ const ONE_TIME: [&str; 4] = [
     annotations::ALLOW_SINGLE_SITE,
 ];
 
-fn label<'a>(resource: &'a DRBDResource, key: &str) -> Option<&'a str> {
-    Some(resource.metadata.labels.as_ref()?.get(key)?.as_str())
-}
-
 /// The DRBDResources that a request of this name has left.
 fn left(ctx: &RequestContext) -> Vec<DRBDResource> {
     let found = [ctx.s, ctx.t].map(|side| side.resource.present());
     let found = found.into_iter().flatten();
     found
         .filter(|r| r.metadata.deletion_timestamp.is_none())
-        .filter(|r| label(r, labels::PROTECTION_REQUEST) == Some(ctx.request))
+        .filter(|r| entry(&r.metadata.labels, labels::PROTECTION_REQUEST) == Some(ctx.request))
         .cloned()
         .collect()
 }
@@ -148,13 +145,7 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> bool {
     } else {
         condition::HUB_BEHIND
     };
-    ctx.set(
-        decision,
-        condition::PROTECTED,
-        Truth::False,
-        reason,
-        &message,
-    );
+    ctx.not_protected(decision, reason, &message);
     if let Some(lost) = lost {
         let message = format!(
             "The replica on {lost} has not been seen. Until then, only an unplanned failover promotes a disk."
@@ -191,7 +182,7 @@ fn relabel(ctx: &RequestContext, pair: &[DRBDResource]) -> Vec<Step> {
     let own = ctx.seen.request.metadata.uid.as_deref();
     let earlier: Vec<&str> = pair
         .iter()
-        .filter_map(|r| label(r, key))
+        .filter_map(|r| entry(&r.metadata.labels, key))
         .filter(|uid| Some(*uid) != own)
         .collect();
     let mut steps = Vec::new();

@@ -7,7 +7,7 @@ use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 
 use super::context::{RequestContext, Which};
-use super::{Side, volumes};
+use super::{Side, Step, volumes};
 use crate::drbd::options::{Origin, VolumeOptions};
 
 const MIB: i64 = 1024 * 1024;
@@ -27,6 +27,14 @@ pub(super) fn label<'a>(claim: &'a PersistentVolumeClaim, key: &str) -> Option<&
 pub(super) fn made(ctx: &RequestContext, claim: &PersistentVolumeClaim) -> bool {
     let uid = label(claim, labels::PROTECTION_REQUEST_UID);
     uid.is_some() && uid == ctx.seen.request.metadata.uid.as_deref()
+}
+
+/// The step that deletes a PVC, if it is one that this request has [`made`] and is not being deleted yet.
+pub(super) fn delete(ctx: &RequestContext, cluster: &str, name: &str) -> Option<Step> {
+    let claim = ctx.side(cluster).claim(name).filter(|c| made(ctx, c))?;
+    let (cluster, name) = (cluster.into(), name.into());
+    let stays = claim.metadata.deletion_timestamp.is_none();
+    stays.then_some(Step::DeletePvc { cluster, name })
 }
 
 pub(super) fn class(claim: &PersistentVolumeClaim) -> Option<&str> {

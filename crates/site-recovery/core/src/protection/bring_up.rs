@@ -18,7 +18,7 @@ use super::context::{RequestContext, Which};
 use super::downtime::{self, AFTER_FAULT, Stage};
 use super::health::{self, Health};
 use super::{
-    Decision, MOVING, Step, dependencies, disks, drbd_volumes, recoverable, report, resource,
+    Decision, MOVING, Side, Step, dependencies, disks, drbd_volumes, recoverable, report, resource,
     roles, rollback, staging, state,
 };
 use crate::{message, run_state};
@@ -34,13 +34,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             "spec.sourceCluster was changed before the VM was Protected. Set it back to {}.",
             ctx.target
         );
-        return ctx.set(
-            decision,
-            condition::PROTECTED,
-            Truth::False,
-            "SourceClusterChanged",
-            message,
-        );
+        return ctx.not_protected(decision, "SourceClusterChanged", message);
     }
     let epoch = decision.status.role_epoch.unwrap_or(roles::FIRST_EPOCH);
     // The source alone is enough to get a stopped VM running again.
@@ -60,29 +54,18 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             report::created(ctx, decision);
         }
         let told = ctx.unreachable("Protection is waiting", cluster, why);
-        let truth = (
-            condition::PROTECTED,
-            Truth::False,
-            condition::CLUSTER_UNREACHABLE,
-        );
-        return ctx.wait(decision, truth, told);
+        return ctx.report_problem(decision, condition::CLUSTER_UNREACHABLE, told);
     }
     let Seen::Present(machine) = &ctx.s.vm else {
         let message = format!(
             "VM {} is gone from {}. Delete this request, or recreate the VM from its disks.",
             ctx.vm, ctx.source
         );
-        return ctx.set(
-            decision,
-            condition::PROTECTED,
-            Truth::False,
-            condition::VM_NOT_FOUND,
-            message,
-        );
+        return ctx.not_protected(decision, condition::VM_NOT_FOUND, message);
     };
     staging::create(ctx, decision, epoch);
     let volumes = decision.status.volumes.clone();
-    let health = health::of(&volumes, (ctx.source, ctx.s), (ctx.target, ctx.t), epoch);
+    let health = health::of(ctx, &volumes, epoch);
     let swapped = disks::is_swapped(machine, &volumes);
     decision.steps.extend(changes(ctx, machine, swapped, epoch));
     if !staging::is_staged(ctx.s) {
@@ -205,11 +188,8 @@ fn phase(
             ctx.progress(decision, truth, staging::progress(ctx));
         }
     }
-    let both_connected = [s, t].into_iter().all(|r| {
-        r.and_then(|r| r.status.as_ref())
-            .and_then(|s| s.connection_state)
-            == Some(ConnectionState::Connected)
-    });
+    let connection = |side: &Side| side.status()?.connection_state;
+    let both_connected = [ctx.s, ctx.t].map(connection) == [Some(ConnectionState::Connected); 2];
     let creating = decision.status.phase == Some(ProtectionPhase::CreatingDRBD);
     if creating && both_connected {
         decision.status.phase = Some(ProtectionPhase::Syncing);
@@ -251,13 +231,8 @@ fn phase(
     {
         // However long it takes, a running sync is not stuck.
         Some(t) if t.reason == condition::RESYNCING && ctx.seen.trouble.is_none() => {
-            ctx.set(
-                decision,
-                truth.0,
-                truth.1,
-                reason,
-                format!("Syncing the disks to {} ({}%).", ctx.target, health.percent),
-            );
+            let line = format!("Syncing the disks to {} ({}%).", ctx.target, health.percent);
+            ctx.not_protected(decision, reason, line);
         }
         Some(t)
             if t.reason == health::BEING_DELETED || t.reason == condition::SPLIT_BRAIN_DETECTED =>

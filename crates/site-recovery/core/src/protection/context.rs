@@ -49,11 +49,7 @@ pub(crate) struct ContextError(NewCondition);
 
 impl<'a> RequestContext<'a> {
     pub fn new(seen: &'a Observed, now: Timestamp) -> Result<Self, ContextError> {
-        let past_validation = seen
-            .request
-            .status
-            .as_ref()
-            .is_some_and(|s| !s.volumes.is_empty());
+        let past_validation = !seen.request.volumes().is_empty();
         let request = meta::name(&seen.request.metadata);
         if !names::fits_label(request) {
             return Err(ContextError(NewCondition::unmet(
@@ -120,6 +116,14 @@ impl<'a> RequestContext<'a> {
             self.s
         } else {
             self.t
+        }
+    }
+
+    /// Cluster and side of this one, then of its peer.
+    pub fn sides_from(&self, first: Which) -> [(&'a str, &'a Side); 2] {
+        match first {
+            Which::Source => [(self.source, self.s), (self.target, self.t)],
+            Which::Target => [(self.target, self.t), (self.source, self.s)],
         }
     }
 
@@ -270,6 +274,17 @@ impl<'a> RequestContext<'a> {
     ) {
         let problem = message::with_last_error(problem, self.seen.trouble.as_ref());
         self.set(decision, type_, truth, reason, problem);
+    }
+
+    /// Sets `Protected` to False.
+    pub fn not_protected(&self, decision: &mut Decision, reason: &str, why: impl Into<String>) {
+        self.set(decision, condition::PROTECTED, Truth::False, reason, why);
+    }
+
+    /// As [`Self::wait`], for a problem that keeps the VM from being protected.
+    pub fn report_problem(&self, decision: &mut Decision, reason: &str, problem: Problem) {
+        let problem = message::with_last_error(problem, self.seen.trouble.as_ref());
+        self.not_protected(decision, reason, problem);
     }
 
     /// Sets a condition to a step in progress. Its cause and command are added once it is stuck.

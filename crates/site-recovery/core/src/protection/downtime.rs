@@ -6,8 +6,8 @@ use farshore_site_recovery_api::meta::annotations;
 use jiff::SignedDuration;
 use serde_json::Value;
 
-use super::Decision;
 use super::context::RequestContext;
+use super::{Decision, Step};
 use crate::run_state::{self, Guest};
 use crate::vm;
 
@@ -54,6 +54,14 @@ pub(super) fn hold(machine: &mut Value, guest: Guest) {
     }
 }
 
+/// The step that stops the source's VM, so that it can get its own disks back.
+pub(super) fn stop_to_restore(ctx: &RequestContext, machine: &Value) -> Option<Step> {
+    let mut new = machine.clone();
+    hold(&mut new, ctx.guest());
+    let purpose = "stop it to restore its own disks";
+    ctx.patch_vm(ctx.source, machine, &new, purpose)
+}
+
 /// Gives a VM that [`hold`] has stopped back to its owner. That can take a second call, when its instance exists.
 pub(super) fn release(machine: &mut Value, guest: Guest) {
     if is_held(machine) && run_state::give_back(machine, guest) {
@@ -71,11 +79,7 @@ pub(super) fn track(
     let all = &mut decision.status.conditions;
     let before = conditions::get(all, condition::VM_STOPPED).cloned();
     let guest = ctx.guest();
-    let runs = ctx
-        .s
-        .vmi
-        .present()
-        .is_some_and(|i| i["status"]["phase"] == "Running");
+    let runs = ctx.s.runs();
     let stage = match (is_held(machine) && vm::is_halted(machine), guest) {
         (true, Guest::Absent) => Some(stopped),
         (true, _) => Some(Stage::Stopping),

@@ -10,6 +10,7 @@ use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationSt
 use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDVolumeStatusEntry};
 use farshore_site_recovery_api::protection_request::{DiskStates, ProtectedVolume};
 
+use super::context::RequestContext;
 use super::{Side, roles};
 use crate::drbd::volume_lost;
 use crate::placement::reasons;
@@ -128,13 +129,9 @@ pub(crate) fn established(entry: &DRBDVolumeStatusEntry) -> bool {
         && entry.out_of_sync_bytes == 0
 }
 
-/// Looks at a pair: `source` is Primary at `epoch` when all is well.
-pub fn of(
-    volumes: &[ProtectedVolume],
-    (source, s): (&str, &Side),
-    (target, t): (&str, &Side),
-    epoch: i64,
-) -> Health {
+/// Looks at a pair: its source is Primary at `epoch` when all is well.
+pub(super) fn of(ctx: &RequestContext, volumes: &[ProtectedVolume], epoch: i64) -> Health {
+    let (source, s, t) = (ctx.source, ctx.s, ctx.t);
     let (primary, standby) = (s.resource.present(), t.resource.present());
     let mut in_sync = !volumes.is_empty();
     let mut connected = Some(true);
@@ -196,7 +193,7 @@ pub fn of(
     // The VM would write to whatever has taken the name of its disk.
     let frontend = conditions::get(s.conditions(), resource_condition::FRONTEND_READY);
     let replaced = frontend.filter(|c| c.reason == resource_condition::FRONTEND_REPLACED);
-    health.trouble = trouble(&health, (source, s), (target, t), epoch);
+    health.trouble = trouble(ctx, &health, epoch);
     if let Some(replaced) = replaced.filter(|_| health.in_sync) {
         health.bypassed(
             Degradation::quoting(condition::UNREPLICATED_VOLUME, source, s, &replaced.message)
@@ -263,12 +260,8 @@ pub(super) fn fault(cluster: &str, side: &Side) -> Option<Degradation> {
     })
 }
 
-fn trouble(
-    health: &Health,
-    (source, s): (&str, &Side),
-    (target, t): (&str, &Side),
-    epoch: i64,
-) -> Option<Degradation> {
+fn trouble(ctx: &RequestContext, health: &Health, epoch: i64) -> Option<Degradation> {
+    let (source, s, target, t) = (ctx.source, ctx.s, ctx.target, ctx.t);
     for (cluster, side, other, alone) in [
         (source, s, target, is_disconnected(t)),
         (target, t, source, is_disconnected(s)),
@@ -294,40 +287,23 @@ fn trouble(
             });
         }
     }
-    let missing = |cause, other, advice: String| {
-        Some(Degradation::new(
-            condition::RESOURCE_MISSING,
-            cause,
-            other,
-            advice,
-        ))
-    };
     // What is gone cannot be inspected; the other side can.
-    match (s.resource.is_absent(), t.resource.is_absent()) {
-        (true, true) => {
-            return missing(
-                format!("the DRBDResources on {source} and {target} are gone"),
-                s,
-                format!(
-                    "Failover is blocked, and they are never recreated automatically. Set spec.sourceCluster to the cluster whose disks you keep (now {source}) and delete this ProtectionRequest. Then start the VM there and protect it again"
-                ),
-            );
-        }
-        (true, false) => {
-            return missing(
-                format!("the DRBDResource on {source} is gone"),
-                t,
-                source_gone(target, t),
-            );
-        }
-        (false, true) => {
-            return missing(
-                format!("the DRBDResource on {target} is gone"),
-                s,
-                STANDBY_GONE.into(),
-            );
-        }
-        (false, false) => {}
+    let gone = |cluster: &str| format!("the DRBDResource on {cluster} is gone");
+    let missing = match (s.resource.is_absent(), t.resource.is_absent()) {
+        (true, true) => Some((
+            format!("the DRBDResources on {source} and {target} are gone"),
+            s,
+            format!(
+                "Failover is blocked, and they are never recreated automatically. Set spec.sourceCluster to the cluster whose disks you keep (now {source}) and delete this ProtectionRequest. Then start the VM there and protect it again"
+            ),
+        )),
+        (true, false) => Some((gone(source), t, source_gone(target, t))),
+        (false, true) => Some((gone(target), s, STANDBY_GONE.into())),
+        (false, false) => None,
+    };
+    if let Some((cause, other, advice)) = missing {
+        let reason = condition::RESOURCE_MISSING;
+        return Some(Degradation::new(reason, cause, other, advice));
     }
     if health.split_brain {
         return Some(Degradation::new(

@@ -10,7 +10,6 @@
 //! Until then it counts as a disk that nothing copies. A failover leaves it where it is, with what was written to it:
 //! half a copy must never take its place.
 
-use farshore_common::Seen;
 use farshore_site_recovery_api::drbd::ConnectionState;
 use farshore_site_recovery_api::drbd_resource::DRBDResourceSpec;
 use farshore_site_recovery_api::names;
@@ -53,7 +52,12 @@ pub(crate) fn decide(
         return Some("its initial sync is about to start".into());
     }
     if !names_replicated(machine, &new) {
-        rename(ctx, decision, machine, &new);
+        if let Some(node) = health::hostname(ctx.s) {
+            let mut after = machine.clone();
+            disks::swap(&mut after, std::slice::from_ref(&new), node);
+            let purpose = "replicate its new disk";
+            patch(ctx.source, decision, (machine, &after), purpose);
+        }
         return Some("its initial sync is about to start".into());
     }
     if in_use(ctx, &new.pvc) {
@@ -80,7 +84,13 @@ pub(crate) fn decide(
         });
     };
     if health::established(&here) && health::established(&there) {
-        give_to_standby(ctx, decision, machine, &new);
+        // Its replica is complete, so the standby VM may name it.
+        let halted = ctx.t.vm.present().filter(|standby| vm::is_halted(standby));
+        if let Some(standby) = halted.filter(|_| ctx.t.vmi.is_absent()) {
+            let after = disks::with_disk(standby, machine, &new);
+            let purpose = "add the new disk to the standby";
+            patch(ctx.target, decision, (standby, &after), purpose);
+        }
         return Some("it is in sync and is being added to the standby VM".into());
     }
     if here.connection_state != ConnectionState::Connected {
@@ -156,13 +166,8 @@ fn side_has(side: &Side, what: impl Fn(&DRBDResourceSpec) -> bool) -> bool {
 
 /// Deletes what was copied of a disk that did not join. Whether there is any.
 fn remove_copy(ctx: &RequestContext, decision: &mut Decision, pvc: &str) -> bool {
-    let copy = ctx.t.pvcs.get(pvc).and_then(Seen::present);
-    let ours = copy.filter(|claim| backing::made(ctx, claim));
-    if ours.is_some_and(|claim| claim.metadata.deletion_timestamp.is_none()) {
-        let (cluster, name) = (ctx.target.into(), pvc.into());
-        decision.steps.push(Step::DeletePvc { cluster, name });
-    }
-    ours.is_some()
+    decision.steps.extend(backing::delete(ctx, ctx.target, pvc));
+    ctx.t.claim(pvc).is_some_and(|c| backing::made(ctx, c))
 }
 
 /// The roles change: the disk joins at once if the standby VM has it, whose copy is whole then. Else it is left behind.
@@ -199,42 +204,6 @@ fn candidates(ctx: &RequestContext, machine: &Value) -> Vec<(String, String)> {
 fn names_either(source: &Source, volume: &ProtectedVolume) -> bool {
     let either = [volume.pvc.clone(), names::frontend_pvc(&volume.pvc)];
     either.map(Source::Claim).contains(source)
-}
-
-/// Has the VM name the replicated disk.
-fn rename(ctx: &RequestContext, decision: &mut Decision, machine: &Value, new: &ProtectedVolume) {
-    let Some(node) = health::hostname(ctx.s) else {
-        return;
-    };
-    let mut after = machine.clone();
-    disks::swap(&mut after, std::slice::from_ref(new), node);
-    patch(
-        ctx.source,
-        decision,
-        (machine, &after),
-        "replicate its new disk",
-    );
-}
-
-/// Has the standby VM name the disk, now that its copy is whole.
-fn give_to_standby(
-    ctx: &RequestContext,
-    decision: &mut Decision,
-    machine: &Value,
-    new: &ProtectedVolume,
-) {
-    let Some(standby) = ctx.t.vm.present() else {
-        return;
-    };
-    if vm::is_halted(standby) && ctx.t.vmi.is_absent() {
-        let after = disks::with_disk(standby, machine, new);
-        patch(
-            ctx.target,
-            decision,
-            (standby, &after),
-            "add the new disk to the standby",
-        );
-    }
 }
 
 /// A disk that was left behind by a failover, which came back since, is the VM's own again, and joins anew. Whether that

@@ -470,14 +470,12 @@ pub fn zone_refusal(zone: &ProtectionZone) -> Option<String> {
     let name = meta::name(&zone.metadata);
     let conditions = zone.status.as_ref().map_or(&[][..], |s| &s.conditions);
     let validated = conditions::get(conditions, zone_condition::CLUSTERS_VALIDATED);
-    match validated {
-        Some(c) if c.status == "True" => None,
-        Some(c) => Some(format!(
-            "ProtectionZone {name} is not validated: ClustersValidated={} reason={}",
-            c.status, c.reason
-        )),
-        None => Some(format!(
-            "ProtectionZone {name} is not validated: ClustersValidated=Unknown reason=NotYetProbed"
-        )),
-    }
+    let (status, reason) = validated.map_or(("Unknown", "NotYetProbed"), |c| {
+        (c.status.as_str(), c.reason.as_str())
+    });
+    (status != "True").then(|| {
+        format!(
+            "ProtectionZone {name} is not validated: ClustersValidated={status} reason={reason}"
+        )
+    })
 }

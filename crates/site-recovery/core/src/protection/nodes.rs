@@ -42,22 +42,11 @@ pub(super) fn check(
     let running_on = instance.and_then(|i| i["status"]["nodeName"].as_str());
     let running_on = running_on.filter(|node| !node.is_empty());
     let mut eligible = Eligible::default();
-    for (which, cluster, side, field, hint) in [
-        (
-            Which::Source,
-            ctx.source,
-            ctx.s,
-            "sourceNode",
-            hints.source_node,
-        ),
-        (
-            Which::Target,
-            ctx.target,
-            ctx.t,
-            "targetNode",
-            hints.target_node,
-        ),
+    for (which, field, hint) in [
+        (Which::Source, "sourceNode", hints.source_node),
+        (Which::Target, "targetNode", hints.target_node),
     ] {
+        let [(cluster, side), _] = ctx.sides_from(which);
         let Some(site) = side.site.as_ref().and_then(Seen::present) else {
             continue;
         };

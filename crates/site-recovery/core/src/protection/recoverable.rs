@@ -10,6 +10,7 @@ use super::dependencies::Findings;
 use super::volumes::{self, Fate};
 use super::{Decision, backing, namespace, state};
 use crate::message::without_command;
+use crate::new_condition::NewCondition;
 use crate::placement::NODE_ELIGIBLE;
 use crate::placement::reasons::NO_REPLICATION_ADDRESS;
 
@@ -96,26 +97,15 @@ pub(super) fn not_protected(decision: &mut Decision) {
         protected.last_transition_time.0,
     );
     let message = "The VM is not protected. See the condition Protected.";
-    conditions::set(
-        all,
-        condition::RECOVERABLE,
-        Truth::False,
-        condition::NOT_PROTECTED,
-        message,
-        generation,
-        since,
-    );
+    let found = NewCondition::unmet(condition::NOT_PROTECTED, message);
+    found.set(all, condition::RECOVERABLE, generation, since);
 }
 
 /// Keeps the condition `UnreplicatedState`. State that a preference asks for shows only in the instance, so it is
 /// remembered while the VM is off.
 fn track_state(ctx: &RequestContext, decision: &mut Decision) {
     let (type_, replicated) = (condition::UNREPLICATED_STATE, &decision.status.volumes);
-    let runs = ctx
-        .s
-        .vmi
-        .present()
-        .is_some_and(|i| i["status"]["phase"] == "Running");
+    let runs = ctx.s.runs();
     let has_state = ctx
         .s
         .vm

@@ -132,25 +132,21 @@ pub(crate) fn progress(ctx: &RequestContext, decision: &mut Decision, health: &H
             None => "At least one volume is not reported yet.",
         };
         ctx.set(decision, condition::CONNECTED, truth, reason, message);
-        let (truth, reason) = if health.split_brain {
-            (Truth::True, condition::SPLIT_BRAIN_DETECTED)
-        } else {
-            (Truth::False, "NoSplitBrain")
-        };
-        let message = if health.split_brain {
+        let (type_, truth) = (condition::SPLIT_BRAIN, health.split_brain.into());
+        let (reason, message) = if health.split_brain {
             let cause = format!(
                 "both clusters wrote while disconnected ({})",
                 split_writes(ctx)
             );
-            ctx.choose_data(Problem::new(
+            let problem = ctx.choose_data(Problem::new(
                 format!("VM {} is in split brain", ctx.vm),
                 cause,
-            ))
-            .to_string()
+            ));
+            (condition::SPLIT_BRAIN_DETECTED, problem.to_string())
         } else {
-            "DRBD reports no split brain.".into()
+            ("NoSplitBrain", "DRBD reports no split brain.".into())
         };
-        ctx.set(decision, condition::SPLIT_BRAIN, truth, reason, message);
+        ctx.set(decision, type_, truth, reason, message);
     }
 }
 
@@ -213,8 +209,7 @@ fn report_vm_gone(ctx: &RequestContext, decision: &mut Decision) {
         "kubectl --context {} -n {} get vm {} -o yaml",
         ctx.target, ctx.vm.namespace, ctx.vm.name
     ));
-    let truth = (condition::PROTECTED, Truth::False, condition::VM_NOT_FOUND);
-    ctx.wait(decision, truth, told);
+    ctx.report_problem(decision, condition::VM_NOT_FOUND, told);
 }
 
 /// Says which disks nothing copies, and goes on saying so while nobody can look: what is written there is lost with
@@ -278,12 +273,7 @@ fn report_unreplicated(
         .advise(trouble.map_or(String::new(), |t| format!("Also, {}", t.cause)))
         .advise("Until the disk is in sync or detached, a planned failover is blocked and an unplanned one starts the VM without it")
     };
-    let truth = (
-        condition::PROTECTED,
-        Truth::False,
-        condition::UNREPLICATED_VOLUME,
-    );
-    ctx.wait(decision, truth, told);
+    ctx.report_problem(decision, condition::UNREPLICATED_VOLUME, told);
 }
 
 pub(crate) fn phase(
@@ -342,7 +332,7 @@ pub(crate) fn phase(
     } else if told.command.is_none() {
         told = told.run(refs::vm(ctx.source, &ctx.vm).describe_command());
     }
-    ctx.wait(decision, (condition::PROTECTED, Truth::False, reason), told);
+    ctx.report_problem(decision, reason, told);
 }
 
 /// What suffers from a trouble of the pair: mostly the copy, but the VM itself where nobody sees it or
@@ -389,10 +379,8 @@ fn report_role_change(ctx: &RequestContext, decision: &mut Decision, epoch: i64)
             ctx.unreachable(&fact, cluster, why),
         ),
         None if brisk && !declared && ctx.seen.trouble.is_none() => {
-            return ctx.set(
+            return ctx.not_protected(
                 decision,
-                condition::PROTECTED,
-                Truth::False,
                 "FailingOver",
                 format!("Promoting the disks on {source}."),
             );
@@ -430,9 +418,5 @@ fn report_role_change(ctx: &RequestContext, decision: &mut Decision, epoch: i64)
         (false, true) => "A reachable cluster must be demoted first, even in an unplanned failover",
         (false, false) => "The other cluster must be demoted first",
     };
-    ctx.wait(
-        decision,
-        (condition::PROTECTED, Truth::False, reason),
-        problem.advise(rule),
-    );
+    ctx.report_problem(decision, reason, problem.advise(rule));
 }

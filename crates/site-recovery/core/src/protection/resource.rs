@@ -27,10 +27,7 @@ pub(crate) fn new(
     staged: bool,
 ) -> Option<DRBDResource> {
     let is_source = side == Which::Source;
-    let (cluster, peer_cluster, peer) = match side {
-        Which::Source => (ctx.source, ctx.target, ctx.t),
-        Which::Target => (ctx.target, ctx.source, ctx.s),
-    };
+    let [(cluster, _), (peer_cluster, peer)] = ctx.sides_from(side);
     let disks = volumes.iter().enumerate();
     let disks = disks.map(|(index, volume)| disk(ctx, index, volume, side));
     let disks = disks.collect::<Option<Vec<_>>>()?;
@@ -186,13 +183,14 @@ pub(crate) fn changes(
     adjust: impl Fn(Which, &DRBDResource, &mut Options),
 ) -> Vec<Step> {
     let declared = ctx.declared(epoch);
-    let roles = roles::wanted(epoch, ctx.t, declared);
+    let promotion = roles::may_promote(epoch, ctx.t, declared).then_some(Role::Primary);
     let mut steps = Vec::new();
     // The side that gives way comes first.
-    for (cluster, side, peer, role) in [
-        (ctx.target, ctx.t, ctx.s, roles.target),
-        (ctx.source, ctx.s, ctx.t, roles.source),
+    for (which, role) in [
+        (Which::Target, Some(Role::Secondary)),
+        (Which::Source, promotion),
     ] {
+        let [(cluster, side), (_, peer)] = ctx.sides_from(which);
         let Some(live) = side.resource.present() else {
             continue;
         };
@@ -213,11 +211,6 @@ pub(crate) fn changes(
         if let Some(local) = peer.resource.present().and_then(|p| p.spec.local.clone()) {
             spec.peer = Some(local);
         }
-        let which = if cluster == ctx.source {
-            Which::Source
-        } else {
-            Which::Target
-        };
         let mut options = Options::of(live);
         follow_disks(ctx, &mut spec, which, options.staged);
         follow_options(ctx, &mut options, which);

@@ -1,18 +1,18 @@
 //! A VM as unprotection gives it back, and the dry runs that show beforehand whether its cluster accepts a change of its disks.
 
-use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use jiff::Timestamp;
 use serde_json::Value;
 
 use super::context::RequestContext;
-use super::{DryRun, Observed, backing, disks, downtime, health, staging};
+use super::{DryRun, Observed, Step, backing, disks, downtime, health, staging};
 use crate::run_state::{self, Guest};
 use crate::vm;
 
-/// The VM without protection.
-pub(super) fn restored(ctx: &RequestContext, cluster: &str, machine: &Value) -> Value {
+/// The step that takes protection out of a cluster's VM.
+pub(super) fn restore(ctx: &RequestContext, cluster: &str, machine: &Value) -> Option<Step> {
     let keeps_templates = !matches!(ctx.side(cluster).restore, DryRun::WithoutTemplates(_));
-    with_own_disks(ctx, cluster, machine, keeps_templates)
+    let new = with_own_disks(ctx, cluster, machine, keeps_templates);
+    ctx.patch_vm(cluster, machine, &new, "restore its own disks")
 }
 
 fn with_own_disks(
@@ -22,8 +22,7 @@ fn with_own_disks(
     keeps_templates: bool,
 ) -> Value {
     let side = ctx.side(cluster);
-    let replicated: &[ProtectedVolume] =
-        ctx.seen.request.status.as_ref().map_or(&[], |s| &s.volumes);
+    let replicated = ctx.seen.request.volumes();
     let mut new = machine.clone();
     disks::complete_originals(&mut new, replicated);
     for volume in replicated {

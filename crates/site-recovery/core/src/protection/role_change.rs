@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use farshore_common::conditions::Truth;
 use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
@@ -71,10 +72,9 @@ impl<'a> RoleChange<'a> {
         if !self.is_routine(new) || !self.is_routine(old) {
             return None;
         }
-        let wanted = roles::wanted(self.epoch, target, false);
-        let (cluster, resource, role) = match wanted.source {
-            Some(role) => (self.source, new, role),
-            None => (self.target, old, wanted.target?),
+        let (cluster, resource, role) = match roles::may_promote(self.epoch, target, false) {
+            true => (self.source, new, Role::Primary),
+            false => (self.target, old, Role::Secondary),
         };
         if (resource.spec.role, resource.spec.role_epoch) != (role, self.epoch) {
             let patch = json!({

@@ -17,15 +17,6 @@ use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
 
 use super::Side;
 
-/// The roles that the two sides shall be asked for now. `None` leaves a side's role as it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Roles {
-    /// Role of the source, always at the epoch in question.
-    pub source: Option<Role>,
-    /// Role of the target.
-    pub target: Option<Role>,
-}
-
 /// Epoch of the first roles: the pair is new, neither side has ever been Primary.
 pub const FIRST_EPOCH: i64 = 1;
 
@@ -48,14 +39,6 @@ pub fn declared(request: &ProtectionRequest, epoch: i64) -> bool {
 pub fn is_consistent_only(request: &ProtectionRequest) -> bool {
     let all = request.metadata.annotations.as_ref();
     all.is_some_and(|a| a.contains_key(annotations::CONSISTENT_ONLY))
-}
-
-/// What to ask of both sides at `epoch`; `declared` when an unplanned failover answers for it.
-pub fn wanted(epoch: i64, target: &Side, declared: bool) -> Roles {
-    Roles {
-        source: may_promote(epoch, target, declared).then_some(Role::Primary),
-        target: Some(Role::Secondary),
-    }
 }
 
 /// Whether the source may be Primary: the target is asked to be Secondary at this epoch and was seen

@@ -100,14 +100,7 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         downtime::track(ctx, decision, machine, Stage::Stopped);
         let swapped = disks::is_swapped_in_part(machine, &decision.status.volumes);
         if swapped && !run_state::is_at_rest(machine, ctx.guest()) {
-            let mut new = machine.clone();
-            downtime::hold(&mut new, ctx.guest());
-            let stop = ctx.patch_vm(
-                ctx.source,
-                machine,
-                &new,
-                "stop it to restore its own disks",
-            );
+            let stop = downtime::stop_to_restore(ctx, machine);
             return decision.steps.extend(stop);
         }
         decision.steps.extend(give_back(ctx, decision, machine));

@@ -2,6 +2,7 @@
 //! its source.
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::object::has_finished;
 use farshore_common::words::{self};
 use farshore_common::{Cause, Note, Problem, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
@@ -39,12 +40,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     };
     decision.status.target_cluster = Some(ctx.target.into());
     validate::report_valid(ctx, decision);
-    let mut health = health::of(
-        &decision.status.volumes,
-        (ctx.source, ctx.s),
-        (ctx.target, ctx.t),
-        epoch,
-    );
+    let mut health = health::of(ctx, &decision.status.volumes, epoch);
     let recorded = health::bypass(ctx.source, ctx.s).or_else(|| health::bypass(ctx.target, ctx.t));
     decision.status.bypassed |= recorded.is_some();
     let instance = ctx.s.vmi.present();
@@ -244,8 +240,7 @@ fn overtaken(
     .advise(format!(
         "The VM is left untouched. Create an unplanned failover of its group to {holder}; that stops nothing there"
     ));
-    let truth = (condition::PROTECTED, Truth::False, condition::HUB_BEHIND);
-    ctx.wait(decision, truth, told);
+    ctx.report_problem(decision, condition::HUB_BEHIND, told);
 }
 
 /// Tells whose data is given up, once: nobody gets it back.
@@ -340,10 +335,7 @@ fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
 /// Says that the VM runs on both clusters: after an unplanned failover, on a site that was cut off and not lost.
 fn report_two_instances(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
     let type_ = condition::RUNS_ON_BOTH_CLUSTERS;
-    let runs = |side: &Side| {
-        let phase = side.vmi.present().map(|vmi| vmi.pointer("/status/phase"));
-        phase.is_some_and(|p| p.is_none_or(|p| p != "Succeeded" && p != "Failed"))
-    };
+    let runs = |side: &Side| side.vmi.present().is_some_and(|vmi| !has_finished(vmi));
     let sides = [ctx.s, ctx.t];
     if !sides.into_iter().all(runs) {
         // What is not known is not over.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use farshore_common::{Cause, Seen};
+use farshore_common::{Cause, Seen, object};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -121,6 +121,11 @@ impl Side {
     /// The status of the DRBDResource.
     pub(super) fn status(&self) -> Option<&DRBDResourceStatus> {
         self.resource.present()?.status.as_ref()
+    }
+
+    /// Whether the VM's instance is in the phase Running.
+    pub(super) fn runs(&self) -> bool {
+        self.vmi.present().map(object::phase) == Some("Running")
     }
 
     /// Whether DRBD reports a split brain here.

@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::context::RequestContext;
 use super::downtime::{self, AFTER_FAULT, Stage, TIMEOUT};
-use super::restore::restored;
+use super::restore::restore;
 use super::{
     Decision, DryRun, MOVING, Observed, Side, Step, backing, disks, health, report, resource,
     roles, rollback, settled, standby, state, volumes,
@@ -66,29 +66,18 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         rollback::give_back(ctx, decision, machine)
     });
     at_once.extend(keep_writable(ctx, decision));
-    let (reason, wait) = if begins {
-        (
-            "Unprotecting",
-            Wait::Step(
-                Problem::new("Unprotecting the VM", "it leaves its groups first")
-                    .advise("Then it is restarted on its own disks"),
-            ),
-        )
+    let mut reason = "Unprotecting";
+    let wait = if begins {
+        let step = Problem::new("Unprotecting the VM", "it leaves its groups first");
+        Wait::Step(step.advise("Then it is restarted on its own disks"))
     } else if !at_once.is_empty() {
         decision.steps.extend(at_once);
         let cause = ctx.about_vm(ctx.source, "this has not finished");
-        (
-            "Unprotecting",
-            Wait::Step(Problem::new("Giving the VM back to its owner", cause)),
-        )
+        Wait::Step(Problem::new("Giving the VM back to its owner", cause))
     } else if let Some((cluster, why)) = ctx.unknown() {
-        (
-            condition::CLUSTER_UNREACHABLE,
-            Wait::Blocked(
-                ctx.unreachable(BLOCKED, cluster, why)
-                    .advise("Both clusters must be cleaned up"),
-            ),
-        )
+        reason = condition::CLUSTER_UNREACHABLE;
+        let problem = ctx.unreachable(BLOCKED, cluster, why);
+        Wait::Blocked(problem.advise("Both clusters must be cleaned up"))
     } else {
         match next(ctx, decision) {
             Ok(steps) => {
@@ -96,9 +85,9 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
                 decision.steps.extend(steps);
                 // With the last step the request itself goes.
                 let Some(step) = step else { return };
-                ("Unprotecting", Wait::Step(step))
+                Wait::Step(step)
             }
-            Err(wait) => ("Unprotecting", *wait),
+            Err(wait) => *wait,
         }
     };
     if let Some(machine) = machine.filter(|_| !begins) {
@@ -288,12 +277,7 @@ fn is_split(ctx: &RequestContext) -> bool {
 /// What the other conditions say stays true while the pair is taken apart.
 fn keep_current(ctx: &RequestContext, decision: &mut Decision) {
     let epoch = decision.status.role_epoch.unwrap_or(roles::FIRST_EPOCH);
-    let health = health::of(
-        &decision.status.volumes,
-        (ctx.source, ctx.s),
-        (ctx.target, ctx.t),
-        epoch,
-    );
+    let health = health::of(ctx, &decision.status.volumes, epoch);
     report::progress(ctx, decision, &health);
     let text = "The standby is no longer updated: the request is being deleted.";
     let type_ = condition::STANDBY_IN_STEP;
@@ -490,9 +474,7 @@ fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value
             );
         }
         if !at_rest {
-            let mut new = machine.clone();
-            downtime::hold(&mut new, ctx.guest());
-            return match ctx.patch_vm(source, machine, &new, "stop it to restore its own disks") {
+            return match downtime::stop_to_restore(ctx, machine) {
                 Some(step) => Ok(vec![step]),
                 None => in_progress(
                     Problem::new(
@@ -528,12 +510,7 @@ fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value
         }
     }
     let mut steps = state::use_plain(ctx, source, volumes);
-    steps.extend(ctx.patch_vm(
-        source,
-        machine,
-        &restored(ctx, source, machine),
-        "restore its own disks",
-    ));
+    steps.extend(restore(ctx, source, machine));
     Ok(steps)
 }
 
@@ -640,19 +617,8 @@ fn release_standby_vm(ctx: &RequestContext) -> Result<Option<Vec<Step>>, Box<Wai
         ));
     }
     let protected = disks::owner(standby) == Some(&ctx.owner());
-    let replicated = ctx
-        .seen
-        .request
-        .status
-        .as_ref()
-        .map_or(&[][..], |s| &s.volumes);
-    let mut steps = state::use_plain(ctx, ctx.target, replicated);
-    steps.extend(ctx.patch_vm(
-        ctx.target,
-        standby,
-        &restored(ctx, ctx.target, standby),
-        "restore its own disks",
-    ));
+    let mut steps = state::use_plain(ctx, ctx.target, ctx.seen.request.volumes());
+    steps.extend(restore(ctx, ctx.target, standby));
     Ok(Some(steps).filter(|steps| protected && !steps.is_empty()))
 }
 
@@ -693,30 +659,19 @@ fn tear_down(ctx: &RequestContext, decision: &Decision) -> Next {
         ));
     }
     for volume in &decision.status.volumes {
-        let claim = ctx
-            .s
-            .claim(&volume.pvc)
-            .filter(|c| backing::made(ctx, c) && c.metadata.deletion_timestamp.is_none());
-        if claim.is_some() && is_spare(ctx, volume) {
-            let (cluster, name) = (ctx.source.into(), volume.pvc.clone());
-            steps.push(Step::DeletePvc { cluster, name });
+        if is_spare(ctx, volume) {
+            steps.extend(backing::delete(ctx, ctx.source, &volume.pvc));
         }
     }
     if !ctx.keeps_standby() {
-        for (name, claim) in &ctx.t.pvcs {
-            let ours = claim.present().filter(|claim| backing::made(ctx, claim));
+        for name in ctx.t.pvcs.keys() {
             // The owner's VM on this side has a use for its copy of a claim that is gone.
             let named = ctx.t.vm.present().is_some_and(|vm| {
                 volumes::plan(vm)
                     .iter()
                     .any(|p| p.claim.as_ref() == Some(name) && p.fate == volumes::Fate::Copied)
             });
-            if !named && ours.is_some_and(|claim| claim.metadata.deletion_timestamp.is_none()) {
-                steps.push(Step::DeletePvc {
-                    cluster: ctx.target.into(),
-                    name: name.clone(),
-                });
-            }
+            steps.extend(backing::delete(ctx, ctx.target, name).filter(|_| !named));
         }
     }
     for (cluster, side) in [(ctx.source, ctx.s), (ctx.target, ctx.t)] {

@@ -266,7 +266,7 @@ fn machine<'a>(ctx: &RequestContext<'a>) -> Result<&'a Value, Verdict> {
 /// The request that holds this VM: one that has ports for it, or is older.
 fn protected_by_another(ctx: &RequestContext, vm: &Value) -> Option<String> {
     let other = ctx.seen.others.iter().find(|other| {
-        let holds = other.status.as_ref().is_some_and(|s| !s.volumes.is_empty());
+        let holds = !other.volumes().is_empty();
         // A request that was refused holds nothing and must not keep out the one that corrects it.
         let refused = other
             .status
