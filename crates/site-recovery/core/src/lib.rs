@@ -28,6 +28,7 @@ pub mod test_failover;
 pub mod vm;
 pub mod zone;
 
+use farshore_common::meta::has_finalizer;
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -37,10 +38,6 @@ fn is_replicated(request: &ProtectionRequest) -> bool {
     use ProtectionPhase::{Degraded, FailingOver, Protected};
     let phase = request.status.as_ref().and_then(|s| s.phase);
     matches!(phase, Some(Protected | Degraded | FailingOver))
-}
-
-fn has_finalizer(of: &ObjectMeta, finalizer: &str) -> bool {
-    of.finalizers.iter().flatten().any(|f| f == finalizer)
 }
 
 /// Orders objects by creation, then by name.

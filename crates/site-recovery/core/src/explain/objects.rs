@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::meta::named;
 use farshore_common::{Cause, Seen, conditions};
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::{
@@ -10,7 +11,6 @@ use farshore_site_recovery_api::{
 };
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use crate::replication;
 use crate::zone::{Fault, access};
@@ -72,7 +72,7 @@ impl ZoneObjects {
         let site = self.sites.get(&side.spec.cluster).and_then(Seen::present);
         match (site, &side.spec.node_name) {
             (Some(site), Some(name)) => {
-                named(&site.nodes, name, |n| &n.metadata).map_or(Seen::Absent, Seen::Present)
+                named(&site.nodes, name).map_or(Seen::Absent, Seen::Present)
             }
             _ => Seen::Unknown("it was not read".into()),
         }
@@ -149,12 +149,4 @@ pub fn unreachable_since<'a>(
         .chain(by_monitors)
         .map(|t| t.0)
         .min()
-}
-
-pub(super) fn named<'a, T>(
-    all: &'a [T],
-    name: &str,
-    meta: impl Fn(&T) -> &ObjectMeta,
-) -> Option<&'a T> {
-    all.iter().find(|o| meta(o).name.as_deref() == Some(name))
 }

@@ -1,5 +1,6 @@
 //! The nodes of the cause graph, and what each depends on.
 
+use farshore_common::meta::named;
 use farshore_common::{Cause, conditions};
 use farshore_site_recovery_api::conditions::{
     failover, group, replication, request, resource, test,
@@ -10,7 +11,7 @@ use farshore_site_recovery_api::{
 };
 use jiff::Timestamp;
 
-use super::objects::{ZoneObjects, named};
+use super::objects::ZoneObjects;
 use super::symptom::{self, Symptom};
 use super::{Link, ObjectKind};
 use crate::failover::resolve_members;
@@ -203,22 +204,18 @@ impl<'a> Part<'a> {
 impl ZoneObjects {
     pub(super) fn find(&self, kind: ObjectKind, name: &str) -> Option<Part<'_>> {
         Some(match kind {
-            ObjectKind::ProtectionZone => Part::Zone(named(&self.zones, name, |o| &o.metadata)?),
-            ObjectKind::ProtectionGroup => Part::Group(named(&self.groups, name, |o| &o.metadata)?),
-            ObjectKind::ProtectionRequest => {
-                Part::Request(named(&self.requests, name, |o| &o.metadata)?)
-            }
-            ObjectKind::FailoverRequest => {
-                Part::Failover(named(&self.failovers, name, |o| &o.metadata)?)
-            }
+            ObjectKind::ProtectionZone => Part::Zone(named(&self.zones, name)?),
+            ObjectKind::ProtectionGroup => Part::Group(named(&self.groups, name)?),
+            ObjectKind::ProtectionRequest => Part::Request(named(&self.requests, name)?),
+            ObjectKind::FailoverRequest => Part::Failover(named(&self.failovers, name)?),
             ObjectKind::VirtualMachine => {
                 let names =
                     |r: &&ProtectionRequest| r.spec.vm_name == name || r.vm().to_string() == name;
                 Part::Request(self.requests.iter().find(names)?)
             }
-            ObjectKind::TestFailover => Part::Test(named(&self.tests, name, |o| &o.metadata)?),
+            ObjectKind::TestFailover => Part::Test(named(&self.tests, name)?),
             ObjectKind::ReplicationGroupStatus => {
-                Part::Replication(named(&self.replication, name, |o| &o.metadata)?)
+                Part::Replication(named(&self.replication, name)?)
             }
             ObjectKind::DRBDResource => {
                 let is = |r: &&DRBDResource| r.metadata.name.as_deref() == Some(name);
@@ -260,7 +257,7 @@ impl ZoneObjects {
 
     /// The requests of a group.
     fn members(&self, group: &str) -> Vec<Part<'_>> {
-        let Some(group) = named(&self.groups, group, |g| &g.metadata) else {
+        let Some(group) = named(&self.groups, group) else {
             return vec![];
         };
         let (members, _) = resolve_members(group, &self.requests);

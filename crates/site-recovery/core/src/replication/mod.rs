@@ -203,14 +203,11 @@ fn worst_rpo(vms: &[VmReplication]) -> Option<i64> {
 fn judge(seen: &Observed, vms: &[VmReplication]) -> RpoStatus {
     let objective = seen.monitor.spec.rpo_objective_seconds;
     let percent = i64::from(seen.monitor.spec.at_risk_percent);
-    let never = !seen.unresolved.is_empty() || vms.iter().any(|v| v.current_rpo_seconds.is_none());
-    let worst = vms
-        .iter()
-        .filter_map(|v| v.current_rpo_seconds)
-        .max()
-        .unwrap_or(0);
+    let Some(worst) = worst_rpo(vms).filter(|_| seen.unresolved.is_empty()) else {
+        return RpoStatus::Violated;
+    };
     let near = objective > 0 && worst.saturating_mul(100) > objective.saturating_mul(percent);
-    if never || worst > objective {
+    if worst > objective {
         RpoStatus::Violated
     } else if near || vms.iter().any(|v| !vm::is_in_sync(v)) {
         RpoStatus::AtRisk

@@ -1,6 +1,5 @@
 //! The probe results of the clusters, for the zone's status.
 
-use farshore_common::conditions::{self, Truth};
 use farshore_common::{meta, status_differs};
 use farshore_site_recovery_api::conditions::zone as types;
 use farshore_site_recovery_api::zone::{
@@ -11,6 +10,7 @@ use super::super::access::CLUSTER_USABLE;
 use super::super::certificate::Certificate;
 use super::super::{Claim, Fault, Site};
 use super::Writer;
+use crate::new_condition::NewCondition;
 
 impl Writer<'_> {
     /// What the clusters are: the status without this cycle's phase and the conditions of the whole zone.
@@ -83,15 +83,9 @@ impl Writer<'_> {
                 || failed.iter().any(|(type_, _)| *type_ == c.type_)
         });
         for (type_, fault) in failed {
-            conditions::set(
-                &mut status.conditions,
-                &type_,
-                Truth::False,
-                &fault.reason,
-                fault.cause.to_string(),
-                status.observed_generation,
-                self.now,
-            );
+            let found = NewCondition::unmet(&fault.reason, fault.cause.to_string());
+            let generation = status.observed_generation;
+            found.set(&mut status.conditions, &type_, generation, self.now);
         }
     }
 
