@@ -1,6 +1,7 @@
 //! Kinds that are handled as JSON.
 
 use serde::Serialize;
+use serde_json::Value;
 
 /// How requests and manifests name a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -15,6 +16,13 @@ pub struct Kind {
 }
 
 impl Kind {
+    /// The object of this kind that has these other fields.
+    pub fn manifest(self, mut fields: Value) -> Value {
+        fields["apiVersion"] = self.api_version.into();
+        fields["kind"] = self.kind.into();
+        fields
+    }
+
     /// The API path of an object, or of a collection if `name` is empty. None if a name is invalid: names come from stored
     /// objects, and must not lead to another resource.
     pub fn path(self, namespace: &str, name: &str) -> Option<String> {

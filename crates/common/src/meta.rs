@@ -59,3 +59,8 @@ pub fn entry<'a>(map: &'a Option<BTreeMap<String, String>>, key: &str) -> Option
 pub fn time(now: Timestamp) -> Time {
     Time(crate::conditions::whole_second(now))
 }
+
+/// A stored time, or `default` if there is none.
+pub fn time_or(stored: &Option<Time>, default: Timestamp) -> Timestamp {
+    stored.as_ref().map_or(default, |at| at.0)
+}

@@ -25,11 +25,8 @@ pub fn is_ready(pod: &Pod) -> bool {
 
 /// The review that asks whether the requester may do this with pods. RBAC and admission both refuse with 403.
 pub fn access_review(verb: &str, namespace: &str) -> Value {
-    json!({
-        "apiVersion": SELF_ACCESS_REVIEW.api_version,
-        "kind": SELF_ACCESS_REVIEW.kind,
-        "spec": {"resourceAttributes": {"verb": verb, "resource": "pods", "namespace": namespace}},
-    })
+    let attributes = json!({"verb": verb, "resource": "pods", "namespace": namespace});
+    SELF_ACCESS_REVIEW.manifest(json!({"spec": {"resourceAttributes": attributes}}))
 }
 
 /// An object that another one names.
