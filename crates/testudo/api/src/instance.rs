@@ -1,12 +1,14 @@
 //! DisasterInstance: one protected application, and which cluster runs it.
 
 use farshore_common::conditions;
+use farshore_common::text::given;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::app_restore::Part;
 use super::config::DisasterConfig;
 use super::operation_type::OperationType;
 use super::restore_policy::RestorePolicy;
@@ -258,14 +260,21 @@ impl DisasterInstance {
         Some(self.status.as_ref()?.rpo.as_ref()?.recovery_point.0)
     }
 
+    /// The name of one sync's DisasterPolicy: its own, else the config's.
+    pub fn policy<'a>(&'a self, config: &'a DisasterConfig, part: Part) -> Option<&'a str> {
+        let (own, default) = (&self.spec, &config.spec);
+        let names = match part {
+            Part::Data => [&own.data_sync_policy, &default.data_sync_policy],
+            Part::Resources => [&own.resource_sync_policy, &default.resource_sync_policy],
+        };
+        names.into_iter().find_map(given)
+    }
+
     /// The warning for syncs that have no DisasterPolicy, neither its own nor the config's. Testudo has no RPO target: it
     /// reports an instance as Protected at any age, until a sync fails or is paused.
     pub fn unscheduled(&self, config: &DisasterConfig) -> Option<String> {
-        let (own, default) = (&self.spec, &config.spec);
-        let lacks = |names: [&Option<String>; 2]| names.into_iter().flatten().all(String::is_empty);
-        let data = lacks([&own.data_sync_policy, &default.data_sync_policy]);
-        let resources = lacks([&own.resource_sync_policy, &default.resource_sync_policy]);
-        let (what, fields) = match (data, resources) {
+        let lacks = |part| self.policy(config, part).is_none();
+        let (what, fields) = match (lacks(Part::Data), lacks(Part::Resources)) {
             (true, true) => (
                 "data and resources",
                 "dataSyncPolicy and spec.resourceSyncPolicy",

@@ -287,6 +287,17 @@ impl SyncStatus {
         let mut latest_first = self.history.iter().rev();
         latest_first.find(|run| run.manual.as_deref() == Some(manual))
     }
+
+    /// The run that has left the volumes on this cluster partly written.
+    pub fn torn_on(&self, cluster: &str) -> Option<&Run> {
+        self.torn.iter().find(|run| run.target_cluster == cluster)
+    }
+
+    /// The conditions that report how the standby differs from the source.
+    pub fn differences(&self) -> impl Iterator<Item = &Condition> {
+        let types = || condition::differences().chain([condition::STALE_FILES]);
+        (self.conditions.iter()).filter(move |c| types().any(|type_| c.type_ == type_))
+    }
 }
 
 string_enum! {
@@ -354,6 +365,11 @@ pub struct Run {
 }
 
 impl Run {
+    /// Whether it synced to this cluster, and did not start before `since`.
+    pub fn is_for(&self, cluster: &str, since: Option<&Time>) -> bool {
+        self.target_cluster == cluster && Some(&self.start_time) >= since
+    }
+
     /// Whether it ended, and well.
     pub fn succeeded(&self) -> bool {
         matches!(self.status, Some(RunResult::Completed | RunResult::Skipped))
