@@ -1,6 +1,6 @@
 //! Whether a registered cluster and its Velero can take backups and restore them.
 
-use farshore_common::conditions::{self, CERTIFICATE_INVALID};
+use farshore_common::conditions::CERTIFICATE_INVALID;
 use farshore_common::hub::{self, COPIED, NOT_COPIED};
 use farshore_common::meta;
 use farshore_common::text::shell;
@@ -204,6 +204,7 @@ impl Probe {
             };
             unusable(name, why).advise(advice).to_string()
         };
+        let absent = |what: String| (NOT_RUNNING, lacks(format!("{what} does not exist")));
         let missing = self.missing_kinds();
         let is_incomplete = !missing.is_empty() || self.server.is_null() || self.agents.is_null();
         let (reason, message) =
@@ -213,20 +214,14 @@ impl Probe {
                 let why = format!("velero.io/v1 lacks {}", words::list(&missing));
                 ("VeleroCRDVersionIncompatible", lacks(why))
             } else if self.server.is_null() {
-                (
-                    NOT_RUNNING,
-                    lacks(format!("Deployment {namespace}/velero does not exist")),
-                )
+                absent(format!("Deployment {namespace}/velero"))
             } else if count(&self.server, "readyReplicas") == 0 {
                 (
                     NOT_RUNNING,
                     down(format!("Deployment {namespace}/velero has no ready pod")),
                 )
             } else if self.agents.is_null() {
-                (
-                    NOT_RUNNING,
-                    lacks(format!("DaemonSet {namespace}/node-agent does not exist")),
-                )
+                absent(format!("DaemonSet {namespace}/node-agent"))
             } else if count(&self.agents, "numberReady") == 0 {
                 // Only its events show that Pod Security refuses its pods.
                 let agents = ObjectRef::new("DaemonSet", namespace, "node-agent").on(name);
@@ -260,27 +255,20 @@ fn limits(reported: &str) -> Option<String> {
     (!lacking.is_empty()).then(|| format!("Velero is {reported}. {}", lacking.join(" ")))
 }
 
-/// Sets the condition VeleroManaged, and returns the event for a new reason.
-fn report_installation(
-    status: &mut ClusterStatus,
-    cluster: &Cluster,
-    install: Option<&Decision>,
-    now: Timestamp,
-) -> Option<Note> {
-    let all = &mut status.conditions;
+/// Sets the condition VeleroManaged, with an event for a new reason.
+fn report_installation(report: &mut Report, install: Option<&Decision>) {
     let Some(Decision { state, message, .. }) = install else {
-        conditions::remove(all, VELERO_MANAGED);
-        return None;
+        return report.warn(VELERO_MANAGED, None);
     };
     let (truth, reason) = state.condition();
-    let is_new = conditions::get(all, VELERO_MANAGED).is_none_or(|c| c.reason != reason);
-    let generation = cluster.metadata.generation;
-    conditions::set(all, VELERO_MANAGED, truth, reason, message, generation, now);
-    match state {
-        _ if !is_new => None,
-        State::Installing => Some(Note::normal(reason, message)),
-        State::PermissionDenied | State::Failed => Some(Note::warning(reason, message)),
-        _ => None,
+    // Ready may have had the same reason.
+    report.notes.retain(|note| note.reason != reason);
+    if report.set(VELERO_MANAGED, truth, reason, message) {
+        report.notes.extend(match state {
+            State::Installing => Some(Note::normal(reason, message)),
+            State::PermissionDenied | State::Failed => Some(Note::warning(reason, message)),
+            _ => None,
+        });
     }
 }
 
@@ -441,10 +429,9 @@ pub fn decide(
             .map(expiry),
     );
     report.warn("DeletionBlocked", deletion_blocked(users));
-    let mut notes = report.notes;
-    let installation = install.map(|install| install.state.condition().1);
-    notes.retain(|note| note.reason != VERSION_PENDING && Some(&*note.reason) != installation);
-    notes.extend(report_installation(&mut status, cluster, install, now));
+    report.notes.retain(|note| note.reason != VERSION_PENDING);
+    report_installation(&mut report, install);
+    let notes = report.notes;
 
     status.status = Some(phase);
     status.endpoint = seen.endpoint.clone().or(status.endpoint);
@@ -462,6 +449,7 @@ pub fn decide(
 
 #[cfg(test)]
 mod tests {
+    use farshore_common::conditions;
     use serde_json::json;
 
     use super::*;

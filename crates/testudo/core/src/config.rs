@@ -1,7 +1,6 @@
 //! Whether syncs can run between the two clusters of a DisasterConfig.
 
-use farshore_common::text::shell;
-use farshore_common::{Cause, Note, Problem};
+use farshore_common::{Cause, Note, Problem, words};
 use farshore_testudo_api::config::{ConfigPhase, DisasterConfig, DisasterConfigStatus};
 use farshore_testudo_api::{Cluster, StorageRepository};
 use jiff::Timestamp;
@@ -14,8 +13,7 @@ pub type Unready = (ConfigPhase, Fault);
 /// Checks what a config names; each is None if it does not exist.
 pub fn check(
     config: &DisasterConfig,
-    source: Option<&Cluster>,
-    target: Option<&Cluster>,
+    [source, target]: [Option<&Cluster>; 2],
     repository: Option<&StorageRepository>,
 ) -> Result<(), Unready> {
     let spec = &config.spec;
@@ -76,10 +74,7 @@ pub fn check(
 
 /// A cluster's Velero cannot use the repository, for this reason.
 pub fn without_location(cluster: &str, namespace: &str, why: Cause) -> Unready {
-    let command = format!(
-        "kubectl --context {} -n {namespace} describe backupstoragelocations",
-        shell(cluster)
-    );
+    let command = words::kubectl(cluster, namespace, "describe backupstoragelocations");
     let fact = format!("Velero on {cluster} cannot use the bucket");
     let message = Problem::new(fact, why).run(command).to_string();
     (

@@ -22,7 +22,7 @@ use farshore_testudo_api::operation::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::instance::Syncs;
+use super::instance::{SyncView, Syncs};
 use super::operation::drill_steps;
 use super::readiness::unavailable;
 
@@ -191,19 +191,16 @@ impl Decision {
                 ))
             })
             .collect();
-        let syncs = || members.iter().map(|(_, syncs)| syncs);
+        let oldest = |of: fn(&Syncs) -> &SyncView| {
+            let all = members.iter().map(|(_, syncs)| &of(syncs).status);
+            all.map(|it| it.last_sync_time.clone()).min().flatten()
+        };
         self.status.validation_results = Some(ValidationResults {
             cluster_reachable: unreachable.is_none(),
             instance_valid: validation_error.is_none(),
             backup_available: modes.is_ok(),
-            last_data_sync_time: syncs()
-                .map(|s| s.data.status.last_sync_time.clone())
-                .min()
-                .flatten(),
-            last_resource_sync_time: syncs()
-                .map(|s| s.resources.status.last_sync_time.clone())
-                .min()
-                .flatten(),
+            last_data_sync_time: oldest(|it| &it.data),
+            last_resource_sync_time: oldest(|it| &it.resources),
         });
         let clusters: Vec<_> = seen.namespaces.keys().cloned().collect();
         let cluster = match clusters.as_slice() {

@@ -19,6 +19,7 @@ pub mod readiness;
 pub mod rebuild;
 pub mod recoverable;
 pub mod schedule;
+mod selectors;
 pub mod settings;
 pub mod statistics;
 pub mod storage;

@@ -3,9 +3,11 @@
 use farshore_common::meta;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::storage::AddressingStyle;
-use farshore_testudo_api::{Cluster, StorageRepository, names, velero};
+use farshore_testudo_api::{Cluster, StorageRepository, names};
 use farshore_velero::location::Location;
 use serde_json::{Value, json};
+
+use crate::kinds;
 
 /// The first Velero that restores files through a read-only location on a cluster that has never seen the repository.
 pub(crate) const READ_ONLY_SINCE: [u32; 3] = [1, 18, 1];
@@ -80,15 +82,13 @@ pub fn manifest(
     // pass; anything shorter skips none. No restore waits for a pass.
     spec["backupSyncPeriod"] = json!("15s");
     spec["validationFrequency"] = json!("15s");
-    json!({
-        "apiVersion": velero::API_VERSION,
-        "kind": "BackupStorageLocation",
+    kinds::BACKUP_STORAGE_LOCATION.manifest(json!({
         "metadata": {
             "name": names::location(name, source),
             "labels": {labels::STORAGE_REPOSITORY: names::label(name)},
         },
         "spec": spec,
-    })
+    }))
 }
 
 /// Why a location that exists must not be changed into the wanted one: the name is somebody else's. Repository `a` with

@@ -88,10 +88,7 @@ async fn observe(cx: &Context, remote: &ClusterClient, mut app: AppBackup) -> Re
         .velero(kinds::BACKUP)
         .look_all(&manifests::selector(&app, &remote.name))
         .await;
-    let policy = match app_backup::policy_of(&app) {
-        Some(name) => cx.hub().get(name).await?,
-        None => None,
-    };
+    let policy = cx.named(app_backup::policy_of(&app)).await?;
     let schedule = if may_have_schedule(&app) {
         remote
             .velero(kinds::SCHEDULE)

@@ -149,6 +149,10 @@ fn expiry(token: &str) -> Option<Timestamp> {
     Timestamp::from_second(serde_json::from_slice::<Value>(&claims).ok()?["exp"].as_i64()?).ok()
 }
 
+async fn count(remote: &ClusterClient, kind: kinds::Kind) -> Result<i64> {
+    Ok(remote.view::<IgnoredAny>(kind, "").list("").await?.len() as i64)
+}
+
 async fn ask(remote: &ClusterClient, cluster: &Cluster) -> Result<Probe> {
     let system = remote
         .json(kinds::NAMESPACE, "")
@@ -157,16 +161,8 @@ async fn ask(remote: &ClusterClient, cluster: &Cluster) -> Result<Probe> {
     let mut probed = Probe {
         version: text(&remote.at("/version").await?.unwrap_or_default()["gitVersion"]),
         uid: text(&system["metadata"]["uid"]),
-        nodes: remote
-            .view::<IgnoredAny>(kinds::NODE, "")
-            .list("")
-            .await?
-            .len() as i64,
-        namespaces: remote
-            .view::<IgnoredAny>(kinds::NAMESPACE, "")
-            .list("")
-            .await?
-            .len() as i64,
+        nodes: count(remote, kinds::NODE).await?,
+        namespaces: count(remote, kinds::NAMESPACE).await?,
         namespace: remote.namespace.clone(),
         ..Probe::default()
     };

@@ -23,24 +23,14 @@ pub(crate) async fn reconcile(cx: &Context, mut config: DisasterConfig) -> Resul
         .hub::<StorageRepository>()
         .get(config.spec.repository())
         .await?;
-    let unready = match check(
-        &config,
-        source.as_ref(),
-        target.as_ref(),
-        repository.as_ref(),
-    ) {
+    let clusters = [source.as_ref(), target.as_ref()];
+    let unready = match check(&config, clusters, repository.as_ref()) {
         Ok(()) => probe::confirmed(config.is_ready(), || locations(cx, &config))
             .await
             .err(),
         Err(unready) => Some(unready),
     };
-    let (status, notes) = decide(
-        &config,
-        [source.as_ref(), target.as_ref()],
-        unready,
-        &users,
-        cx.now(),
-    );
+    let (status, notes) = decide(&config, clusters, unready, &users, cx.now());
     cx.write_status(&mut config, &status).await?;
     cx.publish(&config, &notes).await;
     Ok(Requeue::After(INTERVAL))

@@ -13,12 +13,14 @@ use farshore_runtime::frame::{
     ClusterClient, Engine, Frame, Objects, Own, Readable, Watch, kubeconfig, lock,
 };
 use farshore_testudo_api::cluster_settings::ClusterSettings;
-use farshore_testudo_api::meta::MANAGER;
-use farshore_testudo_api::{API_VERSION, Cluster, GROUP, StorageRepository, velero};
+use farshore_testudo_api::meta::{MANAGER, labels};
+use farshore_testudo_api::{
+    API_VERSION, Cluster, DisasterInstance, GROUP, StorageRepository, names, velero,
+};
 use farshore_testudo_core::settings::Settings;
 use farshore_testudo_core::{kinds, readiness};
 use futures::future::BoxFuture;
-use kube::ResourceExt;
+use kube::{Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -153,6 +155,12 @@ impl Context {
         self.own(&self.process().namespace)
     }
 
+    /// The object that an optional field names, if it exists.
+    pub async fn named<K: Own>(&self, name: Option<&str>) -> Result<Option<K>> {
+        let Some(name) = name else { return Ok(None) };
+        self.hub::<K>().get(name).await
+    }
+
     /// Objects of another kind in the operator's namespace.
     pub fn hub_json(&self, kind: Kind) -> Objects<Value> {
         self.local(kind, &self.process().namespace)
@@ -168,6 +176,17 @@ impl Context {
     pub async fn warn<K: Own>(&self, about: &K, reason: &str, message: String) {
         self.publish(about, &[Note::warning(reason, message)]).await;
     }
+}
+
+/// The selector of the objects that have a name in this label.
+pub(crate) fn labelled(key: &str, name: &str) -> String {
+    format!("{key}={}", names::label(name))
+}
+
+/// The metadata of an object that belongs to an instance.
+pub(crate) fn owned_by(instance: &DisasterInstance, name: &str) -> Value {
+    let labels = json!({labels::INSTANCE: names::label(&instance.name_any())});
+    json!({"name": name, "labels": labels, "ownerReferences": [instance.controller_owner_ref(&())]})
 }
 
 /// The kubeconfig of a cluster, from wherever its spec has it.

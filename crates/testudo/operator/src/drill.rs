@@ -60,14 +60,8 @@ async fn observe(cx: &Context, drill: DisasterDrill) -> Result<Observed> {
             );
         }
     }
-    let operation = match drill
-        .status
-        .as_ref()
-        .and_then(|status| status.operation_name.as_ref())
-    {
-        Some(name) => cx.hub().get(name).await?,
-        None => None,
-    };
+    let name = (drill.status.as_ref()).and_then(|status| status.operation_name.as_deref());
+    let operation = cx.named(name).await?;
     Ok(Observed {
         drill,
         members,

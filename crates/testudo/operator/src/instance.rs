@@ -11,17 +11,18 @@ use farshore_testudo_api::instance::{DisasterInstance, FsmState, Rpo, Trend, con
 use farshore_testudo_api::meta::{finalizers, labels};
 use farshore_testudo_api::operation::{DisasterOperation, OperationState};
 use farshore_testudo_api::sync::{DataSync, ResourceSync};
-use farshore_testudo_api::{DisasterDrill, names};
+use farshore_testudo_api::{DisasterDrill, DisasterPolicy, names};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
-use farshore_testudo_core::instance::{Action, Observed, Syncs, decide, policy_name};
+use farshore_testudo_core::instance::{Action, Observed, Syncs, decide};
 use farshore_testudo_core::{kinds, queue};
 use jiff::Timestamp;
+use kube::ResourceExt;
 use kube::api::ObjectMeta;
-use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::application::{self, Depth};
+use crate::context::{labelled, owned_by};
 use crate::recoverable::{self, Refresh};
 use crate::{Context, Requeue, Result, in_use};
 
@@ -98,12 +99,8 @@ async fn observe(
         .await?;
     let mut policies = Vec::new();
     for part in [Part::Resources, Part::Data] {
-        if let Some(name) = config
-            .as_ref()
-            .and_then(|config| policy_name(&instance, config, part))
-        {
-            policies.extend(cx.hub().get(name).await?);
-        }
+        let name = config.as_ref().and_then(|it| instance.policy(it, part));
+        policies.extend(cx.named::<DisasterPolicy>(name).await?);
     }
     let mut rivals = None;
     if overlap::is_due(&instance, applications.is_some(), cx.now()) {
@@ -187,10 +184,7 @@ async fn earlier_instances(
 }
 
 fn may_drift(instance: &DisasterInstance) -> bool {
-    let drift = instance
-        .status
-        .as_ref()
-        .and_then(|status| conditions::get(&status.conditions, condition::ROLE_DRIFT));
+    let drift = conditions::get(instance.conditions(), condition::ROLE_DRIFT);
     drift.is_none_or(|drift| drift.status == "True")
 }
 
@@ -200,13 +194,8 @@ pub(crate) async fn operations(
     instance: &DisasterInstance,
 ) -> Result<Vec<DisasterOperation>> {
     let api = cx.hub::<DisasterOperation>();
-    let mut all = api
-        .list(&format!(
-            "{}={}",
-            labels::INSTANCE,
-            names::label(&instance.name_any())
-        ))
-        .await?;
+    let own = labelled(labels::INSTANCE, &instance.name_any());
+    let mut all = api.list(&own).await?;
     // One whose label was taken off is not gone.
     if let Some(current) = instance.current_operation()
         && queue::holder(instance, &all).is_none()
@@ -245,16 +234,9 @@ async fn create_sync(
     trigger: Value,
 ) -> Result<()> {
     let (kind, name) = (kinds::sync(part), instance.name_any());
-    let manifest = json!({
-        "apiVersion": kind.api_version,
-        "kind": kind.kind,
-        "metadata": {
-            "name": kinds::sync_name(part, &name),
-            "labels": {labels::INSTANCE: names::label(&name)},
-            "ownerReferences": [instance.controller_owner_ref(&())],
-        },
-        "spec": {"instance": name, "trigger": trigger},
-    });
+    let metadata = owned_by(instance, &kinds::sync_name(part, &name));
+    let spec = json!({"instance": name, "trigger": trigger});
+    let manifest = kind.manifest(json!({"metadata": metadata, "spec": spec}));
     cx.hub_json(kind).create(&manifest).await.map(drop)
 }
 
@@ -280,12 +262,11 @@ pub(crate) fn export_metrics(
         instance.status.as_ref()?.rpo.as_ref()
     }
     fn recoverable(instance: &DisasterInstance) -> Option<bool> {
-        let all = &instance.status.as_ref()?.conditions;
-        let known = conditions::get(all, condition::RECOVERABLE)?;
+        let known = conditions::get(instance.conditions(), condition::RECOVERABLE)?;
         (known.status != "Unknown").then(|| known.status == "True")
     }
     let rpo_seconds =
-        |i: &DisasterInstance| Some(now.duration_since(rpo(i)?.recovery_point.0).as_secs());
+        |i: &DisasterInstance| Some(now.duration_since(i.recovery_point()?).as_secs());
     let applications = instances.iter().map(|i| {
         // A drill that has failed keeps its reason.
         let passed = drills.iter().filter_map(|drill| {

@@ -15,6 +15,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
+use crate::context::labelled;
 use crate::{ClusterClient, Context, ReconcileError, Requeue, Result, Velero, in_use, probe};
 
 /// Time between two counts of what a bucket holds.
@@ -99,11 +100,7 @@ async fn withdraw(cx: &Context, repository: &StorageRepository) -> Result<()> {
 /// Takes a repository's locations and keys from one cluster.
 pub(crate) async fn withdraw_from(cluster: &ClusterClient, repository: &str) -> Result<()> {
     let locations = cluster.velero::<Value>(kinds::BACKUP_STORAGE_LOCATION);
-    let selector = format!(
-        "{}={}",
-        meta::labels::STORAGE_REPOSITORY,
-        names::label(repository)
-    );
+    let selector = labelled(meta::labels::STORAGE_REPOSITORY, repository);
     for location in locations.list(&selector).await? {
         locations.delete(object::name(&location)).await?;
     }

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use farshore_common::meta::time_or;
 use farshore_common::{Cause, Note, Problem, Seen, words};
 use farshore_testudo_api::app_backup::{AppBackup, AppBackupStatus, BackupRecord, BackupState};
 use farshore_testudo_api::velero;
@@ -105,11 +106,7 @@ pub(super) fn follow(status: &mut AppBackupStatus, seen: &Observed, now: Timesta
         .and_then(|r| r.request_timestamp.as_ref())
         .map(|at| at.0);
     for backup in backups {
-        let created = backup
-            .metadata
-            .creation_timestamp
-            .as_ref()
-            .map_or(now, |at| at.0);
+        let created = time_or(&backup.metadata.creation_timestamp, now);
         let known = status.history.iter().any(|r| r.name == backup.name());
         if !known && Some(created) > oldest && backup.status.phase() != "Deleting" {
             status
@@ -117,10 +114,9 @@ pub(super) fn follow(status: &mut AppBackupStatus, seen: &Observed, now: Timesta
                 .push(requested(backup.name(), &seen.app, created));
         }
     }
-    let live = |record: &BackupRecord| {
-        backups
-            .iter()
-            .find(|b| b.name() == record.name && b.status.phase() != "Deleting")
+    let live = |r: &BackupRecord| {
+        seen.backup(&r.name)
+            .filter(|b| b.status.phase() != "Deleting")
     };
     status.history.retain(|r| {
         r.managed_status != BackupState::Completed || r.cluster != *cluster || live(r).is_some()
@@ -206,7 +202,7 @@ fn why_failed(name: &str, live: &velero::Status, seen: &Observed) -> String {
 pub(super) fn idle(record: &BackupRecord, seen: &Observed) -> Option<(Timestamp, String)> {
     let (since, why) = volumes::idle(&volumes::of(&seen.volumes, &record.name))?;
     // A cluster whose clock is behind does not shorten the time.
-    let asked = record.request_timestamp.as_ref().map_or(since, |at| at.0);
+    let asked = time_or(&record.request_timestamp, since);
     Some((since.max(asked), why))
 }
 
@@ -226,12 +222,9 @@ pub(super) fn expire(
     let Observed { settings, .. } = seen;
     let mut deadlines = Vec::new();
     for record in running(status) {
-        let asked = record.request_timestamp.as_ref().map_or(now, |at| at.0);
+        let asked = time_or(&record.request_timestamp, now);
         // A cluster whose clock is behind does not shorten the time.
-        let began = record
-            .start_timestamp
-            .as_ref()
-            .map_or(asked, |at| at.0.max(asked));
+        let began = time_or(&record.start_timestamp, asked).max(asked);
         let own = match record.phase.as_str() {
             REQUESTED => (
                 asked,

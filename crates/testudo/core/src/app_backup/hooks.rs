@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
 use super::Observed;
+use crate::selectors;
 
 /// Characters of a command beyond which it is not shown. A part of a command is of no use.
 const LONGEST_COMMAND: usize = 600;
@@ -103,13 +104,10 @@ fn existed_at(pod: &Pod, at: Option<&Time>) -> bool {
 }
 
 fn selects(spec: &BackupSpec, pod: &Pod) -> bool {
-    let mut selectors = (spec.label_selector.iter())
-        .chain(&spec.or_label_selectors)
-        .peekable();
     let (included, excluded) = (&spec.included_namespaces, &spec.excluded_namespaces);
     in_namespaces(included, excluded, pod)
         && object::label(pod, "velero.io/exclude-from-backup") != "true"
-        && (selectors.peek().is_none() || selectors.any(|s| object::matches(s, pod)))
+        && selectors::select(&spec.label_selector, &spec.or_label_selectors, pod)
 }
 
 /// A pattern is taken by its beginning: a pod too many is named, never one too few.

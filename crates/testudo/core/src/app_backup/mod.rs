@@ -397,9 +397,7 @@ fn summarize(
     status.latest_backup_status = latest.map(|r| r.managed_status);
     if let Some(backups) = seen.backups.present() {
         status.total_backups = backups.len() as i64;
-        status.backup_status = latest
-            .and_then(|r| backups.iter().find(|b| b.name() == r.name))
-            .map(|b| b.status.clone());
+        status.backup_status = latest.and_then(|r| Some(seen.backup(&r.name)?.status.clone()));
     }
     let refused = seen
         .schedule

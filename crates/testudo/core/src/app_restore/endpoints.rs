@@ -5,12 +5,12 @@ use farshore_common::kinds;
 use farshore_common::object::{find, items, label, name, namespace};
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use farshore_testudo_api::velero::RestoreSpec;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelectorRequirement;
 use serde_json::Value;
 
 use super::plan::Contents;
 use crate::kinds::{Kind, SERVICE, group_resource};
 use crate::modifiers::system::{patch, rule};
+use crate::selectors::require;
 
 kinds! {
     ENDPOINTS = "v1" "Endpoints" "endpoints";
@@ -92,12 +92,7 @@ pub(super) fn narrow(contents: &Contents, template: &mut RestoreSpec) {
         let resource = group_resource(kind);
         if !(saved(contents, kind).iter()).all(|object| is_generated(contents, object)) {
             let selector = template.label_selector.get_or_insert_default();
-            let expressions = selector.match_expressions.get_or_insert_default();
-            expressions.push(LabelSelectorRequirement {
-                key: key.into(),
-                operator: "NotIn".into(),
-                values: Some(managers.iter().map(|&manager| manager.into()).collect()),
-            });
+            require(selector, key, "NotIn", managers);
         // Velero refuses a resource that is in both lists.
         } else if !template.included_resources.contains(&resource)
             && !template.excluded_resources.contains(&resource)

@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::object::{label, name, namespace};
+use farshore_common::object::label;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part};
 use farshore_testudo_api::restore_policy::{FieldMatch, ResourceModifierRule};
 use farshore_testudo_api::velero::RestoreSpec;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelectorRequirement;
 use serde_json::Value;
 
 use super::plan::{Contents, takes};
 use super::skeleton;
-use crate::application::{FurtherKinds, Unusable, WorkloadKind, is_derived, resource};
+use crate::application::{FurtherKinds, Unusable, WorkloadKind, is_derived};
 use crate::kinds::{self, Kind, group_resource};
 use crate::modifiers::system::{patch, rule};
+use crate::selectors::require;
 
 /// The labels by which a Deployment, a Rollout and a DeploymentConfig mark the sets that they make.
 const DERIVED_LABELS: [&str; 3] = [
@@ -62,10 +62,7 @@ impl<'a> Held<'a> {
     /// Their entries in the record of replicas.
     pub fn replicas(&self) -> BTreeMap<String, i32> {
         let entries = self.all().filter_map(|(kind, object)| {
-            let replicas = skeleton::recorded(kind.api(), &kind.normalized(object.clone()))?;
-            let resource = resource(kind.api());
-            let key = format!("{}/{resource}/{}", namespace(object), name(object));
-            Some((key, replicas))
+            skeleton::recorded(kind.api(), &kind.normalized(object.clone()))
         });
         entries.collect()
     }
@@ -114,19 +111,14 @@ impl<'a> Held<'a> {
             }
         }
         for (key, values) in derived {
-            let requirement = LabelSelectorRequirement {
-                key: key.into(),
-                operator: "NotIn".into(),
-                values: Some(values.into_iter().map(Into::into).collect()),
-            };
+            let values = Vec::from_iter(values);
             // Velero takes one selector or a list of them, never both.
             if restore.or_label_selectors.is_empty() {
                 restore.label_selector.get_or_insert_default();
             }
             let selectors = restore.label_selector.iter_mut();
             for selector in selectors.chain(&mut restore.or_label_selectors) {
-                let all = selector.match_expressions.get_or_insert_default();
-                all.push(requirement.clone());
+                require(selector, key, "NotIn", &values);
             }
         }
     }

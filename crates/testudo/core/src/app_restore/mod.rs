@@ -43,7 +43,7 @@ use super::kinds::Kind;
 use super::readiness::{Fault, unavailable};
 use super::schedule;
 use super::settings::Settings;
-use crate::application::FurtherKinds;
+use crate::application::{FurtherKinds, TrafficlessPod};
 
 /// The shortest and the longest time between looks while pods are waited for, which wake nobody.
 const SOON: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
@@ -149,14 +149,7 @@ pub enum Step {
         size: String,
     },
     /// Deletes a trafficless pod, and never one that took its name.
-    DeletePod {
-        /// Its namespace.
-        namespace: String,
-        /// Its name.
-        name: String,
-        /// Its UID.
-        uid: String,
-    },
+    DeletePod(TrafficlessPod),
 }
 
 /// What to do. The status is written before the steps.
@@ -329,15 +322,11 @@ impl<'a> Pass<'a> {
     }
 
     fn since(&self) -> Timestamp {
-        self.out.status.since.as_ref().map_or(self.now, |at| at.0)
+        meta::time_or(&self.out.status.since, self.now)
     }
 
     fn last_progress(&self) -> Timestamp {
-        self.out
-            .status
-            .last_progress_time
-            .as_ref()
-            .map_or(self.now, |at| at.0)
+        meta::time_or(&self.out.status.last_progress_time, self.now)
     }
 
     /// Looks again for pods, the later the longer they have been waited for.
@@ -442,11 +431,8 @@ impl<'a> Pass<'a> {
     fn delete_pod(&mut self, pod: &Pod) {
         self.poll_pods();
         if !object::is_deleted(pod) {
-            self.out.steps.push(Step::DeletePod {
-                namespace: object::namespace(pod).into(),
-                name: object::name(pod).into(),
-                uid: object::uid(pod).into(),
-            });
+            let pod = TrafficlessPod::read(pod);
+            self.out.steps.push(Step::DeletePod(pod));
         }
     }
 }

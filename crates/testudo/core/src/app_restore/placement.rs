@@ -48,10 +48,8 @@ pub(super) fn carriers<'a>(
 ) -> Vec<Carrier<'a>> {
     let carrier = |pod: &'a Value| {
         let there = mapped(&spec.template, namespace(pod));
-        let claims: Vec<&str> = (plan.volumes.iter())
-            .filter(|v| v.namespace == there && v.pod.as_deref() == Some(name(pod)))
-            .map(|v| v.pvc.as_str())
-            .collect();
+        let volumes = plan.volumes_through(pod, there).into_iter();
+        let claims: Vec<&str> = volumes.map(|v| v.pvc.as_str()).collect();
         let binds = claims.iter().any(|claim| {
             let class = match find(&target.claims, there, claim) {
                 Some(live) if phase(live) == "Bound" => return false,

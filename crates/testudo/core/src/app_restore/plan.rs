@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use farshore_common::object::{
-    self, has_finished, is_deleted, is_owned_by, items, name, namespace, phase, text, volumes_of,
+    has_finished, is_deleted, is_owned_by, items, name, namespace, phase, text, volumes_of,
 };
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume, VolumeState};
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
@@ -16,6 +16,7 @@ use sha2::{Digest, Sha256};
 use super::skeleton::{self, WORKLOADS};
 use crate::application::excludes;
 use crate::kinds::{self, Kind, group_resource};
+use crate::selectors;
 
 /// The parts of a stored backup that matter here.
 #[derive(Clone, Debug, Default)]
@@ -46,18 +47,13 @@ fn indexed() -> impl Iterator<Item = Kind> {
 }
 
 impl Contents {
-    /// Notes the resource of a file in a backup's archive.
-    pub fn note(&mut self, path: &str) {
+    /// Takes a file of a backup's archive.
+    pub fn add(&mut self, path: &str, file: impl io::Read) -> io::Result<()> {
         if let ["resources", resource, "namespaces", namespace, _] =
             path.split('/').collect::<Vec<_>>()[..]
         {
             self.resources.insert((resource.into(), namespace.into()));
         }
-    }
-
-    /// Takes a file of a backup's archive.
-    pub fn add(&mut self, path: &str, file: impl io::Read) -> io::Result<()> {
-        self.note(path);
         let path = path.strip_suffix(".json").unwrap_or_default();
         // Every object is there a second time, under its API version.
         let (["resources", resource, "namespaces", _, _] | ["resources", resource, "cluster", _]) =
@@ -98,12 +94,14 @@ impl Contents {
             .flat_map(|(resource, all)| all.iter().map(move |object| (resource.clone(), object)))
     }
 
+    /// The PodVolumeBackup of one of a pod's volumes.
+    pub(super) fn copy(&self, pod: &Value, volume: &str) -> Option<&Value> {
+        (self.volume_backups.iter()).find(|copy| is_about(copy, namespace(pod), name(pod), volume))
+    }
+
     /// The bytes that it holds of one of a pod's volumes.
     pub(super) fn bytes(&self, pod: &Value, volume: &Value) -> i64 {
-        let copy = self
-            .volume_backups
-            .iter()
-            .find(|copy| is_about(copy, namespace(pod), name(pod), text(&volume["name"])));
+        let copy = self.copy(pod, text(&volume["name"]));
         copy.and_then(|copy| copy["status"]["progress"]["totalBytes"].as_i64())
             .unwrap_or(0)
     }
@@ -130,6 +128,12 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// The PVCs that are restored through a pod, which is in this namespace of the target.
+    pub(super) fn volumes_through(&self, pod: &Value, there: &str) -> Vec<&Volume> {
+        let is_its = |v: &&Volume| v.namespace == there && v.pod.as_deref() == Some(name(pod));
+        self.volumes.iter().filter(is_its).collect()
+    }
+
     /// What this restore takes from this backup.
     pub fn of(spec: &AppRestoreSpec, contents: Contents) -> Self {
         let template = &spec.template;
@@ -145,14 +149,9 @@ impl Plan {
         let mut replicas = BTreeMap::new();
         if spec.standby == Some(Part::Resources) {
             for kind in WORKLOADS {
-                for workload in contents
-                    .of(kind)
-                    .iter()
-                    .filter(|w| takes(template, kind, w))
-                {
-                    let key = format!("{}/{}/{}", namespace(workload), kind.plural, name(workload));
-                    replicas.extend(skeleton::recorded(kind, workload).map(|n| (key, n)));
-                }
+                let all = contents.of(kind).iter();
+                let taken = all.filter(|w| takes(template, kind, w));
+                replicas.extend(taken.filter_map(|w| skeleton::recorded(kind, w)));
             }
         }
         let named = template.included_namespaces.iter().map(String::as_str);
@@ -267,14 +266,8 @@ pub fn takes_resource(template: &RestoreSpec, resource: &str, object: &Value) ->
 }
 
 fn selects(template: &RestoreSpec, object: &Value) -> bool {
-    let mut selectors = template
-        .label_selector
-        .iter()
-        .chain(&template.or_label_selectors)
-        .peekable();
-    takes_namespace(template, namespace(object))
-        && (selectors.peek().is_none()
-            || selectors.any(|selector| object::matches(selector, object)))
+    let (one, any) = (&template.label_selector, &template.or_label_selectors);
+    takes_namespace(template, namespace(object)) && selectors::select(one, any, object)
 }
 
 /// Limits a rule to one object of the backup.
@@ -295,13 +288,7 @@ fn volume(template: &RestoreSpec, contents: &Contents, claim: &Value) -> Volume 
         .filter(|pod| namespace(pod) == namespace(claim) && !has_finished(pod))
         .flat_map(|pod| volumes_of(pod, name(claim)).map(move |volume| (pod, volume)))
         .collect();
-    let copy = users.iter().find_map(|(pod, volume)| {
-        let backup = contents
-            .volume_backups
-            .iter()
-            .find(|b| is_about(b, namespace(pod), name(pod), volume))?;
-        Some(((*pod, *volume), backup))
-    });
+    let copy = (users.iter()).find_map(|&user| Some((user, contents.copy(user.0, user.1)?)));
     let status = copy.map_or(&Value::Null, |(_, backup)| &backup["status"]);
     let user = copy.map(|(user, _)| user).or(users.first().copied());
     // Velero restores files only together with the pod, the PVC and the PV.

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::held::Held;
 use super::placement::{self, Placements};
-use super::plan::{is_about, mapped, only_for, takes};
+use super::plan::{mapped, only_for, takes};
 use super::{Pass, Plan, Step, Target, drill_copy, endpoints, prune, skeleton};
 use crate::kinds;
 use crate::modifiers::system::{patch, rule};
@@ -190,13 +190,8 @@ impl Pass<'_> {
         let placements = Placements::of(&placement::carriers(spec, plan, target));
         let with_prune = |pod: &Value| {
             let there = mapped(&spec.template, namespace(pod));
-            let volumes: Vec<_> = (plan.volumes.iter())
-                .filter(|v| {
-                    v.state == VolumeState::Pending
-                        && v.namespace == there
-                        && v.pod.as_deref() == Some(name(pod))
-                })
-                .collect();
+            let mut volumes = plan.volumes_through(pod, there);
+            volumes.retain(|v| v.state == VolumeState::Pending);
             let extra = (self.is_data() && !volumes.is_empty()).then(|| prune::container(&volumes));
             let has_links = volumes
                 .iter()
@@ -244,12 +239,11 @@ impl Pass<'_> {
         if let Some(modifiers) = modifiers {
             let name = names::modifiers(self.name(), uid);
             spec["resourceModifier"] = json!({"kind": "ConfigMap", "name": name});
-            self.out.steps.push(Step::WriteModifiers(json!({
-                "apiVersion": "v1",
-                "kind": "ConfigMap",
-                "metadata": {"name": name, "labels": {labels::MODIFIERS_UID: uid, labels::MANAGED_BY: MANAGER}},
-                "data": {&name: modifiers},
-            })));
+            let labels = json!({labels::MODIFIERS_UID: uid, labels::MANAGED_BY: MANAGER});
+            let map =
+                json!({"metadata": {"name": name, "labels": labels}, "data": {&name: modifiers}});
+            let map = kinds::CONFIG_MAP.manifest(map);
+            self.out.steps.push(Step::WriteModifiers(map));
         }
         self.out.steps.push(Step::CreateRestore(json!({
             "apiVersion": kinds::RESTORE.api_version,
@@ -272,9 +266,8 @@ impl Pass<'_> {
 /// need not start.
 fn restores_nothing(pod: &Value, template: &velero::RestoreSpec, plan: &Plan) -> bool {
     let has_data = items(&pod["spec"]["volumes"]).any(|volume| {
-        let mut copies = plan.contents.volume_backups.iter();
         volume["persistentVolumeClaim"].is_object()
-            || copies.any(|copy| is_about(copy, namespace(pod), name(pod), text(&volume["name"])))
+            || plan.contents.copy(pod, text(&volume["name"])).is_some()
     });
     let annotations = pod["metadata"]["annotations"].as_object();
     let mut keys = annotations.into_iter().flat_map(|all| all.keys());
@@ -319,11 +312,8 @@ fn with_own_volumes(pod: &Value, namespace: &str, plan: &Plan) -> Value {
     let volumes = changed.pointer_mut("/spec/volumes");
     for volume in volumes.and_then(Value::as_array_mut).into_iter().flatten() {
         let claim = &volume["persistentVolumeClaim"]["claimName"];
-        let mut planned = plan
-            .volumes
-            .iter()
-            .filter(|v| v.namespace == namespace && *claim == v.pvc);
-        let elsewhere = claim.is_string() && !planned.any(|v| v.pod.as_deref() == Some(name(pod)));
+        let own = plan.volumes_through(pod, namespace);
+        let elsewhere = claim.is_string() && !own.iter().any(|v| *claim == v.pvc);
         let large =
             volume["emptyDir"].is_object() && plan.contents.bytes(pod, volume) > IN_MEMORY_LIMIT;
         if elsewhere || large {

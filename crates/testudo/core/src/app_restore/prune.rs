@@ -89,33 +89,18 @@ impl Report {
             .lines()
             .find_map(|line| line.strip_prefix(volume)?.strip_prefix(' '))?;
         let numbers: Option<Vec<i64>> = line.split(' ').map(|n| n.parse().ok()).collect();
-        let mut numbers = numbers?;
         // A pod that release 0.1.0 has started reports the first six.
-        if numbers.len() == 6 {
-            numbers.extend([0, 0]);
-        }
-        let [
-            files,
-            bytes,
-            removed,
-            left,
-            link_bytes,
-            errors,
-            hard_links,
-            followed_links,
-        ] = numbers[..]
-        else {
-            return None;
-        };
+        let numbers = numbers.filter(|all| matches!(all.len(), 6 | 8))?;
+        let column = |at: usize| numbers.get(at).copied().unwrap_or(0);
         Some(Self {
-            files,
-            bytes,
-            removed,
-            left,
-            link_bytes,
-            incomplete: errors > 0,
-            hard_links,
-            followed_links,
+            files: column(0),
+            bytes: column(1),
+            removed: column(2),
+            left: column(3),
+            link_bytes: column(4),
+            incomplete: column(5) > 0,
+            hard_links: column(6),
+            followed_links: column(7),
         })
     }
 }

@@ -1,14 +1,14 @@
 //! Workloads on a standby: how each kind is kept stopped, and its replicas on the source.
 
-use farshore_common::object::{annotation, is_owned_by, items, text};
+use farshore_common::object::{annotation, is_owned_by, items, name, namespace, text};
 use farshore_testudo_api::meta::annotations::{ORIGINAL_REPLICAS, ORIGINAL_WHEN_SCALED};
-use farshore_testudo_api::restore_policy::{FieldMatch, ResourceModifierRule};
+use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use serde_json::Value;
 
-use crate::application::NO_NODE;
+use crate::application::{NO_NODE, resource};
 pub use crate::application::{has_ended, mounts, names_claim, replicas};
 use crate::kinds::{self, Kind};
-use crate::modifiers::system::{patch, rule};
+use crate::modifiers::system::{patch, rule, rule_if};
 
 /// The basic kinds that start pods.
 pub const WORKLOADS: [Kind; 5] = [
@@ -44,17 +44,10 @@ pub(super) fn retain_claims(sets: &[Value]) -> Option<ResourceModifierRule> {
     sets.iter()
         .find(|set| set.pointer(WHEN_SCALED).is_some_and(|it| it == "Delete"))?;
     let note = ORIGINAL_WHEN_SCALED.replace('/', "~1");
-    let mut rule = rule(
-        "statefulsets.apps",
-        vec![
-            patch("add", WHEN_SCALED, "Retain"),
-            patch("add", &format!("/metadata/annotations/{note}"), "Delete"),
-        ],
-    );
-    rule.conditions.matches = vec![FieldMatch {
-        path: WHEN_SCALED.into(),
-        value: "Delete".into(),
-    }];
+    let retain = patch("add", WHEN_SCALED, "Retain");
+    let mut rule = rule_if("statefulsets.apps", "Delete", retain);
+    let note = patch("add", &format!("/metadata/annotations/{note}"), "Delete");
+    rule.patches.push(note);
     Some(rule)
 }
 
@@ -67,10 +60,8 @@ pub(super) fn without_node_ports(services: &[Value]) -> Vec<ResourceModifierRule
         let paths = ports.map(|index| format!("/spec/ports/{index}/nodePort"));
         for path in paths.chain(["/spec/healthCheckNodePort".into()]) {
             if let Some(value) = service.pointer(&path).map(Value::to_string) {
-                let mut rule = rule("services", vec![patch("remove", &path, "")]);
                 // A node port is unique in its cluster, so it identifies the Service.
-                rule.conditions.matches = vec![FieldMatch { path, value }];
-                rules.push(rule);
+                rules.push(rule_if("services", &value, patch("remove", &path, "")));
             }
         }
     }
@@ -109,15 +100,17 @@ pub(super) fn with_mapped_classes(
     all
 }
 
-/// What a workload of a backup gets at a failover. None for a Job that must not run again.
-pub(super) fn recorded(kind: Kind, workload: &Value) -> Option<i32> {
+/// A workload's key in the record, and the replicas that a failover gives it. None for a Job that must not run again.
+pub(super) fn recorded(kind: Kind, workload: &Value) -> Option<(String, i32)> {
     if kind.kind == "Job" && (has_ended(workload) || is_owned_by(workload, "CronJob")) {
         return None;
     }
-    Some(match replicas(kind, workload) {
+    let count = match replicas(kind, workload) {
         0 => annotation(workload, ORIGINAL_REPLICAS).parse().unwrap_or(0),
         replicas => replicas,
-    })
+    };
+    let key = [namespace(workload), &resource(kind), name(workload)].join("/");
+    Some((key, count))
 }
 
 /// The objects in Velero's resource list that were not updated, and decide what the application runs. No Job can be.

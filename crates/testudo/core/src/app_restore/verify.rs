@@ -154,10 +154,8 @@ fn compare(volume: &mut Volume, report: Report) -> Result<(), Unverified> {
 /// What keeps a volume pending, if its pod or its PVC reports it.
 pub(super) fn obstacle(volume: &Volume, target: &Target, cluster: &str) -> Option<Fault> {
     let pod = find(&target.pods, &volume.namespace, volume.pod.as_deref()?)?;
-    let about = |reason, what: String| {
-        let pod = ObjectRef::new("Pod", &volume.namespace, name(pod)).on(cluster);
-        Some(Fault::new(reason, Cause::of(pod, what)))
-    };
+    let of_pod = ObjectRef::new("Pod", &volume.namespace, name(pod)).on(cluster);
+    let about = |reason, what: String| Some(Fault::new(reason, Cause::of(of_pod.clone(), what)));
     let scheduler = pod.unscheduled().map(|c| format!(" ({})", c.message));
     let claim = find(&target.claims, &volume.namespace, &volume.pvc)?;
     if phase(claim) != "Bound" {
@@ -171,13 +169,10 @@ pub(super) fn obstacle(volume: &Volume, target: &Target, cluster: &str) -> Optio
             scheduler.unwrap_or_default()
         );
         // The provisioner's error is in the PVC's events.
-        let pod = ObjectRef::new("Pod", &volume.namespace, name(pod)).on(cluster);
         let pvc =
             ObjectRef::new("PersistentVolumeClaim", &volume.namespace, &volume.pvc).on(cluster);
-        return Some(Fault::new(
-            reason::TARGET_PVC_NOT_READY,
-            Cause::of(pod, what).about(pvc),
-        ));
+        let cause = Cause::of(of_pod, what).about(pvc);
+        return Some(Fault::new(reason::TARGET_PVC_NOT_READY, cause));
     }
     if let Some(why) = scheduler {
         return about(

@@ -20,7 +20,7 @@ pub struct TrafficlessPod {
 }
 
 impl TrafficlessPod {
-    pub(super) fn read(pod: &Pod) -> Self {
+    pub(crate) fn read(pod: &Pod) -> Self {
         Self {
             namespace: namespace(pod).into(),
             name: name(pod).into(),

@@ -18,7 +18,6 @@ mod syncs;
 use crate::sync::{downtime, last};
 use crate::{queue, readiness};
 use farshore_common::meta::{self, time};
-use farshore_common::text::given;
 use farshore_common::{Note, Seen, conditions};
 use farshore_testudo_api::app_backup::PODS_MAY_BE_FROZEN;
 use farshore_testudo_api::app_restore::Part;
@@ -41,7 +40,7 @@ use super::recoverable::Report;
 pub struct Observed {
     pub instance: DisasterInstance,
     pub config: Option<DisasterConfig>,
-    /// Those named by [`policy_name`] that exist.
+    /// Those named by [`DisasterInstance::policy`] that exist.
     pub policies: Vec<DisasterPolicy>,
     pub syncs: Syncs,
     /// The operations that name it.
@@ -71,25 +70,6 @@ pub struct Decision {
     pub status: DisasterInstanceStatus,
     pub actions: Vec<Action>,
     pub notes: Vec<Note>,
-}
-
-/// The DisasterPolicy of one sync: the instance's, else the config's.
-pub fn policy_name<'a>(
-    instance: &'a DisasterInstance,
-    config: &'a DisasterConfig,
-    part: Part,
-) -> Option<&'a str> {
-    let names = match part {
-        Part::Data => [
-            &instance.spec.data_sync_policy,
-            &config.spec.data_sync_policy,
-        ],
-        Part::Resources => [
-            &instance.spec.resource_sync_policy,
-            &config.spec.resource_sync_policy,
-        ],
-    };
-    names.into_iter().find_map(given)
 }
 
 /// The status of an instance, and the changes to its syncs.
@@ -258,11 +238,8 @@ fn sync_new_scope(sync: &SyncView, status: &DisasterInstanceStatus) -> Option<Ac
 impl Observed {
     /// The policy of one sync, if it names one; or why that cannot be used.
     fn policy(&self, part: Part) -> Result<Option<&DisasterPolicy>, String> {
-        let Some(name) = self
-            .config
-            .as_ref()
-            .and_then(|config| policy_name(&self.instance, config, part))
-        else {
+        let config = self.config.as_ref();
+        let Some(name) = config.and_then(|config| self.instance.policy(config, part)) else {
             return Ok(None);
         };
         let wanted = match part {

@@ -58,7 +58,7 @@ pub(super) fn evaluate(
     status: &mut DisasterInstanceStatus,
     now: Timestamp,
 ) -> Option<Note> {
-    let before = conditions::get(&status.conditions, condition::RECOVERABLE).cloned();
+    let before = conditions::get(instance.conditions(), condition::RECOVERABLE);
     let standby = status.secondary_cluster.as_deref().unwrap_or_default();
     let (truth, why, message) = match (status.standby_lock, report) {
         (Some(StandbyLock::FormerPrimary | StandbyLock::Undo), _) => (
@@ -72,9 +72,7 @@ pub(super) fn evaluate(
         (Some(StandbyLock::Failover), _) | (None, None) => return None,
         (None, Some(report))
             if report.is_inconclusive()
-                && before
-                    .as_ref()
-                    .is_some_and(|known| is_verdict(&known.reason)) =>
+                && before.is_some_and(|known| is_verdict(&known.reason)) =>
         {
             return None;
         }
@@ -86,9 +84,7 @@ pub(super) fn evaluate(
     };
     let mut all = readiness::Report::new(&mut status.conditions, &instance.metadata, now);
     all.set(condition::RECOVERABLE, truth, why, &message);
-    let was_incomplete = before
-        .as_ref()
-        .is_some_and(|known| known.reason == reason::STANDBY_INCOMPLETE);
+    let was_incomplete = instance.incomplete_standby().is_some();
     match why {
         reason::STANDBY_INCOMPLETE if before.is_none_or(|known| known.message != message) => {
             Some(Note::warning(why, message))

@@ -39,10 +39,7 @@ impl SyncView {
 
     /// Whether a restore has left the volumes on this cluster half written.
     pub fn is_torn_on(&self, cluster: &str) -> bool {
-        self.status
-            .torn
-            .as_ref()
-            .is_some_and(|run| run.target_cluster == cluster)
+        self.status.torn_on(cluster).is_some()
     }
 
     /// A reference to it.
@@ -54,12 +51,8 @@ impl SyncView {
 /// While the standby was locked the application may have run there, so runs from before say nothing of it.
 /// Nor do those from before the instance's namespaces or selector changed.
 pub(super) fn is_current(run: &Run, instance: &DisasterInstanceStatus) -> bool {
-    instance.secondary_cluster.as_ref() == Some(&run.target_cluster)
-        && Some(&run.start_time)
-            >= instance
-                .standby_unlock_time
-                .as_ref()
-                .max(instance.scope_change_time.as_ref())
+    let since = (instance.standby_unlock_time.as_ref()).max(instance.scope_change_time.as_ref());
+    (instance.secondary_cluster.as_ref()).is_some_and(|standby| run.is_for(standby, since))
 }
 
 impl std::fmt::Display for SyncView {

@@ -1,10 +1,10 @@
 //! Storage and ingress class mappings.
 
 use farshore_testudo_api::restore_policy::{
-    ClassMapping, ClassPair, FieldMatch, ResourceModifierRule, RestorePolicy, UnmatchedPolicy,
+    ClassMapping, ClassPair, ResourceModifierRule, RestorePolicy, UnmatchedPolicy,
 };
 
-use super::system::{patch, rule};
+use super::system::{patch, rule_if};
 use super::{Direction, Refusal, refuse};
 
 const INVALID: &str = "ClassMappingInvalid";
@@ -20,7 +20,7 @@ pub enum ClassKind {
 
 impl ClassKind {
     /// The mapping, and the path of its field.
-    fn of(self, policy: &RestorePolicy) -> Option<(&ClassMapping, &'static str)> {
+    pub fn of(self, policy: &RestorePolicy) -> Option<(&ClassMapping, &'static str)> {
         Some(match self {
             Self::Storage => (
                 policy.storage_class_mapping.as_ref()?,
@@ -77,12 +77,8 @@ pub(super) fn rules(
                 ),
             );
         }
-        let mut rule = rule(resource, vec![patch("add", path, to)]);
+        let mut rule = rule_if(resource, from, patch("add", path, to));
         rule.conditions.namespaces = pair.namespaces.clone();
-        rule.conditions.matches = vec![FieldMatch {
-            path: path.into(),
-            value: from.into(),
-        }];
         rules.push(rule);
     }
     Ok(rules)

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 
 use farshore_common::object::{items, path, text};
 use farshore_testudo_api::restore_policy::{
-    ApplyTo, BulkAction, FieldMatch, ImagePrefixes, ResourceModifierRule, RestorePolicy,
-    UnmatchedPolicy,
+    ApplyTo, BulkAction, ImagePrefixes, ResourceModifierRule, RestorePolicy, UnmatchedPolicy,
 };
 use serde_json::Value;
 
-use super::system::{patch, rule};
+use super::system::{patch, rule_if};
 use super::{Direction, Refusal, reject};
 use crate::kinds::{self, Kind};
 
@@ -84,12 +83,7 @@ pub fn rules<'a>(
         }
     }
     let rules = changes.into_iter().map(|((resource, path, image), new)| {
-        let mut rule = rule(&resource, vec![patch("replace", &path, &new)]);
-        rule.conditions.matches = vec![FieldMatch {
-            path,
-            value: image.into(),
-        }];
-        rule
+        rule_if(&resource, image, patch("replace", &path, &new))
     });
     Ok(rules.collect())
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use farshore_testudo_api::restore_policy::{JsonPatch, ModifierConditions, ResourceModifierRule};
+use farshore_testudo_api::restore_policy::{
+    FieldMatch, JsonPatch, ModifierConditions, ResourceModifierRule,
+};
 use serde_json::json;
 
 pub(super) const LABELS: &str = "/metadata/labels";
@@ -29,6 +31,14 @@ pub fn rule(group_resource: &str, patches: Vec<JsonPatch>) -> ResourceModifierRu
         conditions,
         patches,
     }
+}
+
+/// A rule that patches a field only where it has the value `was`.
+pub(crate) fn rule_if(group_resource: &str, was: &str, patch: JsonPatch) -> ResourceModifierRule {
+    let (path, value) = (patch.path.clone(), was.into());
+    let mut rule = rule(group_resource, vec![patch]);
+    rule.conditions.matches = vec![FieldMatch { path, value }];
+    rule
 }
 
 /// Turns every pod into one that only holds its volumes. Its labels are `trafficless=true` and `labels`.

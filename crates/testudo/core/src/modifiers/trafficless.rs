@@ -262,18 +262,20 @@ fn volume(old: &Value) -> Value {
     if let Some(claim) = old.get("persistentVolumeClaim") {
         return json!({"name": old["name"], "persistentVolumeClaim": {"claimName": claim["claimName"]}});
     }
-    match ["configMap", "secret"]
-        .into_iter()
-        .find(|kind| old[kind].is_object())
-    {
-        Some(kind) => {
-            let mut new = old.clone();
-            new[kind]["optional"] = true.into();
-            new
-        }
-        None if old["emptyDir"]["medium"] == "Memory" => {
-            json!({"name": old["name"], "emptyDir": {"medium": "Memory"}})
-        }
-        None => json!({"name": old["name"], "emptyDir": {}}),
+    let mut new = without_data(old);
+    if old["emptyDir"]["medium"] == "Memory" {
+        new["emptyDir"]["medium"] = "Memory".into();
     }
+    new
+}
+
+/// The same ConfigMap or Secret, but optional; in place of any other volume, an empty folder.
+pub(crate) fn without_data(old: &Value) -> Value {
+    let mut files = ["configMap", "secret"].into_iter();
+    let Some(kind) = files.find(|kind| old[kind].is_object()) else {
+        return json!({"name": old["name"], "emptyDir": {}});
+    };
+    let mut new = old.clone();
+    new[kind]["optional"] = true.into();
+    new
 }

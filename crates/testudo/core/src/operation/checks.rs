@@ -1,7 +1,7 @@
 //! PreCheck: what can be known before anything is changed. The standby is checked again just before the source stops.
 
 use farshore_common::{Note, ObjectRef, conditions};
-use farshore_testudo_api::instance::{self, DisasterInstance};
+use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::annotations::ORIGINAL_REPLICAS;
 use farshore_testudo_api::operation::condition::SOURCE_FENCED;
 use farshore_testudo_api::operation::{
@@ -12,7 +12,7 @@ use farshore_testudo_api::restore_policy::ApplyTo;
 use super::scaling::skips_scale_down;
 use super::step::{Halt, Outcome, Step, UNREACHABLE_AFTER, fail, refuse, wait, wait_on};
 use super::{Observed, step_at_work};
-use crate::modifiers::{Direction, compile};
+use crate::modifiers::{Direction, Refusal, compile};
 use crate::readiness::cluster_ref;
 use crate::recoverable::{Report, STANDBY_INCOMPLETE, Severity};
 
@@ -170,10 +170,8 @@ impl Step<'_> {
             };
         }
         // There is no time to try again, so the instance's last check stands in.
-        let known = self.instance()?.status.as_ref().and_then(|status| {
-            conditions::get(&status.conditions, instance::condition::RECOVERABLE)
-                .filter(|known| unreachable.is_some() && known.reason == STANDBY_INCOMPLETE)
-        });
+        let known = self.instance()?.incomplete_standby();
+        let known = known.filter(|_| unreachable.is_some());
         let all = &mut self.out.status.conditions;
         match lacks.or(known.map(|known| known.message.clone())) {
             Some(lacks) => {
@@ -219,19 +217,10 @@ impl Step<'_> {
     pub(super) fn check_source_has_application(&self) -> Outcome<()> {
         let stays = "The application keeps running on the only cluster that has it.";
         let source = self.reach(self.source, stays)?;
-        let had_workloads = self
-            .seen
-            .record
-            .as_ref()
-            .is_some_and(|record| !record.is_empty());
-        let had_volumes = self
-            .seen
-            .syncs
-            .data
-            .status
-            .volumes
-            .iter()
-            .any(|volume| volume.state.is_carried());
+        let Observed { record, config, .. } = self.seen;
+        let data = &self.seen.syncs.data.status;
+        let had_workloads = record.as_ref().is_some_and(|record| !record.is_empty());
+        let had_volumes = data.volumes.iter().any(|v| v.state.is_carried());
         let empty = (source.workloads.is_empty() && had_workloads)
             || (source.claims.is_empty() && had_volumes);
         if empty && !self.is(OperationType::Reprotect) {
@@ -240,12 +229,8 @@ impl Step<'_> {
                 self.source.cluster
             ));
         }
-        let replaced = self
-            .seen
-            .config
-            .as_ref()
-            .and_then(|config| config.replaced(self.source.cluster));
-        let synced = self.seen.syncs.data.status.last_success.as_ref();
+        let replaced = (config.as_ref()).and_then(|config| config.replaced(self.source.cluster));
+        let synced = data.last_success.as_ref();
         if replaced > synced.map(|run| &run.start_time) && !self.is(OperationType::Reprotect) {
             return refuse(format!(
                 "Cluster {} was replaced since the last sync. {stays} Reprotect first, then fail over.",
@@ -274,24 +259,15 @@ impl Step<'_> {
     fn check_restore_policy(&self) -> Outcome<()> {
         let spec = &self.instance()?.spec;
         let config = &self.config()?.spec;
-        let compiled = [ApplyTo::ResourceSync, ApplyTo::DataSync]
-            .into_iter()
-            .try_for_each(|restore| {
-                let direction = Direction::in_config(config, self.source.cluster)?;
-                compile(
-                    spec.restore_policy.as_ref(),
-                    restore,
-                    direction,
-                    &spec.namespaces,
-                    Vec::new(),
-                )
-                .map(drop)
-            });
-        compiled.or_else(|refusal| {
-            fail(
-                reason::STEP_FAILED,
-                format!("The instance's restorePolicy is invalid. {refusal}"),
-            )
-        })
+        let invalid = |refusal: Refusal| {
+            let why = format!("The instance's restorePolicy is invalid. {refusal}");
+            Halt::Fail(reason::STEP_FAILED, why)
+        };
+        let direction = Direction::in_config(config, self.source.cluster).map_err(invalid)?;
+        let policy = spec.restore_policy.as_ref();
+        for restore in [ApplyTo::ResourceSync, ApplyTo::DataSync] {
+            compile(policy, restore, direction, &spec.namespaces, Vec::new()).map_err(invalid)?;
+        }
+        Ok(())
     }
 }

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::meta::{entry, name, named};
 use farshore_common::{ObjectRef, Seen};
-
 use farshore_testudo_api::app_restore::{AppRestore, Part, RestorePhase};
 use farshore_testudo_api::drill::RestoreMode;
 use farshore_testudo_api::drill::reason::{BACKUP_UNAVAILABLE, VALIDATION_FAILED};
@@ -18,10 +17,12 @@ use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationStatus, DrillConfig, OperationState, reason,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::json;
 
 use super::Action;
-use super::step::{Halt, Outcome, Step, fail, readable, skip, wait_on};
+use super::step::{Halt, Outcome, Step, fail, not_found, readable, skip, wait_on};
 use crate::instance::{SyncView, Syncs};
+use crate::kinds::NAMESPACE;
 use crate::sync::{follow, templates};
 
 /// What only drills and clean-ups look at.
@@ -193,10 +194,7 @@ impl<'a> Step<'a> {
             .as_ref()
             .and_then(|name| self.found(name));
         let Some(restored) = restore.and_then(|restore| restore.status.as_ref()) else {
-            return fail(
-                reason::RESOURCE_NOT_FOUND,
-                "The AppRestore of the resources was deleted. Run the drill again.",
-            );
+            return not_found("The AppRestore of the resources was deleted. Run the drill again.");
         };
         let mapping = mapping(self.instance()?, &self.drill());
         let started = self.release(self.target, |workload| {
@@ -224,8 +222,7 @@ impl<'a> Step<'a> {
             return outcome;
         }
         if self.seen.drill.namespaces.is_empty() {
-            return fail(
-                reason::RESOURCE_NOT_FOUND,
+            return not_found(
                 "The drill's cluster is unknown. Set spec.drillConfig.targetCluster.",
             );
         }
@@ -298,12 +295,10 @@ impl<'a> Step<'a> {
             let mut labels = follow::for_drill(model.and_then(|model| model.labels.as_ref()));
             labels.extend(labelled(&mark));
             outcome = wait_for_namespace(cluster, &to, "created");
-            self.out.actions.push(Action::CreateNamespace {
-                cluster: cluster.into(),
-                name: to,
-                labels,
-                annotations: follow::for_drill(model.and_then(|model| model.annotations.as_ref())),
-            });
+            let annotations = follow::for_drill(model.and_then(|model| model.annotations.as_ref()));
+            let metadata = json!({"name": to, "labels": labels, "annotations": annotations});
+            let namespace = NAMESPACE.manifest(json!({"metadata": metadata}));
+            self.create(cluster, NAMESPACE, namespace);
         }
         outcome
     }

@@ -26,6 +26,7 @@ use super::source_pods::{self, OPERATION, Plan, Planner, Source};
 use super::step::{Halt, Outcome, Step, fail, readable, refuse, skip, wait, wait_on};
 use super::syncing::FORCED_SYNC;
 use super::{Action, step_at_work};
+use crate::kinds::POD;
 use crate::sync::{downtime, last};
 use crate::velero_install::grant;
 
@@ -97,11 +98,6 @@ pub fn probes(planner: Planner, plan: &Plan) -> Vec<Value> {
 }
 
 impl<'a> Step<'a> {
-    /// The stage, if this failover is to be lossless.
-    fn stage(&self) -> Option<Stage> {
-        Stage::of(&self.out.status).filter(|_| self.seen.lossless.wanted)
-    }
-
     fn planner(&self) -> Outcome<Planner<'a>> {
         Ok(Planner {
             instance: self.instance()?,
@@ -118,7 +114,7 @@ impl<'a> Step<'a> {
     /// Checks that a last sync can work, before anything is stopped. Returns what to expect, after a space; nothing unless
     /// the failover is to be lossless.
     pub(super) fn check_lossless(&mut self) -> Outcome {
-        let Some(stage) = self.stage() else {
+        let Some(stage) = Stage::of(&self.out.status).filter(|_| self.seen.lossless.wanted) else {
             return Ok(String::new());
         };
         let why = match self.prepare_last_sync(stage) {
@@ -280,7 +276,7 @@ impl<'a> Step<'a> {
                     unchecked = Some(probe)
                 }
                 None => {
-                    self.create(probe);
+                    self.create(self.source.cluster, POD, probe.clone());
                     waiting = Some(probe);
                 }
                 Some(_) => waiting = Some(probe),
@@ -303,13 +299,6 @@ impl<'a> Step<'a> {
 
     fn on_source(&self, pod: &dyn Object) -> ObjectRef {
         ObjectRef::new("Pod", namespace(pod), name(pod)).on(self.source.cluster)
-    }
-
-    fn create(&mut self, pod: &Value) {
-        self.out.actions.push(Action::CreatePod {
-            cluster: self.source.cluster.into(),
-            pod: pod.clone(),
-        });
     }
 
     /// The pod is deleted when the operation ends, so the message has all that it reported.
@@ -555,7 +544,7 @@ impl<'a> Step<'a> {
                 Some(pod) if phase(pod) == "Running" => continue,
                 _ if self.age >= START_LIMIT => return self.cannot_start(wanted, found),
                 Some(_) => {}
-                None => self.create(wanted),
+                None => self.create(self.source.cluster, POD, wanted.clone()),
             }
             outcome = wait_on(self.on_source(wanted), "is starting");
         }

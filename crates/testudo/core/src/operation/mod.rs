@@ -55,6 +55,7 @@ use super::application::{Application, TrafficlessPod, Workload};
 use super::instance::Syncs;
 use super::recoverable::Report;
 use super::settings::Settings;
+use crate::kinds::Kind;
 
 /// The steps of an operation, in order.
 pub fn plan(operation: OperationType) -> &'static [StepName] {
@@ -159,20 +160,13 @@ pub enum Action {
     },
     /// Keeps the manifests of the pods for a last sync.
     RecordPods(Vec<Value>),
-    /// Creates one of them.
-    CreatePod { cluster: String, pod: Value },
+    /// Creates one of them, or a drill's namespace, on this cluster.
+    Create(String, Kind, Value),
     /// Deletes a trafficless pod; with `force`, without waiting for its node.
     DeletePod {
         cluster: String,
         pod: TrafficlessPod,
         force: bool,
-    },
-    /// Creates a drill's namespace.
-    CreateNamespace {
-        cluster: String,
-        name: String,
-        labels: BTreeMap<String, String>,
-        annotations: BTreeMap<String, String>,
     },
     /// Deletes a drill's namespace, if it still has this UID.
     DeleteNamespace {

@@ -552,12 +552,7 @@ impl Decision {
     }
 
     pub(super) fn complete(&mut self, message: String, now: Timestamp) {
-        self.end(
-            OperationState::Completed,
-            condition::COMPLETE,
-            Note::normal("Completed", message),
-            now,
-        );
+        self.end(Note::normal("Completed", message), now);
     }
 
     pub(super) fn supersede(&mut self, new: &DisasterOperation, now: Timestamp) {
@@ -578,15 +573,14 @@ impl Decision {
         // Its result will never be known.
         (self.status.conditions).retain(|c| c.reason != reason::LAST_SYNC_PENDING);
         self.status.reason = Some(reason.into());
-        self.end(
-            OperationState::Failed,
-            condition::FAILED,
-            Note::warning(reason, message),
-            now,
-        );
+        self.end(Note::warning(reason, message), now);
     }
 
-    fn end(&mut self, state: OperationState, condition: &str, note: Note, now: Timestamp) {
+    fn end(&mut self, note: Note, now: Timestamp) {
+        let (state, condition) = match note.warning {
+            true => (OperationState::Failed, condition::FAILED),
+            false => (OperationState::Completed, condition::COMPLETE),
+        };
         self.set(condition, Truth::True, &note.reason, &note.message, now);
         self.status.state = Some(state);
         self.status.message = Some(note.message.clone());

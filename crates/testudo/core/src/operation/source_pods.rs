@@ -22,7 +22,8 @@ use crate::app_restore::skeleton;
 use crate::application::{EXCLUDED_VOLUMES, excludes};
 use crate::instance::Syncs;
 use crate::instance::overlap::Contents;
-use crate::modifiers::{NOBODY, lacks_user};
+use crate::kinds;
+use crate::modifiers::{NOBODY, lacks_user, without_data};
 use crate::sync::{last, templates};
 
 /// Label of a source pod: the UID of the operation that created it.
@@ -246,9 +247,7 @@ impl<'a> Planner<'a> {
         spec["automountServiceAccountToken"] = false.into();
         // `sleep` as the first process ignores SIGTERM.
         spec["terminationGracePeriodSeconds"] = 1.into();
-        Some(json!({
-            "apiVersion": "v1",
-            "kind": "Pod",
+        Some(kinds::POD.manifest(json!({
             "metadata": {
                 "namespace": namespace,
                 "name": names::label(&format!("{prefix}{first}")),
@@ -262,7 +261,7 @@ impl<'a> Planner<'a> {
                 },
             },
             "spec": spec,
-        }))
+        })))
     }
 
     fn labels(self, original: &Value) -> Value {
@@ -346,20 +345,10 @@ fn volumes<'v>(
     let (mut volumes, mut mounts, mut excluded) = (Vec::new(), Vec::new(), Vec::new());
     for volume in items(&original["spec"]["volumes"]) {
         let name = text(&volume["name"]);
-        let mut files = ["configMap", "secret"].into_iter();
-        volumes.push(
-            match (taken.get(name), files.find(|kind| volume[kind].is_object())) {
-                (Some(claim), _) => {
-                    json!({"name": name, "persistentVolumeClaim": {"claimName": claim}})
-                }
-                (None, Some(kind)) => {
-                    let mut optional = volume.clone();
-                    optional[kind]["optional"] = true.into();
-                    optional
-                }
-                (None, None) => json!({"name": name, "emptyDir": {}}),
-            },
-        );
+        volumes.push(match taken.get(name) {
+            Some(claim) => json!({"name": name, "persistentVolumeClaim": {"claimName": claim}}),
+            None => without_data(volume),
+        });
         if !taken.contains_key(name) || excludes(original, name) {
             excluded.push(name);
             continue;

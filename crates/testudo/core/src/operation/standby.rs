@@ -11,15 +11,15 @@ use std::collections::BTreeSet;
 
 use farshore_common::meta;
 use farshore_common::{ObjectRef, words};
-use farshore_testudo_api::app_restore::{Part, VolumeState};
+use farshore_testudo_api::app_restore::VolumeState;
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::operation::{OperationType, RoleStatus, reason};
 use farshore_testudo_api::sync::{Run, SyncState};
 use serde_json::json;
 
-use super::Action;
 use super::step::{Outcome, Step, fail, refuse, wait_on};
 use crate::application::Application;
+use crate::recoverable::lost_workloads;
 use crate::volumes::claim_name;
 
 impl Step<'_> {
@@ -107,10 +107,7 @@ impl Step<'_> {
             return Ok(());
         }
         if sync.trigger.repair != trigger {
-            self.out.actions.push(Action::PatchSync(
-                Part::Data,
-                json!({"trigger": {"repair": trigger}}),
-            ));
+            self.set_trigger(sync, json!({"repair": trigger}));
         }
         self.wait_for(sync, "is repairing the partly written standby")
     }
@@ -135,7 +132,7 @@ impl Step<'_> {
         // But a cluster that was rebuilt has none of them.
         let config = self.seen.config.as_ref();
         let changed = changed.max(config.and_then(|config| config.replaced(target)));
-        let arrived = |run: &Run| run.target_cluster == target && Some(&run.start_time) >= changed;
+        let arrived = |run: &Run| run.is_for(target, changed);
         if let Some(sync) = syncs
             .both()
             .find(|sync| !sync.status.last_success.as_ref().is_some_and(arrived))
@@ -156,17 +153,9 @@ impl Step<'_> {
             .iter()
             .map(|w| w.key(&w.namespace))
             .collect();
-        let workloads = record
-            .iter()
-            .filter(|(key, n)| **n > 0 && !key.contains("/jobs/") && !there.contains(*key));
-        let claims = self
-            .verified_claims()
-            .into_iter()
-            .filter(|claim| !standby.claims.contains(claim));
-        let gone: Vec<_> = workloads
-            .map(|(key, _)| key.clone())
-            .chain(claims)
-            .collect();
+        let mut gone = lost_workloads(record, &there);
+        let claims = self.verified_claims().into_iter();
+        gone.extend(claims.filter(|claim| !standby.claims.contains(claim)));
         (!gone.is_empty()).then(|| format!("Cluster {target} no longer has {}", words::list(&gone)))
     }
 

@@ -10,9 +10,11 @@ use farshore_testudo_api::config::DisasterConfig;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::operation::{DisasterOperationSpec, OperationType, StepName, reason};
 use jiff::Timestamp;
+use serde_json::Value;
 
-use super::{Decision, Observed};
+use super::{Action, Decision, Observed};
 use crate::application::Application;
+use crate::kinds::Kind;
 use crate::readiness::{cluster_ref, unavailable};
 
 /// How long a step asks a cluster again before it takes it for unreachable.
@@ -53,6 +55,10 @@ pub(super) fn fail<T>(reason: &'static str, why: impl Into<String>) -> Outcome<T
 /// Fails because the application or the instance is in no state for the operation.
 pub(super) fn refuse<T>(why: impl Into<String>) -> Outcome<T> {
     fail(reason::INVALID_STATE, why)
+}
+
+pub(super) fn not_found<T>(why: impl Into<String>) -> Outcome<T> {
+    fail(reason::RESOURCE_NOT_FOUND, why)
 }
 
 /// What was read from a cluster; a wait while it is unreachable.
@@ -140,6 +146,11 @@ impl<'a> Step<'a> {
         self.out.set(type_, truth, reason, message, self.now);
     }
 
+    pub fn create(&mut self, cluster: &str, kind: Kind, manifest: Value) {
+        let action = Action::Create(cluster.into(), kind, manifest);
+        self.out.actions.push(action);
+    }
+
     /// In a rollback: whether the failover had come that far.
     pub fn target_was_started(&self) -> bool {
         matches!(
@@ -153,24 +164,14 @@ impl<'a> Step<'a> {
     }
 
     pub fn instance(&self) -> Outcome<&'a DisasterInstance> {
-        let gone = || {
-            Halt::Fail(
-                reason::RESOURCE_NOT_FOUND,
-                "The DisasterInstance was deleted.".into(),
-            )
-        };
-        self.seen.instance.as_ref().ok_or_else(gone)
+        let gone = || not_found("The DisasterInstance was deleted.");
+        self.seen.instance.as_ref().map_or_else(gone, Ok)
     }
 
     pub fn config(&self) -> Outcome<&'a DisasterConfig> {
         let name = &self.instance()?.spec.config;
-        let gone = || {
-            Halt::Fail(
-                reason::RESOURCE_NOT_FOUND,
-                format!("DisasterConfig {name} does not exist. Recreate it."),
-            )
-        };
-        self.seen.config.as_ref().ok_or_else(gone)
+        let gone = || format!("DisasterConfig {name} does not exist. Recreate it.");
+        (self.seen.config.as_ref()).map_or_else(|| not_found(gone()), Ok)
     }
 
     /// The application on a side that must answer soon; `otherwise` tells a person what to do if it does not.

@@ -6,7 +6,7 @@ use farshore_common::{Note, Problem};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::operation::{OperationType, reason};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Action;
 use super::step::{Halt, Outcome, Step, fail, skip, wait_on};
@@ -23,6 +23,11 @@ impl Step<'_> {
 
     pub(super) fn wait_for<T>(&self, sync: &SyncView, clause: &str) -> Outcome<T> {
         wait_on(sync.object(self.namespace()), clause)
+    }
+
+    pub(super) fn set_trigger(&mut self, sync: &SyncView, trigger: Value) {
+        let spec = json!({"trigger": trigger});
+        self.out.actions.push(Action::PatchSync(sync.part, spec));
     }
 
     fn set_syncs(&mut self, paused: bool, manual: Option<String>) -> Outcome<()> {
@@ -49,10 +54,7 @@ impl Step<'_> {
         let Some(sync) = self.seen.syncs.both().find(is_pending) else {
             return Ok(());
         };
-        let readable = json!({"trigger": {"manual": sync.status.observed_manual}});
-        self.out
-            .actions
-            .push(Action::PatchSync(sync.part, readable));
+        self.set_trigger(sync, json!({"manual": sync.status.observed_manual}));
         self.wait_for(sync, "is being updated")
     }
 
@@ -166,10 +168,7 @@ impl Step<'_> {
                 }
                 None => {
                     if sync.trigger.manual.as_ref() != Some(&trigger) {
-                        self.out.actions.push(Action::PatchSync(
-                            sync.part,
-                            json!({"trigger": {"manual": trigger}}),
-                        ));
+                        self.set_trigger(sync, json!({"manual": trigger}));
                     }
                     outcome = self.wait_for(sync, "is running");
                 }

@@ -7,7 +7,7 @@ use farshore_testudo_api::operation::condition::{
     LOSSLESS, MIXED_RECOVERY_POINTS, SOURCE_FENCED, STANDBY_DIFFERS, TARGET_FENCED,
     VOLUMES_LEFT_BEHIND,
 };
-use farshore_testudo_api::sync::condition::{STALE_FILES, VOLUMES_SKIPPED, differences};
+use farshore_testudo_api::sync::condition::VOLUMES_SKIPPED;
 use farshore_testudo_api::sync::reason::VOLUMES_NOT_BACKED_UP;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -61,11 +61,7 @@ impl Step<'_> {
                 self.warn(MIXED_RECOVERY_POINTS, VOLUMES_NOT_BACKED_UP, message);
             }
         }
-        let found: Vec<_> = syncs
-            .both()
-            .flat_map(|sync| &sync.status.conditions)
-            .filter(|c| c.type_ == STALE_FILES || differences().any(|type_| type_ == c.type_))
-            .collect();
+        let found = Vec::from_iter(syncs.both().flat_map(|sync| sync.status.differences()));
         if let Some(first) = found.first() {
             let messages: Vec<_> = found.iter().map(|c| &*c.message).collect();
             self.warn(STANDBY_DIFFERS, &first.type_, messages.join(" "));

@@ -13,9 +13,9 @@ use farshore_velero::errors::quote;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::reference::kinds;
 use super::{Observed, Report, Severity, Standby};
 use crate::application::{Application, Workload, WorkloadKind};
+use crate::kinds;
 
 /// A workload as it would run.
 #[derive(Clone, Debug)]
@@ -154,9 +154,7 @@ impl Launch {
         }
         // A trafficless pod may have the real name, and a generated one would change every message.
         let stem: String = name(object).chars().take(50).collect();
-        json!({
-            "apiVersion": "v1",
-            "kind": "Pod",
+        kinds::POD.manifest(json!({
             "metadata": {
                 "name": format!("{}-dry-run", stem.trim_end_matches(['.', '-'])),
                 "namespace": self.namespace(),
@@ -169,7 +167,7 @@ impl Launch {
                 }],
             },
             "spec": spec,
-        })
+        }))
     }
 
     /// The fact of a finding about it.

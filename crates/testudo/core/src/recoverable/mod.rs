@@ -15,7 +15,6 @@ mod launch;
 mod needs;
 mod nodes;
 mod quota;
-mod reference;
 mod references;
 mod report;
 #[cfg(test)]
@@ -24,19 +23,19 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::object::{find, is_deleted, name, text};
+pub use farshore_common::pod::Reference;
 use farshore_common::projection::{Node, Pod};
 use farshore_common::{Cause, ObjectRef, Problem, meta, words};
 use farshore_testudo_api::app_restore::{Part, Volume, VolumeState};
 use farshore_testudo_api::instance::{DisasterInstance, NODES_ON_DEMAND};
-use farshore_testudo_api::sync::condition::{STALE_FILES, differences};
-use farshore_testudo_api::sync::{Run, SyncStatus};
+use farshore_testudo_api::sync::SyncStatus;
 pub use launch::{Admission, Launch, Trial};
 pub use needs::{Api, BackupNeeds, Binding, Denied, Needs, SourceNeeds};
-pub use reference::{Reference, kinds};
 pub use references::Objects;
 pub use report::{Finding, Report, STANDBY_INCOMPLETE, Severity};
 use serde_json::Value;
 
+pub use crate::kinds;
 use crate::readiness::unavailable;
 use crate::velero_install::grant;
 use crate::volumes::{claim_name, left_behind};
@@ -119,10 +118,9 @@ pub fn assess(seen: &Observed, standby: Result<&Standby, &Cause>) -> Report {
 
 fn examine(seen: &Observed, standby: &Standby, report: &mut Report) {
     denied(seen.target, &standby.denied, report);
-    let mut terminating = standby.namespaces.iter().filter(is_deleted);
-    if let Some(namespace) = terminating.next() {
+    if standby.namespaces.iter().any(is_deleted) {
         // All that is in it is going, and nothing new is admitted.
-        for namespace in std::iter::once(namespace).chain(terminating) {
+        for namespace in standby.namespaces.iter().filter(is_deleted) {
             let since = text(&namespace["metadata"]["deletionTimestamp"]);
             let cause = Cause::of(
                 ObjectRef::new("Namespace", "", name(namespace)).on(seen.target),
@@ -144,11 +142,19 @@ fn examine(seen: &Observed, standby: &Standby, report: &mut Report) {
     }
 }
 
+/// The workloads that a record of replicas would start, and whose keys are not `there`. A Job may have ended.
+pub(crate) fn lost_workloads(
+    record: &BTreeMap<String, i32>,
+    there: &BTreeSet<String>,
+) -> Vec<String> {
+    let mut lost = record.clone();
+    lost.retain(|key, n| *n > 0 && !key.contains("/jobs/") && !there.contains(key));
+    lost.into_keys().collect()
+}
+
 /// What a sync has put there and is gone. A StatefulSet would start on a new, empty volume.
 fn lost(seen: &Observed, standby: &Standby, report: &mut Report) {
-    let workloads = (seen.record.into_iter().flatten())
-        .filter(|(key, n)| **n > 0 && !key.contains("/jobs/") && !standby.workloads.contains(*key))
-        .map(|(key, _)| key.clone());
+    let workloads = (seen.record.into_iter()).flat_map(|it| lost_workloads(it, &standby.workloads));
     let is_gone = |v: &&Volume| {
         let claim = Reference::new(kinds::PERSISTENT_VOLUME_CLAIM, &v.namespace, &v.pvc);
         // One that a pod names is reported with that pod's workload.
@@ -177,10 +183,9 @@ fn judge_syncs(seen: &Observed, report: &mut Report) {
     };
     for (part, status) in [(Part::Resources, seen.resources), (Part::Data, seen.data)] {
         let sync = sync_of(part);
-        let torn = status.torn.as_ref();
         let state = if !seen.has_arrived(status) {
             Some(format!("has not synced to cluster {target} yet"))
-        } else if torn.is_some_and(|run| run.target_cluster == target) && status.run.is_none() {
+        } else if status.torn_on(target).is_some() && status.run.is_none() {
             Some(format!(
                 "left the volumes on cluster {target} partly written"
             ))
@@ -192,15 +197,8 @@ fn judge_syncs(seen: &Observed, report: &mut Report) {
             report.add(Severity::NotSynced, problem);
         }
         report.sync_fails |= status.history.last().is_some_and(|run| !run.succeeded());
-        for condition in status
-            .conditions
-            .iter()
-            .filter(|_| seen.has_arrived(status))
-        {
-            if condition.type_ == STALE_FILES || differences().any(|type_| condition.type_ == type_)
-            {
-                report.add(Severity::Differs, &condition.message);
-            }
+        for condition in status.differences().filter(|_| seen.has_arrived(status)) {
+            report.add(Severity::Differs, &condition.message);
         }
     }
     let left = left_behind(&seen.data.volumes);
@@ -230,9 +228,7 @@ impl Observed<'_> {
     fn has_arrived(&self, sync: &SyncStatus) -> bool {
         let status = self.instance.status.as_ref();
         let changed = status.and_then(|status| status.scope_change_time.as_ref());
-        let arrived =
-            |run: &Run| run.target_cluster == self.target && Some(&run.start_time) >= changed;
-        sync.last_success.as_ref().is_some_and(arrived)
+        (sync.last_success.as_ref()).is_some_and(|run| run.is_for(self.target, changed))
     }
 
     /// A kubectl command for the standby's cluster.

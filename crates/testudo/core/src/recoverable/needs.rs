@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::object::{
     Object, annotation, find, items, label, matches, name, namespace, owners, path, text,
 };
+use farshore_common::pod::Reference;
 use farshore_common::projection::Claim;
 use farshore_common::text::shell;
 use farshore_common::{Cause, ObjectRef, Problem, words};
@@ -14,9 +15,10 @@ use farshore_testudo_api::instance::DisasterInstance;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::reference::{Reference, kinds, role_of};
+use super::references::role_of;
 use super::{Objects, Observed, Report, Severity, Standby, is_restoring};
 use crate::app_restore::{Contents, Plan, takes};
+use crate::kinds;
 
 /// Velero leaves out what has this label.
 const EXCLUDED: &str = "velero.io/exclude-from-backup";

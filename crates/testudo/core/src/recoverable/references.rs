@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::object::{annotation, find, is_deleted, items, namespace, path, phase, text};
+use farshore_common::pod::{Need, Reference};
 use farshore_common::projection::Claim;
 use farshore_common::text::shell;
 use farshore_common::{Problem, pod, words};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::reference::{Need, Reference, kinds, role_of};
 use super::{Launch, Observed, Report, Severity, Standby, is_restoring};
+use crate::kinds;
 
 impl Observed<'_> {
     /// The command that copies an object to the standby.
@@ -223,5 +224,13 @@ fn judge_claims(seen: &Observed, standby: &Standby, report: &mut Report) {
             };
             report.add(Severity::Missing, problem);
         }
+    }
+}
+
+/// The role of a binding in this namespace.
+pub(super) fn role_of(kind: &str, namespace: &str, name: &str) -> Reference {
+    match kind {
+        "Role" => Reference::new(kinds::ROLE, namespace, name),
+        _ => Reference::new(kinds::CLUSTER_ROLE, "", name),
     }
 }

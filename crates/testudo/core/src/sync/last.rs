@@ -11,9 +11,11 @@ use farshore_common::projection::Pod;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Volume};
 use farshore_testudo_api::names;
 use farshore_testudo_api::velero::BackupSpec;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::json;
 use sha2::{Digest, Sha256};
+
+use crate::selectors::require;
 
 /// Label of a source pod: the name of its instance.
 pub const LABEL: &str = "testudo.softcdata.com/last-sync";
@@ -100,12 +102,7 @@ fn split(selector: &LabelSelector) -> [LabelSelector; 2] {
         expression.key = renamed(&expression.key);
     }
     [(sources, "Exists"), (selector.clone(), "DoesNotExist")].map(|(mut selector, operator)| {
-        let expressions = selector.match_expressions.get_or_insert_default();
-        expressions.push(LabelSelectorRequirement {
-            key: LABEL.into(),
-            operator: operator.into(),
-            values: None,
-        });
+        require(&mut selector, LABEL, operator, &[]);
         selector
     })
 }

@@ -113,10 +113,7 @@ impl Pass<'_> {
     /// is none such.
     fn take_volumes(&mut self, run: &Run, volumes: &[Volume]) -> bool {
         let before = &self.observed.sync.status;
-        let torn_here = before
-            .torn
-            .as_ref()
-            .is_some_and(|torn| torn.target_cluster == run.target_cluster);
+        let torn_here = before.torn_on(&run.target_cluster).is_some();
         let still_torn = |now: &Volume| {
             let was = entry(&before.volumes, &now.namespace, &now.pvc)?;
             (torn_here
@@ -143,8 +140,8 @@ impl Pass<'_> {
         }
         // Should one come back empty, its copy on the standby is the last.
         let is_gone = |was: &&Volume| {
-            let same = |v: &Volume| v.namespace == was.namespace && v.pvc == was.pvc;
-            same_standby && was.backup_time.is_some() && !volumes.iter().any(same)
+            let is_listed = entry(volumes, &was.namespace, &was.pvc).is_some();
+            same_standby && was.backup_time.is_some() && !is_listed
         };
         let gone = before.volumes.iter().filter(is_gone).take(MOST_GONE);
         self.out.status.volumes.extend(gone.map(|was| Volume {

@@ -140,12 +140,7 @@ impl<'a> Pass<'a> {
                 .observed_repair
                 .clone_from(&sync.trigger.repair);
             // Once the roles have changed, that cluster has newer data than any backup.
-            if let Some(torn) = sync
-                .status
-                .torn
-                .as_ref()
-                .filter(|torn| torn.target_cluster == run.target_cluster)
-            {
+            if let Some(torn) = sync.status.torn_on(&run.target_cluster) {
                 run.backup_name.clone_from(&torn.backup_name);
                 run.backup_time.clone_from(&torn.backup_time);
                 run.storage_repository.clone_from(&torn.storage_repository);
@@ -231,7 +226,7 @@ impl<'a> Pass<'a> {
                 "Cluster {} no longer has {what}. If the data was lost, fail over with skipFinalSync. Otherwise recreate the instance.",
                 run.source_cluster
             );
-            Err(Fault::new(reason::DEPENDENCY_FAILED, why))
+            unmet(why)
         };
         if !inventory.lost_namespaces.is_empty() {
             return lost(&format!(
@@ -244,15 +239,12 @@ impl<'a> Pass<'a> {
         let selected = inventory.selected(instance);
         if let Some(claim) = selected.iter().find(|claim| self.is_recreated(claim, run)) {
             let (cluster, namespace, name) = (&run.source_cluster, namespace(claim), name(claim));
-            return Err(Fault::new(
-                reason::DEPENDENCY_FAILED,
-                format!(
-                    "PVC {namespace}/{name} was recreated on cluster {cluster}. A sync would erase the old data on the standby. If the data was lost, fail over with skipFinalSync. Otherwise accept the new PVC. Run: kubectl --context {cluster} -n {namespace} annotate pvc {name} {ACCEPT_RECREATED}=true"
-                ),
+            return unmet(format!(
+                "PVC {namespace}/{name} was recreated on cluster {cluster}. A sync would erase the old data on the standby. If the data was lost, fail over with skipFinalSync. Otherwise accept the new PVC. Run: kubectl --context {cluster} -n {namespace} annotate pvc {name} {ACCEPT_RECREATED}=true"
             ));
         }
         if let Some(why) = inventory.missed_claim(instance, &status.volumes) {
-            return Err(Fault::new(reason::DEPENDENCY_FAILED, why));
+            return unmet(why);
         }
         let kind = match self.observed.sync.part {
             Part::Data if selected.is_empty() && had_data => {
@@ -318,21 +310,17 @@ impl<'a> Pass<'a> {
             }
             (Some(instance), Some(config)) => return Ok((instance, config)),
         };
-        Err(Fault::new(reason::DEPENDENCY_FAILED, why))
+        unmet(why)
     }
 
     pub(super) fn restore_spec(&self, run: &Run) -> Result<AppRestoreSpec, Fault> {
         let sync = &self.observed.sync;
         let (instance, config) = self.parents()?;
-        let own = instance.status.as_ref().map(|status| &status.conditions);
         // A repair only finishes what was begun, and a failover may wait for it.
-        if let Some(overlap) = own.and_then(|own| conditions::get(own, OVERLAP))
+        if let Some(overlap) = conditions::get(instance.conditions(), OVERLAP)
             && run.trigger != Cause::Repair
         {
-            return Err(Fault::new(
-                reason::DEPENDENCY_FAILED,
-                overlap.message.as_str(),
-            ));
+            return unmet(overlap.message.clone());
         }
         let request = templates::Request {
             part: sync.part,
@@ -358,4 +346,8 @@ impl<'a> Pass<'a> {
         }
         Ok(spec)
     }
+}
+
+fn unmet<T>(why: String) -> Result<T, Fault> {
+    Err(Fault::new(reason::DEPENDENCY_FAILED, why))
 }

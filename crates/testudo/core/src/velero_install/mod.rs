@@ -147,6 +147,13 @@ pub struct Decision {
     pub steps: Vec<Step>,
 }
 
+impl Decision {
+    fn with(mut self, steps: impl IntoIterator<Item = Step>) -> Self {
+        self.steps.extend(steps);
+        self
+    }
+}
+
 fn report(state: State, message: impl Into<String>) -> Decision {
     Decision {
         state,
@@ -287,11 +294,7 @@ pub fn decide(
     let mut decision = advance(&wanted, seen, parts, now);
     decision.steps.splice(0..0, prerequisites(&wanted, parts));
     if let Some(cause) = failed.filter(|_| !decision.steps.is_empty()) {
-        let steps = decision.steps;
-        decision = Decision {
-            steps,
-            ..refused(&wanted, cause)
-        };
+        decision = refused(&wanted, cause).with(decision.steps);
     }
     Some(decision)
 }
@@ -388,10 +391,8 @@ fn advance(wanted: &Manifests<'_>, seen: &Observed, parts: &Parts, now: Timestam
     if workloads.is_empty() {
         return waiting();
     }
-    Decision {
-        steps: workloads.into_iter().map(|(_, m)| Step::Apply(m)).collect(),
-        ..report(State::Installing, format!("Starting Velero {VERSION}."))
-    }
+    let steps = workloads.into_iter().map(|(_, m)| Step::Apply(m));
+    report(State::Installing, format!("Starting Velero {VERSION}.")).with(steps)
 }
 
 /// None when the CRDs are those of the wanted image.
@@ -403,10 +404,7 @@ fn apply_crds(
 ) -> Option<Decision> {
     let job = ObjectRef::new("Job", wanted.namespace, CRD_JOB).on(wanted.cluster);
     let progress = format!("Applying the CRDs of Velero {VERSION}, with {job}.");
-    let applying = |step: Option<Step>| Decision {
-        steps: step.into_iter().collect(),
-        ..report(State::Installing, &progress)
-    };
+    let applying = |step: Option<Step>| report(State::Installing, &progress).with(step);
     let delete = Step::Delete(kinds::JOB, CRD_JOB);
     let mut manifest = wanted.crd_job();
     if parts.job.is_null() {
@@ -427,10 +425,7 @@ fn apply_crds(
     if let Some(failure) = true_condition(&parts.job, "Failed") {
         let cause = Cause::of(job, format!("failed ({})", text(&failure["reason"])));
         let problem = cannot_install(wanted, cause).advise("It is repeated after five minutes");
-        return Some(Decision {
-            steps: retry(failure).into_iter().collect(),
-            ..report(State::Failed, problem)
-        });
+        return Some(report(State::Failed, problem).with(retry(failure)));
     }
     let Some(image) = parts.job_pods.iter().find_map(Pod::unpulled_image) else {
         return Some(applying(None));

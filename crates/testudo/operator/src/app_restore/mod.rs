@@ -55,7 +55,8 @@ pub(crate) async fn reconcile(cx: &Context, mut restore: AppRestore) -> Result<R
 async fn act(cx: &Context, restore: &AppRestore, steps: &[Step]) -> Result<()> {
     let target = cx.cluster(&restore.spec.cluster).await;
     let velero = |kind| target.velero::<Value>(kind);
-    let name = restore.name_any();
+    let (name, backup) = (restore.name_any(), &restore.spec.backup_source);
+    let (restores, copies) = (velero(kinds::RESTORE), velero(kinds::POD_VOLUME_RESTORE));
     for step in steps {
         match step {
             Step::WriteModifiers(manifest) => velero(kinds::CONFIG_MAP).ensure(manifest).await?,
@@ -63,26 +64,14 @@ async fn act(cx: &Context, restore: &AppRestore, steps: &[Step]) -> Result<()> {
                 let modifiers = names::modifiers(&name, &restore.uid().unwrap_or_default());
                 velero(kinds::CONFIG_MAP).delete(&modifiers).await?;
             }
-            Step::CreateRestore(manifest) => _ = velero(kinds::RESTORE).create(manifest).await?,
-            Step::DeleteRestore => {
-                velero(kinds::RESTORE)
-                    .delete(&names::restore(&name))
-                    .await?
-            }
-            Step::ForgetBackup => {
-                velero(kinds::BACKUP)
-                    .delete(&restore.spec.backup_source)
-                    .await?
-            }
+            Step::CreateRestore(manifest) => _ = restores.create(manifest).await?,
+            Step::DeleteRestore => restores.delete(&names::restore(&name)).await?,
+            Step::ForgetBackup => velero(kinds::BACKUP).delete(backup).await?,
             Step::Import(stored) => Box::pin(import::create(&target, stored)).await?,
-            Step::ReleaseBackup => {
-                Box::pin(import::release(&target, &restore.spec.backup_source)).await?
-            }
-            Step::FailVolume(copy, patch) => {
-                velero(kinds::POD_VOLUME_RESTORE).merge(copy, patch).await?
-            }
+            Step::ReleaseBackup => Box::pin(import::release(&target, backup)).await?,
+            Step::FailVolume(copy, patch) => copies.merge(copy, patch).await?,
             Step::CancelVolume(copy) => {
-                velero(kinds::POD_VOLUME_RESTORE)
+                copies
                     .merge(copy, &json!({"spec": {"cancel": true}}))
                     .await?
             }
@@ -98,15 +87,9 @@ async fn act(cx: &Context, restore: &AppRestore, steps: &[Step]) -> Result<()> {
                         .await;
                 }
             }
-            Step::DeletePod {
-                namespace,
-                name,
-                uid,
-            } => {
-                target
-                    .json(kinds::POD, namespace)
-                    .delete_uid(name, uid)
-                    .await?
+            Step::DeletePod(pod) => {
+                let pods = target.json(kinds::POD, &pod.namespace);
+                pods.delete_uid(&pod.name, &pod.uid).await?
             }
         }
     }

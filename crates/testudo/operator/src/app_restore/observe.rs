@@ -1,6 +1,6 @@
 //! Reads what the decision about an AppRestore needs.
 
-use farshore_common::object::{label, name as name_of, phase, text};
+use farshore_common::object::{items, label, name as name_of, phase, text};
 use farshore_common::projection::{Claim, Pod};
 use farshore_common::text::given;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
@@ -357,17 +357,10 @@ async fn read_differences(
 
 /// Whether any version of a group has this resource. `apis` is the cluster's list of groups.
 async fn serves(cluster: &ClusterClient, apis: &Value, plural: &str, group: &str) -> Result<bool> {
-    fn named<'a>(list: &'a Value, name: &str) -> Option<&'a Value> {
-        list.as_array()?.iter().find(|item| item["name"] == name)
-    }
-    let versions = named(&apis["groups"], group).and_then(|group| group["versions"].as_array());
-    for version in versions.into_iter().flatten() {
-        let path = format!(
-            "/apis/{}",
-            version["groupVersion"].as_str().unwrap_or(group)
-        );
-        let served = cluster.at(&path).await?.unwrap_or_default();
-        if named(&served["resources"], plural).is_some() {
+    let found = items(&apis["groups"]).find(|it| it["name"] == group);
+    for version in items(&found.unwrap_or(&Value::Null)["versions"]) {
+        let version = version["groupVersion"].as_str().unwrap_or(group);
+        if application::has_resource(cluster, version, plural).await? {
             return Ok(true);
         }
     }

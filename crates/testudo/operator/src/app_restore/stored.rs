@@ -59,14 +59,9 @@ impl Stored<'_> {
     }
 
     async fn file(&self, name: &str) -> Result<Bytes, Fault> {
-        let Self {
-            cx,
-            repository,
-            source,
-            backup,
-        } = self;
-        let key = backup_file(source, backup, name);
-        match cx.stored(repository, &key).await {
+        let repository = &self.repository;
+        let key = backup_file(&self.source, self.backup, name);
+        match self.cx.stored(repository, &key).await {
             Seen::Present(bytes) => Ok(bytes),
             Seen::Absent => Err(Fault::new(
                 reason::BACKUP_UNAVAILABLE,

@@ -45,12 +45,10 @@ async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Res
             workloads.merge(&workload.name, &patch).await
         }
         Action::RecordPods(pods) => super::lossless::record(cx, operation, &pods).await,
-        Action::CreatePod { cluster, pod } => {
-            let pods = cx
-                .cluster(&cluster)
-                .await
-                .json(kinds::POD, object::namespace(&pod));
-            pods.create(&pod).await.map(drop)
+        Action::Create(cluster, kind, manifest) => {
+            let remote = cx.cluster(&cluster).await;
+            let objects = remote.json(kind, object::namespace(&manifest));
+            objects.create(&manifest).await.map(drop)
         }
         Action::DeletePod {
             cluster,
@@ -60,16 +58,6 @@ async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Res
             let pods = cx.cluster(&cluster).await.json(kinds::POD, &pod.namespace);
             pods.delete_within(&pod.name, &pod.uid, force.then_some(0))
                 .await
-        }
-        Action::CreateNamespace {
-            cluster,
-            name,
-            labels,
-            annotations,
-        } => {
-            let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels, "annotations": annotations}});
-            let namespaces = cx.cluster(&cluster).await.json(kinds::NAMESPACE, "");
-            namespaces.create(&namespace).await.map(drop)
         }
         Action::DeleteNamespace { cluster, name, uid } => {
             let namespaces = cx.cluster(&cluster).await.json(kinds::NAMESPACE, "");

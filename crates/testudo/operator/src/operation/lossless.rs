@@ -21,23 +21,12 @@ use crate::{ClusterClient, Context, Result, application};
 const CLEANUP_LIMIT: Duration = Duration::from_secs(30);
 
 /// `spec.lossless`.
-async fn is_wanted(cx: &Context, operation: &DisasterOperation) -> Result<bool> {
+pub(super) async fn is_wanted(cx: &Context, operation: &DisasterOperation) -> Result<bool> {
     let settings = cx
         .hub::<OperationSettings>()
         .get(&operation.name_any())
         .await?;
     Ok(settings.is_some_and(|settings| settings.spec.lossless))
-}
-
-/// What is known without a look at the source.
-pub(super) async fn from_spec(
-    cx: &Context,
-    operation: &DisasterOperation,
-) -> Result<lossless::Observed> {
-    Ok(lossless::Observed {
-        wanted: is_wanted(cx, operation).await?,
-        ..Default::default()
-    })
 }
 
 pub(super) async fn observe(cx: &Context, seen: &Observed) -> Result<lossless::Observed> {

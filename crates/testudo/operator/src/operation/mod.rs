@@ -7,8 +7,8 @@ mod observe;
 use std::time::Duration;
 
 use farshore_testudo_api::meta::labels;
-use farshore_testudo_api::names;
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
+use farshore_testudo_api::{DisasterInstance, names};
 use farshore_testudo_core::operation::{decide, drill_steps, expiry, levels, poll_interval};
 use farshore_testudo_core::schedule;
 use kube::ResourceExt;
@@ -24,10 +24,11 @@ pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) ->
         return expire(cx, &operation).await;
     }
     // The instance finds its operations by this label. A mistyped name may be no valid label.
-    let label = operation.spec.instance_name.as_deref().map(names::label);
+    let instance = operation.spec.instance_name.as_deref();
+    let label = instance.map(names::label);
     if label.is_some()
         && operation.labels().get(labels::INSTANCE) != label.as_ref()
-        && observe::instance_of(cx, &operation).await?.is_some()
+        && cx.named::<DisasterInstance>(instance).await?.is_some()
     {
         let patch = json!({"metadata": {"labels": {labels::INSTANCE: label}}});
         cx.hub::<DisasterOperation>()

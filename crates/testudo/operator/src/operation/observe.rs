@@ -46,18 +46,9 @@ pub(super) async fn group(
     })
 }
 
-pub(super) async fn instance_of(
-    cx: &Context,
-    operation: &DisasterOperation,
-) -> Result<Option<DisasterInstance>> {
-    match &operation.spec.instance_name {
-        Some(name) => cx.hub().get(name).await,
-        None => Ok(None),
-    }
-}
-
 pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Result<Observed> {
-    let instance = instance_of(cx, operation).await?;
+    let name = operation.spec.instance_name.as_deref();
+    let instance = cx.named::<DisasterInstance>(name).await?;
     let mut seen = Observed {
         operation: operation.clone(),
         operations: Vec::new(),
@@ -68,10 +59,11 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Res
         target: Seen::Unknown("not looked at".into()),
         standby: None,
         drill: drill(cx, operation, instance.as_ref()).await?,
-        lossless: lossless::from_spec(cx, operation).await?,
+        lossless: Default::default(),
         settings: cx.settings(),
         instance,
     };
+    seen.lossless.wanted = lossless::is_wanted(cx, operation).await?;
     let Some(instance) = &seen.instance else {
         return Ok(seen);
     };
@@ -131,14 +123,8 @@ async fn drill(
         OperationType::DrillCleanup => clusters_to_clean(cx, operation, instance).await?,
         _ => return Ok(seen),
     };
-    seen.restores = cx
-        .hub()
-        .list(&format!(
-            "{}={}",
-            labels::DRILL,
-            drill_steps::mark(operation)
-        ))
-        .await?;
+    let own = format!("{}={}", labels::DRILL, drill_steps::mark(operation));
+    seen.restores = cx.hub().list(&own).await?;
     for cluster in clusters {
         let namespaces = application::namespaces(cx, &cluster).await;
         seen.namespaces.insert(cluster, namespaces);

@@ -2,7 +2,6 @@
 
 use farshore_common::Cause;
 use farshore_testudo_api::instance::DisasterInstance;
-use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::sync::Run;
 use farshore_testudo_api::{AppRestore, names};
 use farshore_testudo_core::application::Application;
@@ -10,11 +9,12 @@ use farshore_testudo_core::instance::Syncs;
 use farshore_testudo_core::readiness::unavailable;
 use farshore_testudo_core::recoverable::{BackupNeeds, Launch, Needs, SourceNeeds, kinds};
 use futures::try_join;
-use kube::{Resource, ResourceExt};
+use kube::ResourceExt;
 use serde_json::json;
 
 use super::reader::Reader;
 use crate::app_restore::stored::unpack;
+use crate::context::owned_by;
 use crate::{Context, Result};
 
 /// When the source and the backup are read.
@@ -87,16 +87,9 @@ pub(super) async fn load(
         }
     }
     if refresh == Refresh::Outdated && needs != stored {
-        let record = json!({
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": {
-                "name": name,
-                "labels": {labels::INSTANCE: names::label(&instance.name_any())},
-                "ownerReferences": [instance.controller_owner_ref(&())],
-            },
-            "data": {"needs": json!(needs).to_string()},
-        });
+        let data = json!({"needs": json!(needs).to_string()});
+        let record = json!({"metadata": owned_by(instance, &name), "data": data});
+        let record = kinds::CONFIG_MAP.manifest(record);
         // The instance must go on giving operations their turn, whatever the hub says to a ConfigMap.
         if let Err(why) = cx.hub_json(kinds::CONFIG_MAP).apply(&record).await {
             unread = Some(why.into());

@@ -14,6 +14,7 @@ use serde_json::Value;
 
 use super::all;
 use super::reader::{Reader, namespaces};
+use crate::application::has_resource;
 use crate::{ClusterClient, Context};
 
 /// In two rounds of concurrent requests, so that a slow cluster is not taken for an unreachable one.
@@ -178,12 +179,6 @@ async fn serves(cluster: &ClusterClient, groups: &Value, api: &Api) -> Result<bo
     let is_listed = items(&groups["groups"]).any(|group| {
         group["name"] == api.group && items(&group["versions"]).any(|v| v["version"] == api.version)
     });
-    if !is_listed {
-        return Ok(false);
-    }
-    let served = cluster
-        .at(&format!("/apis/{}/{}", api.group, api.version))
-        .await?
-        .unwrap_or_default();
-    Ok(items(&served["resources"]).any(|resource| resource["name"] == api.plural))
+    let version = format!("{}/{}", api.group, api.version);
+    Ok(is_listed && has_resource(cluster, &version, &api.plural).await?)
 }

@@ -11,6 +11,7 @@ use farshore_testudo_api::{
     Cluster, DisasterConfig, DisasterInstance, DisasterOperation, StorageRepository,
 };
 use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
+use farshore_testudo_core::modifiers::ClassKind;
 use farshore_testudo_core::readiness::Fault;
 use farshore_testudo_core::sync::{AnySync, Inventory, Observed};
 use farshore_testudo_core::{kinds, queue};
@@ -115,16 +116,11 @@ async fn inventory(
 ) -> Result<Inventory> {
     let part = sync.part;
     let policy = instance.spec.restore_policy.as_ref();
-    let (classes, mapped) = match part {
-        Part::Data => (
-            kinds::STORAGE_CLASS,
-            policy.is_some_and(|p| p.storage_class_mapping.is_some()),
-        ),
-        Part::Resources => (
-            kinds::INGRESS_CLASS,
-            policy.is_some_and(|p| p.ingress_class_mapping.is_some()),
-        ),
+    let (classes, kind) = match part {
+        Part::Data => (kinds::STORAGE_CLASS, ClassKind::Storage),
+        Part::Resources => (kinds::INGRESS_CLASS, ClassKind::Ingress),
     };
+    let mapped = policy.is_some_and(|policy| kind.of(policy).is_some());
     let registered = cx.hub::<Cluster>().get(source).await?;
     let mut inventory = Inventory {
         velero_version: registered.and_then(|cluster| cluster.status?.velero_version),

@@ -1,12 +1,13 @@
 //! Deletes the backups and AppRestores that a sync no longer keeps.
 
 use farshore_testudo_api::meta::labels;
-use farshore_testudo_api::{AppRestore, names, velero};
+use farshore_testudo_api::{AppRestore, velero};
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::sync::AnySync;
 use farshore_testudo_core::sync::retention::surplus;
 use serde_json::{Value, json};
 
+use crate::context::labelled;
 use crate::{Context, Result, Velero};
 
 pub(super) async fn prune(cx: &Context, sync: &AnySync) -> Result<()> {
@@ -16,13 +17,8 @@ pub(super) async fn prune(cx: &Context, sync: &AnySync) -> Result<()> {
     let mut backups = Vec::new();
     // Only the cluster that took a backup can delete it, and before a reprotect that was the target.
     for cluster in [&run.source_cluster, &run.target_cluster] {
-        let taken = format!(
-            "{}={},{}={}",
-            labels::APP_BACKUP_CLUSTER,
-            names::label(cluster),
-            labels::APP_BACKUP_NAME,
-            sync.app_backup()
-        );
+        let here = labelled(labels::APP_BACKUP_CLUSTER, cluster);
+        let taken = format!("{here},{}={}", labels::APP_BACKUP_NAME, sync.app_backup());
         let found = cx
             .cluster(cluster)
             .await

@@ -4,6 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_common::object::{owners, uid};
 use farshore_common::projection::Pod;
 use farshore_common::{ObjectRef, Seen, object};
+use farshore_runtime::frame::Objects;
 use farshore_testudo_api::operation::OperationState;
 use farshore_testudo_api::{Cluster, DisasterOperation};
 use farshore_testudo_core::cluster::Probe;
@@ -51,6 +52,10 @@ pub(crate) async fn observe(cx: &Context, cluster: &Cluster, probe: &Probe) -> O
     seen
 }
 
+async fn or_null(all: Objects<Value>, name: &str) -> Result<Value> {
+    Ok(all.get(name).await?.unwrap_or_default())
+}
+
 async fn parts(
     cx: &Context,
     remote: &ClusterClient,
@@ -61,20 +66,10 @@ async fn parts(
     let namespaces = remote.json(kinds::NAMESPACE, "");
     let mut parts = Parts {
         has_namespace: namespaces.get(&remote.namespace).await?.is_some(),
-        account: objects(kinds::SERVICE_ACCOUNT)
-            .get(ACCOUNT)
-            .await?
-            .unwrap_or_default(),
-        binding: remote
-            .json(kinds::CLUSTER_ROLE_BINDING, "")
-            .get(ACCOUNT)
-            .await?
-            .unwrap_or_default(),
-        job: objects(kinds::JOB).get(CRD_JOB).await?.unwrap_or_default(),
-        pull_secret: objects(kinds::SECRET)
-            .get(PULL_SECRET)
-            .await?
-            .unwrap_or_default(),
+        account: or_null(objects(kinds::SERVICE_ACCOUNT), ACCOUNT).await?,
+        binding: or_null(remote.json(kinds::CLUSTER_ROLE_BINDING, ""), ACCOUNT).await?,
+        job: or_null(objects(kinds::JOB), CRD_JOB).await?,
+        pull_secret: or_null(objects(kinds::SECRET), PULL_SECRET).await?,
         ..Parts::default()
     };
     if parts.job["status"]["active"].as_i64() > Some(0) {
