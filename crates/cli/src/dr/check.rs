@@ -11,6 +11,7 @@ use super::inventory::Inventory;
 use super::name::Name;
 use super::object::{Kind, Object, age};
 use super::scope::{Scope, Selector};
+use super::status::Command;
 use super::testudo;
 use crate::check::finding::{Finding, Outcome, Place, Report};
 use crate::check::{self, Args};
@@ -43,8 +44,12 @@ impl Check {
         let round = async || {
             let inventory = cx.read().await?;
             let objects = subjects(&inventory, names)?;
+            if objects.is_empty() {
+                let why = "no protected workload was found";
+                return Err(hub.error(Exit::Error, why, "protect --help"));
+            }
             let entries = bounded(&hub.cluster, readiness::entries(hub)).await?;
-            let mut report = decide(&inventory, &objects, &entries);
+            let mut report = decide(&inventory, &objects, &entries, &|words| hub.command(words));
             for fix in report.checks.iter_mut().flat_map(|it| &mut it.fix) {
                 *fix = hub.in_context(fix);
             }
@@ -75,20 +80,22 @@ fn subjects<'a>(inventory: &'a Inventory, names: &[Name]) -> anyhow::Result<Vec<
             }
         }
     }
-    anyhow::ensure!(
-        !all.is_empty(),
-        "no protected workload was found. Run: kubectl dr protect --help"
-    );
     Ok(all)
 }
 
-fn decide(inventory: &Inventory, objects: &[&Object], entries: &[Entry]) -> Report {
+fn decide(
+    inventory: &Inventory,
+    objects: &[&Object],
+    entries: &[Entry],
+    command: Command,
+) -> Report {
     let mut checks = Vec::new();
     for object in objects {
         let judge = Judge {
             inventory,
             object,
             place: Place::new("hub", None),
+            command,
         };
         checks.extend(judge.all(entries).into_iter().map(|mut finding| {
             finding.workload = Some(object.reference.clone());
@@ -109,6 +116,7 @@ struct Judge<'a> {
     inventory: &'a Inventory,
     object: &'a Object,
     place: Place,
+    command: Command<'a>,
 }
 
 impl Judge<'_> {
@@ -163,7 +171,13 @@ impl Judge<'_> {
     }
 
     fn explain(&self) -> String {
-        format!("Run: kubectl dr explain {}", self.object.reference)
+        self.run("explain", "")
+    }
+
+    /// The advice to run a verb on the object.
+    fn run(&self, verb: &str, flags: &str) -> String {
+        let words = format!("{verb} {}{flags}", self.object.reference);
+        format!("Run: {}", (self.command)(&words))
     }
 
     fn verdict(&self, check: &'static str, title: &str, verdict: &Verdict) -> Finding {
@@ -200,8 +214,7 @@ impl Judge<'_> {
         let exposure = object.exposure.as_ref()?;
         let (result, fix) = match exposure {
             _ if testudo::reprotect(self.inventory, object).is_some() => {
-                let fix = format!("Run: kubectl dr protect {} --wait", object.reference);
-                (Outcome::Failed, fix)
+                (Outcome::Failed, self.run("protect", " --wait"))
             }
             Exposure::Everything => (Outcome::Failed, self.explain()),
             Exposure::Unknown => (Outcome::Unknown, self.explain()),
@@ -215,13 +228,11 @@ impl Judge<'_> {
     /// A plan reports its test among its own checks, and a Testudo group is tested through its members.
     fn test(&self) -> Option<Finding> {
         let (object, check) = (self.object, self.place.check("test"));
-        let name = &object.reference;
         let fix = match object.kind {
-            Kind::ProtectionGroup | Kind::DisasterInstance => {
-                format!("Run: kubectl dr test {name} --wait")
-            }
+            Kind::ProtectionGroup | Kind::DisasterInstance => self.run("test", " --wait"),
             Kind::Drpc => format!(
-                "Ramen has no test failover, so relocate it in a maintenance window. Run: kubectl dr failover {name} --dry-run"
+                "Ramen has no test failover, so relocate it in a maintenance window. {}",
+                self.run("failover", " --dry-run")
             ),
             _ => return None,
         };
@@ -252,7 +263,7 @@ mod tests {
     fn report(manifests: &[Value], name: &str) -> Report {
         let inventory = inventory(manifests);
         let objects = subjects(&inventory, &[name.parse().unwrap()]).unwrap();
-        decide(&inventory, &objects, &[])
+        decide(&inventory, &objects, &[], &command)
     }
 
     fn open(report: &Report) -> Vec<(&str, Outcome)> {
@@ -308,9 +319,12 @@ mod tests {
             name: object.name.clone(),
             checks: vec![serde_json::from_value(check).unwrap()],
         };
-        assert_eq!(open(&decide(&inventory, &[object], &[]))[0].0, "state");
         assert_eq!(
-            open(&decide(&inventory, &[object], &[entry])),
+            open(&decide(&inventory, &[object], &[], &command))[0].0,
+            "state"
+        );
+        assert_eq!(
+            open(&decide(&inventory, &[object], &[entry], &command)),
             [("readiness", Outcome::Failed)]
         );
     }
@@ -322,5 +336,9 @@ mod tests {
         let titles = Vec::from_iter(checked.sections().into_iter().map(|(title, _)| title));
         assert_eq!(titles, ["plan/site", "di/shop"]);
         assert_eq!(json!(checked)["checks"][0]["workload"], "plan/site");
+    }
+
+    fn command(words: &str) -> String {
+        format!("kubectl dr {words}")
     }
 }

@@ -1,7 +1,5 @@
 //! What every verb starts with: the hub, and the flags that narrow it.
 
-use farshore_common::text::shell;
-
 use super::inventory::Inventory;
 use super::name::Name;
 use super::object::Object;
@@ -10,6 +8,7 @@ use crate::cluster::{Access, host};
 use crate::exit::{Exit, advise};
 use crate::output;
 use crate::pgctl::options::GlobalOptions;
+use crate::pgctl::plugin;
 use crate::pgctl::session::{Hub, Session};
 use crate::resources::Resources;
 use crate::wait::bounded;
@@ -79,14 +78,10 @@ impl Context {
 
     /// The flags that narrow this command, for one that must cover the same objects.
     pub fn flags(&self) -> String {
-        let flags = [
+        plugin::flags([
             ("-n", self.scope.namespace()),
             ("--zone", self.scope.zone.as_deref()),
             ("-l", self.selector.as_deref()),
-        ];
-        let given = flags.into_iter();
-        given
-            .filter_map(|(flag, value)| Some(format!(" {flag} {}", shell(value?))))
-            .collect()
+        ])
     }
 }

@@ -397,10 +397,11 @@ impl Request<'_> {
     async fn propose(&self, objects: &[&Object], to: Option<&str>) -> Vec<Proposal> {
         let (inventory, planned) = (self.inventory, self.start.is_planned());
         let proposals = stream::iter(objects).map(|object| async move {
+            let command = |words: &str| self.hub.command(words);
             let proposal = match object.kind {
                 Kind::ProtectionGroup => self.of_group(object, to).await,
                 Kind::Drpc => ramen::failover(inventory, object, to, planned),
-                _ => Ok(testudo::failover(inventory, object, to, planned)),
+                _ => Ok(testudo::failover(inventory, object, to, planned, command)),
             };
             let name = &object.reference;
             proposal.unwrap_or_else(|error| {

@@ -86,7 +86,7 @@ impl Test {
                 return start.run(&hub.within(&object.namespace)).await;
             }
             (Kind::DisasterInstance | Kind::DisasterGroup, false) => {
-                testudo::drill(&inventory, object)
+                testudo::drill(hub, &inventory, object)
             }
             (Kind::DisasterInstance | Kind::DisasterGroup | Kind::DisasterDrill, true) => {
                 testudo::end_drills(&inventory, object)?

@@ -17,6 +17,7 @@ use super::inventory::Inventory;
 use super::object::{Kind, Object};
 use super::proposal::{Proposal, Write, generated, manifest, same};
 use crate::exit::Exit;
+use crate::pgctl::session::Hub;
 
 /// An instance, or the members of a group.
 fn instances<'a>(
@@ -51,6 +52,7 @@ pub fn failover(
     object: &Object,
     to: Option<&str>,
     planned: bool,
+    command: impl Fn(&str) -> String,
 ) -> Proposal {
     let (name, all) = (&object.reference, instances(inventory, object));
     let proposal = Proposal::new(name, format!("Fail over {name}"));
@@ -71,7 +73,8 @@ pub fn failover(
         }
         _ if waiting.is_none() => {
             return proposal.blocked(format!(
-                "It has had no standby since its last failover. Run: kubectl dr protect {name} --wait"
+                "It has had no standby since its last failover. Run: {}",
+                command(&format!("protect {name} --wait"))
             ));
         }
         _ => {}
@@ -251,7 +254,7 @@ pub fn unprotect(inventory: &Inventory, object: &Object) -> anyhow::Result<Propo
     Ok(proposal)
 }
 
-pub fn drill(inventory: &Inventory, object: &Object) -> Proposal {
+pub fn drill(hub: &Hub, inventory: &Inventory, object: &Object) -> Proposal {
     let copy = |namespace: &String| {
         let short: String = namespace.chars().take(57).collect();
         (namespace.clone(), format!("{short}-drill"))
@@ -272,10 +275,10 @@ pub fn drill(inventory: &Inventory, object: &Object) -> Proposal {
     );
     let cleanup = format!("test {name} --cleanup --wait");
     if let Some(open) = open_drills(inventory, object).first() {
-        let open = &open.reference;
-        proposal.blockers.push(format!(
-            "{open} has not been cleaned up. Run: kubectl dr {cleanup}"
-        ));
+        let (open, cleanup) = (&open.reference, hub.command(&cleanup));
+        proposal
+            .blockers
+            .push(format!("{open} has not been cleaned up. Run: {cleanup}"));
     }
     let spec = json!({ "namespaceMapping": mapping, "confirmed": true, "waitUntilReady": true });
     proposal.writes = vec![request::<DisasterDrill>(object, "drill", spec)];
@@ -327,7 +330,8 @@ mod tests {
     fn proposed(manifests: &[Value], to: Option<&str>, planned: bool) -> Proposal {
         let inventory = inventory(manifests);
         let shop = inventory.find(&"shop".parse().unwrap()).unwrap();
-        failover(&inventory, shop, to, planned)
+        let command = |words: &str| format!("kubectl dr {words}");
+        failover(&inventory, shop, to, planned, command)
     }
 
     fn spec(proposal: &Proposal) -> &Value {

@@ -46,6 +46,12 @@ pub fn commands_in(text: &str, context: Option<&str>, is_dr: bool) -> String {
     })
 }
 
+/// The flags that have a value, each after a space.
+pub fn flags<'a>(all: impl IntoIterator<Item = (&'a str, Option<&'a str>)>) -> String {
+    let given = |(flag, value): (&str, Option<&str>)| Some(format!(" {flag} {}", shell(value?)));
+    all.into_iter().filter_map(given).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

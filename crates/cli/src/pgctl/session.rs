@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use farshore_api::meta::ZONE_NAMESPACE_PREFIX;
 use farshore_api::{ProtectionZone, names};
-use farshore_common::text::shell;
+use farshore_common::hub::rebuild::Command;
 use farshore_common::{Cause, CauseKind, conditions, words};
 use farshore_workloads::board::objects::namespace_of;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -84,23 +84,55 @@ impl Hub {
     pub fn command(&self, words: &str) -> String {
         let typed = &self.globals;
         let path = |file: &Option<PathBuf>| file.as_ref().map(|file| file.display().to_string());
+        let (config, kubeconfig) = (path(&typed.config), path(&typed.access.kubeconfig));
         let flags = [
-            ("config", path(&typed.config)),
-            ("hub", typed.hub.clone()),
-            ("kubeconfig", path(&typed.access.kubeconfig)),
-            ("context", typed.access.context.clone()),
-            ("zone", typed.zone.clone()),
-            ("namespace", typed.namespace.clone()),
+            ("--config", config.as_deref()),
+            ("--hub", typed.hub.as_deref()),
+            ("--kubeconfig", kubeconfig.as_deref()),
+            ("--context", typed.access.context.as_deref()),
+            ("--zone", typed.zone.as_deref()),
+            ("--namespace", typed.namespace.as_deref()),
         ];
-        let flags: String = flags
-            .into_iter()
-            .filter(|(flag, _)| !words.contains(&format!("--{flag} ")))
-            .filter_map(|(flag, value)| Some(format!(" --{flag} {}", shell(&value?))))
-            .collect();
+        let is_open = |flag: &str| !words.contains(&format!("{flag} "));
+        let flags = plugin::flags(flags.into_iter().filter(|it| is_open(it.0)));
         match typed.is_dr {
             true => format!("{}{flags} {}", plugin::DR, plugin::respell(words)),
             false => format!("{}{flags} {words}", program()),
         }
+    }
+
+    /// A command that only `kubectl dr` has, for the whole hub.
+    pub fn dr_command(&self, words: &str) -> String {
+        format!("{}{} {words}", plugin::DR, self.kubectl_flags())
+    }
+
+    /// A command that a decision proposes.
+    pub fn proposed(&self, command: &Command) -> String {
+        match command {
+            Command::Pgctl(words) => self.command(words),
+            Command::Kubectl(words) => format!("kubectl{} {words}", self.kubectl_flags()),
+        }
+    }
+
+    /// kubectl knows no saved hub.
+    fn kubectl_flags(&self) -> String {
+        let access = self.access();
+        let file = access.kubeconfig.map(|file| file.display().to_string());
+        let context = access.context.as_deref();
+        plugin::flags([("--context", context), ("--kubeconfig", file.as_deref())])
+    }
+
+    /// Its commands reach the hub that will be rebuilt on `site`, if there is one.
+    pub fn rebuilt_on(&self, site: Option<&str>) -> Self {
+        let mut hub = self.clone();
+        if let Some(site) = site {
+            // The files of the lost hub need not have that context.
+            (hub.globals.config, hub.globals.hub) = (None, None);
+            (hub.globals.access.kubeconfig, hub.chosen) = (None, config::Entry::default());
+            hub.globals.access.context = Some(site.into());
+            hub.chosen.context = Some(site.into());
+        }
+        hub
     }
 
     /// An error that ends with the command of these words.

@@ -17,9 +17,13 @@ fn follow_the_page(terminal: &Terminal, engine: &str, on_link: &str) {
     assert!(!out.contains("could not be read"), "{out}");
     page.follow(
         "--lose link",
-        &[on_link, "pgctl --context west recover --from west"],
+        &[on_link, "kubectl dr --context west recover --from west"],
     );
     page.finish();
+    says(
+        &terminal.does("pgctl whatif --lose hub --lose site=east -o json"),
+        &["pgctl --context west recover --from west"],
+    );
     says(
         &terminal.exits(2, "pgctl whatif --lose site north"),
         &["east, west"],

@@ -5,6 +5,7 @@ mod report;
 mod screen;
 mod text;
 
+pub(super) use self::report::Command;
 use self::report::Report;
 use super::context::Context;
 use super::inventory::Inventory;

@@ -75,10 +75,7 @@ fn lost(engines: &[Rebuild]) -> BTreeSet<&String> {
 pub fn next_steps(hub: &Hub, engines: &[Rebuild]) -> String {
     let sentence = |(text, command): &(String, Option<Command>)| match command {
         None => line(text),
-        Some(Command::Pgctl(words)) => line(&format!("{text}, run: {}", hub.command(words))),
-        Some(Command::Kubectl(words)) => {
-            line(&format!("{text}, run: kubectl{} {words}", flags(hub)))
-        }
+        Some(command) => line(&format!("{text}, run: {}", hub.proposed(command))),
     };
     let names = Vec::from_iter(engines.iter().map(|it| it.name.as_str())).join(", ");
     let mut parts = Vec::from_iter(
@@ -86,11 +83,8 @@ pub fn next_steps(hub: &Hub, engines: &[Rebuild]) -> String {
     );
     parts.extend(engines.iter().flat_map(|it| &it.next).map(sentence));
     for lost in BTreeSet::from_iter(engines.iter().flat_map(|it| &it.stranded)) {
-        let command = format!(
-            "kubectl dr{} failover --from {} --type unplanned --wait",
-            flags(hub),
-            shell(lost)
-        );
+        let words = format!("failover --from {} --type unplanned --wait", shell(lost));
+        let command = hub.dr_command(&words);
         parts.push(line(&format!(
             "Make sure that {lost} is down. To start its workloads, run: {command}"
         )));
@@ -102,13 +96,4 @@ pub fn next_steps(hub: &Hub, engines: &[Rebuild]) -> String {
         line(&format!("When {lost} is back, run: {command}"))
     }));
     parts.join("\n")
-}
-
-/// kubectl's flags for the new hub.
-fn flags(hub: &Hub) -> String {
-    let access = hub.access();
-    let file = access.kubeconfig.map(|file| file.display().to_string());
-    let flags = [("context", access.context), ("kubeconfig", file)].into_iter();
-    let flags = flags.filter_map(|(flag, value)| Some(format!(" --{flag} {}", shell(&value?))));
-    flags.collect()
 }

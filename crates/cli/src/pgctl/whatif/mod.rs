@@ -42,6 +42,9 @@ impl WhatIf {
         let lost = Lost::of(&losses, &places).map_err(|why| Exit::Usage.because(why))?;
         let mut outcomes = whatif::judge(&resources, &lost, now);
         outcomes.retain(|one| unknown_engines.iter().all(|it| it.engine != one.engine));
+        for cause in outcomes.iter_mut().flat_map(|one| &mut one.causes) {
+            cause.message = hub.in_context(&cause.message);
+        }
         let plans = plans::runs(&hub, &resources, &lost, now).await;
         let next = commands::in_order(&hub, &outcomes, &plans);
         let workloads = outcomes.into_iter().map(|outcome| Workload {

@@ -52,15 +52,13 @@ pub async fn runs(hub: &Hub, objects: &HubObjects, lost: &Lost, now: Timestamp) 
         let own = chosen
             .iter()
             .filter(|run| run.id == id_of(plan) && found.blockers.is_empty());
+        let new_hub = lost.hub.then_some(to.as_str());
         all.push(Run {
             plan: meta::path(&plan.metadata),
             steps: found.data_at_risk.into_keys().collect(),
             prediction: found.prediction,
             covered: own.flat_map(|run| run.workloads.clone()).collect(),
-            command: match lost.hub {
-                true => format!("pgctl --context {} {words}", shell(to)),
-                false => hub.command(&words),
-            },
+            command: hub.rebuilt_on(new_hub).command(&words),
         });
     }
     all.retain(|run| !run.steps.is_empty());
