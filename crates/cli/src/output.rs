@@ -201,6 +201,11 @@ impl Confirmation {
     }
 }
 
+/// Objects as kubectl prints several.
+pub fn list(items: &[impl Serialize]) -> serde_json::Value {
+    serde_json::json!({ "apiVersion": "v1", "kind": "List", "items": items })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

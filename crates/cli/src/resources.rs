@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::object;
+use farshore_common::{object, words};
 use farshore_workloads::board::HubObjects;
 use farshore_workloads::board::rows::Engine;
 use farshore_workloads::sources::Source;
@@ -105,12 +105,10 @@ impl Resources {
             (rest::get(&hub.client, &path).await, engine)
         });
         for (found, engine) in join_all(discovered).await {
-            match found {
-                Err(error) if has_code(&error, 404) => continue,
-                found => found?,
-            };
-            all.objects.engines.push(engine);
-            sources.extend(self::sources(engine));
+            if rest::found(found)?.is_some() {
+                all.objects.engines.push(engine);
+                sources.extend(self::sources(engine));
+            }
         }
         anyhow::ensure!(
             !sources.is_empty(),
@@ -201,4 +199,13 @@ fn select(
         }
     }
     Ok(ids)
+}
+
+/// The kinds that were not read, listed once for each cause.
+pub fn by_cause(unread: &[Unread]) -> impl Iterator<Item = (String, &str)> {
+    let causes = BTreeSet::from_iter(unread.iter().map(|it| it.cause.as_str()));
+    causes.into_iter().map(move |cause| {
+        let alike = Vec::from_iter(unread.iter().filter(|it| it.cause == cause));
+        (words::list_by(&alike, |it| it.kind.clone()), cause)
+    })
 }

@@ -3,7 +3,6 @@
 //! It polls instead of watching: a watch on an unreachable hub looks like one on which nothing
 //! happens, and the user needs to know the difference.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -197,28 +196,6 @@ pub async fn first<T>(
     let found = until(hub, *limit, next, poll).await?;
     *limit = limit.saturating_sub(Duration::from_secs(began.elapsed().as_secs()));
     Ok(found)
-}
-
-/// As [`until`], for an operation that continues without this program. `again` is the command that follows it again.
-pub async fn follow<T>(
-    hub: &Cluster,
-    limit: Duration,
-    again: &str,
-    poll: impl AsyncFn() -> anyhow::Result<Progress<T>>,
-) -> anyhow::Result<T> {
-    let hint = format!("Ctrl-C ends the wait, not the operation. To follow it again, run: {again}");
-    // A host has its own keyboard.
-    let hint = Cell::new(Some(hint).filter(|_| !host::is_present()));
-    let next = format!("Nothing was cancelled. Run: {again}");
-    until(hub, limit, &next, async || {
-        let (seen, hint) = (poll().await, hint.take());
-        let has_ended = seen.as_ref().is_ok_and(|progress| progress.end.is_some());
-        if let Some(hint) = hint.filter(|_| !has_ended) {
-            output::note(&hint);
-        }
-        seen
-    })
-    .await
 }
 
 /// Keeps printing what `show` renders, whenever it changes, until Ctrl-C or until stdout is closed.

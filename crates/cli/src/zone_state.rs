@@ -11,6 +11,8 @@ use farshore_common::{Cause, CauseKind, ObjectRef, Seen, lease};
 use farshore_runtime::Connector;
 use farshore_runtime::failure::{cause_of, timed_out};
 use farshore_site_recovery_core::explain::{ClusterObjects, ZoneObjects};
+use farshore_workloads::board::objects::namespace_of;
+use farshore_workloads::board::probe_of;
 use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -53,9 +55,9 @@ pub async fn read(
         all(hub, namespace),
         join_all(sites),
     );
-    let lease = rest::get_opt(hub, &rest::path::<Lease>(namespace, MANAGER_LEASE)).await;
+    let lease = rest::find::<Lease>(hub, &rest::path::<Lease>(namespace, MANAGER_LEASE)).await;
     let lease = lease.with_context(|| format!("reading Lease {namespace}/{MANAGER_LEASE}"))?;
-    let lease = lease.map(rest::typed).transpose()?;
+
     Ok(ZoneObjects {
         manager_down_since: lease.and_then(|lease| lease::expired(&lease, now)),
         zones,
@@ -72,10 +74,8 @@ async fn all<K: Resource<DynamicType = ()> + DeserializeOwned>(
     hub: &Client,
     namespace: &str,
 ) -> anyhow::Result<Vec<K>> {
-    let listed = rest::list(hub, &rest::collection::<K>(namespace)).await;
-    listed
-        .and_then(rest::all_typed)
-        .with_context(|| format!("listing {} in {namespace}", K::plural(&())))
+    let listed = rest::list_as(hub, &rest::collection::<K>(namespace)).await;
+    listed.with_context(|| format!("listing {} in {namespace}", K::plural(&())))
 }
 
 /// The value of a key of a Secret.
@@ -90,17 +90,14 @@ pub async fn connect(
     zone: &ProtectionZone,
     cluster: &ZoneCluster,
 ) -> Result<Client, Cause> {
-    let (namespace, reference) = (
-        zone.namespace().unwrap_or_default(),
-        &cluster.kubeconfig_secret_ref,
-    );
+    let (namespace, reference) = (namespace_of(zone), &cluster.kubeconfig_secret_ref);
     let unusable = |why: String| {
-        let secret = ObjectRef::new("Secret", &namespace, &reference.name);
+        let secret = ObjectRef::new("Secret", namespace, &reference.name);
         Cause::new(CauseKind::Kubeconfig, why)
             .during(&secret)
             .about(secret)
     };
-    let path = rest::path::<Secret>(&namespace, &reference.name);
+    let path = rest::path::<Secret>(namespace, &reference.name);
     let secret = rest::get(hub, &path)
         .await
         .map_err(|error| unusable(cause_of(&error).into()))?;
@@ -112,10 +109,7 @@ pub async fn connect(
         .map_err(|why| unusable(why.to_string()))?;
 
     // A cluster that does not return its identity is read anyway: nothing is written, and its errors show the cause.
-    let mut probes = zone.status.iter().flat_map(|status| &status.clusters);
-    if let Some(known) = probes
-        .find(|probe| probe.name == cluster.name)
-        .and_then(|probe| probe.cluster_uid.as_ref())
+    if let Some(known) = probe_of(zone, &cluster.name).and_then(|probe| probe.cluster_uid.as_ref())
         && bounded(rest::identity(&client))
             .await
             .is_ok_and(|uid| uid != *known)
@@ -142,8 +136,8 @@ async fn site(
         zone.name_any()
     );
     let (resources, nodes) = futures::try_join!(
-        bounded(async { rest::all_typed(rest::list(&client, &of_zone).await?) }),
-        bounded(async { rest::all_typed(rest::list(&client, "/api/v1/nodes").await?) }),
+        bounded(rest::list_as(&client, &of_zone)),
+        bounded(rest::list_as(&client, "/api/v1/nodes")),
     )?;
     Ok(ClusterObjects { resources, nodes })
 }

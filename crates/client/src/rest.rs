@@ -102,7 +102,14 @@ pub async fn identity(client: &Client) -> kube::Result<String> {
 }
 
 /// Whether a user, or else the client's own, is allowed what these `resourceAttributes` describe.
-pub async fn allowed(client: &Client, user: Option<&str>, what: Value) -> kube::Result<bool> {
+/// An empty namespace or name stands for all.
+pub async fn allowed(
+    client: &Client,
+    user: Option<&str>,
+    mut what: Value,
+    (namespace, name): (&str, &str),
+) -> kube::Result<bool> {
+    (what["namespace"], what["name"]) = (namespace.into(), name.into());
     let mut review =
         json!({ "apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview" });
     review["spec"]["resourceAttributes"] = what;
@@ -171,4 +178,20 @@ pub fn typed<K: DeserializeOwned>(mut object: Value) -> kube::Result<K> {
 
 pub fn all_typed<K: DeserializeOwned>(objects: Vec<Value>) -> kube::Result<Vec<K>> {
     objects.into_iter().map(typed).collect()
+}
+
+/// As [`list`], decoded.
+pub async fn list_as<K: DeserializeOwned>(client: &Client, path: &str) -> kube::Result<Vec<K>> {
+    all_typed(list(client, path).await?)
+}
+
+/// As [`get_opt`], decoded.
+pub async fn find<K: DeserializeOwned>(client: &Client, path: &str) -> kube::Result<Option<K>> {
+    get_opt(client, path).await?.map(typed).transpose()
+}
+
+/// The name and groups under which the cluster knows the client's user. Those before Kubernetes 1.28 do not tell.
+pub async fn user_info(client: &Client) -> kube::Result<Value> {
+    let review = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview" });
+    Ok(create_manifest(client, &review).await?["status"]["userInfo"].clone())
 }

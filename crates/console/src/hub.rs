@@ -121,22 +121,14 @@ impl Hub {
 
     /// The token's user, with its groups.
     pub async fn user_info(&self) -> Result<Value> {
-        let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"});
-        let asked = rest::create(
-            &self.client,
-            "/apis/authentication.k8s.io/v1/selfsubjectreviews",
-            &review,
-        );
         let late = |_| {
             ApiError::unavailable(format!(
                 "The hub is unreachable: timed out after {} s.",
                 REVIEW_TIMEOUT.as_secs()
             ))
         };
-        let answer = tokio::time::timeout(REVIEW_TIMEOUT, asked)
-            .await
-            .map_err(late)??;
-        Ok(answer["status"]["userInfo"].clone())
+        let asked = tokio::time::timeout(REVIEW_TIMEOUT, rest::user_info(&self.client));
+        Ok(asked.await.map_err(late)??)
     }
 
     pub async fn read(&self, path: &str) -> Result<Value> {
@@ -183,12 +175,6 @@ impl Hub {
             .await
             .map_err(may_have_arrived)
     }
-
-    pub async fn delete<K: Kind>(&self, namespace: &str, name: &str) -> Result<Value> {
-        rest::delete(&self.client, &path::<K>(namespace, name)?, None)
-            .await
-            .map_err(may_have_arrived)
-    }
 }
 
 /// Adds `apiVersion` and `kind`.
@@ -199,7 +185,7 @@ pub fn typed<K: Kind>(mut object: Value) -> Value {
 }
 
 /// A write without an answer is not known to have failed.
-fn may_have_arrived(error: kube::Error) -> ApiError {
+pub fn may_have_arrived(error: kube::Error) -> ApiError {
     let mut error = ApiError::from(error);
     if error.is(http::StatusCode::SERVICE_UNAVAILABLE) {
         error.message += " The change may still have been applied. Check before you retry.";

@@ -10,7 +10,7 @@ use crate::output;
 use crate::pgctl::options::GlobalOptions;
 use crate::pgctl::plugin;
 use crate::pgctl::session::{Hub, Session};
-use crate::resources::Resources;
+use crate::resources::{Resources, by_cause};
 use crate::wait::bounded;
 
 /// The hub, and the part of it that a command is about.
@@ -64,8 +64,8 @@ impl Context {
             if inventory.all().is_empty() {
                 inventory.ensure_complete()?;
             }
-            for gap in inventory.gaps() {
-                output::note(&format!("warning: {gap}"));
+            for (kinds, cause) in by_cause(&inventory.resources.unread) {
+                output::note(&format!("warning: some {kinds} may be left out: {cause}."));
             }
         }
         Ok(inventory)

@@ -136,9 +136,7 @@ impl<'a> Subjects<'a> {
                 all.whole
                     .extend(object.protected_namespaces.iter().map(String::as_str));
             }
-            if object.kind == Kind::DisasterInstance
-                && let Ok(instance) = inventory.resource::<DisasterInstance>(object)
-            {
+            if let Ok(instance) = inventory.resource::<DisasterInstance>(object) {
                 let names = instance
                     .status
                     .iter()
@@ -251,8 +249,7 @@ async fn of_hub(cx: &Context, subjects: &Subjects<'_>) -> anyhow::Result<Vec<Eve
     let mut events = Vec::from_iter(listed.iter().filter_map(|event| Event::of(HUB, event)));
 
     for zone in &subjects.zones {
-        let listed = rest::list(&hub.client, &rest::collection::<RPOEvent>(zone)).await;
-        match listed.and_then(rest::all_typed) {
+        match rest::list_as(&hub.client, &rest::collection::<RPOEvent>(zone)).await {
             Ok(all) => events.extend(all.into_iter().map(Event::of_rpo)),
             Err(error) => output::note(&format!(
                 "warning: the RPOEvents of {zone} are missing: {}",

@@ -372,12 +372,7 @@ impl Request<'_> {
         run: &Recovery,
     ) -> anyhow::Result<()> {
         let (hub, start) = (&self.hub.aside(), self.start);
-        let aside = Request {
-            hub,
-            inventory: self.inventory,
-            start,
-            dry_run: self.dry_run,
-        };
+        let aside = Request { hub, ..*self };
         let outcome = aside.fail_over(std::slice::from_ref(run), &[], None).await;
         if self.dry_run {
             let to = target_of(group, run.target_cluster.as_deref())?;

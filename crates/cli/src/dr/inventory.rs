@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::meta::MANAGER_LEASE;
 use farshore_api::ramen::DRPlacementControl;
 use farshore_common::words;
 use farshore_workloads::board::operations::Sort;
-use farshore_workloads::board::rows::{Component, Engine};
+use farshore_workloads::board::rows::Component;
 use farshore_workloads::board::{Board, Verdict};
 use jiff::Timestamp;
 use kube::Resource;
@@ -117,13 +116,7 @@ impl Inventory {
 
     /// The operators that write an object's status.
     pub fn operators<'a>(&'a self, of: &'a Object) -> impl Iterator<Item = &'a Component> {
-        self.board
-            .components
-            .iter()
-            .filter(|it| match of.kind.engine() {
-                Engine::SiteRecovery => it.name == MANAGER_LEASE && it.namespace == of.namespace,
-                engine => it.engine == engine,
-            })
+        self.board.operators(of.kind.engine(), &of.namespace)
     }
 
     /// The clusters that some engine cannot reach. The engines notice at different times, so one is enough.
@@ -139,8 +132,7 @@ impl Inventory {
 
     /// The cluster to which a failover is taking the object, or `Some(None)` if the operator has not said yet.
     pub fn failover_target(&self, object: &Object) -> Option<Option<&str>> {
-        if object.kind == Kind::Drpc {
-            let spec = &self.resource::<DRPlacementControl>(object).ok()?.spec;
+        if let Ok(DRPlacementControl { spec, .. }) = self.resource(object) {
             let is_away = object.active_cluster.as_deref() != Some(spec.target());
             return (spec.action.is_some() && is_away).then_some(Some(spec.target()));
         }
@@ -224,18 +216,6 @@ impl Inventory {
         };
         missing.map_or(Ok(()), |unread| Err(unread.error()))
     }
-
-    /// A sentence for each cause for which some kinds were not read.
-    pub fn gaps(&self) -> Vec<String> {
-        let mut kinds = BTreeMap::<&str, Vec<&str>>::new();
-        for unread in &self.resources.unread {
-            kinds.entry(&unread.cause).or_default().push(&unread.kind);
-        }
-        let gap = |(cause, kinds): (&str, Vec<&str>)| {
-            format!("some {} may be left out: {cause}.", words::list(&kinds))
-        };
-        kinds.into_iter().map(gap).collect()
-    }
 }
 
 #[cfg(test)]
@@ -292,7 +272,7 @@ mod tests {
                 cause: "you lack the permission".into(),
                 forbidden: true,
             });
-            assert_eq!(all.gaps().len(), 1);
+            assert_eq!(crate::resources::by_cause(&all.resources.unread).count(), 1);
             all.ensure_complete().map_err(|error| Exit::of(&error))
         };
         assert_eq!(exit(&[]), Err(Exit::Refused));

@@ -299,12 +299,8 @@ fn disaster_group(group: &DisasterGroup, others: &[Object]) -> Object {
     let names = group.spec.levels.iter().flatten();
     let ids = Vec::from_iter(names.map(|name| Kind::DisasterInstance.id(namespace, name)));
     let members = Vec::from_iter(others.iter().filter(|other| ids.contains(&other.id)));
-    let incomplete = Verdict {
-        health: Health::Warning,
-        state: "Member missing".into(),
-        message: group.status.as_ref().and_then(|s| s.message.clone()),
-        since: None,
-    };
+    let why = group.status.as_ref().and_then(|s| s.message.clone());
+    let incomplete = Health::Warning.is("Member missing").because(why);
     let verdicts = members.iter().map(|member| &member.verdict);
     let verdicts = verdicts.chain((members.len() < ids.len()).then_some(&incomplete));
     let worst = verdicts.min_by_key(|verdict| verdict.health);

@@ -2,13 +2,13 @@
 
 use farshore_api::{ProtectionGroup, ProtectionRequest, VmRef};
 use farshore_common::words;
+use farshore_workloads::board::is_in;
 use kube::ResourceExt;
 
 use super::inventory::Inventory;
 use super::object::{Kind, Object};
 use super::proposal::Proposal;
 use super::sites::{BySite, Contents};
-use crate::pgctl::protect::is_in;
 
 /// The workloads of other engines than that of `own` in a namespace of the sites.
 fn of_other_engines<'a>(inventory: &'a Inventory, namespace: &str, own: Kind) -> Vec<&'a Object> {

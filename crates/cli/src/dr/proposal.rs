@@ -241,10 +241,7 @@ async fn report(
         output::note(&lines);
         return progress::follow(hub, &objects, waiting.timeout, &again).await;
     }
-    hub.print(
-        &json!({ "apiVersion": "v1", "kind": "List", "items": objects }),
-        &lines,
-    )?;
+    hub.print_all(&objects, &lines)?;
     output::note(&format!("To follow it, run: {}", hub.command(&again)));
     Ok(())
 }

@@ -178,10 +178,7 @@ impl Protect {
 
     async fn protect_vms(self, cx: &Context) -> anyhow::Result<()> {
         let names = self.targets.into_iter().filter_map(|target| match target {
-            Target::Vm(vm) => Some(VmRef {
-                namespace: vm.namespace.unwrap_or_default(),
-                name: vm.name,
-            }),
+            Target::Vm(vm) => Some(VmRef::new(&vm.namespace.unwrap_or_default(), &vm.name)),
             _ => None,
         });
         let mut protect = pgctl::protect::Protect {
@@ -283,10 +280,8 @@ impl Protect {
                     ));
                 }
                 let hub_namespace = cx.scope.namespace().unwrap_or(testudo_api::meta::NAMESPACE);
-                let policies = served(
-                    rest::list(client, &rest::collection::<DisasterPolicy>(hub_namespace)).await,
-                    "Testudo",
-                )?;
+                let path = rest::collection::<DisasterPolicy>(hub_namespace);
+                let policies = served(rest::list_as(client, &path).await, "Testudo")?;
                 if policies.is_empty() && hub_namespace != testudo_api::meta::NAMESPACE {
                     return Err(Exit::Usage.because(format!(
                         "the hub's namespace {hub_namespace} has no DisasterPolicy. Here -n names the namespace for the instance on the hub; leave it out for {}",
@@ -302,7 +297,7 @@ impl Protect {
                         self.resource_sync_policy.as_deref(),
                     ],
                 };
-                let mut proposal = testudo::protect(inventory, &rest::all_typed(policies)?, &new)?;
+                let mut proposal = testudo::protect(inventory, &policies, &new)?;
                 let sites = sites::contents(&cx.hub, inventory, Some(namespace)).await;
                 overlap::check_namespace(inventory, &sites, namespace, &mut proposal);
                 Ok(Some(proposal))
@@ -351,12 +346,7 @@ impl Protect {
 }
 
 fn served<T>(listed: kube::Result<T>, what: &str) -> anyhow::Result<T> {
-    match listed {
-        Err(kube::Error::Api(status)) if status.code == 404 => {
-            anyhow::bail!("{what} is not installed on this hub")
-        }
-        listed => Ok(listed?),
-    }
+    rest::found(listed)?.ok_or_else(|| anyhow::anyhow!("{what} is not installed on this hub"))
 }
 
 #[cfg(test)]

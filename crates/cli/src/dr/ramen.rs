@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::inventory::Inventory;
 use super::object::{Kind, Object};
-use super::proposal::{Proposal, Write, manifest, same};
+use super::proposal::{Proposal, Write, manifest};
 use crate::exit::Exit;
 
 /// The ids of an application and of the others of its global group, whatever the flags select.
@@ -145,20 +145,6 @@ pub fn protect(inventory: &Inventory, new: &NewApplication) -> anyhow::Result<Pr
         .push(Write::Create(manifest::<DRPlacementControl>(
             metadata, spec,
         )));
-    Ok(proposal)
-}
-
-pub fn unprotect(inventory: &Inventory, object: &Object) -> anyhow::Result<Proposal> {
-    let (name, drpc) = (
-        &object.reference,
-        inventory.resource::<DRPlacementControl>(object)?,
-    );
-    let mut proposal = Proposal::new(name, format!("Stop protecting {name}"));
-    proposal.steps.push("End its replication, and remove it from the stores. The application and its PVCs stay where they run.".into());
-    proposal.warnings.extend(drpc.global_group().map(|group| {
-        format!("The DRPC stays until all of global group {group} are deleted. Volumes that stay on the group's storage turn read-only at its next failover.")
-    }));
-    proposal.writes.push(Write::Delete(same(drpc, Value::Null)));
     Ok(proposal)
 }
 

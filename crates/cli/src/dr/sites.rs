@@ -7,7 +7,8 @@ use farshore_api::testudo::DisasterDrill;
 use farshore_api::{ProtectionRequest, ProtectionZone};
 use farshore_common::object::{self, annotation, label};
 use farshore_site_recovery_core::protection::STATE_LABEL;
-use farshore_site_recovery_core::vm::{Source, is_halted, volumes};
+use farshore_site_recovery_core::vm::{Source, volumes};
+use farshore_workloads::board::is_replica;
 use futures::future::join_all;
 use kube::Client;
 use serde::Serialize;
@@ -55,10 +56,7 @@ pub async fn list(
 async fn connect(hub: &Hub, inventory: &Inventory, cluster: &str) -> Result<Client, String> {
     let access = hub.access().with_context(cluster);
     let mut zones = inventory.resources.all::<ProtectionZone>();
-    let of_zone = zones.find_map(|zone| {
-        let spec = zone.spec.clusters.iter().find(|c| c.name == cluster)?;
-        Some((zone, spec))
-    });
+    let of_zone = zones.find_map(|zone| Some((zone, zone.cluster(cluster)?)));
     let mut why = format!("your kubeconfig has no context {cluster}");
     if let Some((zone, spec)) = of_zone {
         match zone_state::connect(&hub.cluster.client, &host::connector(), zone, spec).await {
@@ -188,12 +186,6 @@ pub fn unprotected(inventory: &Inventory, sites: &BySite<Contents>) -> Vec<Unpro
         found
     };
     sites.iter().map(of).collect()
-}
-
-/// A test VM, or a standby that was kept when its protection ended.
-fn is_replica(vm: &Value) -> bool {
-    !label(vm, labels::TEST_FAILOVER).is_empty()
-        || (!annotation(vm, annotations::CREATED_BY).is_empty() && is_halted(vm))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use farshore_api::testudo::policy::PolicyType;
 use farshore_api::testudo::{
     DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation, DisasterPolicy,
 };
-use farshore_common::{meta, words};
+use farshore_common::{meta, text, words};
 use farshore_workloads::assess::testudo::{Request, assess};
 use kube::Resource;
 use serde_json::{Value, json};
@@ -25,8 +25,7 @@ fn instances<'a>(
     object: &'a Object,
 ) -> Vec<(&'a Object, &'a DisasterInstance)> {
     let family = inventory.family(object).into_iter();
-    let members = family.filter(|member| member.kind == Kind::DisasterInstance);
-    members
+    family
         .filter_map(|member| Some((member, inventory.resource(member).ok()?)))
         .collect()
 }
@@ -207,10 +206,7 @@ pub fn protect(
     for ((type_, default, field, flag), given) in syncs.into_iter().zip(new.policies) {
         let own = policies.iter().filter(|policy| policy.spec.type_ == type_);
         let own = BTreeMap::from_iter(own.map(|p| (meta::name(&p.metadata), &p.spec.schedule)));
-        let (names, default) = (
-            Vec::from_iter(own.keys().copied()),
-            default.as_deref().filter(|d| !d.is_empty()),
-        );
+        let (names, default) = (Vec::from_iter(own.keys().copied()), text::given(default));
         // Without a policy an instance syncs once, and never again.
         let policy = choose(
             given.or(default),
@@ -233,24 +229,6 @@ pub fn protect(
     proposal
         .writes
         .push(Write::Create(manifest::<DisasterInstance>(metadata, spec)));
-    Ok(proposal)
-}
-
-pub fn unprotect(inventory: &Inventory, object: &Object) -> anyhow::Result<Proposal> {
-    let (name, instance) = (
-        &object.reference,
-        inventory.resource::<DisasterInstance>(object)?,
-    );
-    let mut proposal = Proposal::new(name, format!("Stop protecting {name}"));
-    proposal
-        .steps
-        .push("Delete the instance. The application and its standby stay as they are.".into());
-    proposal
-        .warnings
-        .push("This deletes its syncs and their backups.".into());
-    proposal
-        .writes
-        .push(Write::Delete(same(instance, Value::Null)));
     Ok(proposal)
 }
 
@@ -289,7 +267,7 @@ pub fn drill(hub: &Hub, inventory: &Inventory, object: &Object) -> Proposal {
 /// The drills of an object, or that drill itself, that may still have namespaces.
 fn open_drills<'a>(inventory: &'a Inventory, object: &'a Object) -> Vec<&'a Object> {
     let all = inventory.operations(object).chain([object]);
-    let drills = all.filter(|other| other.kind == Kind::DisasterDrill);
+
     let is_open = |drill: &&Object| {
         inventory
             .resource::<DisasterDrill>(drill)
@@ -298,7 +276,7 @@ fn open_drills<'a>(inventory: &'a Inventory, object: &'a Object) -> Vec<&'a Obje
                 state != Some(DrillState::CleanedUp) && !drill.spec.cleanup
             })
     };
-    drills.filter(is_open).collect()
+    all.filter(is_open).collect()
 }
 
 pub fn end_drills(inventory: &Inventory, object: &Object) -> anyhow::Result<Proposal> {

@@ -53,15 +53,6 @@ impl Tree {
     }
 }
 
-fn verdict(health: Health, state: &str) -> Verdict {
-    Verdict {
-        health,
-        state: state.into(),
-        message: None,
-        since: None,
-    }
-}
-
 fn clusters(inventory: &Inventory) -> Vec<Node> {
     let mut sites = BTreeMap::<&str, (Verdict, Vec<Node>)>::new();
     for site in inventory.board.pairs.iter().flat_map(|pair| &pair.sites) {
@@ -83,7 +74,7 @@ fn clusters(inventory: &Inventory) -> Vec<Node> {
         let cluster = object.active_cluster.as_deref().unwrap_or("(none)");
         let site = sites
             .entry(cluster)
-            .or_insert((verdict(Health::Unknown, "Unknown"), Vec::new()));
+            .or_insert((Health::Unknown.is("Unknown"), Vec::new()));
         site.1.push(node(inventory, object));
     }
     let site = |(name, (verdict, children))| Node {
@@ -127,7 +118,7 @@ fn disk(disk: &Disk) -> Node {
     state.extend(behind.map(|bytes| format!(", {} out of sync", words::bytes(bytes))));
     Node {
         name: format!("disk/{}", disk.name),
-        verdict: verdict(health, &state),
+        verdict: health.is(state),
         children: Vec::new(),
         noun: "disk",
     }

@@ -2,11 +2,14 @@
 
 use farshore_common::words;
 
+use farshore_api::ramen::DRPlacementControl;
+use farshore_api::testudo::DisasterInstance;
+use serde_json::Value;
+
 use super::context::Context;
 use super::name::Name;
 use super::object::Kind;
-use super::proposal::{Submission, submit};
-use super::{ramen, testudo};
+use super::proposal::{Proposal, Submission, Write, same, submit};
 use crate::exit::Exit;
 use crate::output::Confirmation;
 use crate::pgctl;
@@ -60,15 +63,26 @@ impl Unprotect {
                 Err(Exit::Usage.because(why))
             });
             let members = Vec::from_iter(inventory.members(object).map(|member| &member.reference));
-            let mut proposal = match object.kind {
+            let (old, step, warning) = match object.kind {
                 Kind::ProtectionRequest => {
                     return usage("name the VMs of each zone in a command of their own".into());
                 }
                 _ if self.keep_standby => {
                     return usage("--keep-standby applies only to VMs".into());
                 }
-                Kind::DisasterInstance => testudo::unprotect(&inventory, object)?,
-                Kind::Drpc => ramen::unprotect(&inventory, object)?,
+                Kind::DisasterInstance => (
+                    same(inventory.resource::<DisasterInstance>(object)?, Value::Null),
+                    "Delete the instance. The application and its standby stay as they are.",
+                    Some("This deletes its syncs and their backups.".to_owned()),
+                ),
+                Kind::Drpc => {
+                    let drpc: &DRPlacementControl = inventory.resource(object)?;
+                    let step = "End its replication, and remove it from the stores. The application and its PVCs stay where they run.";
+                    let warning = drpc.global_group().map(|group| {
+                        format!("The DRPC stays until all of global group {group} are deleted. Volumes that stay on the group's storage turn read-only at its next failover.")
+                    });
+                    (same(drpc, Value::Null), step, warning)
+                }
                 Kind::ProtectionGroup => {
                     let delete = cx.hub.command(&format!(
                         "group delete {} -n {}",
@@ -86,6 +100,10 @@ impl Unprotect {
                     ));
                 }
             };
+            let mut proposal = Proposal::new(name, format!("Stop protecting {name}"));
+            proposal.steps.push(step.into());
+            proposal.warnings.extend(warning);
+            proposal.writes.push(Write::Delete(old));
             let users = inventory
                 .all()
                 .iter()

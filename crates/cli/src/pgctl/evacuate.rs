@@ -6,6 +6,7 @@ use farshore_api::protection_request::ProtectionPhase;
 use farshore_api::{DRBDReplicationPolicy, FailoverRequest, ProtectionGroup, ProtectionRequest};
 use farshore_common::{meta, words};
 use farshore_site_recovery_core::protection::policy;
+use farshore_workloads::board::is_in;
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -71,7 +72,7 @@ impl Evacuate {
             self.check_node(session).await?;
         }
         let primary = || requests.iter().filter(|r| self.is_primary_here(r));
-        let ungrouped = primary().filter(|r| !groups.iter().any(|g| protect::is_in(g, r)));
+        let ungrouped = primary().filter(|r| !groups.iter().any(|g| is_in(g, r)));
         let ungrouped = Vec::from_iter(ungrouped.map(|r| r.vm().to_string()));
         session.announce();
         if !ungrouped.is_empty() {
@@ -83,7 +84,7 @@ impl Evacuate {
         let (mut failovers, mut moved) = (Vec::new(), Vec::new());
         let history: Vec<FailoverRequest> = failover_status::history(session, None).await?;
         for group in &groups {
-            let here = primary().filter(|r| protect::is_in(group, r));
+            let here = primary().filter(|r| is_in(group, r));
             let here: Vec<String> = here.map(|r| r.vm().to_string()).collect();
             if here.is_empty() {
                 continue;
@@ -216,7 +217,7 @@ impl Evacuate {
         )?;
         let is_strict = |request: &&ProtectionRequest| {
             let policy = policy::governing(&policies, &session.zone, request);
-            let own = policy.and_then(|p| settings.iter().find(|s| s.name_any() == p.name_any()));
+            let own = policy.and_then(|it| meta::named(&settings, &it.name_any()));
             own.is_some_and(|own| own.spec.strict)
                 && meta::annotation(&request.metadata, ALLOW_SINGLE_SITE) != "true"
         };

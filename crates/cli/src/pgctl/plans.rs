@@ -13,10 +13,8 @@ pub async fn decide<T>(hub: &Hub, decide: impl Fn(&Facts) -> T) -> T {
 
 /// The plans or runs in the namespace of `-n`, or in all. None if the hub does not serve the kind.
 pub async fn list_if_served<K: Kind>(hub: &Hub) -> anyhow::Result<Option<Vec<K>>> {
-    match rest::list(&hub.cluster.client, &K::url_path(&(), hub.namespace())).await {
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
-        all => Ok(Some(rest::all_typed(all?)?)),
-    }
+    let all = rest::list_as(&hub.cluster.client, &K::url_path(&(), hub.namespace())).await;
+    Ok(rest::found(all)?)
 }
 
 pub async fn list<K: Kind>(hub: &Hub) -> anyhow::Result<Vec<K>> {

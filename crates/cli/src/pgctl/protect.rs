@@ -13,7 +13,7 @@ use farshore_common::{conditions, words};
 use farshore_runtime::dry_run;
 use farshore_site_recovery_core::drbd::link_test;
 use farshore_site_recovery_core::protection::policy;
-use farshore_workloads::board::is_member;
+use farshore_workloads::board::is_in;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde_json::json;
@@ -91,14 +91,8 @@ pub struct Unprotect {
 /// The namespace is empty where none was typed.
 fn vm(text: &str) -> Result<VmRef, String> {
     Ok(match text.split_once('/') {
-        Some((namespace, vm)) => VmRef {
-            namespace: name(namespace)?,
-            name: name(vm)?,
-        },
-        None => VmRef {
-            namespace: String::new(),
-            name: name(text)?,
-        },
+        Some((namespace, vm)) => VmRef::new(&name(namespace)?, &name(vm)?),
+        None => VmRef::new("", &name(text)?),
     })
 }
 
@@ -123,14 +117,6 @@ pub fn find<'a>(
             words::list_by(several, |r| format!("{} ({})", r.vm(), title(*r)))
         ))),
     }
-}
-
-pub fn is_in(group: &ProtectionGroup, request: &ProtectionRequest) -> bool {
-    group
-        .spec
-        .members
-        .iter()
-        .any(|member| is_member(member, request))
 }
 
 pub fn phase(request: &ProtectionRequest) -> ProtectionPhase {

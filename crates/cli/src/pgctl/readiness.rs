@@ -30,12 +30,7 @@ pub struct Entry {
 fn of_plan(plan: RecoveryPlan) -> Entry {
     let (namespace, name) = meta::namespace_and_name(&plan.metadata);
     let status = plan.status.clone().unwrap_or_default();
-    let own = |name: &str, result, message: &str| Check {
-        step: String::new(),
-        name: name.into(),
-        result,
-        message: message.into(),
-    };
+    let own = |name: &str, result, message: &str| Check::new("", name, result, message.into());
     let verified = match conditions::get(&status.conditions, condition::VERIFIED) {
         Some(found) if status.observed_generation == plan.metadata.generation => {
             match &*found.reason {

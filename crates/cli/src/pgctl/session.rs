@@ -1,12 +1,14 @@
 //! The hub and the zone that a command is about, and what every command does with them.
 
+use std::cell::Cell;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use farshore_api::meta::ZONE_NAMESPACE_PREFIX;
 use farshore_api::{ProtectionZone, names};
 use farshore_common::hub::rebuild::Command;
-use farshore_common::{Cause, CauseKind, conditions, words};
+use farshore_common::{Cause, CauseKind, words};
+use farshore_workloads::board;
 use farshore_workloads::board::objects::namespace_of;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Client, Resource, ResourceExt};
@@ -160,10 +162,7 @@ impl Hub {
 
     /// Prints objects as a `List`, or this text.
     pub fn print_all<K: Serialize>(&self, items: &[K], text: &str) -> anyhow::Result<()> {
-        self.print(
-            &json!({ "apiVersion": "v1", "kind": "List", "items": items }),
-            text,
-        )
+        self.print(&output::list(items), text)
     }
 
     /// Prints objects as a table. The columns of `header` behind a `|` are those of `-o wide`.
@@ -192,13 +191,11 @@ impl Hub {
     }
 
     pub async fn zones(&self) -> kube::Result<Vec<ProtectionZone>> {
-        let path = ProtectionZone::url_path(&(), None);
-        rest::all_typed(rest::list(&self.cluster.client, &path).await?)
+        rest::list_as(&self.cluster.client, &ProtectionZone::url_path(&(), None)).await
     }
 
     async fn list_in<K: Kind>(&self, namespace: &str) -> kube::Result<Vec<K>> {
-        let path = rest::collection::<K>(namespace);
-        rest::all_typed(rest::list(&self.cluster.client, &path).await?)
+        rest::list_as(&self.cluster.client, &rest::collection::<K>(namespace)).await
     }
 
     /// The zone of the flags, else of the named hub, else of the context's namespace, else the only one.
@@ -293,8 +290,7 @@ impl Hub {
             return Ok(object);
         }
         self.until(waiting.timeout, again, async || {
-            let now = rest::get_opt(&self.cluster.client, &path(&object)).await?;
-            let now = now.map(rest::typed::<K>).transpose()?;
+            let now = rest::find::<K>(&self.cluster.client, &path(&object)).await?;
             let Some(now) = now.filter(|now| now.uid() == object.uid()) else {
                 let why = format!("{} was deleted during the wait", title(&object));
                 return Err(self.error(Exit::Error, &why, "status"));
@@ -306,7 +302,7 @@ impl Hub {
         .await
     }
 
-    /// [`wait::follow`], with the command `again` as the way on.
+    /// [`wait::until`], for an operation that continues without this program. The command `again` follows it again.
     pub async fn until<T>(
         &self,
         limit: Duration,
@@ -314,8 +310,18 @@ impl Hub {
         poll: impl AsyncFn() -> anyhow::Result<Progress<T>>,
     ) -> anyhow::Result<T> {
         let again = self.command(again);
-        wait::follow(&self.cluster, limit, &again, async || {
-            let mut progress = poll().await?;
+        let hint =
+            format!("Ctrl-C ends the wait, not the operation. To follow it again, run: {again}");
+        // A host has its own keyboard.
+        let hint = Cell::new(Some(hint).filter(|_| !host::is_present()));
+        let next = format!("Nothing was cancelled. Run: {again}");
+        wait::until(&self.cluster, limit, &next, async || {
+            let (seen, hint) = (poll().await, hint.take());
+            let has_ended = seen.as_ref().is_ok_and(|progress| progress.end.is_some());
+            if let Some(hint) = hint.filter(|_| !has_ended) {
+                output::note(&hint);
+            }
+            let mut progress = seen?;
             for why in progress.lines.iter_mut().flat_map(|line| &mut line.why) {
                 *why = self.in_context(why);
             }
@@ -351,8 +357,7 @@ impl Session {
 
     pub async fn get_opt<K: Kind>(&self, name: &str) -> kube::Result<Option<K>> {
         let path = rest::path::<K>(&self.namespace, name);
-        let found = rest::get_opt(&self.cluster.client, &path).await?;
-        found.map(rest::typed).transpose()
+        rest::find(&self.cluster.client, &path).await
     }
 
     /// Prints where the command acts: hub and zone may come from an old configuration file.
@@ -384,8 +389,7 @@ impl Session {
 
     /// A client of a workload cluster, for reads. It takes the permission to read the zone's kubeconfigs.
     pub async fn site(&self, cluster: &str) -> Result<Client, Cause> {
-        let spec = self.zone.spec.clusters.iter().find(|c| c.name == cluster);
-        let spec = spec.ok_or("it is not in the zone")?;
+        let spec = self.zone.cluster(cluster).ok_or("it is not in the zone")?;
         zone_state::connect(&self.cluster.client, &host::connector(), &self.zone, spec).await
     }
 
@@ -398,10 +402,7 @@ impl Session {
         if let Some(found) = self.get_opt(name).await? {
             return Ok(found);
         }
-        let others = match self.list::<K>().await?.as_slice() {
-            [] => "none".into(),
-            others => words::list_by(others, ResourceExt::name_any),
-        };
+        let others = words::list_by(&self.list::<K>().await?, ResourceExt::name_any);
         anyhow::bail!(
             "zone {} has no {} {name} (available: {others})",
             self.zone.name_any(),
@@ -474,16 +475,12 @@ pub fn age<K: Kind>(object: &K) -> String {
 
 /// The message of a condition that is there and not true.
 pub fn unmet(all: &[Condition], type_: &str) -> Option<String> {
-    conditions::get(all, type_)
-        .filter(|c| c.status != "True")
-        .map(|c| c.message.clone())
+    board::unmet(all, &[type_]).map(|c| c.message.clone())
 }
 
 /// The message of a condition that is true.
 pub fn met(all: &[Condition], type_: &str) -> Option<String> {
-    conditions::get(all, type_)
-        .filter(|c| c.status == "True")
-        .map(|c| c.message.clone())
+    board::met(all, &[type_]).map(|c| c.message.clone())
 }
 
 /// The error of a workload cluster that cannot be read.

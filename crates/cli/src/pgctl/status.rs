@@ -11,6 +11,7 @@ use farshore_api::protection_request::ProtectionPhase;
 use farshore_api::replication_group_status::{ReplicationGroupStatusStatus, RpoStatus};
 use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus};
 use farshore_common::{conditions, lease, words};
+use farshore_workloads::board::is_in;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde::Serialize;
@@ -139,28 +140,24 @@ impl Group {
         let replication = replication
             .and_then(|r| r.status.clone())
             .unwrap_or_default();
-        let vms = requests
-            .iter()
-            .filter(|r| protect::is_in(group, r))
-            .map(|request| {
-                let vm = request.vm();
-                let seen = status
-                    .vms
-                    .iter()
-                    .find(|seen| seen.name == vm.name && seen.namespace == vm.namespace);
-                let all = request.status.as_ref().map_or(&[][..], |s| &s.conditions);
-                let recoverable =
-                    conditions::get(all, RECOVERABLE).filter(|c| c.status != "Unknown");
-                Vm {
-                    recoverable: recoverable.map(|c| c.status == "True"),
-                    disks: Disks::of(request),
-                    namespace: vm.namespace,
-                    name: vm.name,
-                    state: seen.map(|seen| seen.state),
-                    node: request.status.as_ref().and_then(|s| s.source_node.clone()),
-                    protection: protect::phase(request),
-                }
-            });
+        let vms = requests.iter().filter(|r| is_in(group, r)).map(|request| {
+            let vm = request.vm();
+            let seen = status
+                .vms
+                .iter()
+                .find(|seen| seen.name == vm.name && seen.namespace == vm.namespace);
+            let recoverable = request.condition(RECOVERABLE);
+            let recoverable = recoverable.filter(|c| c.status != "Unknown");
+            Vm {
+                recoverable: recoverable.map(|c| c.status == "True"),
+                disks: Disks::of(request),
+                namespace: vm.namespace,
+                name: vm.name,
+                state: seen.map(|seen| seen.state),
+                node: request.status.as_ref().and_then(|s| s.source_node.clone()),
+                protection: protect::phase(request),
+            }
+        });
         let vms: Vec<_> = vms.collect();
         let since = |type_, status| {
             let condition = conditions::get(&replication.conditions, type_);
@@ -344,7 +341,7 @@ impl Status {
             );
         }
         let vms = requests.iter().filter_map(|request| {
-            let grouped = groups.iter().any(|group| protect::is_in(group, request));
+            let grouped = groups.iter().any(|group| is_in(group, request));
             let (reason, message) = match protect::problem(request) {
                 _ if !grouped && self.group.is_some() => return None,
                 Some(condition) => (&*condition.reason, &*condition.message),

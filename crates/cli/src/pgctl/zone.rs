@@ -79,13 +79,11 @@ impl Verb {
                 &hub.zones().await?,
                 "ZONE PHASE CLUSTERS VMS AGE | MESSAGE",
                 |zone| {
-                    let clusters: Vec<_> =
-                        zone.spec.clusters.iter().map(|c| c.name.as_str()).collect();
                     let vms = zone.status.as_ref().and_then(|s| s.protected_vms);
                     vec![
                         zone.name_any(),
                         phase(zone).to_string(),
-                        clusters.join(","),
+                        zone.cluster_names().join(","),
                         cell(vms),
                         age(zone),
                         cell(trouble(zone)),

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::exit::Exit;
 use crate::install::rollout::condition;
 use crate::install::site::Site;
-use crate::tsrctl::{Credential, account, identity, probe, store_credential};
+use crate::tsrctl::{Credential, account, probe, store_credential};
 use crate::wait::{self, Progress, line};
 use crate::{install, rest};
 
@@ -34,7 +34,8 @@ impl<'a> Zone<'a> {
         let stored = rest::found(rest::get(&hub.cluster.client, &path).await)?;
         let mut known = Vec::new();
         for site in sites {
-            let read = futures::try_join!(identity(&site.cluster), probe::claim(&site.cluster));
+            let uid = rest::identity(&site.cluster.client);
+            let read = futures::try_join!(uid, probe::claim(&site.cluster));
             let (uid, claim) = read.map_err(|error| site.cluster.failed(error))?;
             if let Some(why) = conflict(name, stored.as_ref(), &site.place.name, &uid, &claim) {
                 return Err(Exit::Refused.because(format!("nothing was changed: {why}")));

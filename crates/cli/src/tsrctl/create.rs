@@ -11,7 +11,7 @@ use super::source::Source;
 use super::store::{Slot, Store, ZoneOptions};
 use crate::cluster::{Access, Cluster, name};
 use crate::exit::Exit;
-use crate::output::Format;
+use crate::output::{self, Format};
 use crate::{install, rest};
 
 #[derive(clap::Args)]
@@ -63,10 +63,7 @@ impl Create {
                 "{}secret/{name} created in {namespace} (dry run)",
                 lines.collect::<String>()
             );
-            return format.print(
-                &json!({ "apiVersion": "v1", "kind": "List", "items": items }),
-                &text,
-            );
+            return format.print(&output::list(&items), &text);
         }
 
         account::grant(&admin, &self.service_account).await?;

@@ -9,6 +9,7 @@ use super::store::{Slot, Store, ZoneOptions};
 use crate::cluster::{Cluster, name};
 use crate::exit::{Exit, advise};
 use crate::output::{self, Format};
+use crate::rest;
 use crate::table::{cell, table};
 
 #[derive(clap::Args)]
@@ -116,7 +117,9 @@ impl Report {
                 .is_err_and(|error| Exit::of(error) == Exit::Unreachable),
         );
         self.rights = rights?;
-        self.user = probe::user(&cluster).await.or(self.user.take());
+        let user = rest::user_info(&cluster.client).await.unwrap_or_default();
+        let name = user["username"].as_str().map(String::from);
+        self.user = name.or(self.user.take());
         let missing = probe::missing(&self.rights);
         if !missing.is_empty() {
             return Err(Exit::Refused.because(format!(

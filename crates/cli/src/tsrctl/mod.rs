@@ -16,7 +16,6 @@ use std::process::ExitCode;
 use clap::{CommandFactory, Parser, Subcommand};
 
 pub(crate) use self::kubeconfig::Kubeconfig;
-pub(crate) use self::probe::identity;
 pub(crate) use self::recovery::{Credential, store_credential, zone_credential};
 use crate::cluster::Access;
 use crate::output::{self, Format};

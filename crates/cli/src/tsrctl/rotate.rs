@@ -13,7 +13,6 @@ use tokio::time::Instant;
 
 use super::account::{self, CredentialRequest};
 use super::kubeconfig::{Kubeconfig, endpoint_of};
-use super::probe;
 use super::source::{AS_ADMINISTRATOR, Source};
 use super::store::{Slot, Store, TO_REVOKE, ZoneOptions};
 use crate::cluster::{Access, Cluster, name};
@@ -239,7 +238,7 @@ async fn works(stored: &Kubeconfig, cluster: &str, issuer: &Cluster, uid: &str) 
     let proxied = stored
         .endpoint()
         .is_some_and(|e| e["proxy-url"].is_string());
-    match probe::identity(&own).await {
+    match rest::identity(&own.client).await {
         Err(error) if proxied && classify(&error, "").0 == Rejection::Unavailable => None,
         found => Some(found.is_ok_and(|found| found == uid)),
     }

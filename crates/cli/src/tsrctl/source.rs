@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 
 use super::kubeconfig::Kubeconfig;
-use super::probe;
 use crate::cluster::{Access, Cluster};
-use crate::exit;
+use crate::{exit, rest};
 
 #[derive(clap::Args)]
 pub struct Source {
@@ -47,7 +46,8 @@ impl Source {
         }
         let advise = |error: anyhow::Error| exit::advise(&error, AS_ADMINISTRATOR);
         let own = stored.connect(cluster).map_err(advise)?;
-        let Err(error) = probe::identity(&own).await.map_err(anyhow::Error::from) else {
+        let uid = rest::identity(&own.client).await;
+        let Err(error) = uid.map_err(anyhow::Error::from) else {
             return Ok(own);
         };
         let rejected = stored.rejected(&error, cluster);

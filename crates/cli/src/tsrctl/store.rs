@@ -5,9 +5,12 @@ use std::collections::BTreeSet;
 use farshore_api::meta::KUBECONFIG_KEY;
 use farshore_api::zone_settings::gates::HUB_ON_SITE;
 use farshore_api::{ProtectionZone, names};
+use farshore_common::meta;
 use farshore_site_recovery_core::zone::permissions::Permission;
+use farshore_workloads::board::probe_of;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
+use serde_json::json;
 
 use super::kubeconfig::Kubeconfig;
 use super::probe;
@@ -95,22 +98,17 @@ impl ZoneOptions {
             .unwrap_or_else(|| names::zone_namespace(&self.zone));
         let secrets = rest::collection::<Secret>(&namespace);
         // A list tells a cluster that is no hub from a hub without the zone.
-        let found =
-            rest::list(&hub.client, &rest::collection::<ProtectionZone>(&namespace)).await?;
-        let found: Vec<ProtectionZone> = rest::all_typed(found)?;
-        let zone = found
-            .iter()
-            .find(|zone| zone.name_any() == self.zone)
-            .cloned();
+        let zones = rest::collection::<ProtectionZone>(&namespace);
+        let found: Vec<ProtectionZone> = rest::list_as(&hub.client, &zones).await?;
+        let zone = meta::named(&found, &self.zone).cloned();
         if let (None, Some(other)) = (&zone, found.first()) {
             return Err(Exit::Usage.because(format!(
                 "namespace {namespace} belongs to zone {}. Correct --zone",
                 other.name_any()
             )));
         }
-        let has_gate =
-            |zone: &ProtectionZone| zone.spec.feature_gates.get(HUB_ON_SITE) == Some(&true);
-        let hub_on_site = self.hub_on_site || zone.as_ref().is_some_and(has_gate);
+
+        let hub_on_site = self.hub_on_site || zone.iter().any(|it| it.has_gate(HUB_ON_SITE));
         // A cluster that a zone has claimed has the kinds of a hub too.
         let is_claimed = async { matches!(probe::claim(hub).await, Ok(zone) if !zone.is_empty()) };
         if zone.is_none() && !hub_on_site && is_claimed.await {
@@ -119,9 +117,8 @@ impl ZoneOptions {
                 hub.server()
             );
         }
-        let labelled =
-            rest::list(&hub.client, &format!("{secrets}?labelSelector={CLUSTER}")).await?;
-        let labelled = rest::all_typed(labelled)?;
+        let labelled = format!("{secrets}?labelSelector={CLUSTER}");
+        let labelled = rest::list_as(&hub.client, &labelled).await?;
         Ok(Store {
             namespace,
             hub: hub.clone(),
@@ -175,18 +172,15 @@ impl Store {
 
     /// The Secret that the zone names, else the one made for the cluster, else the one `wished` or of the usual name.
     pub async fn slot(&self, cluster: &str, requested: Option<&String>) -> anyhow::Result<Slot> {
-        let mut named = self.zone.iter().flat_map(|zone| &zone.spec.clusters);
-        let named = named
-            .find(|c| c.name == cluster)
-            .map(|c| &c.kubeconfig_secret_ref);
+        let named = self.zone.as_ref().and_then(|zone| zone.cluster(cluster));
+        let named = named.map(|c| &c.kubeconfig_secret_ref);
         let name = named
             .map(|r| r.name.clone())
             .or(self.made_for(cluster).map(ResourceExt::name_any))
             .or(requested.cloned())
             .unwrap_or_else(|| format!("{cluster}-kubeconfig"));
-        let secret = rest::get_opt(&self.hub.client, &format!("{}/{name}", self.secrets)).await?;
         Ok(Slot {
-            secret: secret.map(rest::typed).transpose()?,
+            secret: rest::find(&self.hub.client, &format!("{}/{name}", self.secrets)).await?,
             key: named.map_or(KUBECONFIG_KEY.into(), |r| r.key.clone()),
             name,
         })
@@ -200,14 +194,8 @@ impl Store {
     }
 
     fn uid(&self, cluster: &str) -> Option<&String> {
-        let mut seen = self
-            .zone
-            .iter()
-            .flat_map(|zone| &zone.status)
-            .flat_map(|s| &s.clusters);
-        let seen = seen
-            .find(|c| c.name == cluster)
-            .and_then(|c| c.cluster_uid.as_ref());
+        let seen = self.zone.as_ref().and_then(|zone| probe_of(zone, cluster));
+        let seen = seen.and_then(|c| c.cluster_uid.as_ref());
         seen.or_else(|| self.made_for(cluster)?.annotations().get(CLUSTER_UID))
     }
 
@@ -248,7 +236,8 @@ impl Store {
     /// Refuses early who could not finish on the hub what they begin on the workload cluster.
     pub async fn may(&self, verb: &str, slot: &Slot) -> anyhow::Result<()> {
         let (hub, permission) = (&self.hub, Permission::new("", "secrets", verb));
-        if probe::allowed(hub, &permission, Some(&self.namespace), Some(&slot.name)).await? {
+        let secret = (&*self.namespace, &*slot.name);
+        if rest::allowed(&hub.client, None, json!(permission), secret).await? {
             return Ok(());
         }
         Err(Exit::Refused.because(format!("you lack the permission to {permission} in namespace {}. Ask an administrator of the hub for it, or use another context", self.namespace)))
@@ -257,12 +246,10 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
-    use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
-    use k8s_openapi::ByteString;
-    use serde_json::json;
-
     use super::*;
     use crate::tsrctl::kubeconfig::NAMESPACE;
+    use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+    use k8s_openapi::ByteString;
 
     #[test]
     fn a_token_that_was_put_back_by_hand_is_not_left_to_revoke() {

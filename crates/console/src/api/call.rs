@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::extract::{FromRequestParts, RawPathParams};
 use farshore_api::names;
+use farshore_client::rest;
 use farshore_common::text::is_name;
 use farshore_runtime::dry_run;
 use farshore_workloads::board::objects::path_in;
@@ -113,8 +114,9 @@ impl Call {
 
     /// Deletes it.
     pub async fn delete<K: Kind>(&self) -> Result<Vec<Value>> {
-        let (namespace, name) = (self.namespace(), self.object_name());
-        Ok(vec![self.hub().delete::<K>(&namespace, name).await?])
+        let path = hub::path::<K>(&self.namespace(), self.object_name())?;
+        let deleted = rest::delete(&self.hub().client, &path, None).await;
+        Ok(vec![deleted.map_err(hub::may_have_arrived)?])
     }
 
     /// The warnings of the hub's webhooks for a request about that object, which is not created.

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::meta::{annotations, labels};
-use farshore_common::object::{annotation, items, label, name, namespace, text};
+use farshore_api::meta::annotations;
+use farshore_common::object::{annotation, items, name, namespace, text};
 use futures::future::join_all;
 use http::StatusCode;
 use serde_json::Value;
@@ -11,8 +11,8 @@ use serde_json::Value;
 use super::Call;
 use super::workload_cluster::{self, Listed};
 use crate::error::Result;
-use farshore_workloads::board::Health;
 use farshore_workloads::board::rows::{Engine, Pair, Site};
+use farshore_workloads::board::{Health, is_replica};
 use farshore_workloads::response_types;
 
 response_types! {
@@ -95,16 +95,8 @@ async fn of_site(call: &Call, zone: &Pair, site: &Site) -> Result<Vec<Unprotecte
 
 async fn of_cluster(call: &Call, zone: &str, cluster: &str) -> Result<Vec<Candidate>> {
     let machines = workload_cluster::list(call, zone, cluster, Listed::VirtualMachines).await?;
-    let is_ours = |vm: &&Value| {
-        let marks = [
-            annotation(vm, annotations::PROTECTED_BY),
-            annotation(vm, annotations::CREATED_BY),
-            label(vm, labels::TEST_FAILOVER),
-        ];
-        !marks[0].is_empty()
-            || !marks[2].is_empty()
-            || (!marks[1].is_empty() && farshore_site_recovery_core::vm::is_halted(vm))
-    };
+    let is_ours =
+        |vm: &Value| is_replica(vm) || !annotation(vm, annotations::PROTECTED_BY).is_empty();
     let candidate = |vm: &Value| Candidate {
         namespace: namespace(vm).into(),
         name: name(vm).into(),

@@ -1,16 +1,20 @@
 //! A user's permissions, so that a page can disable its buttons. The hub still authorizes each request.
 
-use farshore_api::{GROUP, ramen, testudo};
+use farshore_api::ramen::DRPlacementControl;
+use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
+use farshore_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, TestFailover};
 use farshore_client::rest;
+use farshore_plan_api::RecoveryRun;
 use serde_json::json;
 
 use super::Call;
 use crate::error::Result;
-use crate::hub::Hub;
+use crate::hub::Kind;
 use farshore_workloads::response_types;
 
 response_types! {
     /// Your permissions in a namespace. Each is null if granted; otherwise it names the missing permission.
+    #[derive(Default)]
     pub struct Rights {
         fail_over: Option<String>,
         force: Option<String>,
@@ -28,62 +32,33 @@ response_types! {
 }
 
 /// A sentence that names the permission, if the user lacks it.
-pub(super) async fn missing(
-    hub: &Hub,
-    namespace: &str,
-    (verb, group, resource): (&str, &str, &str),
-) -> Result<Option<String>> {
-    let attributes =
-        json!({"namespace": namespace, "verb": verb, "group": group, "resource": resource});
-    let review = json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": {"resourceAttributes": attributes}});
-    let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
-    let answer = rest::create(&hub.client, path, &review).await?;
-    let why = || format!("You lack the permission to {verb} {resource} in namespace {namespace}.");
-    Ok((answer["status"]["allowed"] != true).then(why))
+pub(super) async fn missing<K: Kind>(call: &Call, verb: &str) -> Result<Option<String>> {
+    let (namespace, group, resource) = (call.namespace(), K::group(&()), K::plural(&()));
+    let what = json!({"verb": verb, "group": group, "resource": resource});
+    let why = format!("You lack the permission to {verb} {resource} in namespace {namespace}.");
+    let allowed = rest::allowed(&call.hub().client, None, what, (namespace.as_str(), "")).await?;
+    Ok((!allowed).then_some(why))
 }
 
 pub async fn of_namespace(call: Call) -> Result<Rights> {
-    let namespace = call.namespace();
-    let lacks = |verb, group, resource| missing(call.hub(), &namespace, (verb, group, resource));
-    let (
-        fail_over,
-        force,
-        test,
-        protect,
-        group,
-        operate,
-        drill,
-        place,
-        start_run,
-        change_run,
-        resolve,
-        protect_namespace,
-    ) = futures::try_join!(
-        lacks("create", GROUP, "failoverrequests"),
-        lacks("force", GROUP, "failoverrequests"),
-        lacks("create", GROUP, "testfailovers"),
-        lacks("create", GROUP, "protectionrequests"),
-        lacks("create", GROUP, "protectiongroups"),
-        lacks("create", testudo::GROUP, "disasteroperations"),
-        lacks("create", testudo::GROUP, "disasterdrills"),
-        lacks("patch", ramen::GROUP, "drplacementcontrols"),
-        lacks("create", farshore_plan_api::GROUP, "recoveryruns"),
-        lacks("patch", farshore_plan_api::GROUP, "recoveryruns"),
-        lacks("patch", GROUP, "protectionrequests"),
-        lacks("create", testudo::GROUP, "disasterinstances"),
+    async fn ask<K: Kind>(call: &Call, verb: &str, answer: &mut Option<String>) -> Result<()> {
+        *answer = missing::<K>(call, verb).await?;
+        Ok(())
+    }
+    let mut all = Rights::default();
+    futures::try_join!(
+        ask::<FailoverRequest>(&call, "create", &mut all.fail_over),
+        ask::<FailoverRequest>(&call, "force", &mut all.force),
+        ask::<TestFailover>(&call, "create", &mut all.test),
+        ask::<ProtectionRequest>(&call, "create", &mut all.protect),
+        ask::<ProtectionGroup>(&call, "create", &mut all.group),
+        ask::<DisasterOperation>(&call, "create", &mut all.operate),
+        ask::<DisasterDrill>(&call, "create", &mut all.drill),
+        ask::<DRPlacementControl>(&call, "patch", &mut all.place),
+        ask::<RecoveryRun>(&call, "create", &mut all.start_run),
+        ask::<RecoveryRun>(&call, "patch", &mut all.change_run),
+        ask::<ProtectionRequest>(&call, "patch", &mut all.resolve),
+        ask::<DisasterInstance>(&call, "create", &mut all.protect_namespace),
     )?;
-    Ok(Rights {
-        fail_over,
-        force,
-        test,
-        protect,
-        group,
-        operate,
-        drill,
-        place,
-        start_run,
-        change_run,
-        resolve,
-        protect_namespace,
-    })
+    Ok(all)
 }

@@ -3,7 +3,7 @@
 use farshore_api::protection_group::DesiredState;
 use farshore_api::protection_request::SyncMode;
 use farshore_api::{ProtectionGroup, ProtectionRequest, names};
-use farshore_workloads::board::is_member;
+use farshore_workloads::board::is_in;
 use http::StatusCode;
 use kube::ResourceExt;
 use schemars::JsonSchema;
@@ -100,10 +100,8 @@ pub async fn protect(call: Call, asked: Protection) -> Result<Written> {
 pub async fn unprotect(call: Call) -> Result<Written> {
     let (request, namespace) = (call.get::<ProtectionRequest>().await?, call.namespace());
     let groups: Vec<ProtectionGroup> = call.hub().list(Some(&namespace), "").await?;
-    let has_it = |group: &&ProtectionGroup| {
-        let mut members = group.spec.members.iter();
-        group.metadata.deletion_timestamp.is_none() && members.any(|it| is_member(it, &request))
-    };
+    let has_it =
+        |it: &&ProtectionGroup| it.metadata.deletion_timestamp.is_none() && is_in(it, &request);
     if let Some(group) = groups.iter().find(has_it) {
         let message = format!(
             "VM {} is in group {}, which cannot fail over with an unprotected VM. Remove the VM from the group first.",

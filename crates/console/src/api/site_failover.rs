@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use farshore_api::{ramen as ramen_api, testudo as testudo_api};
+use farshore_api::ramen::{Action, DRPlacementControl};
+use farshore_api::testudo::DisasterOperation;
 use farshore_common::words;
 use farshore_plan_api::plan::Mode;
 use farshore_workloads::board::objects::path_in;
@@ -180,23 +181,18 @@ fn about(call: &Call, recovery: &Recovery) -> Call {
 
 async fn plan_of(call: &Call, recovery: &Recovery) -> Result<Plan> {
     let (own, target) = (about(call, recovery), recovery.target_cluster.clone());
-    let (namespace, target) = (own.namespace(), target.unwrap_or_default());
-    // The plans of Testudo and Ramen only read, so they would not find a missing permission.
-    let needs = match recovery.engine {
-        Engine::Plans => {
-            let dry_run =
-                dry_run::without_engines(&own, Mode::Unplanned, Some(target.as_str())).await?;
-            return Ok(dry_run.into());
-        }
-        Engine::SiteRecovery => None,
-        Engine::Testudo => Some(("create", testudo_api::GROUP, "disasteroperations")),
-        Engine::Ramen => Some(("patch", ramen_api::GROUP, "drplacementcontrols")),
-    };
-    let mut plan = unplanned::plan(own, recovery.engine, call.name("cluster"), &target).await?;
-    if let Some(needs) = needs {
-        let missing = permissions::missing(call.hub(), &namespace, needs).await?;
-        plan.blockers.extend(missing);
+    let (source, target) = (call.name("cluster"), target.as_deref().unwrap_or_default());
+    if recovery.engine == Engine::Plans {
+        let dry_run = dry_run::without_engines(&own, Mode::Unplanned, Some(target)).await?;
+        return Ok(dry_run.into());
     }
+    let mut plan = unplanned::plan(own.clone(), recovery.engine, source, target).await?;
+    // The plans of Testudo and Ramen only read, so they would not find a missing permission.
+    plan.blockers.extend(match recovery.engine {
+        Engine::Testudo => permissions::missing::<DisasterOperation>(&own, "create").await?,
+        Engine::Ramen => permissions::missing::<DRPlacementControl>(&own, "patch").await?,
+        Engine::SiteRecovery | Engine::Plans => None,
+    });
     Ok(plan)
 }
 
@@ -251,7 +247,7 @@ async fn request(call: &Call, recovery: &Recovery, reason: Option<String>) -> Re
         Engine::Ramen => {
             let paths = recovery.workloads.iter().map(|id| path_in(id).to_owned());
             let moves = Moves {
-                action: ramen_api::Action::Failover,
+                action: Action::Failover,
                 target_cluster: target,
                 applications: paths.collect(),
             };

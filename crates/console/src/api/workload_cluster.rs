@@ -8,6 +8,7 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_api::conditions::zone::CLUSTERS_VALIDATED;
 use farshore_api::{ProtectionZone, names};
+use farshore_client::rest;
 use farshore_common::conditions;
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::Value;
@@ -37,8 +38,7 @@ pub async fn list(call: &Call, zone: &str, cluster: &str, listed: Listed) -> Res
     let kubeconfig = kubeconfig(call, zone, cluster).await?;
     let read = async {
         let client = call.console.connector.connect(&kubeconfig, NAME).await;
-        let request = http::Request::get(path).body(Vec::new()).ok()?;
-        client.ok()?.request::<Value>(request).await.ok()
+        rest::get(&client.ok()?, path).await.ok()
     };
     match tokio::time::timeout(TIMEOUT, read).await {
         Ok(Some(list)) => Ok(list.get("items").cloned().unwrap_or_default()),
@@ -51,11 +51,7 @@ pub async fn list(call: &Call, zone: &str, cluster: &str, listed: Listed) -> Res
 async fn kubeconfig(call: &Call, zone: &str, cluster: &str) -> Result<Vec<u8>> {
     let (hub, namespace) = (call.hub(), names::zone_namespace(zone));
     let zone: ProtectionZone = hub.get(&namespace, zone).await?;
-    let listed = zone
-        .spec
-        .clusters
-        .iter()
-        .find(|known| known.name == cluster);
+    let listed = zone.cluster(cluster);
     let key = &listed
         .ok_or_else(|| ApiError::not_found(format!("The zone has no cluster {cluster}.")))?
         .kubeconfig_secret_ref;

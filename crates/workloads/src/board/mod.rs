@@ -35,9 +35,8 @@ use rows::{
     Pair, Subject, Vm, Zone,
 };
 use runs::Run;
-pub use site_recovery::is_member;
-pub use verdict::{Health, Verdict};
-pub(crate) use verdict::{met, unmet};
+pub use site_recovery::{is_in, is_member, is_replica, probe_of};
+pub use verdict::{Health, Verdict, met, unmet};
 pub use verification::tested_spec;
 
 use crate::response_types;
@@ -114,6 +113,11 @@ impl Board {
     /// The report that the operator of an engine's objects in a namespace is down, if it is.
     pub fn operator_down(&self, engine: Engine, namespace: &str) -> Option<&String> {
         processes::down(&self.components, writer(engine, namespace))
+    }
+
+    /// The operators that write the statuses of an engine in a namespace.
+    pub fn operators(&self, engine: Engine, namespace: &str) -> impl Iterator<Item = &Component> {
+        processes::find(&self.components, writer(engine, namespace))
     }
 
     /// Why nothing on this hub updates a workload's status, or acts on a request.

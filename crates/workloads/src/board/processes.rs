@@ -80,12 +80,16 @@ pub(super) fn writer(engine: Engine, namespace: &str) -> (&'static str, Option<&
 /// The report that a process is down, if it is.
 pub(super) fn down<'a>(
     components: &'a [Component],
-    (process, namespace): (&str, Option<&str>),
+    process: (&str, Option<&str>),
 ) -> Option<&'a String> {
-    let found = components.iter().find(|component| {
-        component.verdict.health == Health::Critical
-            && component.name == process
-            && namespace.is_none_or(|own| own == component.namespace)
-    });
+    let found = find(components, process).find(|it| it.verdict.health == Health::Critical);
     found?.verdict.message.as_ref()
+}
+
+pub(super) fn find<'a>(
+    components: &'a [Component],
+    (process, namespace): (&str, Option<&str>),
+) -> impl Iterator<Item = &'a Component> {
+    let named = components.iter().filter(move |it| it.name == process);
+    named.filter(move |it| namespace.is_none_or(|own| own == it.namespace))
 }

@@ -108,11 +108,6 @@ pub fn waiting_steps(run: &RecoveryRun) -> Vec<&str> {
     tasks.map(|task| task.step.as_str()).collect()
 }
 
-/// What the plan's author asks the approvers of a step to check.
-pub fn approval_message<'a>(run: &'a RecoveryRun, step: &str) -> Option<&'a str> {
-    run.approval(step)?.message.as_deref()
-}
-
 impl Run {
     fn of(run: &RecoveryRun) -> Self {
         let (spec, status) = (&run.spec, run.status.as_ref());

@@ -9,19 +9,23 @@ use farshore_api::conditions::request::{
     SYNCED, UNREPLICATED_VOLUME,
 };
 use farshore_api::drbd::{ConnectionState, DiskState, Protocol};
+use farshore_api::meta::{annotations, labels};
 use farshore_api::protection_group::{self, CurrentState, DesiredState, OnFailure};
 use farshore_api::protection_request::{ProtectedVolume, ProtectionPhase};
 use farshore_api::replication_group_status::{RpoStatus, VmReplication};
-use farshore_api::zone::ZonePhase;
+use farshore_api::zone::{ZoneClusterStatus, ZonePhase};
 use farshore_api::{
     ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus, VmRef, names,
 };
+use farshore_common::object::{annotation, label};
 use farshore_common::{Problem, words};
 use farshore_site_recovery_core::drbd::skew::Skew;
 use farshore_site_recovery_core::explain::{symptom, unreachable_since};
+use farshore_site_recovery_core::vm::is_halted;
 use farshore_site_recovery_core::zone::access::{kubeconfig_fault, left_out_since};
 use jiff::Timestamp;
 use kube::ResourceExt;
+use serde_json::Value;
 
 use super::objects::{id_of, namespace_of};
 use super::operations::{self, Sort};
@@ -102,18 +106,9 @@ fn zone_row(zone: &ProtectionZone) -> Zone {
     }
 }
 
-fn both_clusters(zone: &ProtectionZone) -> String {
-    Vec::from_iter(zone.spec.clusters.iter().map(|cluster| &*cluster.name)).join(" ")
-}
-
 fn site(objects: &HubObjects, zone: &ProtectionZone, name: &str) -> Site {
     let namespace = namespace_of(zone);
-    let probes = zone.status.iter().flat_map(|status| &status.clusters);
-    let probe = probes
-        .into_iter()
-        .find(|probe| probe.name == name)
-        .cloned()
-        .unwrap_or_default();
+    let probe = probe_of(zone, name).cloned().unwrap_or_default();
     let missed = unreachable_since(
         name,
         [zone],
@@ -130,7 +125,7 @@ fn site(objects: &HubObjects, zone: &ProtectionZone, name: &str) -> Site {
     let verdict = match (missed, nodes) {
         _ if let Some(since) = left_out_since(zone, name) => {
             let cause = "the hub was rebuilt without it";
-            let recover = format!("pgctl recover --from {}", both_clusters(zone));
+            let recover = format!("pgctl recover --from {}", zone.cluster_names().join(" "));
             lost(since, cause, "When it is back, add it", recover)
         }
         _ if kubeconfig_fault(zone, name).is_some() => {
@@ -557,4 +552,21 @@ fn hook(hook: &protection_group::Hook, before: bool) -> Hook {
 pub fn is_member(member: &protection_group::GroupMember, request: &ProtectionRequest) -> bool {
     member.protection_request_ref == request.metadata.name
         || member.vm_ref.as_ref().is_some_and(|vm| *vm == request.vm())
+}
+
+/// Whether a member of the group names this request or its VM.
+pub fn is_in(group: &ProtectionGroup, request: &ProtectionRequest) -> bool {
+    group.spec.members.iter().any(|it| is_member(it, request))
+}
+
+/// What the zone controller last saw of a cluster.
+pub fn probe_of<'a>(zone: &'a ProtectionZone, cluster: &str) -> Option<&'a ZoneClusterStatus> {
+    let mut all = zone.status.as_ref()?.clusters.iter();
+    all.find(|probe| probe.name == cluster)
+}
+
+/// Whether it is a test VM, or a standby that was kept when its protection ended.
+pub fn is_replica(vm: &Value) -> bool {
+    !label(vm, labels::TEST_FAILOVER).is_empty()
+        || (!annotation(vm, annotations::CREATED_BY).is_empty() && is_halted(vm))
 }

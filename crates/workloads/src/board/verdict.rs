@@ -34,7 +34,8 @@ response_types! {
 }
 
 impl Health {
-    pub(crate) fn is(self, state: impl ToString) -> Verdict {
+    /// A verdict of this health.
+    pub fn is(self, state: impl ToString) -> Verdict {
         Verdict {
             health: self,
             state: state.to_string(),
@@ -55,7 +56,8 @@ impl Verdict {
         trouble.into_iter().fold(self, Self::by)
     }
 
-    pub(crate) fn because(self, message: impl Into<Option<String>>) -> Self {
+    /// With this message.
+    pub fn because(self, message: impl Into<Option<String>>) -> Self {
         Self {
             message: message.into(),
             ..self
@@ -76,14 +78,14 @@ impl Verdict {
 }
 
 /// The first of these conditions that is True.
-pub(crate) fn met<'a>(all: &'a [Condition], types: &[&str]) -> Option<&'a Condition> {
+pub fn met<'a>(all: &'a [Condition], types: &[&str]) -> Option<&'a Condition> {
     types
         .iter()
         .find_map(|type_| conditions::get(all, type_).filter(|c| c.status == "True"))
 }
 
 /// The first of these conditions that is there and not True.
-pub(crate) fn unmet<'a>(all: &'a [Condition], types: &[&str]) -> Option<&'a Condition> {
+pub fn unmet<'a>(all: &'a [Condition], types: &[&str]) -> Option<&'a Condition> {
     types
         .iter()
         .find_map(|type_| conditions::get(all, type_).filter(|c| c.status != "True"))

@@ -23,16 +23,14 @@ use super::loss::{Lost, Node, Places};
 use super::outcome::Verdict::{self, Blocked, Degraded, Frozen, Incomplete, Recoverable, Unknown};
 use super::outcome::{DataLoss, Estimate, Measured, Outcome, is_false, reason};
 use crate::board::HubObjects;
-use crate::board::is_member;
 use crate::board::objects::id_of;
 use crate::board::rows::Engine;
+use crate::board::{is_in, probe_of};
 
 pub fn add_places(objects: &HubObjects, hub_uid: Option<&str>, places: &mut Places) {
     for zone in objects.all::<ProtectionZone>() {
         for site in &zone.spec.clusters {
-            let mut probes = zone.status.iter().flat_map(|status| &status.clusters);
-            let uid = probes.find(|probe| probe.name == site.name);
-            let uid = uid.and_then(|probe| probe.cluster_uid.as_deref());
+            let uid = probe_of(zone, &site.name).and_then(|probe| probe.cluster_uid.as_deref());
             // The condition tells that a site hosts the hub, and only the identities tell which.
             if is_false(zone_conditions(zone), of_zone::HUB_INDEPENDENT) {
                 places.add_site(&site.name, uid, hub_uid);
@@ -56,7 +54,7 @@ pub fn judge(objects: &HubObjects, lost: &Lost, now: Timestamp) -> Vec<Outcome> 
     for group in objects.all::<ProtectionGroup>().filter(|it| !is_mirror(it)) {
         let mut vms =
             Vec::from_iter(objects.within::<ProtectionRequest>(namespace(&group.metadata)));
-        vms.retain(|vm| group.spec.members.iter().any(|it| is_member(it, vm)));
+        vms.retain(|vm| is_in(group, vm));
         grouped.extend(vms.iter().map(|vm| title(vm)));
         outcomes.push(workload(objects, Some(group), &vms, lost, now));
     }
@@ -186,8 +184,7 @@ impl<'a> Workload<'a> {
 
     /// Reports a site that the zone's last probe did not reach.
     fn check_reachable(&self, site: &str, verdict: Verdict, out: &mut Outcome) {
-        let mut probes = self.zone.status.iter().flat_map(|status| &status.clusters);
-        if let Some(probe) = probes.find(|probe| probe.name == site && !probe.reachable) {
+        if let Some(probe) = probe_of(self.zone, site).filter(|probe| !probe.reachable) {
             let why = probe.message.as_deref().unwrap_or_default();
             let message = format!("Cluster {site} is unreachable already. {why}");
             out.cause(Some(verdict), &self.zone_title(), message.trim_end());

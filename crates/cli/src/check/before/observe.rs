@@ -3,14 +3,14 @@
 use farshore_common::{Cause, Seen};
 use farshore_site_recovery_core::zone::permissions::Permission;
 use futures::future::try_join_all;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::super::finding::Place;
 use super::super::read::{self, List, Server};
 use crate::cluster::Cluster;
 use crate::install::component::Component;
 use crate::install::site::Site;
-use crate::tsrctl::{identity, probe};
+use crate::rest;
 
 const RBAC: &str = "rbac.authorization.k8s.io";
 /// What an installation does on the hub and on a site. The charts' roles hold more than any role but an administrator's.
@@ -102,7 +102,7 @@ async fn facts(cluster: &Cluster, is_hub: bool, components: &[Component]) -> Fac
         ramendr,
         ocm,
     ) = futures::join!(
-        read::look(identity(cluster)),
+        read::look(rest::identity(&cluster.client)),
         read::look(denied(cluster, is_hub)),
         list(true, "/api/v1/nodes"),
         list(!is_hub, "/apis/storage.k8s.io/v1/storageclasses"),
@@ -152,7 +152,7 @@ async fn denied(cluster: &Cluster, is_hub: bool) -> kube::Result<Vec<String>> {
         .chain([own])
         .map(async |(group, resource, verb)| {
             let permission = Permission::new(group, resource, verb);
-            let allowed = probe::allowed(cluster, &permission, None, None).await?;
+            let allowed = rest::allowed(&cluster.client, None, json!(permission), ("", "")).await?;
             kube::Result::<_>::Ok((!allowed).then(|| permission.to_string()))
         });
     Ok(try_join_all(asked).await?.into_iter().flatten().collect())

@@ -6,12 +6,13 @@ use std::net::IpAddr;
 use farshore_api::meta::{WORKLOAD_NAMESPACE, components, labels};
 use farshore_api::{DRBDResource, FailoverRequest, ProtectionRequest, ProtectionZone, names};
 use farshore_common::object::{name, text};
-use farshore_common::{Seen, projection, words};
+use farshore_common::{meta, projection, words};
 use farshore_site_recovery_core::drbd::node_report::NodeReport;
 use farshore_site_recovery_core::drbd::ports_of;
 use farshore_site_recovery_core::zone::hand_over::Record;
 use farshore_site_recovery_core::zone::nodes::Node;
 use farshore_site_recovery_core::zone::settings;
+use farshore_workloads::board::probe_of;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Client, Resource, ResourceExt};
@@ -22,6 +23,7 @@ use super::super::finding::{Finding, Place};
 use super::super::read::look;
 use crate::exit::Exit;
 use crate::install::site::Site;
+use crate::pgctl::failover_status::has_ended;
 use crate::rest;
 
 /// The API server of the hub or of a site.
@@ -48,12 +50,9 @@ impl Api {
 
     /// A list; that of a kind which is not served is empty.
     async fn list<K: DeserializeOwned>(&self, what: &str, path: &str) -> Result<Vec<K>, Finding> {
-        let list = async { rest::all_typed(rest::list(&self.client, path).await?) };
-        match look(list).await {
-            Seen::Present(all) => Ok(all),
-            Seen::Absent => Ok(Vec::new()),
-            Seen::Unknown(cause) => Err(self.place.check("link").unread(what, &cause)),
-        }
+        let all = look(rest::list_as(&self.client, path)).await.known();
+        all.map(Option::unwrap_or_default)
+            .map_err(|cause| self.place.check("link").unread(what, &cause))
     }
 
     /// A namespace; an empty one if it does not exist.
@@ -103,8 +102,7 @@ impl<'a> Cluster<'a> {
         let nodes = nodes.iter().map(Node::of).filter_map(|mut node| {
             let mut pods = pods.iter();
             let pod = pods.find(|pod| text(&pod["spec"]["nodeName"]) == node.name)?;
-            let lease = names::agent_lease(&node.name);
-            let lease = leases.iter().find(|it| it.name_any() == lease);
+            let lease = meta::named(&leases, &names::agent_lease(&node.name));
             node.report = lease.and_then(NodeReport::of);
             Some((node, name(pod).into()))
         });
@@ -118,9 +116,8 @@ impl<'a> Cluster<'a> {
 
     /// By its identity too: a context that leads elsewhere must not make agents connect to other machines.
     fn is_of(&self, zone: &ProtectionZone) -> bool {
-        let mut all = zone.status.iter().flat_map(|status| &status.clusters);
-        self.uid.is_some()
-            && all.any(|it| it.name == self.site.place.name && it.cluster_uid == self.uid)
+        let probe = probe_of(zone, &self.site.place.name);
+        self.uid.is_some() && probe.is_some_and(|it| it.cluster_uid == self.uid)
     }
 
     /// Whether `NODE` or `CLUSTER/NODE` means this node.
@@ -135,7 +132,7 @@ impl<'a> Cluster<'a> {
             let fix = place.run(&format!("-n {WORKLOAD_NAMESPACE} get daemonsets,pods"));
             return vec![Err(check.unknown("no node has an agent", fix))];
         }
-        let spec = zone.spec.clusters.iter().find(|it| it.name == place.name);
+        let spec = zone.cluster(&place.name);
         let network = spec.and_then(|spec| spec.replication_network.as_ref());
         let network = network.filter(|_| self.record.inactive_network.is_none());
         let network = network.and_then(|network| network.cidr.parse().ok());
@@ -233,10 +230,7 @@ pub async fn usage(hub: &Api, sites: &[Api], zone: &ProtectionZone) -> Result<Us
     let namespace = zone.namespace().unwrap_or_default();
     let path = rest::collection::<FailoverRequest>(&namespace);
     let failovers: Vec<FailoverRequest> = hub.list("the FailoverRequests", &path).await?;
-    let running = failovers.iter().find(|it| {
-        let state = it.status.as_ref().and_then(|status| status.state);
-        !state.is_some_and(|state| state.is_terminal(it.spec.queue))
-    });
+    let running = failovers.iter().find(|it| !has_ended(*it));
     let mut taken = BTreeSet::new();
     for site in sites {
         let path = DRBDResource::url_path(&(), None);

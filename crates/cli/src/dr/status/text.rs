@@ -9,6 +9,7 @@ use super::report::{Command, LostSite, Problem, Report};
 use crate::dr::object::{Kind, Object, age};
 use crate::dr::sites::Unprotected;
 use crate::output::wrapped;
+use crate::resources::by_cause;
 use crate::table::{cell, table};
 
 const COLUMNS: usize = 80;
@@ -97,11 +98,7 @@ pub fn state(state: &str, since: Option<&Time>) -> String {
 }
 
 pub fn unread(report: &Report) -> impl Iterator<Item = String> {
-    let causes = report.unread.chunk_by(|one, next| one.cause == next.cause);
-    causes.map(|alike| {
-        let kinds = words::list_by(alike, |unread| unread.kind.clone());
-        format!("Not shown: {kinds}: {}.", alike[0].cause)
-    })
+    by_cause(&report.unread).map(|(kinds, cause)| format!("Not shown: {kinds}: {cause}."))
 }
 
 pub fn lost_site(site: &LostSite) -> String {

@@ -14,7 +14,6 @@ use farshore_common::hub::rebuild::{self, Rebuild, Situation, Step};
 use farshore_common::text::shell;
 use farshore_common::words;
 use k8s_openapi::api::coordination::v1::Lease;
-use serde_json::json;
 
 use self::read::Clusters;
 use self::site::Site;
@@ -73,7 +72,7 @@ impl Recover {
         }
 
         let all = Vec::from_iter(plan.engines.iter().flat_map(|it| &it.manifests));
-        let list = json!({ "apiVersion": "v1", "kind": "List", "items": all });
+        let list = output::list(&all);
         let summary = report::summary(&plan.engines, plan.record.is_some());
         // One engine that cannot be rebuilt must not keep the others from failing over.
         let (engines, refused): (Vec<_>, Vec<_>) = plan

@@ -65,8 +65,10 @@ impl<'a> Clusters<'a> {
                 all.map(Value::from)
             }
             Query::May(user, verb, _) => {
-                let allowed =
-                    rest::allowed(&cluster.client, user.as_deref(), attributes(verb, address));
+                let (kind, object) = (address.kind, (&*address.namespace, &*address.name));
+                let (group, _) = kind.api_version.split_once('/').unwrap_or_default();
+                let what = json!(Permission::new(group, kind.plural, verb));
+                let allowed = rest::allowed(&cluster.client, user.as_deref(), what, object);
                 allowed.await.map(Value::from)
             }
         };
@@ -85,12 +87,4 @@ impl<'a> Clusters<'a> {
             Err(error) => Err(cluster.failed(error)),
         }
     }
-}
-
-/// The `resourceAttributes` of an access review.
-fn attributes(verb: &str, to: &Address) -> Value {
-    let (group, _) = to.kind.api_version.split_once('/').unwrap_or_default();
-    let mut all = json!(Permission::new(group, to.kind.plural, verb));
-    (all["namespace"], all["name"]) = (json!(to.namespace), json!(to.name));
-    all
 }

@@ -9,7 +9,7 @@ use farshore_plan_api::run::{Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::preview;
 use farshore_runtime::dry_run;
-use farshore_workloads::board::runs::{approval_message, waiting_steps};
+use farshore_workloads::board::runs::waiting_steps;
 use serde_json::{Value, json};
 
 use super::options::WaitOptions;
@@ -245,7 +245,7 @@ async fn find(hub: &Hub, name: &str) -> anyhow::Result<RecoveryRun> {
 
 /// Who is to approve a step, by when, and what the plan's author asks of them.
 pub fn question(run: &RecoveryRun, step: &str) -> String {
-    let message = approval_message(run, step);
+    let message = run.approval(step).and_then(|it| it.message.as_deref());
     let terms = run
         .tasks()
         .iter()

@@ -12,7 +12,6 @@ use super::report::Unread;
 use crate::cluster::Cluster;
 use crate::exit::Exit;
 use crate::resources::Resources;
-use crate::tsrctl::identity;
 use crate::wait::bounded;
 use crate::{output, rest};
 
@@ -80,10 +79,8 @@ async fn get_leases(hub: &Cluster, resources: &mut Resources) -> anyhow::Result<
     let path =
         |zone: &ProtectionZone| rest::path::<Lease>(meta::namespace(&zone.metadata), MANAGER_LEASE);
     for path in Vec::from_iter(resources.all().map(path)) {
-        if let Some(lease) = rest::get_opt(&hub.client, &path).await? {
-            resources
-                .objects
-                .add(Arc::new(rest::typed::<Lease>(lease)?));
+        if let Some(lease) = rest::find::<Lease>(&hub.client, &path).await? {
+            resources.objects.add(Arc::new(lease));
         }
     }
     Ok(())
@@ -92,5 +89,5 @@ async fn get_leases(hub: &Cluster, resources: &mut Resources) -> anyhow::Result<
 /// The hub's identity, if the hub has responded and the user may read it.
 pub async fn hub_uid(hub: &Cluster, resources: &Resources) -> Option<String> {
     resources.engines.first()?;
-    bounded(hub, async { Ok(identity(hub).await?) }).await.ok()
+    bounded(hub, hub.uid()).await.ok()
 }

@@ -13,7 +13,7 @@ use crate::api::Call;
 use crate::api::endpoints::Written;
 use crate::error::Result;
 use crate::hub;
-use farshore_workloads::board::runs::{RunDetails, approval_message, waiting_steps};
+use farshore_workloads::board::runs::{RunDetails, waiting_steps};
 use farshore_workloads::response_types;
 
 /// The approval of a step.
@@ -70,7 +70,7 @@ fn open_approval(run: &RecoveryRun, step: &str, user: &User) -> OpenApproval {
     let admitted = admission::run(&Change::Update { old, new }, user, "", &Facts::default());
     OpenApproval {
         step: step.into(),
-        message: approval_message(run, step).map(Into::into),
+        message: run.approval(step).and_then(|it| it.message.clone()),
         refusal: admitted.err().map(|refusal| sentence(&refusal.message)),
     }
 }
