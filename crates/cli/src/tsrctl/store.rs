@@ -246,10 +246,11 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::tsrctl::kubeconfig::NAMESPACE;
     use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
     use k8s_openapi::ByteString;
+
+    use super::*;
+    use crate::tsrctl::kubeconfig::NAMESPACE;
 
     #[test]
     fn a_token_that_was_put_back_by_hand_is_not_left_to_revoke() {
