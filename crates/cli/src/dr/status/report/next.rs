@@ -9,7 +9,6 @@ use super::Report;
 use crate::dr::inventory::Inventory;
 use crate::dr::object::Object;
 use crate::dr::testudo;
-use crate::pgctl::run;
 
 /// What a command is for, and its words.
 type Advice = (&'static str, String);
