@@ -12,15 +12,25 @@ pub fn hold(mut request: FailoverRequest) -> (FailoverRequest, Vec<&'static str>
         return (request, vec![]);
     };
     let changed = differences(&accepted, &terms(&request.spec));
+    let FailoverTerms {
+        protection_group_ref,
+        target_cluster,
+        failover_type,
+        force,
+        hooks,
+        queue,
+        timeout_seconds,
+        reason,
+    } = accepted;
     request.spec = FailoverRequestSpec {
-        protection_group_ref: accepted.protection_group_ref,
-        target_cluster: accepted.target_cluster,
-        failover_type: accepted.failover_type,
-        force: accepted.force,
-        hooks: accepted.hooks,
-        queue: accepted.queue,
-        timeout_seconds: accepted.timeout_seconds,
-        reason: accepted.reason,
+        protection_group_ref,
+        target_cluster,
+        failover_type,
+        force,
+        hooks,
+        queue,
+        timeout_seconds,
+        reason,
         drain_timeout_seconds: request.spec.drain_timeout_seconds,
         abort: request.spec.abort,
     };

@@ -552,7 +552,11 @@ impl Decision {
     }
 
     pub(super) fn complete(&mut self, message: String, now: Timestamp) {
-        self.end(Note::normal("Completed", message), now);
+        self.end(
+            OperationState::Completed,
+            Note::normal("Completed", message),
+            now,
+        );
     }
 
     pub(super) fn supersede(&mut self, new: &DisasterOperation, now: Timestamp) {
@@ -573,13 +577,13 @@ impl Decision {
         // Its result will never be known.
         (self.status.conditions).retain(|c| c.reason != reason::LAST_SYNC_PENDING);
         self.status.reason = Some(reason.into());
-        self.end(Note::warning(reason, message), now);
+        self.end(OperationState::Failed, Note::warning(reason, message), now);
     }
 
-    fn end(&mut self, note: Note, now: Timestamp) {
-        let (state, condition) = match note.warning {
-            true => (OperationState::Failed, condition::FAILED),
-            false => (OperationState::Completed, condition::COMPLETE),
+    fn end(&mut self, state: OperationState, note: Note, now: Timestamp) {
+        let condition = match state {
+            OperationState::Completed => condition::COMPLETE,
+            _ => condition::FAILED,
         };
         self.set(condition, Truth::True, &note.reason, &note.message, now);
         self.status.state = Some(state);
