@@ -114,7 +114,7 @@ pub async fn propose(
     let (namespace, own) = meta::namespace_and_name(&plan.metadata);
     let record = (
         format!("run status -n {namespace} {own}"),
-        "Its record has the data that was lost.".into(),
+        "See what was lost.".into(),
     );
     proposal.next = (start.waiting.wait && !start.is_planned()).then_some(record);
     let (mode, now) = (mode(start), host::clock().now());

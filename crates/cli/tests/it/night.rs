@@ -135,6 +135,10 @@ fn from_the_loss_of_hub_and_site_to_the_failback_in_8_commands_and_900_words() {
     screens.push(typed(t, &rejoin));
     t.does("kubectl dr --context west wait database billing");
     until(t, &fail_back.trim().replace("--wait", "--dry-run"));
+    until(
+        t,
+        &format!("{} | grep -q 'Runs on both sites'", status.trim()),
+    );
     screens.push(typed(t, &status_again));
     screens.extend(approved(t, &fail_back, &approve));
     t.does("kubectl dr --context west wait --for cluster=east");

@@ -8,13 +8,14 @@ use farshore_site_recovery_core::zone::access::left_out_since;
 
 use super::HubObjects;
 
-/// Whether an unreachable cluster may be one. Ramen records only that the hub was rebuilt.
+/// Whether an unreachable cluster may be one. Ramen records only that the hub was rebuilt, so the other engines come first.
 pub fn is_left_out(objects: &HubObjects, name: &str) -> bool {
-    let mut zones = objects.all::<ProtectionZone>();
+    let zones = objects.all::<ProtectionZone>();
+    let zones = zones.filter(|zone| zone.cluster(name).is_some());
+    let recorded = zones.map(|zone| left_out_since(zone, name).is_some());
+    let recorded = recorded.chain(objects.find("", name).map(by_testudo)).max();
     let is_rebuilt = |it: &DRCluster| !annotation(&it.metadata, ramen::hub_copy::EPOCH).is_empty();
-    zones.any(|zone| left_out_since(zone, name).is_some())
-        || objects.find("", name).is_some_and(by_testudo)
-        || objects.find("", name).is_some_and(is_rebuilt)
+    recorded.unwrap_or_else(|| objects.find("", name).is_some_and(is_rebuilt))
 }
 
 /// Whether a rebuilt hub has never reached it.

@@ -94,7 +94,7 @@ impl Board {
         board.outages = outages::all(objects, &board);
         board.mark_lost();
         verification::show(objects, &mut board);
-        board.name_outages();
+        board.name_outages(objects);
         board
     }
 
@@ -179,7 +179,7 @@ impl Board {
     }
 
     /// The engines and the plans each have their own word for what a lost site does to them.
-    fn name_outages(&mut self) {
+    fn name_outages(&mut self, objects: &HubObjects) {
         let pairs = self.pairs.iter().flat_map(|pair| {
             self.unreachable(&pair.id)
                 .into_iter()
@@ -200,6 +200,9 @@ impl Board {
             .iter_mut()
             .filter(|it| it.verdict.state == plans::NOT_READY)
         {
+            if let Some(state) = plans::expected_state(objects, plan) {
+                plan.verdict.state = state.into();
+            }
             for outage in &self.outages {
                 if outage.recoveries.iter().any(|it| it.id == plan.id) {
                     plan.verdict.state = SITE_UNREACHABLE.into();

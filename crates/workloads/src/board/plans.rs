@@ -9,6 +9,7 @@ use farshore_plan_api::plan::{
     Change, Check, CheckResult, Mode, ObjectRef, Prediction, RecoveryPlanStatus, Step, condition,
     reason,
 };
+use farshore_plan_core::checks::blocks;
 use farshore_plan_core::graph::is_in;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Resource, ResourceExt};
@@ -121,6 +122,26 @@ pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
         next_test_time: status.next_schedule_time,
         prediction: status.prediction,
     }
+}
+
+/// The name for a plan whose checks fail as expected: during its run, and until the failback gives Testudo a standby again.
+pub(super) fn expected_state(objects: &HubObjects, plan: &PlanRow) -> Option<&'static str> {
+    let runs = objects.within::<farshore_plan_api::RecoveryRun>(&plan.namespace);
+    let mut own = runs.filter(|run| run.spec.plan_ref.name == plan.name);
+    if own.any(|run| run.spec.mode != Mode::Test && !run.has_ended()) {
+        return Some("Running");
+    }
+    let alone = objects.all::<DisasterInstance>();
+    let alone = Vec::from_iter(alone.filter(|it| it.lacks_standby()).map(id_of));
+    let is_expected = |check: &Check| {
+        let steps = plan.steps.iter().filter(|step| step.name == check.step);
+        steps
+            .flat_map(|it| &it.workloads)
+            .any(|it| alone.contains(it))
+    };
+    let mut failed = plan.checks.iter().filter(|it| blocks(it));
+    let has_failed_over = plan.target_cluster.as_ref() == Some(&plan.primary_cluster);
+    (has_failed_over && failed.all(is_expected)).then_some("Failed over")
 }
 
 fn of_reason(given: &str) -> Verdict {

@@ -159,7 +159,7 @@ fn workload(
         "Nothing fails over until the hub is rebuilt. The storage does not need the hub.";
     out.rebuild_hub(lost, [primary, standby], meanwhile);
     if lost.hub {
-        let needs = "The new hub needs your GitOps. With the transport ocm, install Open Cluster Management on it before pgctl recover, and import the sites afterwards.";
+        let needs = "The new hub needs your GitOps. With the transport ocm, install Open Cluster Management on it before you rebuild it, and import the sites afterwards.";
         out.cause(None, &own, needs);
     }
     out

@@ -656,3 +656,44 @@ fn a_zone_is_taken_over_only_on_the_hub_that_has_lost_its_claims() {
         assert_eq!((verdict.health, &*verdict.state), (Health::Unknown, state));
     }
 }
+
+#[test]
+fn a_plan_is_not_ready_only_for_what_neither_its_run_nor_its_failover_explains() {
+    use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+    for (step, phase, state) in [
+        ("web", "Completed", "Failed over"),
+        ("dns", "Completed", "Not ready"),
+        ("dns", "Running", "Running"),
+    ] {
+        let mut objects = HubObjects::default();
+        let spec = json!({"config": "c", "namespaces": ["shop"]});
+        let status = json!({"fsmState": "Active", "standbyLock": "FormerPrimary"});
+        add::<DisasterInstance>(&mut objects, "n/shop", spec, status);
+        let web = json!({"name": "web", "disasterInstance": {"namespace": "n", "name": "shop"}});
+        let spec =
+            json!({"primary": {"name": "east"}, "recovery": {"name": "west"}, "steps": [web]});
+        let mut ready = condition("Ready", "False");
+        ready["reason"] = json!("ChecksFailed");
+        let check = json!({"step": step, "name": "Protected", "result": "Failed"});
+        let status = json!({"targetCluster": "east", "checks": [check], "conditions": [ready]});
+        add::<RecoveryPlan>(&mut objects, "n/p", spec, status);
+        let spec = json!({"planRef": {"name": "p"}, "mode": "Unplanned"});
+        add::<RecoveryRun>(&mut objects, "n/r", spec, json!({"phase": phase}));
+        assert_eq!(board(&objects).plans[0].verdict.state, state);
+    }
+}
+
+#[test]
+fn a_site_that_a_zone_has_read_is_not_left_out_although_ramens_hub_was_rebuilt() {
+    let metadata =
+        json!({"name": "east", "annotations": {farshore_api::ramen::hub_copy::EPOCH: "2"}});
+    let cluster = json!({"metadata": metadata, "spec": {"s3ProfileName": "s3"}});
+    let cluster = Arc::new(serde_json::from_value::<DRCluster>(cluster).unwrap());
+    for (mut objects, expected) in [(HubObjects::default(), true), (zone(|_| ()), false)] {
+        objects.add(cluster.clone());
+        assert_eq!(
+            farshore_workloads::board::is_left_out(&objects, "east"),
+            expected
+        );
+    }
+}

@@ -73,7 +73,7 @@ impl Recover {
 
         let all = Vec::from_iter(plan.engines.iter().flat_map(|it| &it.manifests));
         let list = output::list(&all);
-        let summary = report::summary(&plan.engines, plan.record.is_some());
+        let summary = report::summary(&plan.engines, plan.record.is_some(), self.dry_run);
         // One engine that cannot be rebuilt must not keep the others from failing over.
         let (engines, refused): (Vec<_>, Vec<_>) = plan
             .engines
@@ -95,11 +95,10 @@ impl Recover {
             .iter()
             .for_each(|(_, why)| output::note(&format!("warning: {why}")));
         self.confirmation.ask(&format!(
-            "Rebuild {} on hub {}, and take its clusters over? The earlier hub can no longer manage them. {}",
-            Vec::from_iter(engines.iter().map(|it| it.name.as_str())).join(", "),
+            "Rebuild the hub on {}, and take its clusters over? The earlier hub can no longer manage them. {}",
             hub.cluster.server(),
             match engines.iter().any(|it| it.stops) {
-                true => "This stops the workloads that are named in the warnings above.",
+                true => "This stops the workloads named in the warnings.",
                 false => "No workload is started or stopped.",
             }
         ))?;

@@ -9,9 +9,9 @@ use farshore_common::words;
 use crate::pgctl::session::Hub;
 use crate::table::table;
 
-/// `is_new`: the hub gets a new epoch.
-pub fn summary(engines: &[Rebuild], is_new: bool) -> String {
-    let mut parts = Vec::from_iter(engines.iter().map(engine));
+/// `is_new`: the hub gets a new epoch. Otherwise an earlier run has shown the tables, and only a dry run repeats them.
+pub fn summary(engines: &[Rebuild], is_new: bool, is_dry_run: bool) -> String {
+    let mut parts = Vec::from_iter(engines.iter().map(|it| engine(it, is_new || is_dry_run)));
     parts.push(changes(engines, is_new));
     parts.retain(|part| !part.is_empty());
     let warnings = engines.iter().flat_map(|it| it.warnings.iter().cloned());
@@ -27,7 +27,7 @@ pub fn summary(engines: &[Rebuild], is_new: bool) -> String {
     parts.join("\n\n")
 }
 
-fn engine(plan: &Rebuild) -> String {
+fn engine(plan: &Rebuild, with_table: bool) -> String {
     let sites = BTreeSet::from_iter(plan.sites.iter().map(|(_, name)| name));
     let mut text = line(&format!(
         "Found {} on {}",
@@ -39,7 +39,7 @@ fn engine(plan: &Rebuild) -> String {
         found => format!(": {found}."),
     };
     let (header, rows) = &plan.table;
-    if !rows.is_empty() {
+    if with_table && !rows.is_empty() {
         text += &format!("\n{}", table(header, rows.clone()));
     }
     text

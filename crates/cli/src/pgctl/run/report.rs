@@ -69,7 +69,9 @@ pub fn preview(plan: &RecoveryPlan, preview: &Preview, is_brief: bool) -> String
     });
     lines.push(predicted(&preview.prediction));
     if preview.checks.iter().any(|check| check.name == "Resync") {
-        lines.push("Data at risk: what the resync overwrites on the target.".into());
+        // The check's own warning says the same.
+        let risk = "Data at risk: what the resync overwrites on the target.";
+        lines.extend((!is_brief).then(|| risk.into()));
     } else if preview.mode != Mode::Unplanned {
         lines.push("Data at risk: none.".into());
     }

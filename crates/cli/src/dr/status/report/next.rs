@@ -65,7 +65,10 @@ fn fix(inventory: &Inventory, report: &Report) -> Option<Advice> {
         .iter()
         .filter(has_it)
         .filter(|_| worst.verdict.health != Health::Critical);
-    let alone = ("give it a standby again", format!("protect {name} --wait"));
+    let alone = (
+        "make the former primary a standby",
+        format!("protect {name} --wait"),
+    );
     Some(
         plans
             .find_map(|plan| fail_back(inventory, plan))
