@@ -23,13 +23,13 @@ fn typed(t: &Terminal, command: &str) -> String {
         "echo y | NO_COLOR=1 TERM=dumb SHELL=/bin/sh script -qec '{command}' /dev/null"
     ));
     println!("{command}{out}");
-    // The answer was typed ahead, so no line break follows the question.
+    // The answer was typed ahead, so its echo comes first, and no line break follows the question.
     let (out, mut is_progress) = (out.replace("[y/N] ", "[y/N]\n"), false);
     let stays = |line: &&str| {
         let first = line.split(' ').next().unwrap();
         is_progress =
             first.parse::<jiff::Timestamp>().is_ok() || (is_progress && line.starts_with(' '));
-        !is_progress
+        !is_progress && *line != "y"
     };
     Vec::from_iter(out.lines().filter(stays)).join("\n")
 }

@@ -660,10 +660,10 @@ fn a_zone_is_taken_over_only_on_the_hub_that_has_lost_its_claims() {
 #[test]
 fn a_plan_is_not_ready_only_for_what_neither_its_run_nor_its_failover_explains() {
     use farshore_plan_api::{RecoveryPlan, RecoveryRun};
-    for (step, phase, state) in [
-        ("web", "Completed", "Failed over"),
-        ("dns", "Completed", "Not ready"),
-        ("dns", "Running", "Running"),
+    for (step, ended, state) in [
+        ("web", true, "Failed over"),
+        ("dns", true, "Not ready"),
+        ("dns", false, "Running"),
     ] {
         let mut objects = HubObjects::default();
         let spec = json!({"config": "c", "namespaces": ["shop"]});
@@ -678,7 +678,8 @@ fn a_plan_is_not_ready_only_for_what_neither_its_run_nor_its_failover_explains()
         let status = json!({"targetCluster": "east", "checks": [check], "conditions": [ready]});
         add::<RecoveryPlan>(&mut objects, "n/p", spec, status);
         let spec = json!({"planRef": {"name": "p"}, "mode": "Unplanned"});
-        add::<RecoveryRun>(&mut objects, "n/r", spec, json!({"phase": phase}));
+        let status = json!({"completionTime": ended.then_some("2026-01-01T00:00:00.000000Z")});
+        add::<RecoveryRun>(&mut objects, "n/r", spec, status);
         assert_eq!(board(&objects).plans[0].verdict.state, state);
     }
 }

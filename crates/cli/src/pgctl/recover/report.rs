@@ -9,9 +9,10 @@ use farshore_common::words;
 use crate::pgctl::session::Hub;
 use crate::table::table;
 
-/// `is_new`: the hub gets a new epoch. Otherwise an earlier run has shown the tables, and only a dry run repeats them.
+/// `is_new`: the hub gets a new epoch. When it only takes over a site that has returned, the tables would repeat its status.
 pub fn summary(engines: &[Rebuild], is_new: bool, is_dry_run: bool) -> String {
-    let mut parts = Vec::from_iter(engines.iter().map(|it| engine(it, is_new || is_dry_run)));
+    let with_tables = is_new || is_dry_run || !lost(engines).is_empty();
+    let mut parts = Vec::from_iter(engines.iter().map(|it| engine(it, with_tables)));
     parts.push(changes(engines, is_new));
     parts.retain(|part| !part.is_empty());
     let warnings = engines.iter().flat_map(|it| it.warnings.iter().cloned());
