@@ -30,7 +30,7 @@ moduleLoader:
   enabled: false
   # An image with LINBIT's /entry.sh, as LINBIT and Piraeus publish them.
   image: ""
-  # An image with the nodes' kernel headers in /usr/src/kernels. If empty, the nodes' own /usr/src is used.
+  # Images with the nodes' kernel headers in /usr/src/kernels, separated by commas. If empty, the nodes' own /usr/src is used.
   driverToolkitImage: ""
 imagePullSecrets: []
 # Log filter, as in RUST_LOG.

@@ -27,13 +27,14 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- if .Values.moduleLoader.enabled }}
-      # Neither fails: an agent without a module still has to report that, and to release deleted resources.
+      # None fails: an agent without a module still has to report that, and to release deleted resources.
       initContainers:
         {{- if .Values.moduleLoader.driverToolkitImage }}
-        # RHEL CoreOS has no kernel headers.
-        - name: kernel-headers
-          image: {{ .Values.moduleLoader.driverToolkitImage | quote }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+        # RHEL CoreOS has no kernel headers. During an upgrade, its nodes run two kernels.
+        {{- range $n, $image := splitList "," .Values.moduleLoader.driverToolkitImage }}
+        - name: kernel-headers{{ if $n }}-{{ $n }}{{ end }}
+          image: {{ $image | quote }}
+          imagePullPolicy: {{ $.Values.image.pullPolicy }}
           command:
             - /bin/sh
             - -c
@@ -44,6 +45,7 @@ spec:
             - name: kernel-headers
               mountPath: /headers
         {{- end }}
+        {{- end }}
         - name: drbd-module-loader
           image: {{ required "moduleLoader.image: name a DRBD module loader image" .Values.moduleLoader.image | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -51,15 +53,19 @@ spec:
             - /bin/sh
             - -c
             - |
-              if [ -e /proc/drbd ]; then echo "A DRBD module is already loaded."; exit 0; fi
-              if [ -d "/lib/modules/$(uname -r)/build" ]; then
-                export LB_HOW=compile
-              else
-                echo "There are no headers for this kernel. Looking for a prebuilt module in the image."
-                export LB_HOW=shipped_modules
-              fi
-              /entry.sh || echo "Cannot load the DRBD module. Fix the cause above, then delete this pod."
+              {{- include "site-recovery.loader" . | nindent 14 }}
           env:
+            - name: LOADER_IMAGE
+              value: {{ .Values.moduleLoader.image | quote }}
+            # In a Secret, because a URL may hold a password. curl reads http_proxy only in lower case.
+            {{- range splitList "," "http_proxy,https_proxy,no_proxy,SPAAS_URL" }}
+            - name: {{ . }}
+              valueFrom:
+                secretKeyRef:
+                  name: drbd-module-loader
+                  key: {{ . }}
+                  optional: true
+            {{- end }}
             # SELinux lets the kernel load only files of this type.
             - name: LB_SELINUX_AS
               value: modules_object_t
@@ -72,6 +78,8 @@ spec:
             - name: kernel-headers
               mountPath: /usr/src
               readOnly: true
+            - name: kept-modules
+              mountPath: /var/lib/drbd/modules
       {{- end }}
       containers:
         - name: agent
@@ -194,6 +202,10 @@ spec:
           emptyDir:
             medium: Memory
         {{- if .Values.moduleLoader.enabled }}
+        - name: kept-modules
+          hostPath:
+            path: /var/lib/drbd/modules
+            type: DirectoryOrCreate
         - name: kernel-headers
           {{- if .Values.moduleLoader.driverToolkitImage }}
           emptyDir: {}

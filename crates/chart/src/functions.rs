@@ -5,8 +5,17 @@ use std::sync::Arc;
 use gotmpl::{FuncMap, TemplateError, Value};
 
 /// Their names, and those of Go's own functions that the charts use.
-pub const OFFERED: [&str; 9] = [
-    "default", "eq", "include", "nindent", "printf", "quote", "required", "toJson", "toYaml",
+pub const OFFERED: [&str; 10] = [
+    "default",
+    "eq",
+    "include",
+    "nindent",
+    "printf",
+    "quote",
+    "required",
+    "splitList",
+    "toJson",
+    "toYaml",
 ];
 
 /// All but `include`, which needs the templates themselves.
@@ -16,6 +25,7 @@ pub(crate) fn functions() -> FuncMap {
     map.insert("nindent".into(), Arc::new(nindent));
     map.insert("quote".into(), Arc::new(quote));
     map.insert("required".into(), Arc::new(required));
+    map.insert("splitList".into(), Arc::new(split_list));
     map.insert("toJson".into(), Arc::new(to_json_text));
     map.insert("toYaml".into(), Arc::new(to_yaml));
     map
@@ -71,6 +81,16 @@ fn required(values: &[Value]) -> gotmpl::Result<Value> {
         Value::String(text) if text.is_empty() => Err(TemplateError::Exec(message.to_string())),
         present => Ok(present.clone()),
     }
+}
+
+/// `splitList SEPARATOR TEXT`: the parts of the text.
+fn split_list(values: &[Value]) -> gotmpl::Result<Value> {
+    let [separator, text] = args("splitList", values)?;
+    let (separator, text) = (separator.to_string(), text.to_string());
+    let parts = text.split(separator.as_str());
+    Ok(Value::List(
+        parts.map(|part| Value::String(part.into())).collect(),
+    ))
 }
 
 /// `toJson VALUE`: JSON on one line.

@@ -1,15 +1,23 @@
 #!/bin/sh
-# Stands for a module loader, which would build DRBD for the node's kernel or bring it along. Where the story has taken
-# the module from a node, it is in a folder that modprobe does not search.
+# Stands for LINBIT's /entry.sh, which would build DRBD for the node's kernel or bring it along. Like that, it loads the
+# modules from /tmp/ko and leaves them there. Where the story has taken the module from a node, it is in a folder that
+# modprobe does not search.
 set -e
 module=/lib/modules/withheld/drbd.ko
 [ -e $module ] || module=$(modinfo --filename drbd)
-modprobe --all $(modinfo --field depends "$module" | tr , ' ')
-insmod "$module" usermode_helper=disabled
-if grep -q '^version: 9' /proc/drbd; then
-    # Not modprobe, which skips the other dependencies when it cannot find the file of drbd.
-    for needed in $(modinfo --field depends drbd_transport_tcp | tr , ' '); do
-        [ -e "/sys/module/$needed" ] || modprobe "$needed"
-    done
-    insmod "$(modinfo --filename drbd_transport_tcp)"
+transport=
+if modinfo --field version "$module" | grep -q '^9'; then
+    transport=$(modinfo --filename drbd_transport_tcp)
 fi
+for needed in $(modinfo --field depends "$module" $transport | tr , ' '); do
+    [ "$needed" = drbd ] || modprobe "$needed"
+done
+[ "$LB_HOW" != deps_only ] || exit 0
+
+echo "Building the module."
+rm -rf /tmp/ko
+mkdir -p /tmp/ko
+cp "$module" $transport /tmp/ko
+cd /tmp/ko
+insmod ./drbd.ko usermode_helper=disabled
+[ -z "$transport" ] || insmod ./drbd_transport_tcp.ko

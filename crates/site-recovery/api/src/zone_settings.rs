@@ -79,13 +79,16 @@ pub struct ModuleLoader {
     #[schemars(regex(pattern = IMAGE))]
     pub image: Option<String>,
     /// An image with the nodes' kernel headers, which RHEL CoreOS needs to build the module. On OpenShift, use the output
-    /// of `oc adm release info --image-for=driver-toolkit`.
+    /// of `oc adm release info --image-for=driver-toolkit`. For nodes with different kernels, as during an upgrade, list
+    /// several images, separated by commas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = IMAGE))]
+    #[schemars(regex(pattern = IMAGES))]
     pub driver_toolkit_image: Option<String>,
 }
 
 const IMAGE: &str = r"^[A-Za-z0-9][A-Za-z0-9._:/@-]{0,510}$";
+const IMAGES: &str =
+    r"^[A-Za-z0-9][A-Za-z0-9._:/@-]{0,510}(,[A-Za-z0-9][A-Za-z0-9._:/@-]{0,510})*$";
 
 /// Settings of the anchor pods.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -112,7 +112,7 @@ impl Writer<'_> {
         let off: Vec<String> = off
             .map(|c| format!(r#""{}":{{"enabled":true}}"#, c.name))
             .collect();
-        let toolkit = "On OpenShift, set driverToolkitImage of the cluster's moduleLoader to the output of `oc adm release info --image-for=driver-toolkit`";
+        let toolkit = "On OpenShift, set driverToolkitImage of the cluster's moduleLoader to the output of `oc adm release info --image-for=driver-toolkit`. During an upgrade, list the images of both releases, separated by a comma";
         if off.is_empty() {
             let cluster = clusters.first().map_or("", |c| &c.name);
             return problem.advise("The module loader has failed. Fix the cause in its log, then delete the agent's pod").advise(toolkit).run(format!(
