@@ -43,6 +43,8 @@ pub const PEER_DISKS_ALIGNED: &str = "PeerDisksAligned";
 pub const STRICT_MODE: &str = "StrictMode";
 /// Reason of `StrictMode=True`: a write would not reach two UpToDate disks, so the guest's I/O waits.
 pub const SUSPENDED: &str = "Suspended";
+/// Reason of the agent's conditions: no DRBD module is loaded, or it cannot be used.
+pub const KERNEL_UNREADABLE: &str = "KernelUnreadable";
 /// Reason of `Up=False`: the resource is staged.
 pub const STAGED: &str = "Staged";
 /// Reason of `Up=False`: a standby is down because its anchor pod was deleted.

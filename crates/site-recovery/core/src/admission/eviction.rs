@@ -10,7 +10,7 @@
 
 use farshore_common::text::shell;
 use farshore_common::{Seen, conditions, meta};
-use farshore_site_recovery_api::conditions::resource::{AGENT_READY, PREPARED};
+use farshore_site_recovery_api::conditions::resource::{AGENT_READY, KERNEL_UNREADABLE, PREPARED};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, components, labels};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, names};
@@ -21,7 +21,7 @@ use super::{Asked, Change, Denial, Reason, Reviewed, Verdict};
 use crate::drbd::node::was_up_to_date;
 use crate::drbd::options::Options;
 use crate::group::hub::FAILOVER;
-use crate::placement::{reasons, vm_of_launcher};
+use crate::placement::{Node, reasons, vm_of_launcher};
 
 /// What an eviction depends on.
 #[derive(Clone, Debug)]
@@ -32,6 +32,8 @@ pub struct Facts {
     pub resources: Seen<Vec<DRBDResource>>,
     /// The mirrors of the zone's groups; looked at where the pod is of a resource.
     pub mirrors: Seen<Vec<ProtectionGroup>>,
+    /// The site's nodes with a resource that [`lacks_drbd`]; looked at with the mirrors.
+    pub without_drbd: Seen<Vec<Node>>,
 }
 
 impl Facts {
@@ -59,6 +61,16 @@ fn is_unprepared(resource: &DRBDResource) -> bool {
     let status = resource.status.as_ref();
     let prepared = status.and_then(|s| conditions::get(&s.conditions, PREPARED));
     Options::of(resource).staged && prepared.is_none_or(|c| c.status != "True")
+}
+
+/// Whether a resource's node had DRBD, and has lost it or may have. After a reboot, the agent starts only when the module
+/// loader has ended, and an upgrade drains the next node before that.
+pub fn lacks_drbd(resource: &DRBDResource) -> bool {
+    let mut conditions = resource.status.iter().flat_map(|s| &s.conditions);
+    conditions
+        .any(|c| c.reason == KERNEL_UNREADABLE || (c.type_ == AGENT_READY && c.status == "False"))
+        && !resource.is_leaving()
+        && !Options::of(resource).staged
 }
 
 /// Whether this pod answers for the evictions of the others.
@@ -93,6 +105,10 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
     let unread = facts.mirrors.unknown();
     warnings.extend(
         unread.map(|why| format!("cannot check whether a failover is in progress ({why})")),
+    );
+    let unread = facts.without_drbd.unknown();
+    warnings.extend(
+        unread.map(|why| format!("cannot check whether the other nodes have DRBD ({why})")),
     );
     // A drain that was refused for good must not go on waiting for this pod.
     let refusals = concerned.iter().filter_map(|r| refusal(r, facts));
@@ -178,13 +194,33 @@ fn refusal(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
             format!("the standby disks on it have the only up-to-date data of {vm}"),
         )
     } else {
-        return None;
+        return wait_for_other_node(resource, facts);
     };
     let (node, cluster) = (node(resource), shell(&spec.cluster));
     let message = format!(
         "node {node} cannot be drained: {why}. Run: pgctl node evacuate {node} --cluster {cluster}"
     );
     Some(Denial::new(reason, "metadata.name", message))
+}
+
+/// Stops an upgrade that would take the module from one node after another. A node that is down or cordoned is known to
+/// be away, and may never return.
+fn wait_for_other_node(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
+    let (node, cluster) = (node(resource), shell(&resource.spec.cluster));
+    let all = facts.without_drbd.present()?;
+    if all.iter().any(|n| n.name == node) {
+        // It has nothing left to lose, and a reboot may be the fix.
+        return None;
+    }
+    let other = &all.iter().find(|n| n.ready && !n.cordoned)?.name;
+    let message = format!(
+        "node {node} cannot be drained: node {other} has protected disks but no working DRBD module or node agent, and a reboot could do the same to this node. Fix {other}, or cordon it to drain anyway. Run: kubectl --context {cluster} -n {WORKLOAD_NAMESPACE} get pods --field-selector spec.nodeName={other}"
+    );
+    Some(Denial::new(
+        Reason::TooManyRequests,
+        "metadata.name",
+        message,
+    ))
 }
 
 /// The failover that has locked the group of the resource's VM.
@@ -241,6 +277,7 @@ mod tests {
             pod: Seen::Present(serde_json::from_value(pod).unwrap()),
             resources: Seen::Present(vec![serde_json::from_value(resource).unwrap()]),
             mirrors: Seen::Present(Vec::new()),
+            without_drbd: Seen::Present(Vec::new()),
         }
     }
 
@@ -384,6 +421,41 @@ mod tests {
             ),
         ] {
             assert_refused(&anchor(&changes), code, why);
+        }
+    }
+
+    #[test]
+    fn only_a_node_that_had_drbd_can_lack_it() {
+        let lost = || condition("Up", "Unknown", KERNEL_UNREADABLE);
+        let staged = json!({annotations::OPTIONS: r#"{"staged": true}"#});
+        for (changes, lacks) in [
+            (vec![], false),
+            (vec![lost()], true),
+            (vec![condition(AGENT_READY, "False", "NodeNotReady")], true),
+            (vec![lost(), ("/metadata/annotations", staged)], false),
+        ] {
+            let resources = anchor(&changes).resources;
+            assert_eq!(lacks_drbd(&resources.present().unwrap()[0]), lacks);
+        }
+    }
+
+    #[test]
+    fn a_standby_waits_for_another_node_without_drbd_unless_that_is_away() {
+        let node = |name: &str, ready, cordoned| Node {
+            name: name.into(),
+            ready,
+            cordoned,
+            ..Node::default()
+        };
+        for (nodes, code) in [
+            (vec![node("n2", true, false)], Some(429)),
+            (vec![node("n2", true, true)], None),
+            (vec![node("n2", false, false)], None),
+            (vec![node("n1", true, true), node("n2", true, false)], None),
+        ] {
+            let mut facts = anchor(&[]);
+            facts.without_drbd = Seen::Present(nodes);
+            assert_eq!(verdict(&facts).refusal.map(|r| r.reason.code()), code);
         }
     }
 

@@ -1,14 +1,20 @@
-//! Reads what the eviction of a pod depends on, live.
+//! Reads what the eviction of a pod depends on, live. Only the search among all DRBDResources uses the cache.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use farshore_common::{Seen, object};
 use farshore_runtime::frame::Frame;
-use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
-use farshore_site_recovery_core::admission::eviction::{Facts, is_workload_manager, judge};
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
+use farshore_site_recovery_core::admission::eviction::{
+    Facts, is_workload_manager, judge, lacks_drbd,
+};
 use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
 use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::placement::Node;
-use k8s_openapi::api::core::v1::Pod;
+use futures::future::join_all;
+use k8s_openapi::api::core::v1::{self as core, Pod};
 use serde_json::Value;
 
 /// The eviction webhook.
@@ -17,6 +23,7 @@ pub async fn evict(frame: &Frame, asked: Asked<Value>) -> Verdict {
         pod: Seen::Absent,
         resources: Seen::Absent,
         mirrors: Seen::Absent,
+        without_drbd: Seen::Absent,
     };
     if let Change::Create { new } = &asked.change {
         let (namespace, name) = (object::namespace(new), object::name(new));
@@ -32,10 +39,32 @@ pub async fn evict(frame: &Frame, asked: Asked<Value>) -> Verdict {
             }
         }
         if !facts.concerned().is_empty() {
-            facts.mirrors = frame.own("").look_all(&mirror_selector()).await;
+            let (mirrors, selector) = (frame.own::<ProtectionGroup>(""), mirror_selector());
+            (facts.mirrors, facts.without_drbd) =
+                futures::join!(mirrors.look_all(&selector), without_drbd(frame));
         }
     }
     judge(&asked, &facts)
+}
+
+/// The nodes of the resources that lack DRBD.
+async fn without_drbd(frame: &Frame) -> Seen<Vec<Node>> {
+    let cached = frame.cached().own::<DRBDResource>("").shared();
+    let node_of = |r: Arc<DRBDResource>| r.spec.node_name.clone().filter(|_| lacks_drbd(&r));
+    let names = match cached.look_some("", node_of).await {
+        Seen::Present(names) => BTreeSet::from_iter(names),
+        other => return other.map_into(|_| Vec::new()),
+    };
+    let nodes = frame.own::<core::Node>("");
+    let reads = Vec::from_iter(names.iter().map(|name| nodes.look(name)));
+    let mut found = Vec::new();
+    for node in join_all(reads).await {
+        match node.known() {
+            Ok(node) => found.extend(node.as_ref().map(Node::of)),
+            Err(cause) => return Seen::Unknown(cause),
+        }
+    }
+    Seen::Present(found)
 }
 
 /// The resources of a pod's node, if that is being drained.

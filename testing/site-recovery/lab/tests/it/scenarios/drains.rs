@@ -51,6 +51,21 @@ async fn instance(lab: &SiteRecoveryLab) -> Value {
     instances.get(&vm().name).await.unwrap()["metadata"]["uid"].take()
 }
 
+async fn assert_eviction_waits(lab: &SiteRecoveryLab, anchor: &Value) {
+    let eviction = json!({
+        "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name_of(anchor), "namespace": "shop" },
+    });
+    // On real servers the administrator's client repeats a request that gets 429.
+    let (token, drain) = (&lab.cluster("west").token, Fence::of("kubectl", "west"));
+    let client = lab.wire.client("west", token, &drain).await.unwrap();
+    let pods = Objects::new(&client, "Pod", "shop");
+    let answer = pods.post(name_of(anchor), "eviction", eviction).await;
+    assert!(
+        matches!(&answer, Err(kube::Error::Api(status)) if status.code == 429),
+        "{answer:?}"
+    );
+}
+
 async fn drain_standby(lab: &SiteRecoveryLab) {
     user(lab).drain("west", "west-1").await.unwrap();
     let drained = || async {
@@ -126,18 +141,7 @@ async fn a_drain_waits_for_the_first_sync() {
         Ok(all.find(|pod| ready && pod["spec"]["nodeName"] == "west-1"))
     };
     let anchor = eventually("the prepared standby", prepared).await.unwrap();
-    let eviction = json!({
-        "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name_of(&anchor), "namespace": "shop" },
-    });
-    // On real servers the administrator's client repeats a request that gets 429.
-    let (token, drain) = (&lab.cluster("west").token, Fence::of("kubectl", "west"));
-    let client = lab.wire.client("west", token, &drain).await.unwrap();
-    let pods = Objects::new(&client, "Pod", "shop");
-    let answer = pods.post(name_of(&anchor), "eviction", eviction).await;
-    assert!(
-        matches!(&answer, Err(kube::Error::Api(status)) if status.code == 429),
-        "{answer:?}"
-    );
+    assert_eviction_waits(&lab, &anchor).await;
     drain_standby(&lab).await;
     let standby = standby(&lab).await;
     let mut conditions = items(&standby["status"]["conditions"]);
@@ -158,4 +162,23 @@ async fn a_drained_standby_can_be_unprotected() {
     user(&lab).unprotect(&vm()).await.unwrap();
     user(&lab).vm_runs("east", &vm()).await.unwrap();
     assert_no_data_loss(&lab, "east", &[vm()]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_waits_while_another_node_has_lost_its_module() {
+    let lab = site("Block").await;
+    let (user, other) = (user(&lab), Vm::new("web", "web01", 1, 16));
+    user.cordon("west", "west-1", true).await.unwrap();
+    user.protect("east", &[other], "Online").await.unwrap();
+    lab.drbd.set_module("west", "west-2", false);
+    let lost = || async {
+        let resources = lab.objects("west", "DRBDResource", "web").list("").await?;
+        let mut all = resources.into_iter();
+        Ok(all.find(|r| condition(r, "Up")["reason"] == "KernelUnreadable"))
+    };
+    eventually("KernelUnreadable", lost).await.unwrap();
+    pass(5).await;
+    assert_eviction_waits(&lab, &anchors(&lab).await[0]).await;
+    lab.drbd.set_module("west", "west-2", true);
+    drain_standby(&lab).await;
 }
