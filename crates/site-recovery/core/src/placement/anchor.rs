@@ -15,6 +15,9 @@ use crate::drbd::node::was_up_to_date;
 use crate::drbd::options::Origin;
 use crate::refs;
 
+/// The taint by which an administrator or a remediation operator declares that a node was shut down.
+const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
+
 type Volume<'a> = (&'a DRBDVolumeSpec, &'a VolumeClaims);
 
 /// The anchor pods that exist, with their names.
@@ -42,6 +45,16 @@ pub(super) fn provide(
     decision: &mut Decision,
 ) -> Option<NewCondition> {
     let name = names::anchor_pod(&resource_name(seen));
+    if seen.is_out_of_service() {
+        vacate(seen, decision);
+        let cause = format!("has the taint {OUT_OF_SERVICE}");
+        let problem = Problem::new(
+            format!("Cannot attach the disks of VM {}", vm(seen)),
+            Cause::of(refs::node(&seen.cluster, node), cause),
+        )
+        .advise("They are attached again when the taint is removed");
+        return Some(NewCondition::unmet(reasons::ANCHOR_NOT_RUNNING, problem));
+    }
     if let Some(drained) = drained(seen, node) {
         return Some(drained);
     }
@@ -66,6 +79,45 @@ pub(super) fn provide(
         .steps
         .push(new_anchor(seen, name, node, &volumes, true));
     None
+}
+
+impl Observed {
+    /// Whether the bound node is out of service. With the effect NoSchedule, a Ready node still runs its VMs.
+    pub fn is_out_of_service(&self) -> bool {
+        let bound = self.resource.spec.node_name.as_ref();
+        let node = self.nodes.iter().find(|n| Some(&n.name) == bound);
+        node.is_some_and(|node| {
+            let mut taints = node.taints.iter();
+            taints.any(|t| t.key == OUT_OF_SERVICE && (t.effect == "NoExecute" || !node.ready))
+        })
+    }
+}
+
+/// Deletes the anchor pods of a node that is out of service: its repair waits until no volume is attached. Kubernetes
+/// does not evict them, because a toleration cannot exclude one taint.
+pub(super) fn vacate(seen: &Observed, decision: &mut Decision) {
+    let mut claims = seen
+        .volumes
+        .iter()
+        .flat_map(|v| v.backing.iter().chain(&v.metadata));
+    // The pods are all that keeps the data of such a PVC.
+    let holds_data = claims.any(|c| c.deleting && c.bound);
+    if !seen.is_out_of_service() || holds_data {
+        return;
+    }
+    delete_all(seen, decision);
+}
+
+/// Deletes every anchor pod.
+pub(super) fn delete_all(seen: &Observed, decision: &mut Decision) {
+    let left = seen
+        .left
+        .as_ref()
+        .map(|a| (added_name(seen, seen.next_index()), a));
+    for (name, anchor) in all(seen).chain(left).filter(|(_, a)| !a.deleting) {
+        let uid = anchor.uid.clone();
+        decision.steps.push(Step::DeleteAnchor { name, uid });
+    }
 }
 
 /// The verdict on a standby whose anchor pod has left a cordoned node. A new one would keep the drain from ending.

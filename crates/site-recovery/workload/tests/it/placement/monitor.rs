@@ -236,6 +236,28 @@ async fn primary() -> Cluster {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_anchor_stays_away_while_its_node_is_out_of_service() {
+    let cluster = primary().await;
+    let tainted = |effect: &str| json!({"spec": {"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": effect}]}});
+    change_node(&cluster, tainted("NoSchedule")).await;
+    pass(30).await;
+    assert_eq!(reason(&cluster, "BackingReady").await, "Attached");
+    change_node(&cluster, tainted("NoExecute")).await;
+    pass(30).await;
+    let left = pod(&cluster, ANCHOR).await;
+    if !left.is_null() {
+        assert!(left["metadata"]["deletionTimestamp"].is_string(), "{left}");
+        delete_pod(&cluster, ANCHOR).await;
+    }
+    pass(60).await;
+    assert_eq!(pod(&cluster, ANCHOR).await, Value::Null);
+    assert_eq!(reason(&cluster, "BackingReady").await, "AnchorNotRunning");
+    change_node(&cluster, json!({"spec": {"taints": null}})).await;
+    pass(5).await;
+    assert_eq!(attached(&cluster, ANCHOR).await, [DATA, METADATA]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn whatever_can_write_to_a_backing_claim_is_reported() {
     let cluster = primary().await;
     let pods: Api<Pod> = cluster.api();
