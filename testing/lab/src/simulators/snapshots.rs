@@ -19,6 +19,8 @@ const SNAPSHOT: &str = "VolumeSnapshot";
 const CONTENT: &str = "VolumeSnapshotContent";
 const MODE_CHANGE: &str = "snapshot.storage.kubernetes.io/allow-volume-mode-change";
 const RETRY: Duration = Duration::from_millis(500);
+/// The snapshot controller does not react to claims: it sees that one is gone only at its next resync.
+const RESYNC: Duration = Duration::from_secs(900);
 /// The snapshot controller's own finalizer: what is behind a snapshot goes before it.
 const FINALIZER: &str = "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection";
 
@@ -71,6 +73,16 @@ async fn snapshot(sim: Arc<Sim>, snapshot: Arc<DynamicObject>) -> Requeue {
     let (snapshots, contents) = (sim.objects(SNAPSHOT, &namespace), sim.objects(CONTENT, ""));
     let (spec, status) = (&snapshot.data["spec"], &snapshot.data["status"]);
     if snapshot.metadata.deletion_timestamp.is_some() {
+        let claims = sim.objects("PersistentVolumeClaim", &namespace);
+        let is_restoring = |claim: &Value| {
+            let source = &claim["spec"]["dataSource"];
+            source["kind"] == SNAPSHOT
+                && source["name"] == name.as_str()
+                && claim["status"]["phase"] == "Pending"
+        };
+        if claims.list("").await?.iter().any(is_restoring) {
+            return Ok(Some(RESYNC));
+        }
         if let Some(bound) = status["boundVolumeSnapshotContentName"].as_str()
             && contents.get(bound).await?["spec"]["deletionPolicy"] == "Delete"
         {

@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use farshore_common::Problem;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::words::{self};
+use farshore_common::{Note, Problem};
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use serde_json::Value;
 
-use super::objects::{CONTENT, NAMESPACE, SNAPSHOT, text};
+use super::objects::{CLAIM, CONTENT, NAMESPACE, SNAPSHOT, VM, text};
 use super::{Decision, MOVING, STANDING, Step, TestContext, set, snapshots};
 use crate::message;
 use crate::new_condition::NewCondition;
@@ -38,17 +38,23 @@ pub(super) fn decide(ctx: &TestContext, decision: &mut Decision) {
     let mut left = made.titles();
     left.truncate(NAMED);
     let at_home = |o: &&Value| text(o, "/metadata/namespace") != ctx.namespace;
-    let mut due: Vec<&Value> = made.of(NAMESPACE).collect();
+    // The snapshot controller keeps a deleted snapshot that a Pending claim names, and retries only after 15 minutes.
+    let is_pending = |o: &&Value| text(o, "/status/phase") == "Pending";
+    let mut due: Vec<&Value> = made.of(CLAIM).filter(is_pending).collect();
+    // The VMs do not wait for those claims: a failover may need their resources.
+    let next = if due.is_empty() { NAMESPACE } else { VM };
+    due.extend(made.of(next));
     if due.is_empty() {
         due = made.of(CONTENT).collect();
     }
     if due.is_empty() {
         due = made.of(SNAPSHOT).filter(at_home).collect();
     }
-    let asked = |o: &&&Value| o["metadata"]["deletionTimestamp"].is_null();
-    decision
-        .steps
-        .extend(due.iter().filter(asked).map(|o| snapshots::delete(o)));
+    due.retain(|o| o["metadata"]["deletionTimestamp"].is_null());
+    for object in due {
+        decision.steps.push(snapshots::delete(object));
+        decision.notes.extend(retained(ctx, object));
+    }
     decision.requeue = Some(MOVING);
     let look = format!(
         "kubectl --context {} -n {} get all,pvc",
@@ -64,6 +70,22 @@ pub(super) fn decide(ctx: &TestContext, decision: &mut Decision) {
         .run(look),
     );
     decision.status.leftovers = left;
+}
+
+/// Warns of a snapshot whose data outlives it. The zone's credential may not change a content's policy.
+fn retained(ctx: &TestContext, snapshot: &Value) -> Option<Note> {
+    let name = text(snapshot, "/status/boundVolumeSnapshotContentName");
+    let content = ctx.seen.target.contents.get(name)?;
+    let kubectl = format!("kubectl --context {}", ctx.target);
+    let problem = Problem::new(
+        format!("A snapshot of the test stays on {}", ctx.target),
+        "its VolumeSnapshotClass has the deletionPolicy Retain",
+    )
+    .run(format!(
+        r#"{kubectl} patch volumesnapshotcontent {name} --type=merge -p '{{"spec":{{"deletionPolicy":"Delete"}}}}' && {kubectl} delete volumesnapshotcontent {name}"#
+    ));
+    (content["spec"]["deletionPolicy"] == "Retain")
+        .then(|| Note::warning("SnapshotRetained", problem.to_string()))
 }
 
 fn waits(ctx: &TestContext, decision: &mut Decision, problem: Problem) {

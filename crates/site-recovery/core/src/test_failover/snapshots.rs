@@ -35,15 +35,17 @@ pub(super) fn name(ctx: &TestContext, resource: &DRBDResource, volume: &DRBDVolu
     )
 }
 
-/// The VolumeSnapshotClass for volumes of a storage class: the default of its driver, else the first by name.
+/// The VolumeSnapshotClass for volumes of a storage class: the default of its driver, else the first by name. One that
+/// retains its snapshots, as those for backups often do, comes last.
 pub(super) fn class(ctx: &TestContext, storage_class: &str) -> Option<String> {
     let classes = ctx.seen.target.storage_classes.present()?;
     let driver = &meta::named(classes, storage_class)?.provisioner;
     let all = ctx.seen.target.snapshot_classes.present()?;
     let is_default = |c: &Value| c["metadata"]["annotations"][DEFAULT_CLASS] == "true";
     let fit = all.iter().filter(|c| c["driver"] == driver.as_str());
-    let ranked = fit.map(|c| (!is_default(c), text(c, "/metadata/name")));
-    ranked.min().map(|(_, name)| name.to_owned())
+    let retains = |c: &Value| c["deletionPolicy"] == "Retain";
+    let ranked = fit.map(|c| (!is_default(c), retains(c), text(c, "/metadata/name")));
+    ranked.min().map(|(.., name)| name.to_owned())
 }
 
 fn resource<'a>(ctx: &'a TestContext, vm: &VmRef) -> Option<&'a DRBDResource> {

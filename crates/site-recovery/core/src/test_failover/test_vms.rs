@@ -205,6 +205,8 @@ fn disks_of(
                 "driver": content["spec"]["driver"],
                 "source": { "snapshotHandle": handle },
                 "sourceVolumeMode": volume.volume_mode,
+                // The class names the Secret with which a driver looks the snapshot up.
+                "volumeSnapshotClassName": taken["spec"]["volumeSnapshotClassName"],
                 "volumeSnapshotRef": { "namespace": ctx.namespace, "name": name },
             },
         }));

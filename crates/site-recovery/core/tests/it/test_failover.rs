@@ -768,3 +768,49 @@ fn a_deleted_verification_is_not_run_again() {
         (0, "False".into())
     );
 }
+
+#[test]
+fn pending_claims_are_deleted_before_the_namespace_with_their_snapshots() {
+    let mut world = World::new(json!({ "startVMs": false }));
+    world.until(TestPhase::Running);
+    for claim in world
+        .objects
+        .values_mut()
+        .filter(|o| o["kind"] == CLAIM.kind)
+    {
+        claim["status"] = json!({ "phase": "Pending" });
+    }
+    world.seen.test.spec.cleanup = true;
+    world.until(TestPhase::CleaningUp);
+    world.round(usize::MAX);
+    let left = [CLAIM, VM, NAMESPACE].map(|kind| world.objects(kind).len());
+    assert_eq!(left, [0, 0, 1]);
+    world.end();
+    world.left_alone();
+}
+
+#[test]
+fn a_class_that_retains_is_avoided_and_what_is_retained_is_named() {
+    let mut world = World::new(json!({}));
+    let class = |name: &str, policy: &str| json!({ "metadata": { "name": name }, "driver": "csi", "deletionPolicy": policy });
+    world.seen.target.snapshot_classes =
+        Seen::Present(vec![class("backups", "Retain"), class("snaps", "Delete")]);
+    world.until(TestPhase::Running);
+    assert_eq!(
+        world.objects(CONTENT)[0]["spec"]["volumeSnapshotClassName"],
+        "snaps"
+    );
+
+    world.seen.test.spec.cleanup = true;
+    while !world.objects(CONTENT).is_empty() {
+        world.round(usize::MAX);
+    }
+    world.look();
+    let content = world.seen.target.contents.values_mut().next().unwrap();
+    content["spec"]["deletionPolicy"] = json!("Retain");
+    let notes = decide(&world.seen, world.now).notes;
+    assert_eq!(
+        Vec::from_iter(notes.iter().map(|n| &*n.reason)),
+        ["SnapshotRetained"]
+    );
+}
