@@ -65,6 +65,7 @@ fn watch(cluster: Option<&str>, read: &Collection) -> Option<Watch> {
         (Some(_), "DRBDResource") => {
             Some(cache.without(&["/spec", "/status", "/metadata/annotations"]))
         }
+        (Some(_), "LVMCluster") => Some(cache.without(&["/status"])),
         (Some(_), "Node") => {
             Some(cache.without(&["/spec", "/status/images", "/metadata/annotations"]))
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use farshore_common::kind::{Kind, NODE, SECRET, SELF_ACCESS_REVIEW, kind};
 use farshore_common::object::{self, items, text};
-use farshore_common::{Cause, CauseKind};
+use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::failure::timed_out;
 use farshore_runtime::frame::{ClusterClient, ClusterRef};
 use farshore_site_recovery_api::ProtectionZone;
@@ -18,7 +18,7 @@ use farshore_site_recovery_core::zone::permissions::Permission;
 use farshore_site_recovery_core::zone::probe::{
     Answer, Apis, Credential, Facts, ProbeResults, Scc, judge,
 };
-use farshore_site_recovery_core::zone::{Claim, Cluster, Details, Fault};
+use farshore_site_recovery_core::zone::{Claim, Cluster, Details, Fault, lvms};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::authorization::v1::ResourceRule;
 use k8s_openapi::api::core::v1::Namespace;
@@ -183,7 +183,17 @@ async fn ask(
     if !matches!(&looked.denied, Some(Answer::Given(denied)) if denied.is_empty()) {
         return details;
     }
-    let apis = answer(apis(client).await);
+    let mut has_lvms = false;
+    let apis = answer(apis(client).await).map(|(apis, served)| {
+        has_lvms = served;
+        apis
+    });
+    // This permission matters only with LVMS, which has a condition of its own.
+    let may_read_lvms = details.lacking.iter().all(|p| p.group != lvms::GROUP);
+    details.lacking.retain(|p| p.group != lvms::GROUP);
+    if has_lvms {
+        details.lvm_clusters = Some(lvm_clusters(client, may_read_lvms).await);
+    }
     let openshift = matches!(&apis, Answer::Given(apis) if apis.openshift);
     looked.apis = Some(apis);
     if openshift {
@@ -214,6 +224,15 @@ async fn ask(
         claim
     }));
     details
+}
+
+async fn lvm_clusters(client: &ClusterClient, may_read: bool) -> Seen<Vec<Value>> {
+    if !may_read {
+        let why = "the credential may not list and watch LVMClusters";
+        return Seen::Unknown(Cause::new(CauseKind::Forbidden, why));
+    }
+    let all = client.cached().json(lvms::LVM_CLUSTER, "");
+    all.wake_on(&["/spec"]).look_if_served("").await
 }
 
 async fn claim(client: &ClusterClient, namespace_uid: &str) -> Answer<(Claim, Record)> {
@@ -284,15 +303,23 @@ async fn review(client: &ClusterClient, kind: Kind, spec: Value) -> Result<Value
     Ok(client.json(kind, "").create_new(&review).await?["status"].take())
 }
 
-async fn apis(client: &ClusterClient) -> Result<Apis> {
+/// Also returns whether the cluster has LVMS.
+async fn apis(client: &ClusterClient) -> Result<(Apis, bool)> {
     let groups = client.at("/apis").await?.unwrap_or_default();
     let find = |name: &str| items(&groups["groups"]).find(|group| group["name"] == name);
     let openshift = find("security.openshift.io").is_some();
+    let has_lvms = find(lvms::GROUP).is_some();
+    let with = |kubevirt: Option<String>| {
+        (
+            Apis {
+                kubevirt,
+                openshift,
+            },
+            has_lvms,
+        )
+    };
     let Some(kubevirt) = find("kubevirt.io") else {
-        return Ok(Apis {
-            kubevirt: None,
-            openshift,
-        });
+        return Ok(with(None));
     };
     let version = text(
         &kubevirt
@@ -306,10 +333,7 @@ async fn apis(client: &ClusterClient) -> Result<Apis> {
     let served = ["virtualmachines", "virtualmachineinstances"]
         .iter()
         .all(|plural| items(&resources["resources"]).any(|r| r["name"] == *plural));
-    Ok(Apis {
-        kubevirt: served.then(|| version.into()),
-        openshift,
-    })
+    Ok(with(served.then(|| version.into())))
 }
 
 async fn scc(client: &ClusterClient) -> Result<Scc> {

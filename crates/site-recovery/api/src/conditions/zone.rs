@@ -60,3 +60,8 @@ pub const REPLICAS_EXIST: &str = "ReplicasExist";
 /// Only while it is False: one of the zone's clusters hosts the hub.
 pub const HUB_INDEPENDENT: &str = "HubIndependent";
 pub const HUB_ON_SITE: &str = "HubOnSite";
+/// Only while it is False or Unknown: whether LVMS leaves new devices alone. New protections wait while it is False.
+pub const DEVICE_DISCOVERY_SAFE: &str = "DeviceDiscoverySafe";
+/// Also the reason of a ProtectionRequest that waits for this.
+pub const LVMS_TAKES_DEVICES: &str = "LVMSTakesDevices";
+pub const LVMS_UNREADABLE: &str = "LVMSUnreadable";

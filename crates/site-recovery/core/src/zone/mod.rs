@@ -9,6 +9,7 @@ pub mod access;
 pub mod certificate;
 pub mod conclude;
 pub mod hand_over;
+pub mod lvms;
 pub mod network;
 pub mod nodes;
 pub mod permissions;
@@ -245,6 +246,8 @@ pub struct Details {
     pub nodes: Vec<nodes::Node>,
     /// Namespace and name of the zone's DRBDResources.
     pub replicas: Vec<(String, String)>,
+    /// Its LVMClusters, if it has LVMS.
+    pub lvm_clusters: Option<farshore_common::Seen<Vec<Value>>>,
 }
 
 /// All that the decision needs.

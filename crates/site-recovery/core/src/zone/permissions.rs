@@ -49,6 +49,7 @@ impl Permission {
             (PRIORITY_CLASSES, _, "get") => "checking a VM's PriorityClass",
             (PRIORITY_CLASSES, ..) => "the PriorityClass that protects anchor pods from preemption",
             ("controllerrevisions", ..) => "copying a VM's instance type revision",
+            ("lvmclusters", ..) => "checking that LVMS takes no protected disk",
             _ => return None,
         })
     }

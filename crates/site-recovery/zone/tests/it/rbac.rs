@@ -302,3 +302,66 @@ async fn a_zone_without_the_optional_permissions_is_ready_and_names_what_is_off(
         assert!(has_class("west").await);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn lvms_that_takes_every_device_is_reported_and_is_unknown_to_an_older_credential() {
+    let world = World::new(true).await;
+    let manifests = farshore_chart::zone_access().unwrap();
+    let role = manifests
+        .iter()
+        .find(|m| m["kind"] == "ClusterRole")
+        .unwrap();
+    let change = async |cluster: &str, object: &Value, patch: Value| {
+        let (api, name) = (
+            world.dynamic(cluster, object),
+            object["metadata"]["name"].as_str().unwrap(),
+        );
+        api.patch(name, &PatchParams::default(), &Patch::Merge(patch))
+            .await
+            .unwrap();
+    };
+    let mut older = role["rules"].as_array().unwrap().clone();
+    older.retain(|rule| rule["resources"][0] != "lvmclusters");
+    for cluster in ["east", "west"] {
+        let token = access(&world, cluster).await;
+        world
+            .kubeconfig("dr-metro1", cluster, cluster, &token)
+            .await;
+        change(cluster, role, json!({"rules": older})).await;
+    }
+    let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+    let crd = json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": {"name": "lvmclusters.lvm.topolvm.io"},
+        "spec": {
+            "group": "lvm.topolvm.io", "scope": "Namespaced",
+            "names": {"kind": "LVMCluster", "plural": "lvmclusters", "singular": "lvmcluster", "listKind": "LVMClusterList"},
+            "versions": [{"name": "v1alpha1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}}],
+        },
+    });
+    world.make("west", crd).await;
+    world.pass(Duration::from_secs(1)).await;
+    let mut lvms = json!({
+        "apiVersion": "lvm.topolvm.io/v1alpha1", "kind": "LVMCluster",
+        "metadata": {"name": "local", "namespace": "kube-system"},
+        "spec": {"storage": {"deviceClasses": [{"name": "vg1"}]}},
+    });
+    world.make("west", lvms.clone()).await;
+    world.start(&world.servers["hub"].admin_token());
+    world.served().await;
+    world.zone("dr-metro1", "metro1", &["east", "west"]).await;
+    let reports = async |status: Option<&str>| {
+        let is = |zone: &ProtectionZone| {
+            let found = condition(zone, "DeviceDiscoverySafe").map(|c| c.status);
+            phase(zone) == "Ready" && found.as_deref() == status
+        };
+        let zone = world.zone_until("dr-metro1", "metro1", "LVMS", is).await;
+        assert!(condition(&zone, "PermissionsComplete").is_none());
+    };
+    reports(Some("Unknown")).await;
+    change("west", role, json!({"rules": role["rules"]})).await;
+    reports(Some("False")).await;
+    lvms["spec"]["storage"]["deviceClasses"][0]["deviceDiscoveryPolicy"] = json!("Static");
+    change("west", &lvms, lvms.clone()).await;
+    reports(None).await;
+}
