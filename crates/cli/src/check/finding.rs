@@ -26,6 +26,9 @@ pub struct Finding {
     pub fix: Option<String>,
     #[serde(skip)]
     exit: Option<Exit>,
+    /// A warning that `--fail-on-warning` does not count.
+    #[serde(skip)]
+    is_advice: bool,
 }
 
 impl Place {
@@ -57,6 +60,7 @@ impl Check<'_> {
             message: message.as_ref().trim_end_matches(['.', ':', ' ']).into(),
             fix: (result != Outcome::Passed).then(|| fix.into()),
             exit: matches!(result, Outcome::Failed | Outcome::Unknown).then_some(Exit::Error),
+            is_advice: false,
         }
     }
 
@@ -128,6 +132,16 @@ impl Finding {
         }
     }
 
+    /// Makes it a warning that changes no exit code.
+    pub fn into_advice(self) -> Self {
+        Self {
+            result: Outcome::Warning,
+            exit: None,
+            is_advice: true,
+            ..self
+        }
+    }
+
     /// Its workload, or else its cluster.
     pub fn subject(&self) -> &str {
         self.workload.as_ref().unwrap_or(&self.cluster)
@@ -175,6 +189,12 @@ impl Report {
 
     pub fn count(&self, result: Outcome) -> usize {
         self.checks.iter().filter(|it| it.result == result).count()
+    }
+
+    /// How many warnings `--fail-on-warning` counts.
+    pub fn failing_warnings(&self) -> usize {
+        let counts = |it: &&Finding| it.result == Outcome::Warning && !it.is_advice;
+        self.checks.iter().filter(counts).count()
     }
 
     pub fn totals(&self) -> String {

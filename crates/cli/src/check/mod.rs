@@ -144,7 +144,7 @@ impl Args {
 
 fn verdict(report: &Report, fail_on_warning: bool) -> anyhow::Result<()> {
     let count = farshore_common::words::count;
-    match (report.exit(), report.count(Outcome::Warning)) {
+    match (report.exit(), report.failing_warnings()) {
         (Some(exit), _) => {
             let checks = count(report.problems().count(), "check");
             Err(exit.because(format!("{checks} did not pass")))

@@ -356,7 +356,9 @@ impl Protect {
                 max_kibps: policy.map_or(0, |policy| policy.spec.resync_rate.max_kibps),
                 link: link_test::throughputs(&session.zone).remove(source),
             };
-            plans.push(Plan::of(&request.spec, target, objects, limits));
+            let obstacle = farshore_site_recovery_core::zone::lvms::obstacle(&session.zone);
+            let obstacle = obstacle.map(String::from);
+            plans.push(Plan::of(&request.spec, target, objects, limits, obstacle));
         }
         Ok(plans)
     }

@@ -105,11 +105,13 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// `obstacle` is what keeps the zone from protecting any further VM.
     pub fn of(
         spec: &ProtectionRequestSpec,
         target: &str,
         objects: &Objects,
         limits: Limits,
+        obstacle: Option<String>,
     ) -> Self {
         let mut plan = Self {
             vm: format!("{}/{}", spec.vm_namespace, spec.vm_name),
@@ -130,6 +132,7 @@ impl Plan {
             plan.plan.push("Expected downtime: none.".into());
             return plan;
         }
+        plan.refused.extend(obstacle);
         let all = volumes::plan(vm);
         let bytes = all
             .iter()
@@ -292,6 +295,7 @@ mod tests {
                 max_kibps,
                 link: None,
             },
+            None,
         )
     }
 

@@ -1,6 +1,6 @@
 //! Judges zones, clusters, stores and policies by what their operators report.
 
-use farshore_api::conditions::zone::{HIGH_LATENCY, LINK_HEALTHY, READY};
+use farshore_api::conditions::zone::{DEVICE_DISCOVERY_SAFE, HIGH_LATENCY, LINK_HEALTHY, READY};
 use farshore_common::object::{items, name, text};
 use jiff::Timestamp;
 use serde_json::Value;
@@ -108,6 +108,7 @@ impl Judge<'_> {
         let warnings =
             items(&object["status"]["conditions"]).filter(|it| match text(&it["type"]) {
                 READY | LINK_HEALTHY => false,
+                DEVICE_DISCOVERY_SAFE => it["status"] != "True",
                 _ if is_zone => it["status"] == "False",
                 other => WARNINGS.contains(&other) && it["status"] == "True",
             });

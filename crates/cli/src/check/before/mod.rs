@@ -2,6 +2,7 @@
 
 mod observe;
 mod peers;
+mod vm_nodes;
 
 use farshore_common::object::{items, name};
 use farshore_common::{Seen, words};
@@ -38,6 +39,9 @@ fn decide(clusters: &[Observed], components: &[Component]) -> Report {
             0 => peers::of_hub(place, facts, components),
             _ => peers::of_site(place, facts, components),
         });
+        if n > 0 && components.contains(&Component::SiteRecovery) {
+            checks.extend(vm_nodes::of_site(place, facts, &clusters[1..]));
+        }
     }
     let has = |component| components.contains(&component);
     let limits = [
@@ -177,6 +181,8 @@ mod tests {
                 replication_classes: one(class),
                 kubevirt_api: Seen::Present(json!({"resources": [{"name": "virtualmachines"}]})),
                 kubevirts: Seen::Absent,
+                volumes: Seen::Present(vec![]),
+                lvm_clusters: Seen::Absent,
                 veleros: one(json!({"spec": {"template": pod}})),
                 ramendr: Seen::Present(vec![]),
                 ocm: Seen::Present(vec![]),
@@ -250,6 +256,58 @@ mod tests {
                 Seen::Present(vec![json!({"spec": {"replicas": 1}})])),
             [("ramendr", Failed)]
         );
+    }
+
+    #[test]
+    fn lvms_needs_a_selector_or_the_static_policy() {
+        for (class, warnings) in [
+            (json!({}), 1),
+            (json!({"deviceDiscoveryPolicy": "Dynamic"}), 1),
+            (json!({"deviceDiscoveryPolicy": "Static"}), 0),
+            (json!({"deviceSelector": {"paths": ["/dev/sdb"]}}), 0),
+        ] {
+            let all = vec![json!({"spec": {"storage": {"deviceClasses": [class]}}})];
+            let found = after(&Component::ALL, |it| it.lvm_clusters = Seen::Present(all));
+            assert_eq!(found, vec![("lvms", Warning); warnings], "{class}");
+        }
+    }
+
+    #[test]
+    fn advice_about_the_nodes_changes_no_exit_code() {
+        let nodes = |system: &str, labels: Value| {
+            let status = json!({"nodeInfo": {"osImage": system}, "conditions": [{"type": "Ready", "status": "True"}]});
+            Seen::Present(vec![
+                json!({"metadata": {"labels": labels}, "status": status}),
+            ])
+        };
+        let [old, new] =
+            ["9.4.0", "9.6.0"].map(|it| format!("machine-type.node.kubevirt.io/pc-q35-rhel{it}"));
+        let (old, new) = (old.as_str(), new.as_str());
+        let mut clusters = ["hub", "east", "west"].map(fit);
+        let east = clusters[1].facts.as_mut().unwrap();
+        east.nodes = nodes(
+            "Red Hat Enterprise Linux CoreOS 9.6",
+            json!({old: "true", new: "true"}),
+        );
+        east.storage_classes =
+            Seen::Present(vec![json!({"parameters": {"backendType": "ontap-san"}})]);
+        let west = clusters[2].facts.as_mut().unwrap();
+        west.nodes = nodes("Ubuntu 24.04 LTS", json!({old: "true"}));
+        west.volumes = Seen::Present(vec![json!({"spec": {"fc": {"lun": 1}}})]);
+        west.lvm_clusters = Seen::Unknown(Cause::new(CauseKind::Forbidden, "no"));
+        let report = decide(&clusters, &[Component::SiteRecovery]);
+        let warnings = report.checks.iter().filter(|it| it.result == Warning);
+        assert_eq!(
+            Vec::from_iter(warnings.map(|it| (it.cluster.as_str(), it.check))),
+            [
+                ("east", "multipath"),
+                ("west", "lvms"),
+                ("west", "multipath"),
+                ("west", "lvm-filter"),
+                ("west", "machine-types")
+            ]
+        );
+        assert_eq!((report.exit(), report.failing_warnings()), (None, 0));
     }
 
     #[test]

@@ -44,6 +44,8 @@ pub struct Facts {
     pub denied: Seen<Vec<String>>,
     pub nodes: List,
     pub storage_classes: List,
+    pub volumes: List,
+    pub lvm_clusters: List,
     pub snapshot_classes: List,
     pub replication_classes: List,
     /// The discovery of `kubevirt.io/v1`.
@@ -101,6 +103,8 @@ async fn facts(cluster: &Cluster, is_hub: bool, components: &[Component]) -> Fac
         veleros,
         ramendr,
         ocm,
+        volumes,
+        lvm_clusters,
     ) = futures::join!(
         read::look(rest::identity(&cluster.client)),
         read::look(denied(cluster, is_hub)),
@@ -122,6 +126,8 @@ async fn facts(cluster: &Cluster, is_hub: bool, components: &[Component]) -> Fac
             ramen && is_hub,
             "/apis/view.open-cluster-management.io/v1beta1/managedclusterviews?limit=1"
         ),
+        list(vms, "/api/v1/persistentvolumes"),
+        list(vms, "/apis/lvm.topolvm.io/v1alpha1/lvmclusters"),
     );
     Facts {
         uid,
@@ -135,6 +141,8 @@ async fn facts(cluster: &Cluster, is_hub: bool, components: &[Component]) -> Fac
         veleros,
         ramendr,
         ocm,
+        volumes,
+        lvm_clusters,
     }
 }
 

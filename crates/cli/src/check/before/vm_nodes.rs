@@ -1,0 +1,145 @@
+//! What the API suggests about the nodes that will hold protected VMs. It is only advice: their files cannot be read from
+//! here, and each protection checks its own nodes before it stops the VM.
+
+use std::collections::BTreeSet;
+
+use farshore_common::object::{name, text};
+use farshore_common::words;
+use farshore_site_recovery_core::zone::lvms;
+use serde_json::Value;
+
+use super::super::finding::{Finding, Place};
+use super::super::read::all;
+use super::observe::{Facts, Observed};
+
+const PAGE: &str = "docs/install/node-storage.md";
+const MACHINE_TYPE: &str = "machine-type.node.kubevirt.io/";
+/// Words that suggest FC or iSCSI, in a driver's name or in the value of a parameter.
+const SAN_WORDS: [&str; 9] = [
+    "fc",
+    "fcp",
+    "iscsi",
+    "san",
+    "hpe",
+    "hspc",
+    "powermax",
+    "powerstore",
+    "unity",
+];
+/// Parts of the `osImage` of systems whose LVM has no devices file by default. RHEL has one from release 9.
+const SCANNING_SYSTEMS: [&str; 7] = [
+    "Debian",
+    "Ubuntu",
+    "SUSE",
+    "Harvester",
+    "Linux 8",
+    "Server 8",
+    "Stream 8",
+];
+
+/// Has no finding for what is in order.
+pub fn of_site(place: &Place, facts: &Facts, sites: &[Observed]) -> Vec<Finding> {
+    let found = [
+        device_discovery(place, facts),
+        multipath(place, facts),
+        lvm_filter(place, facts),
+        machine_types(place, facts, sites),
+    ];
+    found
+        .into_iter()
+        .flatten()
+        .map(Finding::into_advice)
+        .collect()
+}
+
+fn device_discovery(place: &Place, facts: &Facts) -> Option<Finding> {
+    let check = place.check("lvms");
+    if let Some(cause) = facts.lvm_clusters.unknown() {
+        return Some(check.unread("the LVMClusters", cause));
+    }
+    let problem = lvms::problem(&place.name, all(&facts.lvm_clusters), |edit| {
+        place.run(edit)
+    })?;
+    Some(
+        check.warning(
+            format!(
+                "{}: {}. New protections will wait",
+                problem.fact, problem.cause
+            ),
+            [problem.advice, problem.command]
+                .map(Option::unwrap_or_default)
+                .join(" "),
+        ),
+    )
+}
+
+fn is_san(driver: &Value, parameters: &Value) -> bool {
+    let values = parameters
+        .as_object()
+        .into_iter()
+        .flat_map(|map| map.values());
+    values.chain([driver]).any(|value| {
+        let mut parts = text(value).split(['.', '-', '_']);
+        parts.any(|part| SAN_WORDS.iter().any(|word| part.eq_ignore_ascii_case(word)))
+    })
+}
+
+fn multipath(place: &Place, facts: &Facts) -> Option<Finding> {
+    let check = place.check("multipath");
+    let class = all(&facts.storage_classes)
+        .iter()
+        .find(|it| is_san(&it["provisioner"], &it["parameters"]));
+    let volume = all(&facts.volumes).iter().find(|it| {
+        let (spec, csi) = (&it["spec"], &it["spec"]["csi"]);
+        spec["fc"].is_object()
+            || spec["iscsi"].is_object()
+            || is_san(&csi["driver"], &csi["volumeAttributes"])
+    });
+    let what = match (class, volume) {
+        (Some(class), _) => format!("StorageClass {}", name(class)),
+        (None, Some(volume)) => format!("PV {}", name(volume)),
+        (None, None) => return Some(check.unread("the PVs", facts.volumes.unknown()?)),
+    };
+    Some(check.warning(
+        format!("{what} seems to use FC or iSCSI. DRBD cannot attach a disk whose partitions multipath has mapped"),
+        format!("Set `skip_kpartx yes` in the nodes' multipath.conf: {PAGE}"),
+    ))
+}
+
+fn lvm_filter(place: &Place, facts: &Facts) -> Option<Finding> {
+    let mut systems = all(&facts.nodes)
+        .iter()
+        .map(|node| text(&node["status"]["nodeInfo"]["osImage"]));
+    let system = systems.find(|it| SCANNING_SYSTEMS.iter().any(|part| it.contains(*part)))?;
+    Some(place.check("lvm-filter").warning(
+        format!(
+            "by default, LVM on {system} activates a guest's volume groups, which blocks a failover"
+        ),
+        format!("Set `global_filter` in the nodes' lvm.conf: {PAGE}"),
+    ))
+}
+
+fn machine_types_of(facts: &Facts) -> BTreeSet<&str> {
+    let labels = all(&facts.nodes)
+        .iter()
+        .filter_map(|node| node["metadata"]["labels"].as_object());
+    labels
+        .flatten()
+        .filter_map(|(key, _)| key.strip_prefix(MACHINE_TYPE))
+        .collect()
+}
+
+fn machine_types(place: &Place, facts: &Facts, sites: &[Observed]) -> Option<Finding> {
+    // A KubeVirt that sets no such labels selects no node by them.
+    let own = Some(machine_types_of(facts)).filter(|own| !own.is_empty())?;
+    sites.iter().find_map(|other| {
+        let theirs = machine_types_of(other.facts.as_ref()?);
+        let lacking = Vec::from_iter(theirs.difference(&own).copied());
+        (!lacking.is_empty()).then(|| {
+            place.check("machine-types").warning(
+                format!("no node has these machine types of cluster {}: {}", other.place.name, words::list(&lacking)),
+                "Run the same KubeVirt release on both sites, or give the VMs a machine type that both have",
+            )
+        })
+    })
+}
