@@ -13,6 +13,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::capabilities;
+
 /// The label by which a VM and a PersistentVolume select one node. Its value need not be the node's name.
 pub const HOSTNAME: &str = "kubernetes.io/hostname";
 /// On a claim: the node for which its volume is provisioned.
@@ -26,6 +28,9 @@ pub struct Constraints {
     /// Labels that the node must have.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub node_selector: BTreeMap<String, String>,
+    /// Labels that KubeVirt derives from the VM: true if the node must have one, false if it must not.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub capabilities: BTreeMap<String, bool>,
     /// Required and preferred node affinity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_affinity: Option<NodeAffinity>,
@@ -53,6 +58,7 @@ impl Constraints {
         }
         Self {
             node_selector,
+            capabilities: capabilities::of(spec),
             node_affinity: parse(&spec["affinity"]["nodeAffinity"]),
             anti_affinity: parse(
                 &spec["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"],

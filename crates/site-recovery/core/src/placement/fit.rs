@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{self as core, NodeSelectorTerm, Pod, Taint};
 use serde::{Deserialize, Serialize};
 
+use super::capabilities;
 use super::constraints::{Constraints, HOSTNAME, Topology};
 use crate::drbd::node_report::NodeReport;
 use crate::zone::network::Cidr;
@@ -154,6 +155,13 @@ impl Node {
     pub fn launcher_misfits(&self, vm: &Constraints, removed: &[&str]) -> Vec<Misfit> {
         let missing = scheduling::missing_labels(&vm.node_selector, &self.labels);
         let mut all = Vec::from_iter(missing.map(|(k, v)| Misfit::Selector(format!("{k}={v}"))));
+        for (label, required) in &vm.capabilities {
+            match (*required, capabilities::has(&self.labels, label)) {
+                (true, Some(false)) => all.push(Misfit::MissingCapability(label.clone())),
+                (false, Some(true)) => all.push(Misfit::ForbiddenCapability(label.clone())),
+                _ => {}
+            }
+        }
         let affinity = vm.node_affinity.as_ref();
         let unmatched = scheduling::unmatched_affinity(affinity, &self.name, &self.labels);
         all.extend(unmatched.map(describe).map(Misfit::Affinity));
@@ -208,6 +216,10 @@ impl Node {
 pub enum Misfit {
     /// It lacks this label of the VM's `nodeSelector`.
     Selector(String),
+    /// It lacks this label, which KubeVirt selects for the VM.
+    MissingCapability(String),
+    /// It has this label, which KubeVirt avoids for the VM.
+    ForbiddenCapability(String),
     /// It does not match these terms of the VM's required node affinity.
     Affinity(String),
     /// It is outside the topology of a claim or a class.
@@ -248,6 +260,8 @@ impl Misfit {
     pub fn is_temporary(&self) -> bool {
         match self {
             Self::Selector(_)
+            | Self::MissingCapability(_)
+            | Self::ForbiddenCapability(_)
             | Self::Affinity(_)
             | Self::Topology { .. }
             | Self::Resource(_)
@@ -272,6 +286,14 @@ impl fmt::Display for Misfit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Selector(label) => write!(f, "does not match the VM's nodeSelector {label}"),
+            Self::MissingCapability(label) => write!(
+                f,
+                "lacks the label {label}=true, which the VM's spec.template.spec.domain requires"
+            ),
+            Self::ForbiddenCapability(label) => write!(
+                f,
+                "has the label {label}, which the VM's spec.template.spec.domain.cpu forbids"
+            ),
             Self::Affinity(terms) => write!(f, "does not match the VM's node affinity ({terms})"),
             Self::Topology { of, terms } => write!(f, "is outside the topology of {of} ({terms})"),
             Self::Resource(request) => write!(f, "cannot allocate the VM's request {request}"),
@@ -373,6 +395,46 @@ mod tests {
             let misfit =
                 eligible().misfit(&vm(&json!({"affinity": {"nodeAffinity": required}})), &[]);
             assert_eq!(misfit.is_none(), fits, "{terms}");
+        }
+    }
+
+    #[test]
+    fn what_kubevirt_selects_is_required_of_a_node_that_has_such_labels() {
+        let mut labelled = eligible();
+        for (family, name) in [
+            ("machine-type", "q35"),
+            ("cpu-model", "EPYC"),
+            ("cpu-feature", "svm"),
+            ("cpu-vendor", "AMD"),
+            ("hyperv", "ipi"),
+        ] {
+            let label = format!("{family}.node.kubevirt.io/{name}");
+            labelled.labels.insert(label, "true".into());
+        }
+        labelled.labels.insert("cpumanager".into(), "false".into());
+        let feature = |name: &str, policy: &str| json!({"cpu": {"features": [{"name": name, "policy": policy}]}});
+        let hyperv = |all: Value| json!({"features": {"hyperv": all}});
+        for (domain, fits) in [
+            (json!({"machine": {"type": "q35"}}), true),
+            (json!({"machine": {"type": "pc-q35-rhel9.6.0"}}), false),
+            (json!({"cpu": {"model": "EPYC"}}), true),
+            (json!({"cpu": {"model": "host-model"}}), true),
+            (json!({"cpu": {"model": "Haswell"}}), false),
+            (feature("vmx", ""), false),
+            (feature("vmx", "optional"), true),
+            (feature("vmx", "forbid"), true),
+            (feature("svm", "forbid"), false),
+            (hyperv(json!({"ipi": {}, "relaxed": {}})), true),
+            (hyperv(json!({"synic": {"enabled": false}})), true),
+            (hyperv(json!({"synic": {}})), false),
+            (hyperv(json!({"evmcs": {}})), false),
+            (json!({"cpu": {"dedicatedCpuPlacement": true}}), false),
+            (json!({"cpu": {"realtime": {}}}), false),
+            (json!({"launchSecurity": {"sev": {}}}), false),
+        ] {
+            let vm = vm(&json!({"domain": domain}));
+            assert_eq!(labelled.misfit(&vm, &[]).is_none(), fits, "{domain}");
+            assert_eq!(eligible().misfit(&vm, &[]), None, "{domain}");
         }
     }
 

@@ -4,6 +4,7 @@
 mod anchor;
 mod anti_affinity;
 mod bypassed;
+mod capabilities;
 mod claims;
 mod constraints;
 mod fit;

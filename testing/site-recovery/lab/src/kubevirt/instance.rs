@@ -167,6 +167,9 @@ impl Instance<'_> {
         }
         let mut spec = self.spec.clone();
         spec["nodeSelector"][SCHEDULABLE] = json!("true");
+        if let Some(label) = self.machine_label().await? {
+            spec["nodeSelector"][label] = json!("true");
+        }
         let constraints = Constraints {
             namespace: &self.namespace,
             spec: &spec,
@@ -183,6 +186,20 @@ impl Instance<'_> {
                     .await
             }
         }
+    }
+
+    /// The node label for the instance's machine type. The lab's nodes run every type until a test labels one of them.
+    async fn machine_label(&self) -> Result<Option<String>, SimError> {
+        const FAMILY: &str = "machine-type.node.kubevirt.io/";
+        let Some(machine) = self.spec["domain"]["machine"]["type"].as_str() else {
+            return Ok(None);
+        };
+        let nodes = self.sim.objects("Node", "").list("").await?;
+        let labels = nodes
+            .iter()
+            .filter_map(|node| node["metadata"]["labels"].as_object());
+        let is_labelled = labels.flatten().any(|(key, _)| key.starts_with(FAMILY));
+        Ok(is_labelled.then(|| format!("{FAMILY}{machine}")))
     }
 
     /// The status of an instance whose launcher pod could not be created. The lab only asks, by a dry run.

@@ -14,7 +14,7 @@ use farshore_site_recovery_lab::user::Vm;
 use kube::api::{Api, DynamicObject};
 use serde_json::{Value, json};
 
-use super::{assert_no_data_loss, lab, lab_of, user, with_zone};
+use super::{assert_no_data_loss, lab, lab_of, request_says, user, with_zone};
 use farshore_lab::scenario::pass;
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
@@ -145,6 +145,29 @@ async fn refused(lab: &SiteRecoveryLab, reason: &str, cause: &str) {
     assert_eq!(runs_on(lab, "east-2").await, instance);
     let resources: Api<DRBDResource> = Api::all(lab.cluster("west").admin.clone());
     assert_eq!(resources.list(&Default::default()).await.unwrap().items, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_standby_needs_a_node_with_the_vms_machine_type() {
+    const OLD: &str = "machine-type.node.kubevirt.io/pc-q35-rhel9.4.0";
+    const NEW: &str = "machine-type.node.kubevirt.io/pc-q35-rhel9.6.0";
+    let lab = site().await;
+    for node in ["west-1", "west-2"] {
+        label(&lab, node, OLD, json!("true")).await;
+    }
+    let mut domain = vm().manifests().pop().unwrap()["spec"]["template"]["spec"]["domain"].clone();
+    domain["machine"] = json!({ "type": "pc-q35-rhel9.6.0" });
+    start(&lab, "lab-block", json!({ "domain": domain })).await;
+    refused(&lab, NO_ELIGIBLE_NODE, NEW).await;
+
+    label(&lab, "west-2", NEW, json!("true")).await;
+    request_says(&lab, "db01", (VALIDATED, "True"), "").await;
+    protected(&lab).await;
+    label(&lab, "west-2", NEW, Value::Null).await;
+    request_says(&lab, "db01", ("Recoverable", "False"), NEW).await;
+    label(&lab, "west-2", NEW, json!("true")).await;
+    request_says(&lab, "db01", ("Recoverable", "True"), "").await;
+    fail_over(&lab, "west-2").await;
 }
 
 fn zones(values: &[&str]) -> Value {
