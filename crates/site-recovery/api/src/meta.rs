@@ -52,6 +52,8 @@ pub mod annotations {
     pub const STANDBY_HASH: &str = "siterecovery.trilio.io/standby-hash";
     /// On a VirtualMachine: JSON of the firmware UUID and MAC addresses that were added to it from the other side's instance.
     pub const PINNED_IDENTITY: &str = "siterecovery.trilio.io/pinned-identity";
+    /// On a VirtualMachine: JSON of the disks that got `io: threads` for strict mode, and of the entries added for that.
+    pub const DISK_IO: &str = "siterecovery.trilio.io/disk-io";
     /// On a VirtualMachine that protection or unprotection has stopped for its own work: "true" until
     /// it has started the VM again.
     pub const RESTART: &str = "siterecovery.trilio.io/restart";

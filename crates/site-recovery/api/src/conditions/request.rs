@@ -100,3 +100,7 @@ pub const TARGET_REFUSES: &str = "TargetRefuses";
 pub const RESTORE_REFUSED: &str = "RestoreRefused";
 /// There while the VM has persistent TPM or EFI state that is not replicated.
 pub const UNREPLICATED_STATE: &str = "UnreplicatedState";
+/// There while the VM's state may outgrow its replicated volume.
+pub const STATE_TOO_SMALL: &str = "StateTooSmall";
+/// Reason of `StateTooSmall` and of `Validated=False`: KubeVirt tracks more blocks than that volume has room for.
+pub const CHANGED_BLOCK_TRACKING: &str = "ChangedBlockTracking";

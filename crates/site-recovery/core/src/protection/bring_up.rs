@@ -18,8 +18,8 @@ use super::context::{RequestContext, Which};
 use super::downtime::{self, AFTER_FAULT, Stage};
 use super::health::{self, Health};
 use super::{
-    Decision, MOVING, Side, Step, dependencies, disks, drbd_volumes, recoverable, report, resource,
-    roles, rollback, staging, state,
+    Decision, MOVING, Side, Step, dependencies, disk_io, disks, drbd_volumes, recoverable, report,
+    resource, roles, rollback, staging, state,
 };
 use crate::{message, run_state};
 
@@ -145,6 +145,7 @@ fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, epoch
     } else if let Some((node, labels)) = switch.filter(|_| may_switch) {
         decision.steps.extend(labels);
         disks::swap(&mut new, &volumes, node);
+        disk_io::follow(ctx, &mut new);
         downtime::release(&mut new, ctx.guest());
         "switch it to its replicated disks"
     } else if staging::is_staged(ctx.s)

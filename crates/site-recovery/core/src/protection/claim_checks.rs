@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::{Cause, ObjectRef};
+use farshore_common::{Cause, CauseKind, ObjectRef, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::names;
@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::context::RequestContext;
 use super::verdict::{Verdict, cannot, not_yet, refuse, wait};
 use super::volumes::{self, Fate, Planned};
-use super::{MOST_DISKS, backing, disks};
+use super::{MOST_DISKS, backing, block_tracking, disks};
 
 /// Where CDI notes on a claim how far the pod is that fills it: DRBD would not see what that writes.
 const IMPORT_PHASE: &str = "cdi.kubevirt.io/storage.pod.phase";
@@ -24,6 +24,7 @@ pub(super) fn all(ctx: &RequestContext, vm: &Value) -> Result<Vec<ProtectedVolum
     let planned = volumes::plan(vm);
     supported(ctx, vm, &planned)?;
     let has_state = volumes::has_persistent_state(vm)
+        || block_tracking::is_on(vm)
         || backing::state_claims(ctx.s, &ctx.vm.name).next().is_some();
     count(
         ctx,
@@ -45,6 +46,7 @@ pub(super) fn all(ctx: &RequestContext, vm: &Value) -> Result<Vec<ProtectedVolum
             _ => claim.clone(),
         };
         replicated.push(disk(ctx, &volume.name, claim, &pvc)?);
+        block_size(ctx, vm, &volume.name, claim)?;
     }
     if has_state {
         let pvc = volumes::state_backing(&ctx.resource);
@@ -55,7 +57,47 @@ pub(super) fn all(ctx: &RequestContext, vm: &Value) -> Result<Vec<ProtectedVolum
             0,
         ));
     }
-    Ok(replicated)
+    match block_tracking::problem(vm, &replicated) {
+        Some(problem) => refuse(condition::CHANGED_BLOCK_TRACKING, problem),
+        None => Ok(replicated),
+    }
+}
+
+/// `matchVolume` gives an image the block size of its file system, and the DRBD device over that image has 512 bytes.
+fn block_size(ctx: &RequestContext, vm: &Value, name: &str, claim: &str) -> Result<(), Verdict> {
+    if ctx.s.claim(claim).map(backing::mode) != Some(VolumeMode::Filesystem) {
+        return Ok(());
+    }
+    // A credential of release 0.1.0 may not read revisions. Then only an instance shows the preference.
+    let unread = ctx.s.revisions.get("preference").and_then(Seen::unknown);
+    if let Some(why) = unread.filter(|why| why.kind != CauseKind::Forbidden) {
+        return wait(condition::CLUSTER_UNREACHABLE, not_yet(why));
+    }
+    let own = volumes::disk(&vm["spec"]["template"]["spec"], name);
+    let preference = ctx.s.preference().filter(|_| own["cdrom"].is_null());
+    let running = ctx
+        .s
+        .vmi
+        .present()
+        .map(|vmi| volumes::disk(&vmi["spec"], name));
+    let sizes = [
+        Some(&own["blockSize"]),
+        preference.map(|it| &it["devices"]["preferredDiskBlockSize"]),
+        running.map(|disk| &disk["blockSize"]),
+    ];
+    let size = sizes.into_iter().flatten().find(|size| size.is_object());
+    let matching = size.map(|size| &size["matchVolume"]);
+    if matching.is_none_or(|it| it.is_null() || it["enabled"] == false) {
+        return Ok(());
+    }
+    let cause = format!(
+        "disk {name} has blockSize.matchVolume on the Filesystem claim {claim}, so its sector size would change to 512 bytes"
+    );
+    let advice = "Nothing was changed. Give the disk blockSize.custom instead, with the logical and physical size that the guest sees now, usually 4096";
+    refuse(
+        condition::UNSUPPORTED_VOLUME_TYPE,
+        cannot(cause).advise(advice),
+    )
 }
 
 /// The volume for a disk that was added to a protected VM. It is not staged, so its claim is replicated as it is.

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 pub use super::blueprint::detached;
 use super::blueprint::{on_claim, pin_node};
 use super::originals::{self, Originals};
-use super::{identity, volumes};
+use super::{disk_io, identity, volumes};
 use crate::placement::HOSTNAME;
 use crate::vm::{self, Source};
 
@@ -246,6 +246,7 @@ pub fn restore(vm: &mut Value) {
         }
     }
     vm::annotate(vm, annotations::ORIGINAL_VOLUMES, None);
+    disk_io::restore(vm);
     // A standby that lives on stays the machine that it stood for. The owner's VM is that machine without help.
     match creator(vm) {
         Some(_) => vm::annotate(vm, annotations::PINNED_IDENTITY, None),
@@ -282,6 +283,7 @@ pub fn with_disk(standby: &Value, source: &Value, new: &ProtectedVolume) -> Valu
         vm::set(&mut vm, &path, Value::Array(all));
     }
     complete_originals(&mut vm, std::slice::from_ref(new));
+    disk_io::copy_record(&mut vm, source);
     vm
 }
 

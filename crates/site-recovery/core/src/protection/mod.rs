@@ -11,11 +11,13 @@
 
 mod adopt;
 mod backing;
+mod block_tracking;
 pub mod blueprint;
 mod bring_up;
 mod claim_checks;
 mod context;
 mod dependencies;
+mod disk_io;
 pub mod disks;
 mod downtime;
 mod drbd_volumes;

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::context::RequestContext;
-use super::{DryRun, Observed, Step, backing, disks, downtime, health, staging};
+use super::{DryRun, Observed, Step, backing, disk_io, disks, downtime, health, staging};
 use crate::run_state::{self, Guest};
 use crate::vm;
 
@@ -68,5 +68,6 @@ pub fn swap_patch(seen: &Observed, now: Timestamp) -> Option<Value> {
         &seen.request.status.as_ref()?.volumes,
         health::hostname(ctx.s)?,
     );
+    disk_io::follow(&ctx, &mut new);
     vm::difference(machine, &new)
 }

@@ -16,8 +16,8 @@ use super::drbd_volumes;
 use super::health::{self, Health};
 use super::report;
 use super::{
-    Decision, MOVING, Side, Step, WAITING, backing, dependencies, disks, join, lost_node,
-    namespace, recoverable, resource, roles, standby, state, strict, validate,
+    Decision, MOVING, Side, Step, WAITING, backing, block_tracking, dependencies, disk_io, disks,
+    join, lost_node, namespace, recoverable, resource, roles, standby, state, strict, validate,
 };
 use crate::placement::BYPASS_CLEARED;
 use crate::{refs, run_state};
@@ -134,6 +134,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     report::skew(ctx, decision, flips);
     if !flips {
         strict::report(ctx, decision, &health);
+        block_tracking::report(ctx, decision);
         if let Some(dependencies) = dependencies::decide(ctx, decision) {
             recoverable::report(ctx, decision, &dependencies);
         }
@@ -146,7 +147,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
 }
 
 /// Marks a VM that has lost our marks, or was made anew by hand: by them everybody knows that it is protected, and which
-/// disks are its own.
+/// disks are its own. Its disks also follow strict mode here.
 fn mark_again(ctx: &RequestContext, decision: &mut Decision) {
     let Some(machine) = ctx.s.vm.present() else {
         return;
@@ -162,7 +163,11 @@ fn mark_again(ctx: &RequestContext, decision: &mut Decision) {
     if ctx.s.vmi.present().is_some() {
         run_state::finish_start(&mut new, ctx.guest());
     }
-    let purpose = "mark it as protected again";
+    let purpose = match new == *machine {
+        true => "set the I/O mode of its disks",
+        false => "mark it as protected again",
+    };
+    disk_io::follow(ctx, &mut new);
     join::patch(ctx.source, decision, (machine, &new), purpose);
 }
 

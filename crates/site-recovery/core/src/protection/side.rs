@@ -51,7 +51,8 @@ pub struct Side {
     pub needs: BTreeMap<String, Seen<Found>>,
     /// The Services that select the VM, each with whether it may be copied; read on the source, with `needs`.
     pub services: Seen<Vec<(String, bool)>>,
-    /// The revisions of its instance type and preference, by the VM's field; read with `needs`.
+    /// The revisions of its instance type and preference, by the VM's field; read with `needs`, and on the source while
+    /// validating.
     #[serde(default)]
     pub revisions: BTreeMap<String, Seen<Revision>>,
     /// The other VMs of the namespace that name one of its claims; read on the source while disks are checked.
@@ -126,6 +127,14 @@ impl Side {
     /// Whether the VM's instance is in the phase Running.
     pub(super) fn runs(&self) -> bool {
         self.vmi.present().map(object::phase) == Some("Running")
+    }
+
+    /// The spec of the VM's preference, which is null if it has none. None while that is unknown.
+    pub(super) fn preference(&self) -> Option<&Value> {
+        match &self.vm.present()?["spec"]["preference"] {
+            Value::Null => Some(&Value::Null),
+            _ => Some(&self.revisions.get("preference")?.present()?.spec),
+        }
     }
 
     /// Whether DRBD reports a split brain here.
@@ -242,4 +251,7 @@ pub struct Revision {
     pub name: String,
     /// A hash of the spec in it.
     pub digest: String,
+    /// That spec.
+    #[serde(default)]
+    pub spec: Value,
 }

@@ -9,7 +9,7 @@ use farshore_site_recovery_api::protection_request::ProtectedVolume;
 
 use super::context::RequestContext;
 use super::standby_vm::{self, Model};
-use super::{Decision, Step, disks, health, revisions, roles};
+use super::{Decision, Step, disk_io, disks, health, revisions, roles};
 use crate::new_condition::NewCondition;
 use crate::vm;
 
@@ -25,6 +25,7 @@ pub(super) fn model<'a>(
         .filter(|_| ctx.s.vmi.unknown().is_none())?
         .clone();
     disks::swap(&mut primary, replicated, health::hostname(ctx.s)?);
+    disk_io::follow(ctx, &mut primary);
     Some(Model {
         primary,
         instance: ctx.s.vmi.present(),
@@ -83,6 +84,7 @@ fn update(ctx: &RequestContext, decision: &mut Decision, epoch: i64) -> Option<N
         if let Some(standby) = ctx.t.vm.present().filter(|vm| vm::is_halted(vm)) {
             let mut new = standby.clone();
             standby_vm::follow_run_state(&mut new, source, model.instance);
+            disk_io::follow(ctx, &mut new);
             decision
                 .steps
                 .extend(ctx.patch_vm(ctx.target, standby, &new, "update the standby"));

@@ -7,8 +7,8 @@ use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde_json::{Value, json};
 
 use super::blueprint::Blueprint;
-use super::disks;
 use super::identity::Identity;
+use super::{disk_io, disks};
 use crate::run_state::{self, Guest};
 use crate::vm;
 
@@ -59,6 +59,7 @@ impl Model<'_> {
         let identity = Identity::of(&self.primary, self.instance, Some(vm));
         Blueprint::of(&self.primary).write_to(vm, self.node, &identity);
         disks::complete_originals(vm, self.replicated);
+        disk_io::copy_record(vm, &self.primary);
         disks::mark(vm, &self.owner, &self.marks);
         follow_run_state(vm, &self.primary, self.instance);
     }
@@ -80,6 +81,7 @@ impl Model<'_> {
         }
         let identity = Identity::of(&self.primary, self.instance, Some(standby));
         found.write_to(&mut new, self.node, &identity);
+        disk_io::copy_record(&mut new, &self.primary);
         let differs = (wanted != found).then(|| found.hash());
         vm::annotate(&mut new, annotations::STANDBY_HASH, differs.as_deref());
         // A VM that has been the primary lacks it, and while it is equal that is not worth a write in each failover.

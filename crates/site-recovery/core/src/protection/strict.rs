@@ -11,7 +11,7 @@ use farshore_site_recovery_api::meta::annotations;
 
 use super::context::{RequestContext, Which};
 use super::health::Health;
-use super::{Decision, Step};
+use super::{Decision, Step, disk_io};
 use crate::drbd::options::Options;
 
 /// Reason and message of what keeps the mode off although the policy asks for it.
@@ -117,17 +117,15 @@ pub(super) fn report(ctx: &RequestContext, decision: &mut Decision, health: &Hea
         let message = "Strict mode begins when the disks are in sync and the node agent has applied it. Until then, writes continue without the peer.";
         ctx.set(decision, type_, Truth::False, "NotInSync", message);
     } else if let Some((cause, until)) = cause.filter(|_| is_suspended) {
+        let hangs = disk_io::problem(ctx).map(|it| format!("{}: {}", it.fact, it.cause));
         let problem = Problem::new("The VM's writes are suspended", cause)
+            .advise(hangs.unwrap_or_default())
             .advise(format!("They resume when {until}. You can let them continue with one copy, which is lost with its site"))
             .run(ctx.annotate_command(annotations::ALLOW_SINGLE_SITE, "true"));
         ctx.set(decision, type_, Truth::True, "Suspended", problem);
     } else {
-        ctx.set(
-            decision,
-            type_,
-            Truth::True,
-            "Enforced",
-            "No write is acknowledged on one site alone.",
-        );
+        let hangs = disk_io::problem(ctx).map_or_else(String::new, |it| format!(" {it}"));
+        let message = format!("No write is acknowledged on one site alone.{hangs}");
+        ctx.set(decision, type_, Truth::True, "Enforced", message);
     }
 }

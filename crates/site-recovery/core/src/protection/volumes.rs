@@ -65,6 +65,13 @@ pub fn plan(vm: &Value) -> Vec<Planned> {
     all.iter().filter_map(planned).collect()
 }
 
+/// A volume's entry of `disks` in the spec of an instance or a template; null if it has none.
+pub(super) fn disk<'a>(spec: &'a Value, name: &str) -> &'a Value {
+    let mut all = items(&spec["domain"]["devices"]["disks"]);
+    all.find(|disk| disk["name"] == name)
+        .unwrap_or(&Value::Null)
+}
+
 fn of_claim(claim: &str, volume: &Value, disk: &Value, filesystem: &Value) -> Fate {
     let refused = |what: &str| Fate::Refused(format!("(PersistentVolumeClaim {claim}) {what}"));
     let read_only = volume["persistentVolumeClaim"]["readOnly"] == true

@@ -45,6 +45,7 @@ const OF_ESTABLISHED_VM: &[&str] = &[
     "/metadata/deletionTimestamp",
     "/metadata/labels",
     "/spec",
+    "/status/changedBlockTracking",
     "/status/instancetypeRef",
     "/status/preferenceRef",
     "/status/runStrategy",
@@ -233,6 +234,9 @@ pub async fn observe(
     } else if needs.validating {
         sites(hub, &mut seen, &reachable).await;
         dry_runs::pod(&mut seen, &reachable).await;
+        if let Some((side, client)) = seen.sides.get_mut(&source).zip(reachable.get(&source)) {
+            references::read_revisions(side, client, &seen.request.spec.vm_namespace).await;
+        }
     } else if needs.settled || needs.building {
         references::observe(&mut seen, &reachable).await;
         dry_runs::swap(hub, &mut seen, &reachable).await;

@@ -6,7 +6,7 @@ use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::conditions::zone::PERMISSIONS_COMPLETE;
 use farshore_site_recovery_core::digest;
 use farshore_site_recovery_core::needs::{self, Need};
-use farshore_site_recovery_core::protection::{Observed, Revision, revisions};
+use farshore_site_recovery_core::protection::{Observed, Revision, Side, revisions};
 use futures::future::join_all;
 use serde_json::Value;
 
@@ -58,14 +58,20 @@ pub async fn observe(seen: &mut Observed, clusters: &Clusters) {
             wanted.map(|need| async { (need.title(), crate::needs::look_at(client, need).await) });
         side.needs = join_all(looks).await.into_iter().collect();
         side.services = services.clone();
-        for (field, name) in side.vm.present().into_iter().flat_map(revisions::names) {
-            let found = client.json(REVISION, namespace).look(name).await;
-            let revision = |found: &Value| Revision {
-                name: name.into(),
-                digest: digest::of(&found["data"]["spec"]),
-            };
-            side.revisions.insert(field.into(), found.map(revision));
-        }
+        read_revisions(side, client, namespace).await;
+    }
+}
+
+/// Reads the revisions of the instance type and preference of a side's VM.
+pub async fn read_revisions(side: &mut Side, client: &ClusterClient, namespace: &str) {
+    for (field, name) in side.vm.present().map(revisions::names).unwrap_or_default() {
+        let found = client.json(REVISION, namespace).look(name).await;
+        let revision = |found: &Value| Revision {
+            name: name.into(),
+            digest: digest::of(&found["data"]["spec"]),
+            spec: found["data"]["spec"].clone(),
+        };
+        side.revisions.insert(field.into(), found.map(revision));
     }
 }
 

@@ -9,5 +9,6 @@ mod health;
 mod join;
 mod lost_node;
 mod safety;
+mod settings;
 mod unprotect;
 mod world;

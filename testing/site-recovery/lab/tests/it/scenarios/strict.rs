@@ -80,6 +80,26 @@ async fn an_unplanned_failover_after_a_cut_link_loses_nothing_and_the_vms_write_
     assert_no_data_loss(&lab, "east", &vms).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_running_vm_is_told_to_restart_for_io_threads_and_a_failover_starts_it_with_them() {
+    let (lab, _) = strict_lab().await;
+    pass(60).await;
+    request_says(&lab, "db01", STRICT, "from its next start").await;
+    user(&lab)
+        .fail_over("to-west", "shop", "west")
+        .await
+        .unwrap();
+    pass(10).await;
+    let instances = lab.objects("west", "VirtualMachineInstance", "shop");
+    let instance = instances.get("db01").await.unwrap();
+    assert_eq!(
+        instance["spec"]["domain"]["devices"]["disks"][0]["io"],
+        "threads"
+    );
+    let message = request_says(&lab, "db01", STRICT, "No write").await;
+    assert!(!message.contains("io: threads"), "{message}");
+}
+
 fn acknowledged(lab: &SiteRecoveryLab, vm: &Vm) -> u64 {
     let ledger = lab.guests.ledger();
     ledger.last_acknowledged(&vm.key(), &vm.disks[0].0)

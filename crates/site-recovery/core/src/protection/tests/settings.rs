@@ -1,0 +1,138 @@
+//! Settings of the VM, its request and its policy that protection changes, refuses or reports.
+
+use farshore_common::Seen;
+use serde_json::{Value, json};
+
+use super::world::{EAST, WEST, World, claim, observed};
+use crate::protection::{Revision, disks};
+
+fn machine<'a>(world: &'a mut World, cluster: &str) -> &'a mut Value {
+    let Seen::Present(vm) = &mut world.side(cluster).vm else {
+        panic!("no VM")
+    };
+    vm
+}
+
+fn devices<'a>(world: &'a mut World, cluster: &str) -> &'a mut Value {
+    &mut machine(world, cluster)["spec"]["template"]["spec"]["domain"]["devices"]
+}
+
+fn prefer(world: &mut World, devices: &Value) {
+    machine(world, EAST)["spec"]["preference"] = json!({"name": "p"});
+    let revision = Revision {
+        name: "p".into(),
+        digest: "1".into(),
+        spec: json!({"devices": devices}),
+    };
+    let revisions = &mut world.side(EAST).revisions;
+    revisions.insert("preference".into(), Seen::Present(revision));
+}
+
+fn put_claim(world: &mut World, claim: Value) {
+    let name = claim["metadata"]["name"].as_str().unwrap().to_owned();
+    let claim = Seen::Present(serde_json::from_value(claim).unwrap());
+    world.side(EAST).pvcs.insert(name, claim);
+}
+
+#[test]
+fn strict_disks_get_io_threads_on_both_sites_and_the_owner_gets_the_spec_back() {
+    let io = |name: &str, io: &str| json!({"name": name, "io": io});
+    let init = json!({"name": "init"});
+    for (own, strict) in [
+        (
+            json!({}),
+            json!([init, io("root", "threads"), io("data", "threads")]),
+        ),
+        (
+            json!({"disks": [io("data", "native"), {"name": "root"}]}),
+            json!([io("data", "native"), io("root", "threads")]),
+        ),
+        (
+            json!({"disks": [io("data", "threads")]}),
+            json!([io("data", "threads"), init, io("root", "threads")]),
+        ),
+    ] {
+        let mut world = World::new(observed());
+        world.seen.strict = true;
+        *devices(&mut world, EAST) = own.clone();
+        let volumes = &mut machine(&mut world, EAST)["spec"]["template"]["spec"]["volumes"];
+        volumes.as_array_mut().unwrap().rotate_right(1);
+        let before = machine(&mut world, EAST)["spec"].clone();
+        world.settle();
+        for cluster in [EAST, WEST] {
+            assert_eq!(devices(&mut world, cluster)["disks"], strict);
+            let mut restored = machine(&mut world, cluster).clone();
+            disks::restore(&mut restored);
+            assert_eq!(
+                restored["spec"]["template"]["spec"]["domain"]["devices"],
+                own
+            );
+        }
+        world.delete();
+        world.settle();
+        assert_eq!(machine(&mut world, EAST)["spec"], before);
+    }
+}
+
+#[test]
+fn io_threads_go_with_strict_mode_and_yield_to_a_preference() {
+    let changes: [fn(&mut World); 2] = [
+        |world| world.seen.strict = false,
+        |world| prefer(world, &json!({"preferredDiskIO": "native"})),
+    ];
+    for change in changes {
+        let mut world = World::new(observed());
+        world.seen.strict = true;
+        world.settle();
+        assert_eq!(devices(&mut world, WEST)["disks"][0]["io"], "threads");
+        change(&mut world);
+        world.settle();
+        for cluster in [EAST, WEST] {
+            assert_eq!(*devices(&mut world, cluster), json!({}));
+        }
+    }
+}
+
+#[test]
+fn match_volume_is_refused_on_a_filesystem_claim() {
+    let (matching, none) = (json!({"matchVolume": {}}), Value::Null);
+    let custom = json!({"custom": {"logical": 4096, "physical": 4096}});
+    let off = json!({"matchVolume": {"enabled": false}});
+    for (mode, own, preferred, reason) in [
+        ("Filesystem", &matching, &none, "UnsupportedVolumeType"),
+        ("Filesystem", &none, &matching, "UnsupportedVolumeType"),
+        ("Filesystem", &custom, &matching, "Valid"),
+        ("Filesystem", &off, &none, "Valid"),
+        ("Block", &matching, &none, "Valid"),
+    ] {
+        let mut world = World::new(observed());
+        put_claim(&mut world, claim("db01-root", mode));
+        *devices(&mut world, EAST) = json!({"disks": [{"name": "root", "blockSize": own}]});
+        prefer(&mut world, &json!({"preferredDiskBlockSize": preferred}));
+        assert_eq!(validated(&mut world), reason, "{mode} {own}");
+    }
+}
+
+fn validated(world: &mut World) -> String {
+    for _ in 0..3 {
+        world.reconcile();
+    }
+    world.says("Validated").unwrap().1
+}
+
+#[test]
+fn changed_block_tracking_must_fit_the_state_volume() {
+    for (state, size, reason, volumes) in [
+        ("Enabled", "200Gi", "ChangedBlockTracking", 0),
+        ("PendingRestart", "20Gi", "Valid", 3),
+        ("Disabled", "200Gi", "Valid", 2),
+    ] {
+        let mut world = World::new(observed());
+        let mut data = claim("db01-data", "Block");
+        data["status"]["capacity"]["storage"] = json!(size);
+        put_claim(&mut world, data);
+        machine(&mut world, EAST)["status"] = json!({"changedBlockTracking": {"state": state}});
+        assert_eq!(validated(&mut world), reason);
+        assert_eq!(world.seen.request.volumes().len(), volumes);
+    }
+}
