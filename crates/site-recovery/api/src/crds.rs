@@ -1,14 +1,14 @@
 //! All CustomResourceDefinitions, as the product installs them.
 //!
 //! A new field in a released struct would break the programs that construct it. So the fields that a spec gains are in a
-//! struct of their own, such as [`PolicySettingsSpec`], and join the kind's schema here.
+//! struct of their own, such as [`PolicyAdditionsSpec`], and join the kind's schema here.
 
 use farshore_common::crds::{finished, with_fields};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 use schemars::{Schema, SchemaGenerator, json_schema};
 
-use crate::policy_settings::PolicySettingsSpec;
+use crate::policy_settings::PolicyAdditionsSpec;
 use crate::zone_settings::{ZoneLimitsSpec, ZoneSettingsSpec};
 
 /// Every CRD of Site Recovery. All of them are installed on the hub and on both workload clusters.
@@ -17,7 +17,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         with_fields::<ZoneLimitsSpec>(
             with_fields::<ZoneSettingsSpec>(crate::ProtectionZone::crd()),
         ),
-        with_fields::<PolicySettingsSpec>(crate::DRBDReplicationPolicy::crd()),
+        with_fields::<PolicyAdditionsSpec>(crate::DRBDReplicationPolicy::crd()),
         crate::ProtectionRequest::crd(),
         crate::ProtectionGroup::crd(),
         crate::FailoverRequest::crd(),

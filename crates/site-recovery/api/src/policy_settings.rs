@@ -1,12 +1,14 @@
 //! The fields that a DRBDReplicationPolicy's spec has gained since release 0.1.0. See [`crate::crds`] for why they are apart.
 
+use std::collections::BTreeMap;
+
 use kube::core::ObjectMeta;
 use kube::{KubeSchema, Resource};
 use serde::{Deserialize, Serialize};
 
 use crate::DRBDReplicationPolicy;
 
-/// A DRBDReplicationPolicy, read for these fields alone.
+/// A DRBDReplicationPolicy, read for `strict` alone.
 #[derive(Resource, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[resource(inherit = DRBDReplicationPolicy)]
 pub struct PolicySettings {
@@ -15,12 +17,35 @@ pub struct PolicySettings {
     pub spec: PolicySettingsSpec,
 }
 
-/// The added fields.
+/// The first of the added fields. It is released, and cannot grow.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PolicySettingsSpec {
+    /// See [`PolicyAdditionsSpec::strict`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub strict: bool,
+}
+
+/// A DRBDReplicationPolicy, read for all added fields.
+#[derive(Resource, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[resource(inherit = DRBDReplicationPolicy)]
+pub struct PolicyAdditions {
+    pub metadata: ObjectMeta,
+    #[serde(default)]
+    pub spec: PolicyAdditionsSpec,
+}
+
+/// The added fields.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct PolicyAdditionsSpec {
     /// Acknowledges no write on one site alone: without its peer, a VM's writes wait until a cut link is back or you set
     /// the annotation `siterecovery.trilio.io/allow-single-site` on its ProtectionRequest. Needs DRBD 9.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict: bool,
+    /// Storage class of the small claims for DRBD's metadata and for TPM and EFI state, by the cluster's name. By default
+    /// they have the class of the VM's disk. Claims that are bound keep their class.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub metadata_storage_classes: BTreeMap<String, String>,
 }

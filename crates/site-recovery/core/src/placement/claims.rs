@@ -375,22 +375,7 @@ fn judge(
         let message = problem(seen, "The disk cannot be replicated", name, state);
         return ClaimState::Failed(reasons::UNSUPPORTED_VOLUME_TYPE, message);
     }
-    let replace = |with: Fallback, why: &str| {
-        let note = Note::warning(
-            "ClaimReplaced",
-            format!("Recreating PVC {name} {with}: {why}."),
-        );
-        let (name, uid, version) = (name.clone(), claim.uid.clone(), claim.version.clone());
-        ClaimState::Replacing(Some((
-            Step::ReplaceClaim {
-                name,
-                uid,
-                version,
-                with,
-            },
-            note,
-        )))
-    };
+    let replace = |with: Fallback, why: &str| replacing(name, claim, with, why);
     if claim.bytes < wanted.needs {
         let expands = claim.bound && !seen.fixed_classes.contains(&wanted.new.storage_class);
         if empty && !expands {
@@ -405,6 +390,12 @@ fn judge(
         return ClaimState::Ready;
     }
     let class = &wanted.new.storage_class;
+    if let Some(first) = wanted.first_try.filter(|_| empty)
+        && claim.class.as_ref().is_some_and(|has| has != class)
+        && sizing::is_stuck(claim.created_at, now)
+    {
+        return replace(first, &format!("its StorageClass is now {class}"));
+    }
     let why = match &claim.warning {
         _ if seen.missing_classes.contains(class) => format!("StorageClass {class} does not exist"),
         warning => {
@@ -421,7 +412,20 @@ fn judge(
         }
     };
     let state = format!("is Pending ({why})");
-    ClaimState::Pending(problem(seen, "A volume is not provisioned", name, &state))
+    let advice = wanted.first_try.map(|_| format!("If StorageClass {class} cannot provision small empty volumes, name another in spec.metadataStorageClasses.{} of the DRBDReplicationPolicy", seen.cluster));
+    let problem = problem(seen, "A volume is not provisioned", name, &state);
+    ClaimState::Pending(problem.advise(advice.unwrap_or_default()))
+}
+
+fn replacing(name: &str, claim: &Claim, with: Fallback, why: &str) -> ClaimState {
+    let message = format!("Recreating PVC {name} {with}: {why}.");
+    let step = Step::ReplaceClaim {
+        name: name.into(),
+        uid: claim.uid.clone(),
+        version: claim.version.clone(),
+        with,
+    };
+    ClaimState::Replacing(Some((step, Note::warning("ClaimReplaced", message))))
 }
 
 fn too_small(seen: &Observed, wanted: &Wanted, claim: &Claim) -> ClaimState {

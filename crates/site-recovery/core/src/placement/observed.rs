@@ -170,6 +170,8 @@ pub struct Claim {
     pub created_at: Option<Timestamp>,
     /// Whether placement created it for this resource and its ProtectionRequest.
     pub created: bool,
+    /// Its storage class.
+    pub class: Option<String>,
     /// Its access modes.
     pub access_modes: Vec<String>,
     /// Whether its volume was deleted.

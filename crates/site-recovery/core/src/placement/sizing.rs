@@ -117,6 +117,8 @@ pub(super) struct Wanted {
     pub needs: i64,
     /// Whether the manager has named that size.
     pub has_claim_bytes: bool,
+    /// For a metadata or state claim, whose class the policy can change: what is asked of a new class first.
+    pub first_try: Option<Fallback>,
 }
 
 pub(super) fn data(seen: &Observed, volume: &DRBDVolumeSpec) -> Wanted {
@@ -141,6 +143,7 @@ pub(super) fn data(seen: &Observed, volume: &DRBDVolumeSpec) -> Wanted {
     };
     Wanted {
         has_claim_bytes: named.is_some(),
+        first_try: matches!(options.origin, Some(Origin::State { .. })).then(|| Fallback::of(&new)),
         ..wanted(seen, new, needs)
     }
 }
@@ -156,7 +159,7 @@ pub(super) fn metadata(seen: &Observed, volume: &DRBDVolumeSpec) -> Wanted {
         owned: true,
         ..claim(volume, name, needs.max(least).max(seen.metadata_min_bytes))
     };
-    wanted(seen, new, needs)
+    in_metadata_class(seen, new, needs)
 }
 
 /// The plain PVC for a VM's persistent state.
@@ -167,7 +170,17 @@ pub(super) fn state(seen: &Observed, volume: &DRBDVolumeSpec, name: &str, class:
         filesystem: true,
         ..claim(volume, name.into(), bytes)
     };
-    wanted(seen, new, 0)
+    in_metadata_class(seen, new, 0)
+}
+
+fn in_metadata_class(seen: &Observed, mut new: NewClaim, needs: i64) -> Wanted {
+    if let Some(class) = seen.options().metadata_class {
+        new.storage_class = class;
+    }
+    Wanted {
+        first_try: Some(Fallback::of(&new)),
+        ..wanted(seen, new, needs)
+    }
 }
 
 fn claim(volume: &DRBDVolumeSpec, name: String, bytes: i64) -> NewClaim {
@@ -191,5 +204,6 @@ fn wanted(seen: &Observed, mut new: NewClaim, needs: i64) -> Wanted {
         new,
         needs,
         has_claim_bytes: false,
+        first_try: None,
     }
 }

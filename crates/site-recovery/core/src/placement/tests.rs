@@ -247,6 +247,30 @@ fn what_cannot_write_below_drbd_is_no_bypass() {
 }
 
 #[test]
+fn a_metadata_claim_without_a_volume_names_the_setting_and_is_recreated_in_that_class() {
+    let mut world = all_well();
+    let claim = world.volumes[0].metadata.as_mut().unwrap();
+    (claim.bound, claim.asked, claim.bytes) = (false, 4 << 30, 4 << 30);
+    claim.class = Some("lab-block".into());
+    claim.created_at = Some(Timestamp::UNIX_EPOCH);
+    claim.warning = Some(Warning {
+        reason: "ProvisioningFailed".into(),
+        message: "smaller than the backing image".into(),
+    });
+    let status = decide(&world, now()).status.unwrap();
+    let pending = conditions::get(&status.conditions, condition::METADATA_READY).unwrap();
+    assert!(pending.message.contains("spec.metadataStorageClasses.east"));
+
+    let options = farshore_site_recovery_api::meta::annotations::OPTIONS;
+    annotate(&mut world, options, r#"{"metadataClass": "plain"}"#);
+    let steps = decide(&world, now()).steps;
+    assert!(matches!(&steps[..], [Step::ReplaceClaim { with, .. }] if with.bytes == 1 << 20));
+    world.volumes[0].metadata = None;
+    let steps = decide(&world, now()).steps;
+    assert!(matches!(&steps[..], [Step::CreateClaim(new)] if new.storage_class == "plain"));
+}
+
+#[test]
 fn every_anchor_goes_with_its_resource() {
     let mut world = all_well();
     world.resource.metadata.deletion_timestamp =

@@ -64,6 +64,33 @@ pub(super) fn class_on(
     }
 }
 
+/// The class that the policy names for a side's metadata and state claims.
+pub(super) fn metadata_class(ctx: &RequestContext, which: Which) -> Option<String> {
+    let [(cluster, _), _] = ctx.sides_from(which);
+    let class = ctx.seen.metadata_classes.get(cluster);
+    class.filter(|class| !class.is_empty()).cloned()
+}
+
+/// The class of a volume's backing claim on one side.
+pub(super) fn class_of(
+    ctx: &RequestContext,
+    volume: &ProtectedVolume,
+    which: Which,
+) -> Option<String> {
+    if !volumes::is_state(volume) {
+        return class_on(ctx, model(ctx, volume)?, which);
+    }
+    let [(_, side), _] = ctx.sides_from(which);
+    let bound = side.claim(&volume.pvc).filter(|c| capacity(c).is_some());
+    // Not that of the source's state, which may be a metadata class without a counterpart here.
+    let of_first_disk = || class_on(ctx, model(ctx, ctx.seen.request.volumes().first()?)?, which);
+    bound
+        .and_then(class)
+        .map(String::from)
+        .or_else(|| metadata_class(ctx, which))
+        .or_else(of_first_disk)
+}
+
 pub(super) fn mode(claim: &PersistentVolumeClaim) -> VolumeMode {
     match claim.spec.as_ref().and_then(|s| s.volume_mode.as_deref()) {
         Some("Block") => VolumeMode::Block,
@@ -162,7 +189,9 @@ pub(super) fn options(
                     .present()
                     .is_some_and(|all| all.contains(class))
         };
-        let storage_class = own.filter(exists).or_else(|| class_on(ctx, model, which))?;
+        let storage_class = own
+            .filter(exists)
+            .or_else(|| class_of(ctx, volume, which))?;
         return Some(VolumeOptions {
             access_modes: Vec::new(),
             claim_bytes: filesystem.then_some(STATE_CLAIM_BYTES),

@@ -116,6 +116,9 @@ pub struct Observed {
     /// Whether the governing policy asks for strict mode.
     #[serde(default)]
     pub strict: bool,
+    /// Its storage class for metadata and state claims, by cluster.
+    #[serde(default)]
+    pub metadata_classes: BTreeMap<String, String>,
     /// Whether the request's namespace or CRD is being deleted; read only while the request is.
     #[serde(default)]
     pub swept: bool,

@@ -160,9 +160,10 @@ fn unplaced<'a>(ctx: &'a RequestContext, site: &Site, needs: &Constraints) -> Op
         .find(|vm| !placed(vm))
 }
 
-/// The class counts even for a claim that is bound: DRBD's metadata gets a new claim of that class.
+/// The class counts even for a claim that is bound: DRBD's metadata gets a new claim of that class by default.
 fn topologies(ctx: &RequestContext, site: &Site, which: Which, claims: &[&str]) -> Vec<Topology> {
-    let mut all = Vec::new();
+    let metadata = backing::metadata_class(ctx, which);
+    let mut all = Vec::from_iter(metadata.and_then(|class| site.classes.get(&class).cloned()));
     for claim in claims {
         let class = ctx
             .s

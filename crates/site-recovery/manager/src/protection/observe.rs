@@ -14,7 +14,7 @@ use farshore_runtime::frame::{ClusterClient, Index, LONGEST_MEMORY};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::meta::{annotations, labels};
-use farshore_site_recovery_api::policy_settings::PolicySettings;
+use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{
     DRBDResource, DRBDVolume, GROUP, ProtectionGroup, ProtectionRequest, VmRef, names,
@@ -175,21 +175,20 @@ pub async fn observe(
         None
     };
 
-    let settings = hub.objects::<PolicySettings>().wake_on(&["/spec"]);
+    let settings = hub.objects::<PolicyAdditions>().wake_on(&["/spec"]);
     let governing = zone
         .as_ref()
         .and_then(|zone| policy::governing(&policies, zone, &request));
-    let strict = match governing {
-        Some(policy) => settings
-            .get(&policy.name_any())
-            .await?
-            .is_some_and(|p| p.spec.strict),
-        None => false,
+    let added = match governing {
+        Some(policy) => settings.get(&policy.name_any()).await?,
+        None => None,
     };
+    let added = added.unwrap_or_default().spec;
     let swept = needs.deleting && is_swept(hub).await?;
 
     let mut seen = Observed {
-        strict,
+        strict: added.strict,
+        metadata_classes: added.metadata_storage_classes,
         swept,
         zone_namespace_uid: hub.namespace_uid().await?.to_owned(),
         request,

@@ -34,6 +34,7 @@ pub fn claim(pvc: &PersistentVolumeClaim, resource: &DRBDResource) -> Claim {
         created_at: pvc.creation_timestamp().map(|at| at.0),
         created: pvc.annotations().get(annotations::CREATED_FOR) == resource.metadata.name.as_ref()
             && pvc.labels().get(request) == resource.labels().get(request),
+        class: spec.storage_class_name,
         access_modes: spec.access_modes.unwrap_or_default(),
         lost: status.phase.as_deref() == Some("Lost"),
         warning: None,

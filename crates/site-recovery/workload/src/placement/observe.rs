@@ -264,6 +264,7 @@ async fn bound_node(cx: &Context, seen: &mut Observed) -> Result<(), ReconcileEr
 async fn classes(cx: &Context, seen: &mut Observed) -> Result<Vec<StorageClass>, ReconcileError> {
     let (spec, options) = (&seen.resource.spec, Options::of(&seen.resource));
     let mut wanted: Vec<&String> = spec.all_volumes().map(|v| &v.storage_class).collect();
+    wanted.extend(&options.metadata_class);
     let mut needed = spec.node_name.is_none() || (seen.is_blank() && is_outgrown(seen));
     for (volume, claims) in spec.all_volumes().zip(&seen.volumes) {
         needed |= claims.backing.is_none() || claims.metadata.is_none();

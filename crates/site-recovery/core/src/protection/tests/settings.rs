@@ -4,6 +4,7 @@ use farshore_common::Seen;
 use serde_json::{Value, json};
 
 use super::world::{EAST, WEST, World, claim, observed};
+use crate::drbd::options::Options;
 use crate::protection::{Revision, disks};
 
 fn machine<'a>(world: &'a mut World, cluster: &str) -> &'a mut Value {
@@ -135,4 +136,30 @@ fn changed_block_tracking_must_fit_the_state_volume() {
         assert_eq!(validated(&mut world), reason);
         assert_eq!(world.seen.request.volumes().len(), volumes);
     }
+}
+
+#[test]
+fn each_site_gets_its_own_class_for_metadata_and_state() {
+    let mut world = World::new(observed());
+    *devices(&mut world, EAST) = json!({"tpm": {"persistent": true}});
+    validated(&mut world);
+    world.reconcile();
+    assert!(world.resource(EAST).is_some());
+    world.seen.metadata_classes = [(EAST.into(), "plain".into())].into();
+    world.reconcile();
+    let east = world.resource(EAST).unwrap();
+    assert_eq!(Options::of(east).metadata_class.as_deref(), Some("plain"));
+    assert_eq!(east.spec.volumes[0].storage_class, "lab-block");
+    assert_eq!(east.spec.volumes[2].storage_class, "plain");
+
+    let mut state = claim(&east.spec.volumes[2].pvc_name, "Block");
+    state["spec"]["storageClassName"] = json!("plain");
+    put_claim(&mut world, state);
+    for _ in 0..3 {
+        world.agent(EAST);
+        world.reconcile();
+    }
+    let west = world.resource(WEST).unwrap();
+    assert_eq!(Options::of(west).metadata_class, None);
+    assert_eq!(west.spec.volumes[2].storage_class, "lab-block");
 }

@@ -118,6 +118,7 @@ pub fn observed() -> Observed {
         sides: BTreeMap::from([(EAST.into(), east), (WEST.into(), side())]),
         trouble: None,
         strict: false,
+        metadata_classes: BTreeMap::new(),
         swept: false,
     }
 }

@@ -186,6 +186,7 @@ fn told(
         sides: [("east".into(), side(east)), ("west".into(), side(west))].into(),
         trouble: None,
         strict: false,
+        metadata_classes: [].into(),
         swept: false,
     };
     seen.request.metadata.finalizers = Some(vec![finalizers::UNPROTECT.into()]);
