@@ -74,7 +74,7 @@ pub struct ProtectionRequestSpec {
     #[serde(default = "protocol_c")]
     #[x_kube(validation = ("self == oldSelf", "spec.replicationProtocol is immutable"))]
     pub replication_protocol: Protocol,
-    /// Recovery point objective in seconds; 0 with protocol C.
+    /// Has no effect, and must be 0 with protocol C. The objective is the ProtectionGroup's `spec.sla.rpoTargetSeconds`.
     #[serde(default)]
     #[schemars(range(min = 0))]
     pub rpo: i64,
@@ -179,7 +179,8 @@ pub struct ProtectionRequestStatus {
     pub role_epoch: Option<i64>,
     /// Conditions: Validated, DRBDCreated, Synced, Protected, Recoverable, Connected, SplitBrain, StandbyInStep. Present
     /// only while they apply: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing,
-    /// DependenciesDiffer, UnreplicatedState, NodeLost, StandbyNodeLost, Strict, VMStopped, RolledBack, Unprotected.
+    /// DependenciesDiffer, UnreplicatedState, NodeLost, StandbyNodeLost, Strict, VMStopped, RolledBack, Unprotected,
+    /// StateTooSmall, FieldsIgnored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -256,7 +256,7 @@ pub struct DRBDReplicationPolicyStatus {
     /// The generation of the spec that was last observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Conditions: `Accepted`.
+    /// Conditions: `Accepted`, and `FieldsIgnored` while it applies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -12,6 +12,7 @@ pub mod explain;
 pub mod failover;
 pub mod group;
 pub mod hub_copy;
+mod ignored;
 pub mod kinds;
 mod message;
 pub mod needs;

@@ -11,14 +11,13 @@
 //! governs. Where metadata lies has one value, so the schema keeps it.
 
 use farshore_common::Seen;
-use farshore_site_recovery_api::drbd::Protocol;
-use farshore_site_recovery_api::replication_policy::{OnNoQuorum, SplitBrainPolicy};
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, names};
 
 use super::{
     Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, beside, fixed, known, known_all, name,
     namespace,
 };
+use crate::ignored;
 use crate::protection::policy::default_of;
 
 /// What the answers depend on. A policy that becomes the default: policies. One that ceases to be it:
@@ -131,26 +130,21 @@ fn not_of_zone(old: &DRBDReplicationPolicy, field: &str, facts: &Facts) -> Resul
 /// What is stored and has no effect, as far as this change brought it.
 fn warnings(old: Option<&DRBDReplicationPolicy>, new: &DRBDReplicationPolicy) -> Vec<String> {
     let mut warnings = Vec::new();
-    let mut came = |wrong: fn(&DRBDReplicationPolicy) -> bool, text: &str| {
-        if wrong(new) && !old.is_some_and(wrong) {
-            warnings.push(text.to_string());
-        }
-    };
-    came(
-        |p| !p.spec.is_default,
-        "this policy is stored but not used: only the default DRBDReplicationPolicy of a namespace applies",
-    );
-    came(
-        |p| p.spec.protocol == Protocol::A,
-        "spec.protocol has no effect: each ProtectionRequest sets spec.replicationProtocol, where A is not supported yet",
-    );
-    came(
-        |p| p.spec.split_brain.policy != SplitBrainPolicy::Manual,
-        "spec.splitBrain.policy has no effect: you choose which data to keep",
-    );
-    let before = old.map_or(OnNoQuorum::SuspendIo, |p| p.spec.options.on_no_quorum);
-    if new.spec.options.on_no_quorum != before {
-        warnings.push("spec.options.onNoQuorum has no effect: without the peer, writes continue on one site. To suspend them, set spec.strict, which needs DRBD 9".into());
+    if !new.spec.is_default && old.is_none_or(|old| old.spec.is_default) {
+        warnings.push("this policy is stored but not used: only the default DRBDReplicationPolicy of a namespace applies".to_owned());
     }
+    let before = old.map(ignored::of_policy).unwrap_or_default();
+    warnings.extend(
+        ignored::of_policy(new)
+            .into_iter()
+            .filter(|text| !before.contains(text)),
+    );
+    // A change back to the default, suspend-io, has no effect either.
+    let changed = old.is_some_and(|old| old.spec.options != new.spec.options);
+    warnings.extend(
+        before
+            .into_iter()
+            .filter(|text| changed && text == ignored::ON_NO_QUORUM),
+    );
     warnings
 }

@@ -27,7 +27,8 @@ use super::{
     Asked, Change, Denial, Verdict, beside, fixed, known, known_all, name, namespace, open_zone,
     source_cluster,
 };
-use crate::protection::{MOST_DISKS, disks, policy};
+use crate::ignored;
+use crate::protection::{MOST_DISKS, SIDE_EFFECTS, disks, policy};
 use crate::vm::Source;
 
 /// Answers.
@@ -138,8 +139,8 @@ fn creation_warnings(new: &ProtectionRequest, facts: &Facts) -> Vec<String> {
             new.spec.source_cluster
         ));
     }
-    warnings
-        .push("VirtualMachineSnapshots of a protected VM hold none of its replicated disks".into());
+    warnings.extend(ignored::of_request(new));
+    warnings.extend(SIDE_EFFECTS.map(String::from));
     warnings
 }
 

@@ -19,6 +19,7 @@ use super::{
     Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, beside, known, known_all, name,
     namespace,
 };
+use crate::ignored;
 
 /// What the answers depend on. Creation: all of them. The rest: none.
 #[derive(Clone, Debug)]
@@ -36,7 +37,7 @@ pub struct Facts {
 /// Answers.
 pub fn judge(asked: &Asked<TestFailover>, facts: &Facts) -> Verdict {
     match &asked.change {
-        Change::Create { new } => super::verdict(create(new, facts), without_effect(new)),
+        Change::Create { new } => super::verdict(create(new, facts), ignored::of_test(new)),
         Change::Update { old, new } => {
             let rules = if facts.ours.manager.has(&asked.by) {
                 Ok(())
@@ -47,25 +48,6 @@ pub fn judge(asked: &Asked<TestFailover>, facts: &Facts) -> Verdict {
         }
         Change::Delete { .. } => Verdict::default(),
     }
-}
-
-/// A test knows where its hooks run and what follows when they fail.
-fn without_effect(new: &TestFailover) -> Vec<String> {
-    let hooks = new.spec.hooks.iter().flat_map(|h| &h.verify);
-    hooks
-        .enumerate()
-        .filter_map(|(i, hook)| {
-            let fields = match (&hook.namespace, hook.on_failure) {
-                (None, None) => return None,
-                (Some(_), None) => "namespace has",
-                (None, Some(_)) => "onFailure has",
-                (Some(_), Some(_)) => "namespace and onFailure have",
-            };
-            Some(format!(
-                "spec.hooks.verify[{i}].{fields} no effect: the Job runs in the test namespace, and the condition Verified reports its failure"
-            ))
-        })
-        .collect()
 }
 
 fn create(new: &TestFailover, facts: &Facts) -> Result<(), Denial> {

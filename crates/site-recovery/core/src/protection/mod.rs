@@ -72,10 +72,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 pub use side::{ClaimUser, DryRun, Found, Namespace, Revision, Side, Site};
 
+use crate::ignored;
 use crate::needs::Need;
 
 /// A condition that is True while the node in `NodeLost` is the standby's, and absent otherwise.
 pub const STANDBY_NODE_LOST: &str = "StandbyNodeLost";
+/// What every VM loses while it is protected. Admission and the CLI warn of it beforehand.
+pub const SIDE_EFFECTS: [&str; 2] = [
+    "VirtualMachineSnapshots of a protected VM hold none of its replicated disks",
+    "a protected VM cannot live-migrate: adding CPU or memory and updating its virt-launcher and QEMU need a restart, and with evictionStrategy LiveMigrate the alert VMCannotBeEvicted fires",
+];
 /// The maximum number of replicated disks of a VM.
 pub(crate) const MOST_DISKS: usize = 15;
 /// Pause while something moves; changes on either cluster are also watched.
@@ -342,6 +348,11 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         decision.status.phase = Some(ProtectionPhase::Pending);
     }
     recoverable::not_protected(&mut decision);
+    let (fields, generation) = (
+        ignored::of_request(&seen.request),
+        seen.request.metadata.generation,
+    );
+    ignored::report(&fields, &mut decision.status.conditions, generation, now);
     note_phase(&seen.request, &old, &mut decision);
     decision
 }

@@ -11,6 +11,7 @@ use farshore_site_recovery_api::replication_policy::DRBDReplicationPolicyStatus;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone, names};
 use jiff::Timestamp;
 
+use crate::ignored;
 use crate::new_condition::NewCondition;
 
 /// Feature gate: a request's own policy governs it.
@@ -116,6 +117,8 @@ pub fn statuses(
         };
         let generation = policy.metadata.generation;
         accepted.set(&mut status.conditions, condition::ACCEPTED, generation, now);
+        let fields = ignored::of_policy(policy);
+        ignored::report(&fields, &mut status.conditions, generation, now);
         (name, status)
     };
     policies.iter().map(status).collect()

@@ -120,7 +120,7 @@ pub(super) fn report(ctx: &RequestContext, decision: &mut Decision, health: &Hea
         let hangs = disk_io::problem(ctx).map(|it| format!("{}: {}", it.fact, it.cause));
         let problem = Problem::new("The VM's writes are suspended", cause)
             .advise(hangs.unwrap_or_default())
-            .advise(format!("They resume when {until}. You can let them continue with one copy, which is lost with its site"))
+            .advise(format!("The writes resume when {until}. You can let them continue with one copy, which is lost with its site"))
             .run(ctx.annotate_command(annotations::ALLOW_SINGLE_SITE, "true"));
         ctx.set(decision, type_, Truth::True, "Suspended", problem);
     } else {

@@ -296,6 +296,9 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         .status
         .start_time
         .get_or_insert(Time(whole_second(now)));
+    let fields = crate::ignored::of_test(&seen.test);
+    let all = &mut decision.status.conditions;
+    crate::ignored::report(&fields, all, seen.test.metadata.generation, now);
     let chosen = preflight::choose(&mut ctx);
     if let Some(failure) = preflight::restored(seen, phase) {
         // The objects of the original have the same labels, and nothing else would remove them.

@@ -1,11 +1,12 @@
 //! Settings of the VM, its request and its policy that protection changes, refuses or reports.
 
-use farshore_common::Seen;
+use farshore_common::{Seen, conditions};
+use farshore_site_recovery_api::drbd::Protocol;
 use serde_json::{Value, json};
 
 use super::world::{EAST, WEST, World, claim, observed};
 use crate::drbd::options::Options;
-use crate::protection::{Revision, disks};
+use crate::protection::{Revision, disks, policy};
 
 fn machine<'a>(world: &'a mut World, cluster: &str) -> &'a mut Value {
     let Seen::Present(vm) = &mut world.side(cluster).vm else {
@@ -162,4 +163,19 @@ fn each_site_gets_its_own_class_for_metadata_and_state() {
     let west = world.resource(WEST).unwrap();
     assert_eq!(Options::of(west).metadata_class, None);
     assert_eq!(west.spec.volumes[2].storage_class, "lab-block");
+}
+
+#[test]
+fn stored_fields_without_effect_are_reported() {
+    for (protocol, rpo) in [(Protocol::C, 0), (Protocol::A, 30)] {
+        let mut world = World::new(observed());
+        let spec = &mut world.seen.request.spec;
+        (spec.replication_protocol, spec.rpo) = (protocol, rpo);
+        world.seen.policies[0].spec.protocol = protocol;
+        world.reconcile();
+        assert_eq!(world.says("FieldsIgnored").is_some(), rpo > 0);
+        let all = policy::statuses(&world.seen.policies, 1, "metro1", world.now);
+        let of_policy = &all["metro1-default"].conditions;
+        assert_eq!(conditions::is_true(of_policy, "FieldsIgnored"), rpo > 0);
+    }
 }
