@@ -106,6 +106,14 @@ impl Storage {
             .is_some_and(|pvs| pvs.contains(pv))
     }
 
+    /// The UID of a pod of this node that has a volume.
+    pub fn pod_with(&self, cluster: &str, node: &str, pv: &str) -> Option<String> {
+        let inner = lock(&self.inner);
+        let mut all = inner.attachments.iter();
+        all.find(|((c, n, _), pvs)| c == cluster && n == node && pvs.contains(pv))
+            .map(|((_, _, pod), _)| pod.clone())
+    }
+
     /// How many volumes are offered to a pod.
     pub fn attachments(&self, cluster: &str, node: &str, pod_uid: &str) -> usize {
         let pod = (cluster.to_string(), node.to_string(), pod_uid.to_string());

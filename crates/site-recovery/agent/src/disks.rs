@@ -5,11 +5,11 @@ use std::time::Duration;
 use farshore_common::kind::POD;
 use farshore_common::object::{self, items, text};
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::drbd::DiskState;
+use farshore_site_recovery_api::drbd::{DiskState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
 use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::drbd::model::Disk;
-use farshore_site_recovery_core::drbd::node::{Anchor, VolumeSeen, kernel_name};
+use farshore_site_recovery_core::drbd::node::{Anchor, Observed, VolumeSeen, kernel_name};
 use farshore_site_recovery_core::drbd::options::{Options, Origin};
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
@@ -20,6 +20,7 @@ use crate::claims;
 use crate::context::Agent;
 use crate::kernel::{Attachment, KernelError, Owner};
 use crate::memory::key;
+use crate::signatures;
 
 /// Time for one look at a volume. It occupies one of the few workers that all resources of the node share.
 const PROBE_DEADLINE: Duration = Duration::from_secs(10);
@@ -93,12 +94,13 @@ pub(crate) fn owner(resource: &DRBDResource, kernel_resource: &str) -> Owner {
 /// Looks for the data, the metadata and the origin of a volume.
 pub(crate) async fn find(
     agent: &Agent,
-    resource: &DRBDResource,
+    seen: &Observed,
     volume: &DRBDVolumeSpec,
     anchor: &Pod,
     known: &mut VolumeSeen,
     probes: &mut Probes,
 ) -> Result<(), ReconcileError> {
+    let resource = &seen.resource;
     let mut search = Search {
         agent,
         resource,
@@ -106,12 +108,22 @@ pub(crate) async fn find(
         anchor,
         known,
         probes,
+        unattached: None,
     };
     let status = resource.status.as_ref();
     let holds = status.and_then(|s| s.backing_uids.get(&volume.pvc_name));
     let data = search.claim(&volume.pvc_name, holds).await?;
+    let inspected = match &data {
+        Some((_, disk)) => Some(disk.clone()),
+        None => search.in_the_vms_pod().await,
+    };
     let metadata = names::metadata_pvc(&resource.name_any(), volume.index);
     let metadata = search.claim(&metadata, None).await?;
+    if let Some(disk) = &inspected {
+        search
+            .inspect(seen, disk, metadata.as_ref().map(|(_, disk)| disk))
+            .await;
+    }
     // An origin is not below DRBD.
     let image_replaced = search.known.image_replaced;
     let options = Options::of(resource);
@@ -155,6 +167,8 @@ struct Search<'a> {
     anchor: &'a Pod,
     known: &'a mut VolumeSeen,
     probes: &'a mut Probes,
+    /// The last claim that is bound, but not in an anchor pod.
+    unattached: Option<Attachment>,
 }
 
 impl Search<'_> {
@@ -190,7 +204,61 @@ impl Search<'_> {
                 self.known.host_path_claim = Some(claim.into());
             }
         }
+        self.unattached = disk.is_none().then(|| attachment.clone());
         Ok(disk.map(|disk| (attachment.claim_uid, disk)))
+    }
+
+    /// The anchor gets a ReadWriteOncePod claim only when the VM has stopped, which is too late to check it.
+    async fn in_the_vms_pod(&mut self) -> Option<Disk> {
+        let mut attachment = self
+            .unattached
+            .take()
+            .filter(|_| Options::of(self.resource).staged)?;
+        attachment.pod_uid = self.agent.kernel.pod_with(&attachment.pv)?;
+        self.disk(&attachment).await
+    }
+
+    /// Finds what holds the volumes, or would take the data.
+    async fn inspect(&mut self, seen: &Observed, data: &Disk, metadata: Option<&Disk>) {
+        let (agent, resource, volume) = (self.agent, self.resource, self.volume);
+        let state = seen.kernel.get(&kernel_name(resource, volume));
+        let is_new = seen.options().staged || resource.spec.joining.as_ref() == Some(volume);
+        let is_reported = resource
+            .status
+            .iter()
+            .flat_map(|s| &s.backing_disks)
+            .any(|d| d.pvc_name == volume.pvc_name && d.signatures.is_empty());
+        if state.is_none_or(|s| s.disk_state == DiskState::Diskless) {
+            let devices = metadata
+                .into_iter()
+                .chain([data])
+                .filter_map(|d| d.device.as_deref());
+            self.known.holders = devices.flat_map(|d| agent.kernel.holders(d)).collect();
+        } else if !is_new && is_reported && agent.recent.is_role_change() {
+            // The VM is down meanwhile.
+            return;
+        }
+        let mut backing = agent.kernel.backing(data, names::minor(volume.port));
+        backing.pvc_name.clone_from(&volume.pvc_name);
+        let is_source = match resource.spec.joining {
+            Some(_) => resource.spec.role == Role::Primary,
+            None => resource.spec.initial_source,
+        };
+        if is_new && is_source && data.bytes.is_some() {
+            let probe = agent.kernel.head(data, signatures::HEAD_BYTES);
+            match self
+                .probes
+                .run(&format!("PVC {}", volume.pvc_name), probe)
+                .await
+            {
+                Ok(head) => backing.signatures = signatures::find(&head),
+                Err(error) => {
+                    self.known.error = Some(error.to_string());
+                    return;
+                }
+            }
+        }
+        self.known.backing = Some(backing);
     }
 
     async fn measure_state(&mut self, claim: &str, folder: &str) {

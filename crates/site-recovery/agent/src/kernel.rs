@@ -6,10 +6,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_site_recovery_api::drbd_resource::VolumeMode;
+use farshore_site_recovery_api::drbd_resource::{BackingDisk, VolumeMode};
 use farshore_site_recovery_core::drbd::link_test::Received;
 use farshore_site_recovery_core::drbd::model::{
-    Conflict, Disk, ResourceConfig, ResourceState, Series,
+    Conflict, Disk, Holder, ResourceConfig, ResourceState, Series,
 };
 use futures::future::BoxFuture;
 
@@ -126,6 +126,23 @@ pub trait Volumes {
         owner: &'a Owner,
         attachment: &'a Attachment,
     ) -> BoxFuture<'a, Result<Option<Disk>, KernelError>>;
+
+    /// The UID of any pod of this node that has a CSI volume.
+    fn pod_with(&self, pv: &str) -> Option<String>;
+
+    /// What the node has stacked on a device, apart from DRBD.
+    fn holders(&self, device: &str) -> Vec<Holder>;
+
+    /// A volume's sector size, and what the node would do with it below the DRBD device of this minor number. It does not
+    /// touch the volume.
+    fn backing(&self, disk: &Disk, minor: i32) -> BackingDisk;
+
+    /// The first bytes of a volume's content, or all of one that is shorter.
+    fn head<'a>(
+        &'a self,
+        disk: &'a Disk,
+        bytes: usize,
+    ) -> BoxFuture<'a, Result<Vec<u8>, KernelError>>;
 
     /// The size of all files in a folder.
     fn used_bytes<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<i64, KernelError>>;

@@ -105,15 +105,7 @@ pub(crate) async fn observe(
             ..VolumeSeen::default()
         };
         if let Some(anchor) = &anchor {
-            disks::find(
-                agent,
-                &seen.resource,
-                volume,
-                anchor,
-                &mut known,
-                &mut probes,
-            )
-            .await?;
+            disks::find(agent, &seen, volume, anchor, &mut known, &mut probes).await?;
         }
         seen.volumes.push(known);
     }

@@ -193,6 +193,9 @@ pub struct DRBDResourceStatus {
     /// State of the added disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joining: Option<DRBDVolumeStatusEntry>,
+    /// The storage below each volume, and what the node would do with it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backing_disks: Vec<BackingDisk>,
     /// Name of the pod that keeps the volumes attached to the node (placement).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anchor_pod: Option<String>,
@@ -268,6 +271,35 @@ pub struct DRBDVolumeStatusEntry {
         skip_serializing_if = "Option::is_none"
     )]
     pub backing_pvc: Option<String>,
+}
+
+/// The storage below one volume.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BackingDisk {
+    /// The PVC of the data.
+    #[serde(default)]
+    pub pvc_name: String,
+    /// Logical sector size in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sector_bytes: Option<i64>,
+    /// What the guest has written to the disk. Only the source reports it, until replication is set up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub signatures: Vec<Signature>,
+    /// The signatures for which the node's multipath or LVM would take the disk.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub taken_with: Vec<Signature>,
+    /// The devices through which the node's LVM reads the disk.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lvm_scans: Vec<String>,
+    /// Why the node's LVM or multipath settings are unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings_error: Option<String>,
+}
+
+string_enum! {
+    /// A structure on a guest's disk that a node's own programs act on.
+    pub enum Signature { PartitionTable = "PartitionTable", LvmLabel = "LVMLabel", LvmPartition = "LVMPartition" }
 }
 
 impl DRBDResource {

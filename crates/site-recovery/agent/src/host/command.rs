@@ -132,6 +132,12 @@ impl Ended {
         self.output.status.code()
     }
 
+    /// As [`Self::success`], for output that is not text.
+    pub(super) fn bytes(mut self, subject: &str) -> Result<Vec<u8>, KernelError> {
+        let printed = std::mem::take(&mut self.output.stdout);
+        self.success(subject).map(|_| printed)
+    }
+
     /// What it printed, or why DRBD refused. The kernel's own number tells that: drbdadm does not pass every exit code on.
     pub(super) fn success(self, resource: &str) -> Result<String, KernelError> {
         if self.output.status.success() {

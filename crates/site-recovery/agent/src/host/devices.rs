@@ -12,6 +12,8 @@ use rustix::fs::{major, minor};
 
 use crate::kernel::KernelError;
 
+/// The folder of all block devices and partitions.
+pub(super) const BLOCK: &str = "sys/class/block";
 const KUBELET: &str = "var/lib/kubelet";
 const LOCAL_PLUGIN: &str = "kubernetes.io~local-volume";
 const CSI_PLUGIN: &str = "kubernetes.io~csi";
@@ -50,6 +52,53 @@ pub(super) fn folder(root: &Path, pod_uid: &str, pv: &str) -> Result<Option<Path
         .iter()
         .find(is_it)
         .map(|mount| root.join(KUBELET).join(mount)))
+}
+
+/// The UID of any pod that has a CSI volume.
+pub(super) fn pod_with(root: &Path, pv: &str) -> Option<String> {
+    let pod = |mount: String| {
+        let parts = Vec::from_iter(mount.split('/'));
+        match parts[..] {
+            ["pods", pod, "volumes", CSI_PLUGIN, name, "mount"]
+            | ["plugins", .., "volumeDevices", name, "dev", pod]
+                if name == pv =>
+            {
+                Some(pod.to_owned())
+            }
+            _ => None,
+        }
+    };
+    mounts(root).ok()?.into_iter().find_map(pod)
+}
+
+/// The kernel's name of the device below a loop device. No other file is looked at: its file system may hang.
+pub(super) fn below_loop(root: &Path, name: &str) -> Option<String> {
+    let file = attribute(root, name, "loop/backing_file")?;
+    if let Some(name) = file.strip_prefix("/dev/") {
+        return Some(name.into());
+    }
+    let binding = Some(&file[file.find(KUBELET)?..]).filter(|f| f.contains("/volumeDevices/"))?;
+    let number = device_number(&root.join(binding)).ok()??;
+    link_name(&root.join("sys/dev/block").join(number))
+}
+
+/// The last part of the path that a link holds.
+pub(super) fn link_name(link: &Path) -> Option<String> {
+    Some(fs::read_link(link).ok()?.file_name()?.to_str()?.into())
+}
+
+/// A file in sysfs of the device with this name.
+pub(super) fn attribute(root: &Path, name: &str, file: &str) -> Option<String> {
+    let text = fs::read_to_string(root.join(BLOCK).join(name).join(file)).ok()?;
+    Some(text.trim().into())
+}
+
+/// The sorted names in a folder, if there is one.
+pub(super) fn entries(folder: &Path) -> Vec<String> {
+    let all = fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut names = Vec::from_iter(all.filter_map(|e| e.file_name().into_string().ok()));
+    names.sort();
+    names
 }
 
 /// The mount points below the kubelet's folder, relative to it.
@@ -137,12 +186,7 @@ fn if_present<T>(found: io::Result<T>) -> io::Result<Option<T>> {
 
 /// Size of a device in bytes. It is not opened, as that hangs when its storage does.
 pub(super) fn size(root: &Path, device: &str) -> Option<i64> {
-    let folder = root
-        .join("sys/class/block")
-        .join(device.strip_prefix("/dev/")?);
-    let sectors: i64 = fs::read_to_string(folder.join("size"))
-        .ok()?
-        .trim()
+    let sectors: i64 = attribute(root, device.strip_prefix("/dev/")?, "size")?
         .parse()
         .ok()?;
     sectors.checked_mul(512)

@@ -2,17 +2,22 @@
 //!
 //! What the tools leave to their caller is done here, so that a [`Host`] behaves as [`Kernel`] says, with DRBD 9 and 8.4.
 
+mod backing;
 mod barrier;
 mod command;
 mod devices;
 pub mod events;
+mod holders;
 mod images;
 mod ledger;
+mod lvm;
 mod metadata;
 mod module;
+mod multipath;
 mod network;
 mod operations;
 mod report;
+mod settings;
 mod state;
 pub mod status;
 mod store;
@@ -52,7 +57,7 @@ const READY_FILE: &str = "run/drbd-node-agent/ready";
 /// Where things are on the machine.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The folder that has `dev`, `proc`, `run`, `sys` and `var`.
+    /// The folder that has `dev`, `proc`, `run`, `sys`, `var`, and the node's `/etc` as `host/etc`.
     pub root: PathBuf,
     /// Where programs are looked for, as in `PATH`.
     pub path: OsString,
@@ -170,7 +175,11 @@ impl Drbd {
         };
         self.syncing
             .store(!states.iter().all(rests), Ordering::Relaxed);
-        let states = Vec::from_iter(states.into_iter().map(|s| self.interpret(s)));
+        let mut states = Vec::from_iter(states.into_iter().map(|s| self.interpret(s)));
+        let stack = holders::Stack::read(&self.options.root);
+        for state in &mut states {
+            state.holders = stack.holders(&format!("drbd{}", state.minor));
+        }
         *last = (number, states.clone());
         Ok(states)
     }

@@ -107,6 +107,7 @@ impl Resource {
             disk_state: device.map_or(DiskState::Diskless, |d| d.disk_state),
             size_bytes: bytes(size),
             backing_bytes: None,
+            holders: Vec::new(),
             open: device.is_some_and(|d| d.open),
             connection_state: connection
                 .map_or(ConnectionState::StandAlone, |c| c.connection_state),

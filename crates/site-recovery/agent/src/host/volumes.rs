@@ -1,11 +1,11 @@
 //! The node's volumes, as the agent asks for them.
 
-use farshore_site_recovery_api::drbd_resource::VolumeMode;
-use farshore_site_recovery_core::drbd::model::Disk;
+use farshore_site_recovery_api::drbd_resource::{BackingDisk, VolumeMode};
+use farshore_site_recovery_core::drbd::model::{Disk, Holder};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use super::{Drbd, Host, devices, images};
+use super::{Drbd, Host, backing, devices, holders, images};
 use crate::kernel::{Attachment, Done, KernelError, Owner, Volumes};
 
 impl Volumes for Host {
@@ -15,6 +15,26 @@ impl Volumes for Host {
         attachment: &'a Attachment,
     ) -> BoxFuture<'a, Result<Option<Disk>, KernelError>> {
         self.drbd.volume(owner, attachment).boxed()
+    }
+
+    fn pod_with(&self, pv: &str) -> Option<String> {
+        devices::pod_with(&self.drbd.options.root, pv)
+    }
+
+    fn holders(&self, device: &str) -> Vec<Holder> {
+        holders::Stack::read(&self.drbd.options.root).holders(device.trim_start_matches("/dev/"))
+    }
+
+    fn backing(&self, disk: &Disk, minor: i32) -> BackingDisk {
+        backing::describe(&self.drbd.options.root, disk, minor)
+    }
+
+    fn head<'a>(
+        &'a self,
+        disk: &'a Disk,
+        bytes: usize,
+    ) -> BoxFuture<'a, Result<Vec<u8>, KernelError>> {
+        self.drbd.head(disk, bytes).boxed()
     }
 
     fn used_bytes<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<i64, KernelError>> {
@@ -97,6 +117,17 @@ impl Drbd {
             }
             _ => Ok(()),
         }
+    }
+
+    async fn head(&self, disk: &Disk, bytes: usize) -> Result<Vec<u8>, KernelError> {
+        // A device's cache may be older than what DRBD or another node has written. Not every file system has direct I/O.
+        let (path, flags) = match &disk.folder {
+            Some(folder) => (images::path(folder), "iflag=nofollow"),
+            None => (disk.device.clone().unwrap_or_default(), "iflag=direct"),
+        };
+        let (from, size) = (format!("if={path}"), format!("bs={bytes}"));
+        let words = ["dd", &from, &size, "count=1", flags, "status=none"];
+        self.runner.attempt(&path, &words, &[]).await?.bytes(&path)
     }
 
     /// Each block is flushed as it is written: dirty pages would count against the pod's memory limit.

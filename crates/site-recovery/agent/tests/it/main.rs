@@ -8,6 +8,7 @@ mod configuration;
 mod metadata;
 mod network;
 mod node;
+mod node_storage;
 mod recorded;
 mod trouble;
 mod volumes;

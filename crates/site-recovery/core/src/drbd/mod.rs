@@ -28,6 +28,13 @@ pub(crate) fn volume_lost(resource: &DRBDResource) -> Option<&Condition> {
     volumes.find(|c| c.status == "False" && c.reason == VOLUME_LOST)
 }
 
+/// What the agent reports of a DRBD device that would stay open after its VM has stopped.
+pub(crate) fn device_held(resource: &DRBDResource) -> Option<&Condition> {
+    let all = &resource.status.as_ref()?.conditions;
+    farshore_common::conditions::get(all, resource_condition::DISK_HELD)
+        .filter(|c| c.reason == resource_condition::DEVICE_HELD)
+}
+
 /// The ports in the status of a ProtectionRequest, or in the spec of a DRBDResource.
 pub fn ports_of(holder: &serde_json::Value) -> impl Iterator<Item = i32> {
     let volumes = farshore_common::object::items(&holder["volumes"]).chain([&holder["joining"]]);

@@ -123,6 +123,9 @@ pub struct ResourceState {
     /// Whether the device is known to be open (a VM uses it). drbd-utils tells it from 9.29 on; DRBD refuses to give up an
     /// open device either way.
     pub open: bool,
+    /// What the node has stacked on the device. It outlasts the VM, and keeps the device open.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holders: Vec<Holder>,
     /// Connection to the peer.
     pub connection_state: ConnectionState,
     /// Role of the peer.
@@ -184,6 +187,30 @@ pub struct Disk {
     pub room: i64,
     /// Whether the agent may not write to the image, as on an NFS export that squashes root.
     pub read_only: bool,
+}
+
+/// A device that the node has stacked on a disk, on one of its partitions, or on a loop device over it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Holder {
+    /// What it is.
+    pub kind: HolderKind,
+    /// Its name in the device mapper, or else in `/dev`.
+    pub name: String,
+}
+
+/// What a [`Holder`] is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum HolderKind {
+    /// A logical volume of the guest.
+    LogicalVolume,
+    /// An md array of the guest.
+    Array,
+    /// A partition that kpartx has mapped.
+    PartitionMap,
+    /// A multipath device, of which the disk is a path.
+    Multipath,
+    /// Anything else.
+    Other,
 }
 
 /// What keeps a node from serving a volume's address, port and minor number.

@@ -19,6 +19,9 @@ pub struct Options {
     /// The VM has stopped for unprotection: its persistent state is copied to the plain claim.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub export_state: bool,
+    /// On the standby: the disk that joins has not passed its checks, and is not attached yet.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub joining_staged: bool,
     /// By `pvcName` of the volume.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub volumes: BTreeMap<String, VolumeOptions>,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use farshore_common::{Cause, Problem, Seen, conditions, meta, words};
 use farshore_site_recovery_api::conditions::{
-    failover as reason, group as group_condition, request as condition,
+    failover as reason, group as group_condition, request as condition, resource::DEVICE_HELD,
 };
 use farshore_site_recovery_api::drbd::{ConnectionState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
@@ -137,11 +137,14 @@ pub fn obstacle(seen: &FailoverContext) -> Option<Obstacle> {
         .or_else(|| disks(seen))
 }
 
-/// The agents are alive, and the target's devices are ready.
+/// The agents are alive, the source's devices can be demoted, and the target's are ready.
 pub(super) fn equipped(seen: &FailoverContext) -> Option<Obstacle> {
     let mut sides = asked(seen).into_iter();
-    match sides.find_map(|side| readiness::agent_down(seen, side)) {
-        Some(problem) => Some(Obstacle::new(reason::COMPONENT_DOWN, problem)),
+    if let Some(problem) = sides.find_map(|side| readiness::agent_down(seen, side)) {
+        return Some(Obstacle::new(reason::COMPONENT_DOWN, problem));
+    }
+    match readiness::held(seen) {
+        Some(problem) => Some(Obstacle::new(DEVICE_HELD, problem)),
         None => Some(Obstacle::new(
             reason::STANDBY_NOT_READY,
             readiness::devices(seen)?,

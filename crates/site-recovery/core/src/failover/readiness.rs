@@ -12,6 +12,7 @@ use super::context::FailoverContext;
 use super::evidence::kept_off;
 use super::observed::{Observed, Side, Unrenewed};
 use super::unplanned;
+use crate::drbd::device_held;
 use crate::drbd::node_report::EXPIRY;
 use crate::placement::{NODE_ELIGIBLE, reasons};
 use crate::replication::is_stale;
@@ -131,6 +132,22 @@ pub(super) fn devices(seen: &FailoverContext) -> Option<Problem> {
         }
         _ => problem,
     })
+}
+
+/// A device on the source that could not be demoted. An unplanned failover does not wait for the source.
+pub(super) fn held(seen: &FailoverContext) -> Option<Problem> {
+    let mut bad = Vec::new();
+    for member in seen.on_source() {
+        if let Some(&resource) = seen.source.resource(&member.vm).present() {
+            bad.extend(device_held(resource).map(|c| (&member.vm, resource, quoted(c))));
+        }
+    }
+    let object = refs::resource(bad.first().filter(|_| !unplanned::is(seen))?.1);
+    let causes = message::by_cause(bad.into_iter().map(|(vm, _, cause)| (vm, cause)));
+    Some(Problem::new(
+        format!("Cannot demote the disks on {}", seen.source.cluster),
+        Cause::from(causes).about(object),
+    ))
 }
 
 fn quoted(condition: &Condition) -> String {

@@ -78,6 +78,10 @@ pub(crate) fn decide(
     }
     let told = |side: &Side| side.resource.present()?.status.as_ref()?.joining.clone();
     let (Some(here), Some(there)) = (told(ctx.s), told(ctx.t)) else {
+        let faults = super::node_storage::faults(ctx, Some(&new.pvc));
+        if !faults.is_empty() {
+            return Some(format!("it cannot be replicated: {}", faults.join(". ")));
+        }
         return Some(match is_free(ctx, &new) {
             true => "it is being set up on both clusters".into(),
             false => "its sync starts when an earlier disk is fully removed; a running VM holds that disk until it is restarted".into(),

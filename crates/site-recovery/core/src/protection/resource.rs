@@ -214,6 +214,9 @@ pub(crate) fn changes(
         let mut options = Options::of(live);
         follow_disks(ctx, &mut spec, which, options.staged);
         follow_options(ctx, &mut options, which);
+        let joining = spec.joining.as_ref().filter(|_| which == Which::Target);
+        options.joining_staged =
+            joining.is_some_and(|v| super::node_storage::delays_joining(ctx, &v.pvc_name));
         adjust(which, live, &mut options);
         spec.paused = ctx.seen.request.spec.paused;
         if let Some(policy) = ctx.policy {

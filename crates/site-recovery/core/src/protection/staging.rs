@@ -13,7 +13,9 @@ use serde_json::Value;
 
 use super::context::{RequestContext, Which};
 use super::health::{self, Degradation};
-use super::{Decision, Side, Step, disks, drbd_volumes, namespace, resource, standby};
+use super::{
+    Decision, Side, Step, disks, drbd_volumes, namespace, node_storage, resource, standby,
+};
 use crate::{refs, vm};
 
 /// DRBD counts in blocks of this size.
@@ -111,7 +113,9 @@ pub(super) fn has_standby(ctx: &RequestContext) -> bool {
 
 /// Whether both sides have passed their checks.
 pub(super) fn are_prepared(ctx: &RequestContext) -> bool {
-    is_prepared(ctx.source, ctx.s) && is_prepared(ctx.target, ctx.t)
+    is_prepared(ctx.source, ctx.s)
+        && is_prepared(ctx.target, ctx.t)
+        && (!is_staged(ctx.s) || node_storage::faults(ctx, None).is_empty())
 }
 
 /// Whether nothing is left to do but what needs the VM's disks.
@@ -154,18 +158,25 @@ pub(super) fn name_conflict(ctx: &RequestContext) -> Option<Problem> {
     )
 }
 
-/// A check that has failed.
+/// A check that has failed, and all that is wrong with the nodes' storage.
 pub(super) fn failed_check(ctx: &RequestContext) -> Option<Problem> {
     let failed = |(cluster, side): (&str, &Side)| {
         let prepared = conditions::get(side.conditions(), resource_condition::PREPARED);
-        let failed =
-            prepared.filter(|c| c.status == "False" && !resource_condition::is_waiting(&c.reason));
+        let failed = prepared
+            .filter(|c| c.status == "False" && !resource_condition::is_waiting(&c.reason))
+            .filter(|c| c.reason != resource_condition::DISK_HELD);
         failed.map(|c| Degradation::quoting("", cluster, side, &c.message).cause)
     };
+    let mut storage = node_storage::faults(ctx, None).into_iter();
     let cause = [(ctx.source, ctx.s), (ctx.target, ctx.t)]
         .into_iter()
-        .find_map(failed)?;
-    Some(Problem::new("Protection is waiting", cause).advise("The VM is not stopped for it"))
+        .find_map(failed)
+        .or_else(|| storage.next().map(Cause::from))?;
+    let problem = storage.fold(
+        Problem::new("Protection is waiting", cause),
+        Problem::advise,
+    );
+    Some(problem.advise("The VM is not stopped for it"))
 }
 
 /// The step of staging that is in progress.

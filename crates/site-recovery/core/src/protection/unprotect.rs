@@ -197,6 +197,11 @@ fn obstacle(ctx: &RequestContext) -> Option<(&'static str, Problem)> {
             .advise("The VM is not stopped for it");
         return Some((condition::RESTORE_REFUSED, problem));
     }
+    if let Some(held) = ctx.s.resource.present().and_then(crate::drbd::device_held) {
+        let cause = health::Degradation::quoting("", ctx.source, ctx.s, &held.message).cause;
+        let problem = Problem::new(BLOCKED, cause).advise("The VM is not stopped for it");
+        return Some((condition::VOLUME_NOT_READY, problem));
+    }
     let fault = health::fault(ctx.source, ctx.s).filter(|_| health::is_agent_down(ctx.s))?;
     let problem = Problem::new(BLOCKED, fault.cause)
         .advise("The VM is not stopped until its node agent is back");

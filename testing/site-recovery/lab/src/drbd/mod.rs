@@ -17,6 +17,7 @@ mod handshake;
 mod kernel;
 mod metadata;
 mod network;
+mod node_storage;
 mod recorded;
 mod state;
 mod sync;
@@ -34,6 +35,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use device::Device;
 pub use metadata::Metadata;
+pub use node_storage::NodeStorage;
 
 use farshore_lab::notify::OrderedNotify;
 use farshore_lab::storage::Storage;
@@ -145,6 +147,16 @@ impl Drbd {
         self.shared.change(|state| match fails {
             true => state.failing.insert(disk),
             false => state.failing.remove(&disk),
+        });
+    }
+
+    /// Changes the storage of a cluster's nodes.
+    pub fn change_storage(&self, cluster: &str, change: impl FnOnce(&mut NodeStorage)) {
+        self.shared.change(|state| {
+            change(state.node_storage.entry(cluster.into()).or_default());
+            for place in Vec::from_iter(state.nodes.keys().cloned()) {
+                state.touch(&place);
+            }
         });
     }
 

@@ -9,12 +9,13 @@ use farshore_agent::kernel::KernelError;
 use farshore_lab::storage::{BLOCK_BYTES, Volume};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_core::drbd::link_test::Received;
-use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState};
+use farshore_site_recovery_core::drbd::model::{Holder, ResourceConfig, ResourceState};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use super::Options;
 use super::metadata::{Generation, Metadata, served_blocks};
+use super::node_storage::NodeStorage;
 
 /// A node of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -157,6 +158,8 @@ pub(crate) struct State {
     pub(super) stagger: Duration,
     /// The devices whose disks fail, by node and minor number.
     pub(super) failing: BTreeSet<(Place, i32)>,
+    /// By cluster.
+    pub(super) node_storage: BTreeMap<String, NodeStorage>,
     /// The receivers of link tests.
     pub(super) listeners: BTreeMap<SocketAddr, oneshot::Sender<Received>>,
     pub(super) nodes: BTreeMap<Place, Node>,
@@ -173,6 +176,7 @@ impl State {
             blocked_ports: None,
             stagger: Duration::ZERO,
             failing: BTreeSet::new(),
+            node_storage: BTreeMap::new(),
             listeners: BTreeMap::new(),
             nodes: BTreeMap::new(),
             resources: BTreeMap::new(),
@@ -196,6 +200,22 @@ impl State {
             loops: BTreeMap::new(),
             version: watch::Sender::new(1),
         })
+    }
+
+    pub(super) fn storage_of(&self, place: &Place) -> NodeStorage {
+        self.node_storage
+            .get(&place.cluster)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    fn device_holder(&self, key: &Key) -> Option<&Holder> {
+        let holder = self
+            .node_storage
+            .get(&key.0.cluster)?
+            .device_holder
+            .as_ref()?;
+        (self.resources.get(key)?.role == Role::Primary).then_some(holder)
     }
 
     pub(crate) fn subscribe(&mut self, place: &Place) -> watch::Receiver<u64> {
@@ -295,6 +315,11 @@ impl State {
             }
             self.resize(&key);
             return Ok(());
+        }
+        if self.storage_of(place).backing_holder.is_some() {
+            return Err(KernelError::Other(
+                "Failure: (104) Can not open backing device".into(),
+            ));
         }
         let blocks = attach(&data, &meta)?;
         let life = self.number();
@@ -440,7 +465,8 @@ impl State {
 
     /// Why the device cannot be given up now, if so: somebody has it open.
     pub(crate) fn held_open(&self, key: &Key) -> Result<(), KernelError> {
-        match self.resource(key)?.openers.values().next() {
+        let holder = self.device_holder(key).map(|holder| &holder.name);
+        match self.resource(key)?.openers.values().next().or(holder) {
             None => Ok(()),
             Some(by) => Err(KernelError::HeldOpen {
                 resource: key.1.clone(),
@@ -592,6 +618,7 @@ impl State {
             disk_state: own.disk(),
             size_bytes: (own.blocks * BLOCK_BYTES as u64) as i64,
             open: !own.openers.is_empty(),
+            holders: Vec::from_iter(self.device_holder(key).cloned()),
             connection_state: match (connection, own.wants_peer) {
                 (Some(_), _) => ConnectionState::Connected,
                 (None, true) => ConnectionState::Connecting,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use farshore_agent::kernel::{Attachment, Done, KernelError, Owner, Volumes};
 use farshore_lab::storage::{BLOCK_BYTES, DISK_IMAGE, Volume};
-use farshore_site_recovery_api::drbd_resource::VolumeMode;
-use farshore_site_recovery_core::drbd::model::Disk;
+use farshore_site_recovery_api::drbd_resource::{BackingDisk, VolumeMode};
+use farshore_site_recovery_core::drbd::model::{Disk, Holder};
 use futures::future::BoxFuture;
 
 use super::Device;
@@ -83,6 +83,29 @@ impl Volumes for NodeKernel {
         attachment: &'a Attachment,
     ) -> BoxFuture<'a, Result<Option<Disk>, KernelError>> {
         Box::pin(async move { self.up().map(|()| self.disk(attachment)) })
+    }
+
+    fn pod_with(&self, pv: &str) -> Option<String> {
+        let Place { cluster, node } = &self.place;
+        self.shared.storage.pod_with(cluster, node, pv)
+    }
+
+    fn holders(&self, _: &str) -> Vec<Holder> {
+        Vec::from_iter(self.shared.lock().storage_of(&self.place).backing_holder)
+    }
+
+    fn backing(&self, disk: &Disk, _: i32) -> BackingDisk {
+        let backing = self.shared.lock().storage_of(&self.place).backing;
+        let own = backing.sector_bytes.filter(|_| disk.folder.is_none());
+        BackingDisk {
+            sector_bytes: own.or(Some(512)),
+            ..backing
+        }
+    }
+
+    fn head<'a>(&'a self, _: &'a Disk, _: usize) -> BoxFuture<'a, Result<Vec<u8>, KernelError>> {
+        let head = self.shared.lock().storage_of(&self.place).head;
+        Box::pin(async move { self.up().map(|()| head) })
     }
 
     fn used_bytes<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<i64, KernelError>> {

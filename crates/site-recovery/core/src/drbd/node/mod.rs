@@ -9,6 +9,7 @@
 mod anchor;
 mod config;
 mod events;
+mod holders;
 mod images;
 pub mod leftovers;
 mod observed;

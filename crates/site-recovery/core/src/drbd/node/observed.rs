@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::drbd_resource::BackingDisk;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 
-use super::super::model::{Conflict, Disk, ResourceConfig, ResourceState, Secret, Series};
+use super::super::model::{Conflict, Disk, Holder, ResourceConfig, ResourceState, Secret, Series};
 use super::super::options::Options;
 use super::super::skew::Interruption;
 
@@ -147,6 +148,10 @@ pub struct VolumeSeen {
     pub data_disk: Option<Disk>,
     /// The volume of the metadata.
     pub meta_disk: Option<Disk>,
+    /// The storage of the data, if it was inspected this time.
+    pub backing: Option<BackingDisk>,
+    /// While DRBD has not attached them: what holds the volumes of the data and the metadata.
+    pub holders: Vec<Holder>,
     /// The volume of the claim that this one holds a copy of.
     pub origin: Option<Disk>,
     /// How much of a read-only origin this process has copied.

@@ -7,7 +7,7 @@ use farshore_common::{meta, status_differs};
 use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{
-    DRBDResourcePhase, DRBDResourceStatus, DRBDVolumeSpec, DRBDVolumeStatusEntry,
+    BackingDisk, DRBDResourcePhase, DRBDResourceStatus, DRBDVolumeSpec, DRBDVolumeStatusEntry,
 };
 use farshore_site_recovery_api::names;
 use jiff::Timestamp;
@@ -18,7 +18,7 @@ use super::super::skew::{Alignment, Interruption};
 use super::config::known;
 use super::{
     DISK_DETACHED, Decision, Finding, Observed, Plan, SETTLED, SLOW, Step, WAITING, anchor, events,
-    kernel_name, label, node, origin, staging, strict, syncing,
+    holders, kernel_name, label, node, origin, staging, strict, syncing,
 };
 
 /// The conditions of which the agent is the writer.
@@ -30,7 +30,7 @@ const OWN: [&str; 5] = [
     condition::FRONTEND_READY,
 ];
 /// Those that it writes only while they apply.
-const OPTIONAL: [&str; 7] = [
+const OPTIONAL: [&str; 8] = [
     condition::COMMAND_TIMED_OUT,
     condition::LEGACY_MODULE,
     condition::PREPARED,
@@ -38,6 +38,7 @@ const OPTIONAL: [&str; 7] = [
     condition::STATE_COPIED,
     condition::STRICT_MODE,
     condition::ANCHOR_LOST,
+    condition::DISK_HELD,
 ];
 /// Those that hold an [`Interruption`].
 const RECORDS: [&str; 2] = [condition::DISKS_ALIGNED, condition::PEER_DISKS_ALIGNED];
@@ -56,6 +57,7 @@ pub(super) fn conclude(seen: &Observed, mut plan: Plan, now: Timestamp) -> Decis
     let before = own_part(seen.resource.status.as_ref());
     let mut status = describe(seen, &plan, &before, now);
     status.role_asked_at = plan.asks.then(|| Time(whole_second(seen.found.at)));
+    status.backing_disks = backing_disks(seen, &before);
     pace(seen, &before, &mut status, &mut plan, now);
     status.last_change_time = if status_differs(&before, &status) {
         Some(Time(whole_second(now)))
@@ -90,6 +92,21 @@ pub(super) fn conclude(seen: &Observed, mut plan: Plan, now: Timestamp) -> Decis
         notes,
         requeue: Some(requeue),
     }
+}
+
+/// The storage of each volume, as it was last inspected.
+fn backing_disks(seen: &Observed, before: &DRBDResourceStatus) -> Vec<BackingDisk> {
+    let of = |volume: &DRBDVolumeSpec| {
+        let last = before
+            .backing_disks
+            .iter()
+            .find(|d| d.pvc_name == volume.pvc_name);
+        known(seen, volume)
+            .and_then(|v| v.backing.as_ref())
+            .or(last)
+            .cloned()
+    };
+    seen.resource.spec.all_volumes().filter_map(of).collect()
 }
 
 /// What of the status the agent wrote.
@@ -355,6 +372,7 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
         origin::state_finding(seen),
         strict::finding(seen),
         anchor::finding(seen),
+        holders::finding(seen),
     ];
     for (type_, finding) in OPTIONAL.into_iter().zip(findings) {
         match finding {
@@ -461,7 +479,9 @@ fn failure(seen: &Observed) -> Option<String> {
     let spec = &seen.resource.spec;
     let namespace = meta::namespace(&seen.resource.metadata);
     let vm = &spec.vm_ref.name;
-    Some(if failure.held_open {
+    Some(if let Some((_, _, held)) = holders::finding(seen) {
+        format!("{held} The last step failed: {}. Retrying.", failure.why)
+    } else if failure.held_open {
         format!(
             "Cannot release the DRBD device of VM {namespace}/{vm} on node {}: {}. It is released when the VM stops. Run: kubectl --context {} -n {namespace} get vmi {vm}",
             node(seen),

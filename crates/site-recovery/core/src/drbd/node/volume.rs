@@ -25,6 +25,9 @@ pub(super) fn join(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, pla
     let is_told = config::was_in_use(seen, volume);
     let Some(state) = seen.kernel.get(&name) else {
         plan.again(WAITING);
+        if seen.options().joining_staged {
+            return;
+        }
         let mut own = Plan::default();
         if !has_content(seen, volume, &mut own) {
             return plan.steps.extend(own.steps);

@@ -65,7 +65,7 @@ async fn a_disk_that_is_added_later_is_said_and_holds_up_a_failover_until_it_is_
 }
 
 /// Gives a VM one more disk of this size, where it runs.
-async fn add_disk(lab: &SiteRecoveryLab, cluster: &str, vm: &Vm, mib: u32) -> Vm {
+pub(super) async fn add_disk(lab: &SiteRecoveryLab, cluster: &str, vm: &Vm, mib: u32) -> Vm {
     let claim = format!("{}-extra", vm.name);
     let extra = Vm {
         disks: vec![(claim.clone(), mib)],

@@ -25,6 +25,7 @@ mod links;
 mod lost_hub;
 mod metrics;
 mod module;
+mod node_storage;
 mod nodes;
 mod one_moment;
 mod placement;
