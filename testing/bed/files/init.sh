@@ -14,7 +14,7 @@ mount --make-rshared /
 mkdir -p /run/lock /var/lib/cni
 # A power cut can leave empty files in this cache, and containerd then never removes their pods.
 mount -t tmpfs tmpfs /var/lib/cni
-modprobe -a virtio_net dm_mod loop overlay br_netfilter veth nf_conntrack
+modprobe -a virtio_net virtio_scsi sd_mod dm_mod dm_multipath dm_service_time loop overlay br_netfilter veth nf_conntrack
 
 hostname "$HOST"
 ip link set lo up
@@ -23,6 +23,11 @@ ip link set eth0 up
 ip route add default via "$GATEWAY"
 echo 1 >/proc/sys/net/ipv4/ip_forward
 
+# udev, multipath and LVM have Debian's settings. Its multipathd takes only the LUNs that were added.
+/lib/systemd/systemd-udevd --daemon
+udevadm trigger --action add --subsystem-match block --settle
+[ ! -e /dev/sda ] || multipath -a /dev/sda
+multipathd
 vgchange --activate y bed 2>/dev/null || vgcreate bed /dev/vda
 
 cat >/etc/cni/net.d/10-bed.conflist <<EOF

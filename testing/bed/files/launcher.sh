@@ -1,9 +1,11 @@
 #!/bin/sh
-# Stands for virt-launcher, libvirt, QEMU and swtpm: runs the guest on the pod's volumes until the pod is stopped.
+# Stands for virt-launcher, libvirt and swtpm, and for QEMU unless the image has it:
+# runs the guest on the pod's volumes until the pod is stopped.
 set -e
 while [ $# -gt 0 ]; do
     case $1 in
     --name) name=$2 ;;
+    --namespace) [ "$2" = shop ] || export PREFIX=test: ;;
     --uid) instance=$2 ;;
     esac
     shift
@@ -29,6 +31,27 @@ if [ -d $tpm ]; then
     (umask 077 && : >>$tpm/records)
     sync $tpm/records $tpm
     set -- "$@" "tpm=$tpm/records"
+fi
+
+for volume; do
+    guest install "${volume#*=}" "$name/${volume%%=*}"
+done
+
+if command -v qemu-system-x86_64; then
+    cd $private
+    until [ -e disks ]; do sleep 1; done
+    set --
+    # KubeVirt's settings: no cache, a pause at an error, and native I/O on block devices.
+    while read -r volume io; do
+        path=vmi-disks/$volume/disk.img
+        [ -e "$path" ] || path=/dev/$volume io=${io:-native}
+        set -- "$@" "$volume=$path"
+        drives="$drives -drive file=$path,id=$volume,if=none,format=raw,cache=none,aio=${io:-threads},werror=stop,rerror=stop,discard=unmap"
+        drives="$drives -device virtio-blk-pci-non-transitional,drive=$volume,bootindex=$#"
+    done <disks
+    export SERIAL=serial
+    qemu-system-x86_64 -M q35 -accel tcg,tb-size=16 -m 32 -nodefaults -no-user-config -display none -daemonize $drives \
+        -serial unix:serial,server=on,wait=off -monitor unix:monitor,server=on,wait=off
 fi
 
 trap 'kill "$guest"; wait; exit 0' TERM

@@ -11,6 +11,7 @@ metadata:
   namespace: kubevirt
 spec:
   configuration:
+    developerConfiguration: {useEmulation: true}
     virtualMachineOptions:
       # The launcher image has no program for that sidecar.
       disableSerialConsoleLog: {}

@@ -3,9 +3,9 @@
 use anyhow::ensure;
 
 use crate::api::{Api, CORE, is_ready};
-use crate::layout::{Cluster, Engine, Node, STORE, STORE_KEYS};
+use crate::layout::{self, Cluster, Engine, Node, STORE, STORE_KEYS};
 use crate::shell::{progress, until, user};
-use crate::{daemons, kubevirt, network, nodes};
+use crate::{daemons, kubevirt, network, nodes, topolvm};
 
 /// Starts all clusters for the first time.
 pub async fn create() -> anyhow::Result<()> {
@@ -39,6 +39,12 @@ pub async fn create() -> anyhow::Result<()> {
             }
         }
         start_the_rest(cluster).await?;
+        if cluster != Cluster::Hub && layout::STORAGE.is_set() {
+            topolvm::start(cluster).await?;
+        }
+        if cluster != Cluster::Hub && layout::LIBVIRT.is_set() {
+            nodes::run(cluster.first_node(), "/etc/bed/virt-handler.sh").await?;
+        }
         progress(&format!("Cluster {} is ready", cluster.name()));
         anyhow::Ok(())
     });

@@ -67,9 +67,27 @@ async fn site_recovery_images() -> anyhow::Result<String> {
     let repository = quote(layout::repository());
     let busybox = busybox_image(REGISTRY).await?;
     let previous = previous::images();
+    let launcher = if layout::STORAGE.is_set() {
+        let [qemu, peers] = [packages::qemu().await?, peers::storage()?].map(|path| quote(&path));
+        format!(
+            "cp {qemu} own && cp {peers}/{{hypertopolvm,csi-node-driver-registrar}} node/usr/bin
+            own Containerfile launcher {LAUNCHER} --build-arg LAUNCHER_BASE=qemu"
+        )
+    } else if layout::LIBVIRT.is_set() {
+        let [qemu, peers] = [packages::qemu().await?, peers::libvirt()?].map(|path| quote(&path));
+        format!(
+            "cp {qemu} {peers}/virt-launcher{{,-monitor}} own && cp {peers}/virt-{{handler,chroot}} node/usr/bin
+            install -D own/boot.bin node/usr/share/boot.bin
+            own Containerfile virt-launcher {LAUNCHER}"
+        )
+    } else {
+        format!("own Containerfile launcher {LAUNCHER}")
+    };
     Ok(format!(
-        r#"(cd {repository} && rustc --edition 2024 -O -C strip=symbols -o "$OLDPWD/own/guest" testing/bed/src/guest.rs)
-        own Containerfile launcher {LAUNCHER}
+        r#"(cd {repository} && rustc --edition 2024 -O -C strip=symbols -o "$OLDPWD/own/guest" testing/bed/src/guest/main.rs)
+        as -o boot.o own/boot.s && ld -Ttext 0x7c00 -e 0x7c00 --oformat binary -o own/boot.bin boot.o
+        cp own/guest node/usr/bin
+        {launcher}
         own Containerfile loader {LOADER}
         {busybox}
         {previous}"#
@@ -139,11 +157,11 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
         buildah() {{ command buildah --root "$PWD/storage" --runroot "$PWD/run" --storage-driver overlay "$@"; }}
         build() {{ buildah build --quiet --layers --pull-never "$@"; }}
         own() {{
-            build --file own/$1 --target $2 --tag $3 own
+            build --file own/$1 --target $2 --tag $3 "${{@:4}}" own
             buildah push --quiet $3 docker-archive:archives/$2:$3
         }}
         cp -r {repository}/testing/bed/files own && cp {base} own/base.tar
-        mkdir programs archives && cp ../bin/{{farshore-operator,gather}} programs
+        mkdir -p programs archives node/usr/bin && cp ../bin/{{farshore-operator,gather}} programs
         build --target base --tag localhost/base own
         for image in {product}; do
             {product_image}
@@ -160,9 +178,9 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
     let system = format!(
         "cp -a {node} root && mkdir -p root/etc/bed
         cp {kubernetes}/{{kubelet,kube-proxy}} root/usr/bin
-        [ ! -e own/guest ] || cp own/guest root/usr/bin
-        cp own/init.sh root/sbin/init && cp own/kubelet.yaml ../pki/ca.crt root/etc/bed
-        cp own/containerd.toml root/etc/containerd/config.toml && cp own/lvm.conf root/etc/lvm
+        cp -r node/. root
+        cp own/init.sh root/sbin/init && cp own/{{kubelet.yaml,topolvm.sh,virt-handler.sh}} ../pki/ca.crt root/etc/bed
+        cp own/containerd.toml root/etc/containerd/config.toml
         cat /proc/sys/kernel/random/uuid | tr -d - >root/etc/machine-id
         cp root/boot/vmlinuz-* ../vmlinuz"
     );
@@ -196,7 +214,7 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
             done
             kill $! && wait'
         rm -r root/archives
-        mke2fs -q -t ext4 -d root ../node.img 4G"#
+        mke2fs -q -t ext4 -d root ../node.img 8G"#
     );
     run(&work, &import).await?;
     let busybox = quote(&packages::busybox().await?);

@@ -148,7 +148,7 @@ pub fn start(site: Cluster) -> anyhow::Result<()> {
     daemons::start(site, "virt-api", &api)?;
     let controller = format!(
         "virt-controller {common} --port 8444 --prom-cert-file tls/server.crt --prom-key-file tls/server.key
-         --launcher-image {} --leader-elect-lease-duration 45s --leader-elect-renew-deadline 40s --leader-elect-retry-period 10s",
+         --launcher-qemu-timeout 1200 --launcher-image {} --leader-elect-lease-duration 45s --leader-elect-renew-deadline 40s --leader-elect-retry-period 10s",
         images::LAUNCHER
     );
     daemons::start(site, "virt-controller", &controller)

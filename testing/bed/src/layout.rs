@@ -47,17 +47,25 @@ impl Engine {
     }
 }
 
-/// Gives each cluster of a new bed one node, whose name is its hostname label. Release 0.1.0 needs that, and it leaves
-/// more of the processor to a site that also hosts a hub.
-pub fn select_single_nodes() -> std::io::Result<()> {
-    std::fs::write(state().join(SINGLE_NODES), "")
-}
+/// A property of a bed, which all of its processes can read.
+pub struct Setting(&'static str);
 
-fn has_single_nodes() -> bool {
-    state().join(SINGLE_NODES).exists()
-}
+/// Each cluster has one node, named like its hostname label, as release 0.1.0 needs. Only a drain needs a second one.
+pub const SINGLE_NODES: Setting = Setting("single-nodes");
+/// The sites have TopoLVM and more disks, and guests run in QEMU.
+pub const STORAGE: Setting = Setting("storage");
+/// The sites have KubeVirt's own virt-handler and virt-launcher.
+pub const LIBVIRT: Setting = Setting("libvirt");
 
-const SINGLE_NODES: &str = "single-nodes";
+impl Setting {
+    pub fn set(&self) -> std::io::Result<()> {
+        std::fs::write(state().join(self.0), "")
+    }
+
+    pub fn is_set(&self) -> bool {
+        state().join(self.0).exists()
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Cluster {
@@ -88,7 +96,7 @@ impl Cluster {
 
     pub fn nodes(self) -> impl Iterator<Item = Node> {
         let count = match (Engine::current(), self) {
-            (Engine::SiteRecovery, Self::East) if !has_single_nodes() => 2,
+            (Engine::SiteRecovery, Self::East) if !SINGLE_NODES.is_set() => 2,
             (Engine::Testudo, Self::Hub) | (Engine::Ramen, Self::Hub | Self::West) => 0,
             _ => 1,
         };
@@ -96,6 +104,13 @@ impl Cluster {
             cluster: self,
             number,
         })
+    }
+
+    pub fn first_node(self) -> Node {
+        Node {
+            cluster: self,
+            number: 1,
+        }
     }
 
     /// Where nodes, pods and users reach the API server, through a relay that can delay its answers.
@@ -140,7 +155,7 @@ impl Node {
 
     /// The name of the Node. It usually differs from the hostname label, as it does with most cloud providers.
     pub fn name(self) -> String {
-        if has_single_nodes() {
+        if SINGLE_NODES.is_set() {
             return self.hostname();
         }
         format!("{}.bed.example", self.hostname())

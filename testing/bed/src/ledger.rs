@@ -32,7 +32,17 @@ pub async fn serve() -> anyhow::Result<()> {
 pub struct Disk {
     /// The UID of the instance that opened the disk last.
     pub instance: String,
+    /// How many blocks that instance started with.
+    pub found: u64,
     pub acknowledged: u64,
+}
+
+/// What stands before the name of a test VM's disk.
+pub const TEST: &str = "test:";
+
+/// Whether a guest, which writes to its disks in turn, ever had these numbers of blocks on them.
+pub fn is_one_moment(counts: &[u64]) -> bool {
+    counts.is_sorted_by(|a, b| a >= b) && counts.iter().all(|count| count + 1 >= counts[0])
 }
 
 /// The state of each disk, by `<vm>/<volume>`.
@@ -61,6 +71,7 @@ fn replay(ledger: &str) -> anyhow::Result<BTreeMap<String, Disk>> {
                 disk.acknowledged
             );
             disk.instance = instance.into();
+            disk.found = blocks;
         } else {
             ensure!(
                 disk.instance == instance,
@@ -89,9 +100,16 @@ mod tests {
             disks["db/root"],
             Disk {
                 instance: "b".into(),
+                found: 3,
                 acknowledged: 4
             }
         );
+    }
+
+    #[test]
+    fn a_later_disk_is_at_most_one_block_behind_and_never_ahead() {
+        assert!(is_one_moment(&[8, 8, 7]));
+        assert!(!is_one_moment(&[8, 7, 8]) && !is_one_moment(&[8, 7, 6]));
     }
 
     #[test]

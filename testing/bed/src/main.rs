@@ -22,6 +22,7 @@ mod release;
 mod shell;
 mod stand_ins;
 mod stories;
+mod topolvm;
 mod watch;
 
 use std::fs;
@@ -55,16 +56,22 @@ enum Command {
         #[command(flatten)]
         build: Build,
         /// Run Site Recovery's story with late API answers and little CPU in place of the main one
-        #[arg(long)]
+        #[arg(long, group = "story")]
         slow: bool,
         /// Run Site Recovery's story of a lost hub in place of the main one
-        #[arg(long, conflicts_with_all = ["slow", "benchmark"])]
+        #[arg(long, group = "story")]
         worst_night: bool,
         /// Run Site Recovery's story of an upgrade from release 0.1.0 in place of the main one
-        #[arg(long, conflicts_with_all = ["slow", "worst_night", "benchmark"])]
+        #[arg(long, group = "story")]
         upgrade: bool,
+        /// Run Site Recovery's story with TopoLVM and a guest in QEMU in place of the main one
+        #[arg(long, group = "story")]
+        storage: bool,
+        /// Run Site Recovery's story with KubeVirt's own handler and launcher in place of the main one
+        #[arg(long, group = "story")]
+        libvirt: bool,
         /// Measure Ramen beside the original operator in place of the story
-        #[arg(long, conflicts_with = "slow")]
+        #[arg(long, group = "story")]
         benchmark: bool,
         /// Leave the bed running afterwards
         #[arg(long)]
@@ -148,17 +155,23 @@ async fn run(command: Command) -> anyhow::Result<()> {
             slow,
             worst_night,
             upgrade,
+            storage,
+            libvirt,
             benchmark,
             keep,
             from,
         } => {
-            let variant = match (slow, worst_night, upgrade, benchmark) {
-                (true, ..) => Variant::Slow,
-                (_, true, ..) => Variant::WorstNight,
-                (.., true, _) => Variant::Upgrade,
-                (.., true) => Variant::Benchmark,
-                _ => Variant::Main,
-            };
+            let variant = [
+                (slow, Variant::Slow),
+                (worst_night, Variant::WorstNight),
+                (upgrade, Variant::Upgrade),
+                (storage, Variant::Storage),
+                (libvirt, Variant::Libvirt),
+                (benchmark, Variant::Benchmark),
+            ]
+            .into_iter()
+            .find_map(|(chosen, variant)| chosen.then_some(variant))
+            .unwrap_or(Variant::Main);
             let steps = stories::steps(build.engine, variant, from.as_deref())?;
             test(build, variant, steps, keep, from).await
         }
@@ -192,15 +205,22 @@ async fn run(command: Command) -> anyhow::Result<()> {
 async fn test(
     build: Build,
     variant: Variant,
-    steps: Vec<String>,
+    mut steps: Vec<String>,
     keep: bool,
     from: Option<String>,
 ) -> anyhow::Result<()> {
+    let skipped = stories::skip(&mut steps, Peers::from_environment()?.drbd.is_some());
     if from.is_none() {
+        let setting = match variant {
+            Variant::Storage => peers::storage().map(|_| Some(layout::STORAGE))?,
+            Variant::Libvirt => peers::libvirt().map(|_| Some(layout::LIBVIRT))?,
+            _ => None,
+        };
         claim(build.engine).await?;
-        if matches!(variant, Variant::WorstNight | Variant::Upgrade) {
-            layout::select_single_nodes()?;
+        if !matches!(variant, Variant::Main | Variant::Benchmark) {
+            layout::SINGLE_NODES.set()?;
         }
+        setting.iter().try_for_each(layout::Setting::set)?;
     } else if network::path().exists() {
         ensure!(
             build.engine == Engine::current(),
@@ -222,7 +242,12 @@ async fn test(
     if !keep && from.is_none() {
         down().await?;
     }
-    result.map(|()| progress(&format!("Passed {} steps with {summary}", steps.len())))
+    result.map(|()| {
+        progress(&format!(
+            "Passed {} steps with {summary}{skipped}",
+            steps.len()
+        ))
+    })
 }
 
 /// Checks that a bed can start, and creates its folder, so that no second one does.

@@ -7,13 +7,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::layout::{GATEWAY, Node};
+use crate::layout::{self, GATEWAY, Node};
 use crate::{daemons, shell};
 
 pub async fn create_disks(node: Node) -> anyhow::Result<()> {
     let host = node.hostname();
-    let script =
-        format!("cp --sparse=always ../node.img {host}.root && truncate --size 16G {host}.data");
+    let script = format!(
+        "cp --sparse=always ../node.img {host}.root && truncate --size 16G {host}.data {host}.wide && truncate --size 32M {host}.lun"
+    );
     shell::run(&node.cluster.folder(), &script).await.map(drop)
 }
 
@@ -23,20 +24,36 @@ pub fn power_on(node: Node) -> anyhow::Result<()> {
     // would replace the TSC with the emulated HPET, and an idle kubelet would then take a whole core.
     let kernel = format!(
         "console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps
-         apparmor=0 audit=0 ipv6.disable=1 init_on_alloc=0 nowatchdog tsc=reliable
+         apparmor=0 audit=0 ipv6.disable=1 init_on_alloc=0 nowatchdog tsc=reliable net.ifnames=0 scsi_mod.scan=sync
          NODE={} HOST={host} ADDRESS={} GATEWAY={GATEWAY} PODS={} SERVER={} TOKEN={host}",
         node.name(),
         node.address(),
         node.pod_range(),
         node.cluster.address(),
     );
+    // A disk with sectors of 4 KiB, and a LUN with two paths.
+    let storage = if layout::STORAGE.is_set() {
+        let paths = ["a", "b"].map(|path| {
+            format!(
+                "-drive file={host}.lun,id={path},if=none,format=raw,cache=unsafe,file.locking=off
+             -device scsi-hd,drive={path},wwn=0x5000000000000001"
+            )
+        });
+        format!(
+            "-drive file={host}.wide,id=wide,if=none,format=raw,cache=unsafe
+             -device virtio-blk-pci,drive=wide,logical_block_size=4096,physical_block_size=4096 -device virtio-scsi-pci {}",
+            paths.join(" ")
+        )
+    } else {
+        String::new()
+    };
     // Emulated even where /dev/kvm exists: nested in some hypervisors, the kernel hangs with it. What a guest has sent
     // to a disk survives QEMU's death in this machine's cache.
     let qemu = format!(
         "qemu-system-x86_64 -M q35 -accel tcg -cpu Westmere,+rdrand -m 4096 -nodefaults -no-user-config -display none
          -no-reboot -serial stdio -kernel ../vmlinuz -initrd ../initrd -append '{kernel}'
          -drive file={host}.data,id=data,if=none,format=raw,cache=unsafe -device virtio-blk-pci,drive=data
-         -drive file={host}.root,id=root,if=none,format=raw,cache=unsafe -device virtio-blk-pci,drive=root
+         -drive file={host}.root,id=root,if=none,format=raw,cache=unsafe -device virtio-blk-pci,drive=root {storage}
          -netdev tap,id=net,ifname={host},script=no,downscript=no
          -device virtio-net-pci,netdev=net,mac=52:54:00:00:{:02}:{:02},romfile=",
         node.cluster as u8, node.number,

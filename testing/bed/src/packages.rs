@@ -98,7 +98,7 @@ pub async fn fetch() -> anyhow::Result<Packages> {
     let base = format!("{DEBIAN} --format=tar bookworm out");
     // Installing the kernel's package would build an initramfs, which the nodes do not need.
     let node = format!(
-        "{DEBIAN} --format=directory --include=containerd,crun,containernetworking-plugins,lvm2,nftables,iproute2,kmod,busybox,mount,e2fsprogs bookworm out
+        "{DEBIAN} --format=directory --include=containerd,crun,containernetworking-plugins,lvm2,nftables,iproute2,kmod,busybox,mount,e2fsprogs,udev,multipath-tools,thin-provisioning-tools bookworm out
          apt-get download -qq $(apt-cache depends linux-image-cloud-amd64 | awk '/Depends/ && !seen++ {{ print $2 }}')
          dpkg-deb --fsys-tarfile linux-image-*.deb | tar -x --keep-directory-symlink -C out"
     );
@@ -106,7 +106,7 @@ pub async fn fetch() -> anyhow::Result<Packages> {
         control_plane,
         kubernetes: once("kubernetes", "Kubernetes", &kubernetes).await?,
         base: once("base.tar", "the base image", &base).await?,
-        node: once("node", "the nodes' system", &node).await?,
+        node: once("nodes", "the nodes' system", &node).await?,
     })
 }
 
@@ -140,6 +140,14 @@ pub async fn minio() -> anyhow::Result<PathBuf> {
         "micromamba create --yes --quiet --prefix \"$PWD/conda\" --channel conda-forge minio-server
                  mkdir out && cp conda/bin/minio out";
     once("minio", "MinIO", minio).await
+}
+
+/// An archive of Debian with its QEMU and libvirt.
+pub async fn qemu() -> anyhow::Result<PathBuf> {
+    let qemu = format!(
+        "{DEBIAN} --format=tar --include=qemu-system-x86,libvirt-daemon,libcap2-bin bookworm out"
+    );
+    once("qemu.tar", "QEMU", &qemu).await
 }
 
 /// Debian's static BusyBox.

@@ -4,11 +4,21 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 
-use crate::layout::Engine;
+use crate::layout::{self, Engine};
 use crate::shell::run;
 
 const KUBEVIRT: [&str; 2] = ["virt-api", "virt-controller"];
 pub const VELERO: [&str; 3] = ["velero", "velero-restore-helper", "velero-plugin-for-aws"];
+const STORAGE: [&str; 8] = [
+    "hypertopolvm",
+    "csi-provisioner",
+    "csi-resizer",
+    "csi-snapshotter",
+    "snapshot-controller",
+    "csi-node-driver-registrar",
+    "virt-controller",
+    "drbd/drbd.ko",
+];
 pub const RAMEN: [&str; 8] = [
     "registration",
     "work",
@@ -65,7 +75,14 @@ impl Peers {
 
     pub async fn summary(&self, engine: Engine) -> anyhow::Result<String> {
         if engine == Engine::SiteRecovery {
-            return Ok(self.of_site_recovery());
+            let more = if layout::STORAGE.is_set() {
+                "; TopoLVM; QEMU"
+            } else if layout::LIBVIRT.is_set() {
+                "; real virt-handler and virt-launcher; libvirt; QEMU"
+            } else {
+                ""
+            };
+            return Ok(self.of_site_recovery() + more);
         }
         if engine == Engine::Ramen {
             ramen()?;
@@ -82,7 +99,7 @@ impl Peers {
     pub fn upstream_crds(&self) -> anyhow::Result<&Path> {
         let folder = self.crds.as_deref();
         folder.context(
-            "Ramen's bed needs the peers' CRDs in the folder that FARSHORE_UPSTREAM_CRDS names",
+            "this bed needs the peers' CRDs in the folder that FARSHORE_UPSTREAM_CRDS names",
         )
     }
 
@@ -110,6 +127,25 @@ pub fn velero() -> anyhow::Result<PathBuf> {
 /// The folder with the programs of Ramen's peers, and the original operator.
 pub fn ramen() -> anyhow::Result<PathBuf> {
     required("Ramen", &RAMEN)
+}
+
+/// The folder with TopoLVM and the CSI sidecars.
+pub fn storage() -> anyhow::Result<PathBuf> {
+    required("the storage story", &STORAGE)
+}
+
+/// The folder with the programs that KubeVirt runs on a node.
+pub fn libvirt() -> anyhow::Result<PathBuf> {
+    required(
+        "the libvirt story",
+        &[
+            "virt-handler",
+            "virt-chroot",
+            "virt-launcher",
+            "virt-launcher-monitor",
+            "virt-controller",
+        ],
+    )
 }
 
 fn required(engine: &str, programs: &[&str]) -> anyhow::Result<PathBuf> {

@@ -122,6 +122,14 @@ pub(super) const PARTS: &[Part] = &[
         "Site Recovery's story on the test bed",
         |shell| bed(shell, "site-recovery"),
     ),
+    Part::new("bed/storage", "a guest in QEMU on TopoLVM", |shell| {
+        bed(shell, "site-recovery --storage")
+    })
+    .peer("FARSHORE_PEERS/hypertopolvm"),
+    Part::new("bed/libvirt", "KubeVirt's own launcher", |shell| {
+        bed(shell, "site-recovery --libvirt")
+    })
+    .peer("FARSHORE_PEERS/virt-launcher"),
     Part::new("bed/slow", "a failover on slow clusters", |shell| {
         bed(shell, "site-recovery --slow")
     }),

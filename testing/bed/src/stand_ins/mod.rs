@@ -7,13 +7,13 @@ mod kubelet;
 mod launcher_pod;
 mod provisioner;
 mod virt_controller;
-mod virt_handler;
+pub mod virt_handler;
 
 use std::time::Duration;
 
 use crate::api::Api;
 use crate::kubevirt;
-use crate::layout::{Cluster, Engine};
+use crate::layout::{self, Cluster, Engine};
 
 pub async fn serve(site: Cluster) -> anyhow::Result<()> {
     let admin = Api::new(site, "admin").await?;
@@ -25,7 +25,7 @@ pub async fn serve(site: Cluster) -> anyhow::Result<()> {
         };
     }
     let provisioner = repeat("provisioner", async || provisioner::reconcile(&admin).await);
-    if Engine::current() == Engine::Testudo {
+    if Engine::current() == Engine::Testudo || layout::LIBVIRT.is_set() {
         return provisioner.await;
     }
     let handler = Api::new(site, "virt-handler").await?;

@@ -1,8 +1,11 @@
 //! Plays virt-handler: advertises nodes, and reports the phase of each instance once virt-controller has handed it over.
 
+use anyhow::Context;
 use serde_json::{Value, json};
 
-use crate::api::{Api, CORE, KUBEVIRT, is_ready, items, name, path, text};
+use crate::api::{Api, CORE, KUBEVIRT, is_ready, items, name, path, text, uid};
+use crate::layout::{self, Node};
+use crate::nodes;
 
 pub async fn reconcile(api: &Api) -> anyhow::Result<()> {
     let mut nodes = api.list(&format!("{CORE}/nodes")).await?;
@@ -33,12 +36,42 @@ pub async fn reconcile(api: &Api) -> anyhow::Result<()> {
             _ => "Failed",
         };
         if next != phase {
+            if let Some(pod) = launcher(&pods, &instance)
+                && next == "Running"
+                && layout::STORAGE.is_set()
+            {
+                send_disks(&instance, pod).await?;
+            }
             let patch = json!({"metadata": {"resourceVersion": instance["metadata"]["resourceVersion"]}, "status": {"phase": next}});
             api.patch(&path(&instance, KUBEVIRT, "virtualmachineinstances"), patch)
                 .await?;
         }
     }
     Ok(())
+}
+
+/// Where a launcher's `/var/run/kubevirt-private` is on its node.
+pub fn private_folder(pod: &Value) -> String {
+    format!(
+        "/var/lib/kubelet/pods/{}/volumes/kubernetes.io~empty-dir/private",
+        uid(pod)
+    )
+}
+
+/// Tells `files/launcher.sh` the instance's disks, and their `io`.
+async fn send_disks(instance: &Value, pod: &Value) -> anyhow::Result<()> {
+    let node = Node::named(text(pod, "/spec/nodeName")).context("the pod has no node")?;
+    let disks = items(instance, "/spec/domain/devices/disks").iter();
+    let disks: Vec<_> = disks
+        .map(|disk| format!("{} {}", text(disk, "/name"), text(disk, "/io")))
+        .collect();
+    let (folder, disks) = (private_folder(pod), disks.join("\n"));
+    nodes::run(
+        node,
+        &format!("cd {folder} && echo '{disks}' >new && mv new disks"),
+    )
+    .await
+    .map(drop)
 }
 
 pub fn launcher<'a>(pods: &'a [Value], instance: &Value) -> Option<&'a Value> {

@@ -17,6 +17,8 @@ pub enum Variant {
     Slow,
     WorstNight,
     Upgrade,
+    Storage,
+    Libvirt,
     Benchmark,
 }
 
@@ -28,9 +30,13 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
         }
         (
             Engine::Testudo | Engine::Ramen,
-            Variant::Slow | Variant::WorstNight | Variant::Upgrade,
+            Variant::Slow
+            | Variant::WorstNight
+            | Variant::Upgrade
+            | Variant::Storage
+            | Variant::Libvirt,
         ) => {
-            bail!("only Site Recovery has the stories --slow, --worst-night and --upgrade")
+            bail!("only Site Recovery has that story")
         }
         (Engine::SiteRecovery, _) => names(site_recovery::steps(variant)),
         (Engine::Ramen, _) => names(ramen::steps(variant == Variant::Benchmark)),
@@ -40,6 +46,17 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
     let first =
         first.with_context(|| format!("--from: this story has the steps {}", names.join(", ")))?;
     Ok(names.split_off(first))
+}
+
+/// Removes the step that needs DRBD 9 if that is missing, and returns what the last line says about it.
+pub fn skip(steps: &mut Vec<String>, has_drbd_9: bool) -> &'static str {
+    let all = steps.len();
+    steps.retain(|step| has_drbd_9 || step != "strict");
+    if steps.len() < all {
+        ". SKIPPED 1: strict, which needs DRBD 9 in FARSHORE_PEERS"
+    } else {
+        ""
+    }
 }
 
 fn names(steps: &[impl ValueEnum]) -> Vec<String> {
@@ -67,6 +84,14 @@ fn step<Step: ValueEnum>(name: &str) -> anyhow::Result<Step> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_skipped_step_is_named_and_not_counted() {
+        let mut rest = steps(Engine::SiteRecovery, Variant::Main, Some("strict")).unwrap();
+        assert_eq!((skip(&mut rest, true), rest.len()), ("", 4));
+        assert!(skip(&mut rest, false).contains("SKIPPED 1: strict"));
+        assert_eq!(rest.len(), 3);
+    }
 
     #[test]
     fn a_story_continues_only_from_a_step_of_its_own() {

@@ -100,11 +100,12 @@ async fn only_instance(vm: &str, active: Cluster, alive: &[Cluster]) -> anyhow::
     found.context("it has no instance")
 }
 
-/// The instance that writes to each disk.
+/// The instance that writes to each disk of production.
 pub fn instances() -> anyhow::Result<Vec<String>> {
     Ok(ledger::read()?
-        .into_values()
-        .map(|disk| disk.instance)
+        .into_iter()
+        .filter(|(name, _)| !name.starts_with(ledger::TEST))
+        .map(|(_, disk)| disk.instance)
         .collect())
 }
 

@@ -23,11 +23,18 @@ pub const TPM: Disk = Disk::new("db01", "tpm");
 pub const CD_ROM: Disk = Disk::new("web01", "cdrom");
 pub const IMAGE: Disk = Disk::new("web01", "data");
 pub const ALL: [Disk; 5] = [ROOT_DISK, TPM, Disk::new("web01", "root"), IMAGE, CD_ROM];
+/// The disks of `files/storage-vm.yaml`, in the order in which its guest writes.
+pub const APP: [Disk; 4] = [
+    Disk::new("app01", "root"),
+    Disk::new("app01", "data"),
+    Disk::new("app01", "lvm"),
+    Disk::new("app01", "san"),
+];
 
 /// The logical volume that holds a disk's data on one site.
 pub struct Backing {
     pub node: Node,
-    device: String,
+    pub device: String,
     /// Whether the data is the file `disk.img` in a file system that the kubelet has mounted.
     is_image: bool,
 }
@@ -68,15 +75,19 @@ impl Disk {
             let below = used.strip_suffix("-drbd");
             let path = format!("{CLAIMS}/{}", below.unwrap_or(&used));
             let claim = api.get(&path).await?;
-            let node = "/metadata/annotations/volume.kubernetes.io~1selected-node";
+            let node =
+                "/spec/nodeAffinity/required/nodeSelectorTerms/0/matchExpressions/0/values/0";
             let volume = text(&claim, "/spec/volumeName");
             let volume = api
                 .get(&format!("{CORE}/persistentvolumes/{volume}"))
                 .await?;
             let is_plain_state = self == TPM && below.is_none();
             anyhow::Ok(Backing {
-                node: Node::named(text(&claim, node)).context("its claim has no node")?,
-                device: text(&volume, "/spec/local/path").into(),
+                node: Node::named(text(&volume, node)).context("its volume has no node")?,
+                device: match text(&volume, "/spec/csi/volumeHandle") {
+                    "" => text(&volume, "/spec/local/path").into(),
+                    handle => format!("/dev/bed/{handle}"),
+                },
                 is_image: claim["spec"]["volumeMode"] == "Filesystem" && !is_plain_state,
             })
         };

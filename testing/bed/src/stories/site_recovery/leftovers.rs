@@ -30,6 +30,24 @@ pub async fn none() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Waits until east and west have no DRBD device, and only this many of TopoLVM's volumes.
+pub async fn only_thin_volumes(owners: [usize; 2]) -> anyhow::Result<()> {
+    let list = "ls /sys/block | grep drbd; lvs --noheadings -o lv_name --select pool_lv=pool";
+    for (site, owners) in Cluster::SITES.into_iter().zip(owners) {
+        until(
+            &format!("Farshore's volumes to leave {}", site.name()),
+            async || {
+                let left = nodes::run(site.first_node(), list).await?;
+                ensure!(left.lines().count() == owners, "it has {left}");
+                Ok(())
+            },
+        )
+        .await?;
+    }
+    progress("  ok  no volume or DRBD device of Farshore's is left");
+    Ok(())
+}
+
 async fn on(site: Cluster, api: &Api) -> anyhow::Result<Vec<String>> {
     let mut left = Vec::new();
     for pod in api.list(&format!("{CORE}/pods")).await? {

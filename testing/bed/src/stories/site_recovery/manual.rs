@@ -10,6 +10,7 @@ const PAGES: &str = concat!(
 );
 
 pub const PLANS_PAGE: &str = include_str!("../../../docs/install/plans.md");
+pub const NODE_PAGE: &str = include_str!("../../../docs/install/node-storage.md");
 pub const QUICK_PAGE: &str = include_str!("../../../docs/install/quick-install.md");
 
 /// The code block of a page that begins with these words.
@@ -58,6 +59,7 @@ pub const CONTROLLER: &str = "2. Install the controller";
 pub const ZONE: &str = "3. Create a zone";
 pub const PLAN_OPERATOR: [&str; 2] = ["helm install", "kubectl create namespace"];
 pub const QUICK_INSTALL: [&str; 2] = ["kubectl dr check --pre", "kubectl dr protect"];
+pub const NODE_SETTINGS: [&str; 2] = ["cat >>/etc/lvm", "cat >>/etc/multipath"];
 pub const UPGRADE: &str = "Upgrade Site Recovery";
 pub const UNINSTALL: &str = "Uninstall Site Recovery";
 
@@ -77,6 +79,11 @@ mod tests {
             QUICK_INSTALL
                 .iter()
                 .all(|words| block(QUICK_PAGE, words).is_ok())
+        );
+        assert!(
+            NODE_SETTINGS
+                .iter()
+                .all(|words| block(NODE_PAGE, words).is_ok())
         );
         assert!(section(UPGRADE).unwrap()[2].ends_with("--wait"));
         assert!(commands(page, CONTROLLER).unwrap()[0].starts_with("helm install"));

@@ -3,10 +3,12 @@
 mod checks;
 mod disks;
 mod leftovers;
+mod libvirt;
 mod manual;
 mod module;
 mod specs;
 mod standby;
+mod storage;
 mod strict;
 mod upgrade;
 mod user;
@@ -56,6 +58,17 @@ pub enum Step {
     UpgradedRoundTrip,
     UninstallUpgraded,
     QuickInstall,
+    StartGuest,
+    Refused,
+    FixNodes,
+    Enlarge,
+    TestFailover,
+    StrictFailover,
+    GuestFailback,
+    UnprotectGuest,
+    StartDomain,
+    ProtectDomain,
+    DomainFailover,
 }
 
 pub fn steps(variant: Variant) -> &'static [Step] {
@@ -80,6 +93,18 @@ pub fn steps(variant: Variant) -> &'static [Step] {
             UninstallUpgraded,
             QuickInstall,
         ],
+        Variant::Storage => &[
+            Install,
+            StartGuest,
+            Refused,
+            FixNodes,
+            Enlarge,
+            TestFailover,
+            StrictFailover,
+            GuestFailback,
+            UnprotectGuest,
+        ],
+        Variant::Libvirt => &[StartDomain, Install, ProtectDomain, DomainFailover],
         _ => &[
             Install,
             StartVms,
@@ -156,6 +181,7 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
             let before = checks::instances()?;
             clusters::power_on(East).await?;
             protected_on(West).await?;
+            module::was_kept().await?;
             checks::undisturbed(&before).await
         }
         Step::RoundTrip => {
@@ -217,6 +243,17 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::UpgradedRoundTrip => upgrade::round_trip().await,
         Step::UninstallUpgraded => upgrade::uninstall().await,
         Step::QuickInstall => upgrade::start_afresh().await,
+        Step::StartGuest => storage::start().await,
+        Step::Refused => storage::refused().await,
+        Step::FixNodes => storage::protect().await,
+        Step::Enlarge => storage::enlarge().await,
+        Step::TestFailover => storage::test_failover().await,
+        Step::StrictFailover => storage::strict_failover().await,
+        Step::GuestFailback => storage::fail_back().await,
+        Step::UnprotectGuest => storage::unprotect().await,
+        Step::StartDomain => libvirt::start().await,
+        Step::ProtectDomain => libvirt::protect().await,
+        Step::DomainFailover => libvirt::fail_over().await,
         Step::LimitCpu => limit_cpu().await,
         Step::SlowFailover => {
             progress("  Every API server answers 3 s late");

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, ensure};
 
-use super::user::{ZONE, command, reported};
+use super::user::{ZONE, command, output, reported};
 use super::{checks, disks, specs};
 use crate::api::{Api, CORE, is_deleted, is_ready, items, name, text};
 use crate::images::LOADER;
@@ -72,6 +72,22 @@ pub async fn load() -> anyhow::Result<()> {
         .await?;
     }
     reported(ZONE, "ModulesLoaded", Some(true), &[]).await
+}
+
+/// Checks that the node without a module of its own has built none since its boot.
+pub async fn was_kept() -> anyhow::Result<()> {
+    let agent = agent(disks::IMAGE.backing(East).await?.node).await?;
+    let log = output(&format!(
+        "kubectl --context east -n {NAMESPACE} logs {} -c drbd-module-loader",
+        name(&agent)
+    ))
+    .await?;
+    ensure!(
+        log.contains("Loaded the kept module") && !log.contains("Building the module"),
+        "the loader says: {log}"
+    );
+    progress("  ok  the node has loaded the module that it kept");
+    Ok(())
 }
 
 /// The agent's pod on a node.

@@ -26,6 +26,14 @@ pub async fn show(line: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Merges this JSON into the spec of the zone's policy.
+pub async fn policy(spec: &str) -> anyhow::Result<()> {
+    command(&format!(
+        r#"kubectl -n dr-metro patch drbdreplicationpolicy metro-default --type merge -p '{{"spec":{spec}}}'"#
+    ))
+    .await
+}
+
 /// Waits until an object of the zone has a condition with these words in its message and this status, if any, and shows that.
 pub async fn reported(
     object: &str,

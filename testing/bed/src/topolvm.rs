@@ -1,0 +1,55 @@
+//! Starts TopoLVM on a site: its controller and the CSI sidecars beside the control plane, and its node plugin.
+
+use std::fs;
+
+use anyhow::ensure;
+
+use crate::api::{Api, items};
+use crate::layout::Cluster;
+use crate::peers::{self, Peers};
+use crate::shell::{quote, until, user};
+use crate::{crds, daemons, nodes};
+
+pub async fn start(site: Cluster) -> anyhow::Result<()> {
+    let api = Api::new(site, "admin").await?;
+    let create = format!(
+        "kubectl --context {} create --validate=false -f",
+        site.name()
+    );
+    let upstream = quote(Peers::from_environment()?.upstream_crds()?);
+    user(&format!("{create} {upstream}/external-snapshotter")).await?;
+    crds::complete(&api, &[("topolvm.io", "v1", "*LogicalVolume+")]).await?;
+    user(&format!("{create} testing/bed/files/topolvm.yaml")).await?;
+
+    let peers = quote(&peers::storage()?);
+    let sidecar = "--kubeconfig admin.kubeconfig --csi-address \"$PWD/csi.sock\" --timeout 3m";
+    let controller =
+        "topolvm-controller --csi-socket csi.sock --enable-webhooks=false --leader-election=false
+                      --metrics-bind-address 0 --health-probe-bind-address 0";
+    for (program, arguments) in [
+        ("hypertopolvm", controller),
+        ("csi-provisioner", sidecar),
+        ("csi-resizer", sidecar),
+        ("csi-snapshotter", sidecar),
+        ("snapshot-controller", "--kubeconfig admin.kubeconfig"),
+    ] {
+        let command = format!("KUBECONFIG=admin.kubeconfig {peers}/{program} {arguments}");
+        daemons::start(site, program, &command)?;
+    }
+
+    let kubeconfig = fs::read_to_string(site.folder().join("pods.kubeconfig"))?;
+    for node in site.nodes() {
+        let script = format!(
+            "export KUBECONFIG=/run/admin.kubeconfig && echo '{kubeconfig}' >$KUBECONFIG && /etc/bed/topolvm.sh"
+        );
+        nodes::run(node, &script).await?;
+        let path = format!("/apis/storage.k8s.io/v1/csinodes/{}", node.name());
+        until(&format!("TopoLVM on {}", node.hostname()), async || {
+            let registered = !items(&api.get(&path).await?, "/spec/drivers").is_empty();
+            ensure!(registered, "the kubelet has not registered it");
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
