@@ -83,6 +83,10 @@ rules:
   - apiGroups: ["storage.k8s.io"]
     resources: ["storageclasses"]
     verbs: ["list"]
+  # Whether LVMS would take a DRBD device for a spare disk.
+  - apiGroups: ["lvm.topolvm.io"]
+    resources: ["lvmclusters"]
+    verbs: ["list", "watch"]
   # Failover: quorum taints of the target's nodes, and hooks.
   - apiGroups: [""]
     resources: ["nodes"]

@@ -153,6 +153,10 @@ spec:
             - name: modules
               mountPath: /lib/modules
               readOnly: true
+            # For the settings of LVM and multipath. A mount of those alone would fail, or create them, on a node without.
+            - name: etc
+              mountPath: /host/etc
+              readOnly: true
             - name: kubelet
               mountPath: /var/lib/kubelet
               mountPropagation: HostToContainer
@@ -192,6 +196,9 @@ spec:
         - name: modules
           hostPath:
             path: /lib/modules
+        - name: etc
+          hostPath:
+            path: /etc
         - name: kubelet
           hostPath:
             path: /var/lib/kubelet

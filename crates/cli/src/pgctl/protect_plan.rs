@@ -7,6 +7,7 @@ use farshore_api::protection_request::{ProtectionRequestSpec, SyncMode};
 use farshore_common::object::{self, text};
 use farshore_common::{Cause, quantity, words};
 use farshore_site_recovery_core::drbd::link_test::Throughput;
+use farshore_site_recovery_core::protection::SIDE_EFFECTS;
 use farshore_site_recovery_core::protection::volumes::{self, Fate, Planned};
 use farshore_site_recovery_core::vm;
 use kube::Client;
@@ -149,7 +150,8 @@ impl Plan {
         if plan.refused.is_empty() {
             plan.plan
                 .extend(downtime(vm, spec.sync_mode, bytes, limits));
-            plan.plan.push("Warning: VirtualMachineSnapshots of a protected VM hold none of its replicated disks".into());
+            plan.plan
+                .extend(SIDE_EFFECTS.map(|effect| format!("Warning: {effect}")));
         }
         plan
     }
@@ -320,6 +322,7 @@ mod tests {
             "grace period of 180s",
             "(the policy's maximum)",
             "VirtualMachineSnapshot",
+            "VMCannotBeEvicted",
         ] {
             assert!(text.contains(part), "{part}\n{text}");
         }

@@ -57,6 +57,12 @@ pub const FRONTEND_REPLACED: &str = "FrontendReplaced";
 pub const DISK_IMAGE_LOST: &str = "DiskImageLost";
 /// Only while it is True: something could write to a backing claim below DRBD since the last full resync (placement).
 pub const BYPASSED: &str = "Bypassed";
+/// Only while it is True: the node has stacked a device of its own on a disk (agent). Also a reason of `Prepared=False`.
+pub const DISK_HELD: &str = "DiskHeld";
+/// Reason of `DiskHeld`: a backing or metadata volume is held, so DRBD cannot attach it.
+pub const BACKING_HELD: &str = "BackingHeld";
+/// Reason of `DiskHeld`, and of a failover that waits for it: a DRBD device is held, so it cannot be demoted.
+pub const DEVICE_HELD: &str = "DeviceHeld";
 
 // Reasons of `Prepared=False`.
 pub const MODULE_MISSING: &str = "ModuleMissing";

@@ -19,6 +19,9 @@ pub struct Options {
     /// The VM has stopped for unprotection: its persistent state is copied to the plain claim.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub export_state: bool,
+    /// The storage class of new metadata and state claims, in place of the disk's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metadata_class: Option<String>,
     /// On the standby: the disk that joins has not passed its checks, and is not attached yet.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub joining_staged: bool,

@@ -62,6 +62,9 @@ impl Journal {
         let spec = &seen.request.spec;
         if journal.status.accepted.is_none() && !journal.state().is_terminal(spec.queue) {
             journal.status.accepted = Some(accepted::terms(spec));
+            let fields = crate::ignored::of_failover(&seen.request);
+            let all = &mut journal.status.conditions;
+            crate::ignored::report(&fields, all, journal.generation, now);
         }
         journal.tell_changes(&seen.changed);
         journal

@@ -232,6 +232,8 @@ fn clean_up(seen: &Observed, now: Timestamp) -> Decision {
                 backing_uids: before.backing_uids.clone(),
                 conditions: own_conditions(resource),
             };
+            // The agent returns only after the repair of its node.
+            anchor::vacate(seen, &mut decision);
             let verdict = liveness::verdict(seen, node);
             return conclude(decision, status, [(condition::AGENT_READY, verdict)], now);
         }
@@ -241,12 +243,7 @@ fn clean_up(seen: &Observed, now: Timestamp) -> Decision {
         return decision;
     }
     // Not left to the garbage collector: a VM may be waiting for a ReadWriteOncePod claim.
-    let left = names::added_anchor_pod(&resource_name(seen), seen.next_index());
-    let all = anchor::all(seen).chain(seen.left.as_ref().map(|anchor| (left, anchor)));
-    for (name, anchor) in all.filter(|(_, a)| !a.deleting) {
-        let uid = anchor.uid.clone();
-        decision.steps.push(Step::DeleteAnchor { name, uid });
-    }
+    anchor::delete_all(seen, &mut decision);
     decision.steps.push(Step::RemoveFinalizer);
     decision
 }

@@ -271,6 +271,27 @@ fn a_metadata_claim_without_a_volume_names_the_setting_and_is_recreated_in_that_
 }
 
 #[test]
+fn anchors_leave_a_node_that_is_out_of_service_unless_they_keep_a_deleted_claim() {
+    let deletions = |world: &Observed| {
+        let steps = decide(world, now()).steps.into_iter();
+        steps
+            .filter(|step| matches!(step, Step::DeleteAnchor { .. }))
+            .count()
+    };
+    let mut world = all_well();
+    world.added.insert(1, Anchor::default());
+    world.nodes[1].ready = false;
+    world.nodes[1].taints = vec![taint("node.kubernetes.io/out-of-service")];
+    assert_eq!(deletions(&world), 2);
+    world.resource.status.get_or_insert_default();
+    world.resource.metadata.deletion_timestamp = Some(meta::time(now()));
+    world.resource.metadata.finalizers = Some(vec![finalizers::DRBD_TEARDOWN.into()]);
+    assert_eq!(deletions(&world), 2);
+    world.volumes[0].backing.as_mut().unwrap().deleting = true;
+    assert_eq!(deletions(&world), 0);
+}
+
+#[test]
 fn every_anchor_goes_with_its_resource() {
     let mut world = all_well();
     world.resource.metadata.deletion_timestamp =

@@ -244,5 +244,7 @@ pub(super) fn expanded(ctx: &RequestContext, volume: &ProtectedVolume) -> Option
 
 /// The size of the image that fits into a Filesystem claim.
 pub(super) fn image_bytes(claim_bytes: i64) -> i64 {
-    (claim_bytes - claim_bytes / 16) / MIB * MIB
+    // A small file system keeps more than a sixteenth: ext4 has 957 MiB of 1 GiB free, and XFS's log takes 64 MiB.
+    let overhead = (claim_bytes / 4).min(192 * MIB).max(claim_bytes / 16);
+    (claim_bytes - overhead) / MIB * MIB
 }

@@ -27,6 +27,7 @@ mod join;
 mod join_checks;
 mod lost_node;
 mod namespace;
+mod node_storage;
 mod nodes;
 mod originals;
 pub mod policy;

@@ -73,6 +73,7 @@ pub(crate) fn new(
     );
     let mut options = Options {
         staged,
+        metadata_class: backing::metadata_class(ctx, side),
         ..Options::default()
     };
     for volume in volumes {
@@ -114,7 +115,7 @@ fn disk(
         index: i32::try_from(index).ok()?,
         name: volume.name.clone(),
         pvc_name: volume.pvc.clone(),
-        storage_class: backing::class_on(ctx, model, which)?,
+        storage_class: backing::class_of(ctx, volume, which)?,
         size_bytes: volume.size_bytes,
         volume_mode: backing::mode(model),
         port: volume.port,
@@ -214,6 +215,7 @@ pub(crate) fn changes(
         let mut options = Options::of(live);
         follow_disks(ctx, &mut spec, which, options.staged);
         follow_options(ctx, &mut options, which);
+        options.metadata_class = backing::metadata_class(ctx, which);
         let joining = spec.joining.as_ref().filter(|_| which == Which::Target);
         options.joining_staged =
             joining.is_some_and(|v| super::node_storage::delays_joining(ctx, &v.pvc_name));
@@ -290,7 +292,14 @@ fn follow_disks(ctx: &RequestContext, spec: &mut DRBDResourceSpec, which: Which,
     let before = spec.joining.take();
     for (index, volume) in status.volumes.iter().enumerate() {
         match spec.volumes.iter_mut().find(|v| v.name == volume.name) {
-            Some(live) if staged => live.size_bytes = volume.size_bytes,
+            Some(live) if staged => {
+                live.size_bytes = volume.size_bytes;
+                if super::volumes::is_state(volume)
+                    && let Some(class) = backing::class_of(ctx, volume, which)
+                {
+                    live.storage_class = class;
+                }
+            }
             // DRBD does not shrink.
             Some(live) => live.size_bytes = live.size_bytes.max(volume.size_bytes),
             None => {

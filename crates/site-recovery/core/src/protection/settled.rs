@@ -133,6 +133,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     report::phase(ctx, decision, &health, epoch, joins.as_deref());
     report::skew(ctx, decision, flips);
     if !flips {
+        super::node_storage::report(ctx, decision);
         strict::report(ctx, decision, &health);
         block_tracking::report(ctx, decision);
         if let Some(dependencies) = dependencies::decide(ctx, decision) {

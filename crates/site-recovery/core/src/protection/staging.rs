@@ -113,6 +113,10 @@ pub(super) fn has_standby(ctx: &RequestContext) -> bool {
 
 /// Whether both sides have passed their checks.
 pub(super) fn are_prepared(ctx: &RequestContext) -> bool {
+    // Once the source has its devices, waiting prevents nothing.
+    if is_staged(ctx.s) && crate::zone::lvms::obstacle(ctx.zone).is_some() {
+        return false;
+    }
     is_prepared(ctx.source, ctx.s)
         && is_prepared(ctx.target, ctx.t)
         && (!is_staged(ctx.s) || node_storage::faults(ctx, None).is_empty())
@@ -160,6 +164,9 @@ pub(super) fn name_conflict(ctx: &RequestContext) -> Option<Problem> {
 
 /// A check that has failed, and all that is wrong with the nodes' storage.
 pub(super) fn failed_check(ctx: &RequestContext) -> Option<Problem> {
+    if let Some(problem) = crate::zone::lvms::obstacle(ctx.zone) {
+        return Some(problem);
+    }
     let failed = |(cluster, side): (&str, &Side)| {
         let prepared = conditions::get(side.conditions(), resource_condition::PREPARED);
         let failed = prepared

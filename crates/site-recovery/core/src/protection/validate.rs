@@ -7,6 +7,7 @@ use farshore_common::conditions::Truth;
 use farshore_common::words::{self};
 use farshore_common::{Note, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::conditions::zone::LVMS_TAKES_DEVICES;
 use farshore_site_recovery_api::drbd::Protocol;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::{ProtectedVolume, ProtectionPhase};
@@ -128,6 +129,7 @@ pub(crate) fn added_disk(
                     .advise("A failover may have left this very disk there, with its data. Check before you delete it, or use another PVC name"),
             );
         }
+        check_lvms(ctx)?;
         new.port = added_port(ctx)?;
         Ok(new)
     });
@@ -155,6 +157,7 @@ fn check(
         );
     }
     let vm = machine(ctx)?;
+    check_lvms(ctx)?;
     let mut replicated = claim_checks::all(ctx, vm)?;
     if let Some(cause) = staging::busy(ctx, vm) {
         return wait("VMNotReady", not_yet(cause));
@@ -195,6 +198,11 @@ fn admitted(ctx: &RequestContext) -> Result<(), Verdict> {
                 )),
         ),
     }
+}
+
+fn check_lvms(ctx: &RequestContext) -> Result<(), Verdict> {
+    let obstacle = crate::zone::lvms::obstacle(ctx.zone);
+    obstacle.map_or(Ok(()), |problem| wait(LVMS_TAKES_DEVICES, problem))
 }
 
 fn no_node<T>(why: Ineligible) -> Result<T, Verdict> {

@@ -49,8 +49,8 @@ pub async fn observe(cx: &Context, resource: DRBDResource) -> Result<Observed, R
     )
     .await?;
     let existing = claims(cx, &namespace, &mut seen).await?;
-    added_anchors(cx, &namespace, &mut seen).await?;
     bound_node(cx, &mut seen).await?;
+    added_anchors(cx, &namespace, &mut seen).await?;
     if seen.resource.metadata.deletion_timestamp.is_some() {
         return Ok(seen);
     }
@@ -188,14 +188,14 @@ async fn added_anchors(
     seen: &mut Observed,
 ) -> Result<(), ReconcileError> {
     let (name, options) = (seen.resource.name_any(), Options::of(&seen.resource));
-    let is_deleted = seen.resource.metadata.deletion_timestamp.is_some();
+    let all_leave = seen.resource.metadata.deletion_timestamp.is_some() || seen.is_out_of_service();
     for (volume, claims) in seen.resource.spec.all_volumes().zip(&seen.volumes) {
         let expected = match (&seen.anchor, options.origin(&volume.pvc_name)) {
             (None, _) => claims.iter().any(Claim::is_exclusive),
             (Some(first), Some(Origin::State { claim, .. })) if !first.has(claim) => true,
             (Some(first), _) => !first.has(&volume.pvc_name),
         };
-        if expected || is_deleted {
+        if expected || all_leave {
             let own = anchor(cx, namespace, &names::added_anchor_pod(&name, volume.index)).await?;
             seen.added.extend(own.map(|own| (volume.index, own)));
         }
@@ -205,7 +205,7 @@ async fn added_anchors(
         .status
         .as_ref()
         .is_some_and(|s| s.joining.is_none());
-    if seen.resource.spec.joining.is_none() && (is_deleted || seen.anchor.is_some() && none_joins) {
+    if seen.resource.spec.joining.is_none() && (all_leave || seen.anchor.is_some() && none_joins) {
         seen.left = anchor(
             cx,
             namespace,

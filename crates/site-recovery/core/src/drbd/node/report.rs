@@ -274,13 +274,22 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
             .iter()
             .filter(|t| **t != condition::FRONTEND_READY && **t != condition::UP_TO_DATE)
         {
-            set(type_, Truth::Unknown, "KernelUnreadable", told.clone());
+            set(
+                type_,
+                Truth::Unknown,
+                condition::KERNEL_UNREADABLE,
+                told.clone(),
+            );
         }
         let never = !was_up_to_date(seen.resource.status.as_ref());
         set(
             condition::UP_TO_DATE,
             Truth::Unknown,
-            if never { NEVER_YET } else { "KernelUnreadable" },
+            if never {
+                NEVER_YET
+            } else {
+                condition::KERNEL_UNREADABLE
+            },
             told.clone(),
         );
     } else {
@@ -446,7 +455,7 @@ fn phase(
         return P::Deleting;
     }
     let fatal = plan.hold.as_ref().is_some_and(|h| {
-        h.fatal && !["StaleRole", "SplitBrain", "KernelUnreadable"].contains(&h.reason)
+        h.fatal && !["StaleRole", "SplitBrain", condition::KERNEL_UNREADABLE].contains(&h.reason)
     });
     if fatal {
         return P::Failed;

@@ -9,7 +9,7 @@ use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::zone_settings::annotations::INACTIVE_NETWORK;
 
 use super::super::network::Cidr;
-use super::super::{Claim, Cluster, hand_over, settings};
+use super::super::{Claim, Cluster, hand_over, lvms, settings};
 use super::{NewCondition, Writer};
 
 impl Writer<'_> {
@@ -29,6 +29,7 @@ impl Writer<'_> {
                 (types::REPLICATION_NETWORK_READY, self.networks()),
                 (types::PERMISSIONS_COMPLETE, self.permissions()),
                 (types::REPLICAS_ADOPTED, self.orphans()),
+                (types::DEVICE_DISCOVERY_SAFE, lvms::condition(self.observed)),
             ]);
         }
         all.extend(

@@ -269,7 +269,7 @@ async fn a_disk_in_a_filesystem_claim_grows_with_its_claim() {
     claims.patch(&vm.disks[0].0, larger).await.unwrap();
     let resources = lab.objects("west", "DRBDResource", "shop");
     let name = resources.list("").await.unwrap()[0]["metadata"]["name"].take();
-    let grown = |resource: &Value| resource["status"]["volumes"][0]["sizeBytes"] == 120 << 20;
+    let grown = |resource: &Value| resource["status"]["volumes"][0]["sizeBytes"] == 96 << 20;
     resources.until(text(&name), POLL, &grown).await.unwrap();
     user(&lab).protected(&vm).await.unwrap();
     assert_no_data_loss(&lab, "west", &[vm]).await;
