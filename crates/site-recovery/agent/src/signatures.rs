@@ -4,6 +4,7 @@ use farshore_site_recovery_api::drbd_resource::Signature;
 
 /// Enough for a GPT of 128 entries on sectors of 4 KiB.
 pub(crate) const HEAD_BYTES: usize = 24 << 10;
+const MD_MAGIC: [u8; 4] = 0xa92b_4efc_u32.to_le_bytes();
 const MBR_LVM: u8 = 0x8e;
 /// E6D6D379-F507-44C2-A23C-238F2A3DF928, as it is stored.
 const GPT_LVM: &[u8] = b"\x79\xd3\xd6\xe6\x07\xf5\xc2\x44\xa2\x3c\x23\x8f\x2a\x3d\xf9\x28";
@@ -30,6 +31,10 @@ pub(crate) fn find(head: &[u8]) -> Vec<Signature> {
     {
         found.push(Signature::LvmLabel);
     }
+    // The superblocks 1.1 and 1.2. Older ones are at the end of the disk.
+    if head.chunks(4096).take(2).any(|b| b.starts_with(&MD_MAGIC)) {
+        found.push(Signature::RaidMember);
+    }
     found
 }
 
@@ -52,5 +57,6 @@ mod tests {
         );
         assert!(with(510, &[0, 0]).is_empty());
         assert_eq!(with(512, b"LABELONE"), [Signature::LvmLabel]);
+        assert!(with(4096, b"\xfc\x4e\x2b\xa9").contains(&Signature::RaidMember));
     }
 }

@@ -286,20 +286,20 @@ pub struct BackingDisk {
     /// What the guest has written to the disk. Only the source reports it, until replication is set up.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub signatures: Vec<Signature>,
-    /// The signatures for which the node's multipath or LVM would take the disk.
+    /// The signatures for which the node's multipath, LVM or mdadm would take the disk.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub taken_with: Vec<Signature>,
     /// The devices through which the node's LVM reads the disk.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lvm_scans: Vec<String>,
-    /// Why the node's LVM or multipath settings are unknown.
+    /// Why the node's LVM, multipath or mdadm settings are unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings_error: Option<String>,
 }
 
 string_enum! {
     /// A structure on a guest's disk that a node's own programs act on.
-    pub enum Signature { PartitionTable = "PartitionTable", LvmLabel = "LVMLabel", LvmPartition = "LVMPartition" }
+    pub enum Signature { PartitionTable = "PartitionTable", LvmLabel = "LVMLabel", LvmPartition = "LVMPartition", RaidMember = "RAIDMember" }
 }
 
 impl DRBDResource {

@@ -7,7 +7,7 @@ use farshore_site_recovery_core::drbd::model::Disk;
 
 use super::devices::{attribute, entries, link_name};
 use super::lvm::Lvm;
-use super::multipath;
+use super::{multipath, settings};
 
 pub(super) fn describe(root: &Path, disk: &Disk, minor: i32) -> BackingDisk {
     let device = disk.device.as_deref().filter(|_| disk.folder.is_none());
@@ -28,12 +28,29 @@ pub(super) fn describe(root: &Path, disk: &Disk, minor: i32) -> BackingDisk {
             Err(error) => found.settings_error = Some(error),
         }
     }
+    match assembles_arrays(root) {
+        Ok(true) => found.taken_with.push(Signature::RaidMember),
+        Ok(false) => {}
+        Err(error) => found.settings_error = Some(error),
+    }
     match Lvm::read(root) {
         Ok(Some(lvm)) => add_lvm(root, &lvm, name, minor, &mut found),
         Ok(None) => {}
         Err(error) => found.settings_error = Some(error),
     }
     found
+}
+
+/// Whether mdadm would assemble a foreign array. It does so without a file too, and `/etc` does not show whether it is installed.
+fn assembles_arrays(root: &Path) -> Result<bool, String> {
+    let text = settings::read(root, "mdadm/mdadm.conf")?
+        .or(settings::read(root, "mdadm.conf")?)
+        .unwrap_or_default();
+    let mut lines = text.lines().map(settings::tokens);
+    let rules = lines.find(|line| line.first() == Some(&"AUTO"));
+    let mut rules = rules.into_iter().flatten();
+    let first = rules.find(|rule| matches!(rule.get(1..), Some("all" | "1.x")));
+    Ok(first.is_none_or(|rule| rule.starts_with('+')))
 }
 
 /// A partition has the queue of its disk.

@@ -74,6 +74,8 @@ pub(super) fn pod_with(root: &Path, pv: &str) -> Option<String> {
 /// The kernel's name of the device below a loop device. No other file is looked at: its file system may hang.
 pub(super) fn below_loop(root: &Path, name: &str) -> Option<String> {
     let file = attribute(root, name, "loop/backing_file")?;
+    // A driver may remove the device file that it has made. The kubelet's binding still leads to the device.
+    let file = file.trim_end_matches(" (deleted)");
     if let Some(name) = file.strip_prefix("/dev/") {
         return Some(name.into());
     }

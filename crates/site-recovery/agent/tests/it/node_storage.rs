@@ -60,12 +60,15 @@ async fn holders_are_found_through_partitions_and_loop_devices() {
         ("dm-0/holders/drbd10", ""),
         ("loop3/loop/backing_file", "/dev/drbd10\n"),
         ("loop3/holders/dm-1", ""),
+        ("loop4/loop/backing_file", "/dev/sdc (deleted)\n"),
+        ("loop4/holders/dm-1", ""),
         ("dm-1/dm/uuid", "LVM-abc"),
         ("dm-1/dm/name", "guest-data\n"),
     ]);
     std::os::unix::fs::symlink("sdb/sdb1", node.path("sys/class/block/sdb1")).unwrap();
     assert_eq!(node.0.holders("/dev/sdb")[0].kind, HolderKind::Array);
     assert_eq!(node.0.holders("/dev/drbd10")[0].name, "guest-data");
+    assert_eq!(node.0.holders("/dev/sdc").len(), 1);
     assert!(node.0.holders("/dev/dm-0").is_empty());
 }
 
@@ -77,7 +80,7 @@ async fn lvm_filters_are_evaluated_as_lvm_does() {
         ("dm-0/queue/logical_block_size", "4096\n"),
     ]);
     assert!(node.backing("/dev/dm-0").settings_error.is_some());
-    node.write("host/etc/hostname", "");
+    node.write("host/etc/mdadm.conf", "AUTO -all");
     assert_eq!(
         node.backing("/dev/dm-0"),
         BackingDisk {
@@ -123,6 +126,20 @@ async fn lvm_filters_are_evaluated_as_lvm_does() {
     assert!(node.backing("/dev/sdb").lvm_scans.is_empty());
     node.write(LVM, "devices { use_devicesfile = 0 }");
     assert_eq!(node.backing("/dev/sdb").taken_with, [Signature::LvmLabel]);
+}
+
+#[tokio::test]
+async fn the_first_matching_rule_of_mdadm_decides() {
+    let node = Node::new().await;
+    for (text, assembles) in [
+        ("# AUTO -all", true),
+        ("AUTO +imsm +1.x -all", true),
+        ("AUTO +imsm homehost -all", false),
+    ] {
+        node.write("host/etc/mdadm/mdadm.conf", text);
+        let taken = node.backing("/dev/sdb").taken_with;
+        assert_eq!(taken.contains(&Signature::RaidMember), assembles, "{text}");
+    }
 }
 
 #[tokio::test]

@@ -66,6 +66,7 @@ pub(super) fn faults(ctx: &RequestContext, only: Option<&str>) -> Vec<String> {
                 let node = node(cluster, side);
                 found.push(match signature {
                     Signature::PartitionTable => format!("Multipath on {node} would map the partitions of {pvc}. {SKIP_KPARTX}"),
+                    Signature::RaidMember => format!("The guest's RAID array on {pvc} could be assembled by {node}. List the node's own arrays in mdadm.conf, and set AUTO -all"),
                     Signature::LvmLabel | Signature::LvmPartition => format!(
                         "LVM on {node} would activate the guest's volume group on {pvc}. Reject {} {FILTER}",
                         own.lvm_scans.join(", ")

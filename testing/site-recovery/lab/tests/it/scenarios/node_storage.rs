@@ -95,6 +95,28 @@ async fn a_planned_failover_stops_no_vm_whose_device_is_held() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn unprotecting_stops_no_vm_whose_device_is_held() {
+    let lab = lab_with_zone().await;
+    let vms = [Vm::new("shop", "db01", 1, 32)];
+    user(&lab).protect("east", &vms, "Online").await.unwrap();
+    user(&lab).vm_runs("east", &vms[0]).await.unwrap();
+    let before = instance_uid(&lab, "east", &vms[0]).await;
+    lab.drbd
+        .change_storage("east", |east| east.device_holder = Some(guests_volume()));
+    request_says(&lab, "db01", WARNS, "guest-data").await;
+    let requests = user(&lab).hub("ProtectionRequest");
+    requests.delete("db01").await.unwrap();
+    request_says(&lab, "db01", ("Unprotected", "False"), "guest-data").await;
+    pass(60).await;
+    assert_eq!(instance_uid(&lab, "east", &vms[0]).await, before);
+
+    lab.drbd
+        .change_storage("east", |east| east.device_holder = None);
+    user(&lab).unprotect(&vms[0]).await.unwrap();
+    user(&lab).vm_runs("east", &vms[0]).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_standby_with_other_sectors_does_not_attach_a_disk_that_joins() {
     let (lab, vms) = lab_with_group().await;
     lab.drbd
