@@ -44,7 +44,8 @@ pub(super) fn follow(ctx: &RequestContext, machine: &mut Value) {
     let mut disks = Vec::from_iter(items(&devices["disks"]).cloned());
     let listed = disks.len();
     // KubeVirt appends a disk for each volume without one. Their order decides the boot disk and the guest's device names.
-    for volume in items(&spec["volumes"]) {
+    // It drops the volume of a finished memory dump, and refuses an instance with a disk that has no volume.
+    for volume in items(&spec["volumes"]).filter(|volume| volume["memoryDump"].is_null()) {
         let mut known = items(&devices["disks"]).chain(items(&devices["filesystems"]));
         if known.all(|device| device["name"] != volume["name"]) {
             disks.push(json!({"name": volume["name"]}));

@@ -77,6 +77,18 @@ fn strict_disks_get_io_threads_on_both_sites_and_the_owner_gets_the_spec_back() 
 }
 
 #[test]
+fn a_memory_dump_gets_no_disk() {
+    let mut world = World::new(observed());
+    world.settle();
+    let dump = json!({"name": "dump", "memoryDump": {"claimName": "dump"}});
+    let all = &mut machine(&mut world, EAST)["spec"]["template"]["spec"]["volumes"];
+    all.as_array_mut().unwrap().insert(0, dump);
+    world.seen.strict = true;
+    world.settle();
+    assert_eq!(devices(&mut world, EAST)["disks"][0]["name"], "root");
+}
+
+#[test]
 fn io_threads_go_with_strict_mode_and_yield_to_a_preference() {
     let changes: [fn(&mut World); 2] = [
         |world| world.seen.strict = false,
