@@ -756,6 +756,17 @@ fn a_test_is_refused_in_strict_mode_and_when_it_comes_from_a_backup() {
 }
 
 #[test]
+fn the_namespace_of_a_hook_is_reported_as_ignored() {
+    let hooks: Value = serde_json::from_str(VERIFY).unwrap();
+    for (spec, ignored) in [(json!({}), false), (json!({ "hooks": hooks }), true)] {
+        let mut world = World::new(spec);
+        world.until(TestPhase::Running);
+        let all = world.status().conditions;
+        assert_eq!(conditions::is_true(&all, "FieldsIgnored"), ignored);
+    }
+}
+
+#[test]
 fn a_deleted_verification_is_not_run_again() {
     let mut world = World::new(json!({ "hooks": serde_json::from_str::<Value>(VERIFY).unwrap() }));
     world.until(TestPhase::Verifying);

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::world::{EAST, WEST, World, claim, observed};
 use crate::drbd::options::Options;
-use crate::protection::{Revision, disks, policy};
+use crate::protection::{Revision, backing, decide, disks, policy, volumes};
 
 fn machine<'a>(world: &'a mut World, cluster: &str) -> &'a mut Value {
     let Seen::Present(vm) = &mut world.side(cluster).vm else {
@@ -148,6 +148,30 @@ fn changed_block_tracking_must_fit_the_state_volume() {
         machine(&mut world, EAST)["status"] = json!({"changedBlockTracking": {"state": state}});
         assert_eq!(validated(&mut world), reason);
         assert_eq!(world.seen.request.volumes().len(), volumes);
+    }
+}
+
+#[test]
+fn tracking_that_is_turned_on_later_is_reported_while_it_may_not_fit() {
+    let mut world = World::new(observed());
+    world.settle();
+    let pvc = volumes::state_backing("db01");
+    let all = &mut world.seen.request.status.as_mut().unwrap().volumes;
+    all[1].size_bytes = 200 << 30;
+    all.push(volumes::protected(
+        volumes::STATE,
+        &pvc,
+        backing::STATE_BYTES,
+        0,
+    ));
+    for (state, reason) in [
+        ("Enabled", Some("ChangedBlockTracking")),
+        ("Disabled", None),
+    ] {
+        machine(&mut world, EAST)["status"] = json!({"changedBlockTracking": {"state": state}});
+        world.seen.request.status = Some(decide(&world.seen, world.now).status);
+        let found = world.says("StateTooSmall").map(|it| it.1);
+        assert_eq!(found.as_deref(), reason);
     }
 }
 

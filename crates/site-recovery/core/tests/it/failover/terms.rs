@@ -78,6 +78,18 @@ fn in_every_state_a_spec_that_was_turned_changes_nothing_but_a_condition() {
 }
 
 #[test]
+fn a_drain_timeout_is_reported_as_ignored() {
+    for seconds in [None, Some(7)] {
+        let mut world = World::new();
+        world.seen.request.spec.drain_timeout_seconds = seconds;
+        world.run();
+        let all = world.status().conditions;
+        let ignored = farshore_common::conditions::is_true(&all, "FieldsIgnored");
+        assert_eq!(ignored, seconds.is_some());
+    }
+}
+
+#[test]
 fn a_spec_that_is_turned_back_is_told_once_and_one_that_stays_turned_is_not_told_again() {
     let mut world = World::new();
     let asked = world.seen.request.spec.clone();
