@@ -3,6 +3,7 @@
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::finalizers;
+use farshore_site_recovery_core::drbd::model::VerifyStep;
 use farshore_site_recovery_core::drbd::node::{Applied, Failure, StateCopy, Step};
 use jiff::Timestamp;
 
@@ -120,6 +121,7 @@ pub(crate) async fn act(
             Step::SuspendIo(resource) => kernel.suspend_io(resource).await?,
             Step::ResumeIo(resource) => kernel.resume_io(resource).await?,
             Step::NewGeneration(resource) => kernel.new_generation(resource).await?,
+            Step::Verify(resource, step) => verify(agent, resource, *step).await?,
             Step::Release(resource) => kernel.release(&whose(resource)).await?,
             Step::EnsureFrontend(index) => {
                 if let Some(volume) = volume(*index) {
@@ -150,4 +152,14 @@ pub(crate) async fn act(
         }
     }
     Ok(())
+}
+
+/// A schedule reaches all resources of the node at once, and each has seen that no comparison runs.
+async fn verify(agent: &Agent, resource: &str, step: VerifyStep) -> Result<(), KernelError> {
+    let _turn = agent.memory.verify_turn.lock().await;
+    let is_busy = agent.kernel.status().await?.iter().any(|s| s.verifying);
+    if is_busy && matches!(step, VerifyStep::Compare(_)) {
+        return Ok(());
+    }
+    agent.kernel.verify(resource, step).await
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use farshore_site_recovery_api::drbd_resource::{BackingDisk, VolumeMode};
 use farshore_site_recovery_core::drbd::link_test::Received;
 use farshore_site_recovery_core::drbd::model::{
-    Conflict, Disk, Holder, ResourceConfig, ResourceState, Series,
+    Conflict, Disk, Holder, ResourceConfig, ResourceState, Series, VerifyStep,
 };
 use futures::future::BoxFuture;
 
@@ -74,6 +74,9 @@ pub trait Kernel: Volumes + Network + Send + Sync {
 
     /// Begins a new data generation on a side without a connection (`drbdsetup new-current-uuid`).
     fn new_generation(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
+
+    /// Begins a step of online verification on a connected Primary. [`ResourceState::verify_step`] then reports it.
+    fn verify(&self, resource: &str, step: VerifyStep) -> Done<'_>;
 
     /// Drops the connection; `connect` restores it.
     fn disconnect(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;

@@ -32,6 +32,8 @@ pub(crate) struct Memory {
     inner: Mutex<Inner>,
     /// Bumped at each change of the kernel.
     pub(crate) kernel: watch::Sender<u64>,
+    /// Held while a verification is begun.
+    pub(crate) verify_turn: tokio::sync::Mutex<()>,
 }
 
 impl Default for Memory {
@@ -39,6 +41,7 @@ impl Default for Memory {
         Self {
             inner: Mutex::default(),
             kernel: watch::Sender::new(0),
+            verify_turn: tokio::sync::Mutex::default(),
         }
     }
 }

@@ -58,6 +58,7 @@ pub(crate) async fn observe(
         anchor: None,
         secret: None,
         volumes: Vec::new(),
+        node_verifies: states.iter().any(|s| s.verifying),
         drained_since: memory.drained_since(&states, now),
         kernel: states
             .into_iter()

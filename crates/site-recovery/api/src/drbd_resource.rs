@@ -196,6 +196,9 @@ pub struct DRBDResourceStatus {
     /// The storage below each volume, and what the node would do with it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backing_disks: Vec<BackingDisk>,
+    /// The result of the last online verification that this side ran as the primary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verification: Option<Verification>,
     /// Name of the pod that keeps the volumes attached to the node (placement).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anchor_pod: Option<String>,
@@ -271,6 +274,20 @@ pub struct DRBDVolumeStatusEntry {
         skip_serializing_if = "Option::is_none"
     )]
     pub backing_pvc: Option<String>,
+}
+
+/// The result of an online verification.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Verification {
+    /// When it was requested.
+    pub requested_at: Time,
+    /// When it had covered every disk. A difference is reported before that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completed_at: Option<Time>,
+    /// Bytes that differ between the replicas.
+    #[serde(default)]
+    pub differing_bytes: i64,
 }
 
 /// The storage below one volume.

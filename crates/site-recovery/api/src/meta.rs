@@ -92,6 +92,10 @@ pub mod annotations {
     pub const OPTIONS: &str = "siterecovery.trilio.io/options";
     /// "true" on a ProtectionRequest in strict mode: writes are acknowledged without the peer, until it is in sync again.
     pub const ALLOW_SINGLE_SITE: &str = "siterecovery.trilio.io/allow-single-site";
+    /// On a ProtectionRequest, `true`: compares the replicas once.
+    pub const VERIFY: &str = "siterecovery.trilio.io/verify";
+    /// On a ProtectionRequest, the primary cluster: overwrites the standby's blocks that a verification found to differ.
+    pub const RESYNC_FROM: &str = "siterecovery.trilio.io/resync-from";
     /// On a node agent's Lease: JSON of what the agent reports of its node.
     pub const NODE_REPORT: &str = "siterecovery.trilio.io/node-report";
     /// On a node agent's Lease: the `address:port` on the other cluster to which the agent measures the link.

@@ -48,4 +48,8 @@ pub struct PolicyAdditionsSpec {
     /// they have the class of the VM's disk. Claims that are bound keep their class.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub metadata_storage_classes: BTreeMap<String, String>,
+    /// When the replicas are compared block by block: a cron expression in UTC, such as `0 2 * * 6`. By default, only on
+    /// request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verify_schedule: Option<String>,
 }

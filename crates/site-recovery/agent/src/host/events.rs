@@ -44,6 +44,16 @@ impl<'a> Event<'a> {
             .find_map(|field| field.strip_prefix(key)?.strip_prefix(':'))
     }
 
+    /// Whether a verification does not survive this. `exists` begins a stream, before which events were missed.
+    pub(super) fn aborts_verification(&self) -> bool {
+        let leaves = |key: &str, good: &[&str]| self.get(key).is_some_and(|v| !good.contains(&v));
+        matches!(self.verb, "exists" | "destroy")
+            || leaves("connection", &["Connected"])
+            || leaves("replication", &["Established", "VerifyS"])
+            || leaves("disk", &["UpToDate"])
+            || leaves("peer-disk", &["UpToDate"])
+    }
+
     /// The resource whose split brain this tells. `initial-split-brain` comes also for one that is then resolved.
     pub fn split_brain(&self) -> Option<&'a str> {
         self.get("name")
@@ -56,6 +66,7 @@ pub(super) async fn listen(drbd: Arc<Drbd>) {
     let mut told = None;
     loop {
         let error = follow(&drbd).await.err();
+        drbd.discard_comparison(None);
         if let Some(error) = error.as_ref().filter(|e| Some(*e) != told.as_ref()) {
             tracing::warn!(%error, "cannot read DRBD's event stream; retrying every {} s", PAUSE.as_secs());
         }
@@ -75,6 +86,9 @@ async fn follow(drbd: &Drbd) -> Result<(), KernelError> {
         if let Some(resource) = Event::parse(&line).and_then(|e| e.split_brain()) {
             tracing::warn!(resource, "split brain");
             drbd.store.history(resource, |h| h.split_brain = true);
+        }
+        if let Some(event) = Event::parse(&line).filter(Event::aborts_verification) {
+            drbd.discard_comparison(event.get("name"));
         }
         drbd.changed.notify_one();
     }

@@ -22,6 +22,7 @@ mod state;
 pub mod status;
 mod store;
 mod transfer;
+mod verify;
 mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +34,7 @@ use std::time::Duration;
 
 use command::Runner;
 use farshore_site_recovery_api::drbd::ReplicationState;
-use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series};
+use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series, VerifyStep};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use ledger::Ledgers;
@@ -93,6 +94,8 @@ struct Drbd {
     ledgers: Ledgers,
     /// The folders in which an image was created since they were last looked at.
     created: std::sync::Mutex<BTreeSet<String>>,
+    /// The last step of online verification, by resource.
+    verify_steps: std::sync::Mutex<BTreeMap<String, VerifyStep>>,
     module: Module,
     changed: Notify,
     syncing: AtomicBool,
@@ -114,6 +117,7 @@ impl Host {
             store: Store::open(folder.clone()).await?,
             ledgers: Ledgers::new(folder),
             created: std::sync::Mutex::default(),
+            verify_steps: std::sync::Mutex::default(),
             runner: Runner::new(options.path.clone(), options.deadline),
             module: Module::new(options.root.clone(), options.load_module),
             changed: Notify::new(),
@@ -189,6 +193,7 @@ impl Drbd {
         let mut state = self
             .store
             .history(&state.name.clone(), |h| h.interpret(state));
+        state.verify_step = self.verify_step(&state);
         if let Some(record) = self.store.record(&state.name) {
             state.backing_bytes = devices::size(&self.options.root, &record.disk);
             state.owner = Some(record.owner);
@@ -257,6 +262,10 @@ impl Kernel for Host {
     fn new_generation(&self, resource: &str) -> Done<'_> {
         let verb = "new-current-uuid";
         self.drbd.on_device(resource.into(), verb).boxed()
+    }
+
+    fn verify(&self, resource: &str, step: VerifyStep) -> Done<'_> {
+        self.drbd.verify(resource.into(), step).boxed()
     }
 
     fn disconnect(&self, resource: &str) -> Done<'_> {

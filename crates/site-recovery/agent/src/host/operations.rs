@@ -23,6 +23,7 @@ impl Drbd {
         let grows = |state: ResourceState| {
             state.role == Role::Primary
                 && state.replication_state == ReplicationState::Established
+                && !state.verifying
                 && state.size_bytes < config.size_bytes
         };
         if self.find(name).await?.is_some_and(grows) {

@@ -98,7 +98,15 @@ impl Resource {
         );
         let bytes = |kib: u64| i64::try_from(kib.saturating_mul(1024)).unwrap_or(i64::MAX);
         let same = 100.0 - 100.0 * differs as f64 / size.max(1) as f64;
-        let done = peer.and_then(|p| p.percent_resync_done).unwrap_or(same);
+        let replication = peer.map_or(ReplicationState::Off, |p| p.replication_state);
+        let verifying = matches!(
+            replication,
+            ReplicationState::VerifyS | ReplicationState::VerifyT
+        );
+        let done = peer
+            .and_then(|p| p.percent_resync_done)
+            .filter(|_| !verifying)
+            .unwrap_or(same);
         ResourceState {
             name: self.name,
             owner: None,
@@ -112,7 +120,13 @@ impl Resource {
             connection_state: connection
                 .map_or(ConnectionState::StandAlone, |c| c.connection_state),
             peer_role: connection.map_or(Role::Unknown, |c| c.peer_role),
-            replication_state: peer.map_or(ReplicationState::Off, |p| p.replication_state),
+            replication_state: if verifying {
+                ReplicationState::Established
+            } else {
+                replication
+            },
+            verifying,
+            verify_step: None,
             peer_disk_state: peer.map_or(DiskState::DUnknown, |p| p.peer_disk_state),
             out_of_sync_bytes: bytes(differs),
             sync_percent: if differs == 0 {
@@ -210,4 +224,34 @@ fn word<T: DeserializeOwned>(event: &Event, key: &str) -> Result<T, String> {
 fn number<T: std::str::FromStr>(event: &Event, key: &str) -> Result<T, String> {
     let value = event.get(key).unwrap_or("0");
     value.parse().map_err(|_| format!("{key} is {value:?}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_that_is_verified_replicates_as_before() {
+        for word in ["VerifyS", "VerifyT"] {
+            let text = format!(
+                "exists resource name:r role:Primary\nexists connection name:r connection:Connected role:Secondary\nexists peer-device name:r replication:{word} peer-disk:UpToDate\nexists -"
+            );
+            let state = parse(&text, Series::V84).unwrap().remove(0);
+            assert!(state.verifying);
+            assert_eq!(state.replication_state, ReplicationState::Established);
+        }
+    }
+
+    #[test]
+    fn a_lost_peer_or_disk_aborts_a_verification() {
+        for (field, aborts) in [
+            ("replication:VerifyS", false),
+            ("replication:Established", false),
+            ("replication:Off", true),
+            ("replication:Established peer-disk:Failed", true),
+        ] {
+            let line = format!("change peer-device name:r {field}");
+            assert_eq!(Event::parse(&line).unwrap().aborts_verification(), aborts);
+        }
+    }
 }

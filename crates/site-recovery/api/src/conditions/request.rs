@@ -106,3 +106,16 @@ pub const NODE_STORAGE_RISK: &str = "NodeStorageRisk";
 pub const STATE_TOO_SMALL: &str = "StateTooSmall";
 /// Reason of `StateTooSmall` and of `Validated=False`: KubeVirt tracks more blocks than that volume has room for.
 pub const CHANGED_BLOCK_TRACKING: &str = "ChangedBlockTracking";
+
+/// The result of online verification.
+pub const REPLICAS_VERIFIED: &str = "ReplicasVerified";
+/// Reason of `ReplicasVerified=True`.
+pub const REPLICAS_EQUAL: &str = "ReplicasEqual";
+/// Reason of `ReplicasVerified=False`, `Synced=False` and `Protected=False`.
+pub const REPLICAS_DIFFER: &str = "ReplicasDiffer";
+/// Reasons of `ReplicasVerified=Unknown`.
+pub const VERIFYING: &str = "Verifying";
+pub const NOT_SCHEDULED: &str = "NotScheduled";
+pub const SCHEDULE_INVALID: &str = "ScheduleInvalid";
+/// Reason of the event about an annotation `resync-from` that does not apply.
+pub const RESYNC_REFUSED: &str = "ResyncRefused";

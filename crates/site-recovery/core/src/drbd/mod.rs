@@ -8,6 +8,7 @@ pub mod node_report;
 pub mod options;
 pub mod res_file;
 pub mod skew;
+pub(crate) mod verification;
 
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::resource as resource_condition;

@@ -6,6 +6,7 @@ use farshore_site_recovery_api::drbd::{
     ConnectionState, DiskState, Protocol, ReplicationState, Role,
 };
 use farshore_site_recovery_api::replication_policy::{NetOptions, ResyncRate};
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// The release series of a DRBD kernel module. They differ in configuration syntax, metadata and commands.
@@ -130,7 +131,7 @@ pub struct ResourceState {
     pub connection_state: ConnectionState,
     /// Role of the peer.
     pub peer_role: Role,
-    /// Replication to the peer.
+    /// Replication to the peer. It is Established during a verification, which changes nothing about it.
     pub replication_state: ReplicationState,
     /// Data of the peer as seen from here.
     pub peer_disk_state: DiskState,
@@ -153,6 +154,21 @@ pub struct ResourceState {
     /// Bytes written to this node's disk since it was attached.
     #[serde(default)]
     pub written_bytes: i64,
+    /// Whether an online verification runs: VerifyS or VerifyT.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub verifying: bool,
+    /// The last step of a verification that was begun, unless it may have been aborted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verify_step: Option<VerifyStep>,
+}
+
+/// A step of online verification for one disk, with the time that identifies its run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum VerifyStep {
+    /// Marks the blocks that differ as out of sync.
+    Compare(Timestamp),
+    /// Copies the marked blocks to the peer.
+    Resync(Timestamp),
 }
 
 impl ResourceState {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::annotations;
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// The options of one side. A resource of release 0.1.0 has none, which is the default.
@@ -25,9 +26,22 @@ pub struct Options {
     /// On the standby: the disk that joins has not passed its checks, and is not attached yet.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub joining_staged: bool,
+    /// On the primary: the verification that is asked for, until it is complete.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verify: Option<VerifyRun>,
     /// By `pvcName` of the volume.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub volumes: BTreeMap<String, VolumeOptions>,
+}
+
+/// One online verification of all disks of a VM.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VerifyRun {
+    /// When it was asked for, in whole seconds.
+    pub at: Timestamp,
+    /// Whether the blocks that differ are overwritten on the standby.
+    #[serde(default)]
+    pub resync: bool,
 }
 
 /// The options of one volume.

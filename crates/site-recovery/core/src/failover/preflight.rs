@@ -653,6 +653,9 @@ fn in_sync(seen: &FailoverContext) -> Option<Obstacle> {
                 bad.push((vm, format!("{what} on {}", side.cluster)));
             }
         }
+        let sides = [&seen.source, &seen.target].map(|side| side.resource(vm).present().copied());
+        let difference = crate::drbd::verification::differing(sides.into_iter().flatten());
+        bad.extend(difference.map(|what| (vm, what)));
         // Before the flip the target is Secondary; a Primary there would mean two writers.
         if is_primary(&seen.target, vm).is_ok() {
             bad.push((vm, format!("already Primary on {}", seen.target.cluster)));

@@ -194,6 +194,7 @@ fn last_findings(seen: &Observed, member: &ProtectionRequest) -> Vec<String> {
         .filter(|c| c.status == "False" && c.reason != reasons::NO_REPLICATION_ADDRESS);
     let found = [
         with(request::DEPENDENCIES_MISSING, "True"),
+        with(request::REPLICAS_VERIFIED, "False"),
         no_node,
         with(request::STANDBY_IN_STEP, "False"),
         with(request::UNREPLICATED_STATE, "True"),

@@ -217,6 +217,20 @@ pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
             list_all(&lost)
         );
     }
+    let differing = seen.members.iter().filter(|m| {
+        m.condition(condition::REPLICAS_VERIFIED)
+            .is_some_and(|c| c.status == "False")
+    });
+    let differing = Vec::from_iter(differing.map(|m| m.vm().to_string()));
+    if !differing.is_empty() {
+        if truth == Truth::False {
+            (truth, why) = (Truth::Unknown, condition::REPLICAS_DIFFER);
+        }
+        sentence = format!(
+            "The replicas differed at the last verification of VM {}. {sentence}",
+            list_all(&differing)
+        );
+    }
     if let Some(warning) = skew_warning(seen) {
         if truth == Truth::False {
             (truth, why) = (Truth::Unknown, condition::DISKS_SKEWED);

@@ -7,7 +7,9 @@ use farshore_site_recovery_api::drbd::ConnectionState;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
-use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, VmRef, names};
+use farshore_site_recovery_api::{
+    DRBDReplicationPolicy, DRBDResource, ProtectionZone, VmRef, names,
+};
 use jiff::Timestamp;
 use kube::ResourceExt;
 
@@ -311,6 +313,13 @@ impl<'a> RequestContext<'a> {
             self.namespace(),
             self.request
         )
+    }
+
+    /// The DRBDResources of the pair that are seen.
+    pub fn resources(&self) -> impl Iterator<Item = &DRBDResource> {
+        [self.s.resource.present(), self.t.resource.present()]
+            .into_iter()
+            .flatten()
     }
 
     /// A cause that is about the DRBDResource on a cluster.

@@ -12,7 +12,7 @@ use farshore_site_recovery_api::protection_request::{DiskStates, ProtectedVolume
 
 use super::context::RequestContext;
 use super::{Side, roles};
-use crate::drbd::volume_lost;
+use crate::drbd::{verification, volume_lost};
 use crate::placement::reasons;
 use crate::{refs, replication};
 
@@ -181,6 +181,9 @@ pub(super) fn of(ctx: &RequestContext, volumes: &[ProtectedVolume], epoch: i64) 
         });
     }
     let split_brain = s.is_split() || t.is_split();
+    if verification::differing(ctx.resources()).is_some() {
+        (in_sync, percent) = (false, percent.min(99));
+    }
     let mut health = Health {
         volumes: seen,
         percent,
@@ -363,6 +366,21 @@ fn trouble(ctx: &RequestContext, health: &Health, epoch: i64) -> Option<Degradat
     if health.in_sync {
         return fault(source, s).or_else(|| fault(target, t));
     }
+    Some(not_in_sync(ctx, health))
+}
+
+/// Why a connected pair is not in sync.
+fn not_in_sync(ctx: &RequestContext, health: &Health) -> Degradation {
+    let (source, s, target) = (ctx.source, ctx.s, ctx.target);
+    let is_up_to_date =
+        |side: &Side| side.status().and_then(|s| s.disk_state) == Some(DiskState::UpToDate);
+    if let Some(cause) = verification::differing(ctx.resources())
+        && is_up_to_date(s)
+        && is_up_to_date(ctx.t)
+    {
+        let advice = "A planned failover is blocked. See the condition ReplicasVerified";
+        return Degradation::new(condition::REPLICAS_DIFFER, cause, s, advice);
+    }
     let volume = health.volumes.iter().find(|v| v.sync_percent != Some(100));
     let cause = volume.map_or("no volume is reported".into(), |v| {
         let states = v.disk_state.clone().unwrap_or_default();
@@ -378,7 +396,7 @@ fn trouble(ctx: &RequestContext, health: &Health, epoch: i64) -> Option<Degradat
             state(states.target)
         )
     });
-    Some(Degradation::new(condition::RESYNCING, cause, s, ""))
+    Degradation::new(condition::RESYNCING, cause, s, "")
 }
 
 /// Whether a side answers and says that it does not hear its peer.

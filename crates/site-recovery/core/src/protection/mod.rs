@@ -52,6 +52,7 @@ mod tests;
 mod unprotect;
 mod validate;
 mod verdict;
+mod verify;
 pub mod volumes;
 
 use std::collections::BTreeMap;
@@ -126,6 +127,9 @@ pub struct Observed {
     /// Its storage class for metadata and state claims, by cluster.
     #[serde(default)]
     pub metadata_classes: BTreeMap<String, String>,
+    /// Its schedule of online verification.
+    #[serde(default)]
+    pub verify_schedule: Option<String>,
     /// Whether the request's namespace or CRD is being deleted; read only while the request is.
     #[serde(default)]
     pub swept: bool,

@@ -109,7 +109,7 @@ pub(crate) fn progress(ctx: &RequestContext, decision: &mut Decision, health: &H
         _ => (condition::RESYNCING, "The disks are not in sync.".into()),
     };
     let bypassed = reason == condition::UNREPLICATED_VOLUME;
-    if !health.in_sync && nothing_differs && !bypassed {
+    if !health.in_sync && nothing_differs && !bypassed && reason != condition::REPLICAS_DIFFER {
         message.push_str(" No block is known to differ, but syncPercent is 100 only when both sides confirm that.");
     }
     ctx.set(

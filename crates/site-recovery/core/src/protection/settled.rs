@@ -18,6 +18,7 @@ use super::report;
 use super::{
     Decision, MOVING, Side, Step, WAITING, backing, block_tracking, dependencies, disk_io, disks,
     join, lost_node, namespace, recoverable, resource, roles, standby, state, strict, validate,
+    verify,
 };
 use crate::placement::BYPASS_CLEARED;
 use crate::{refs, run_state};
@@ -97,7 +98,9 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             .steps
             .extend(resource::changes(ctx, epoch, |which, live, options| {
                 options.strict = strict::is_in_force(ctx, &health, epoch, which, live);
+                options.verify = verify::run(ctx, which);
             }));
+        verify::report(ctx, decision);
         for cluster in [ctx.source, ctx.target] {
             let labels = state::use_replicated(ctx, cluster, &decision.status.volumes);
             decision.steps.extend(labels.into_iter().flatten());

@@ -13,6 +13,7 @@ use super::context::{RequestContext, Which};
 use super::health::Health;
 use super::{Decision, Step, disk_io};
 use crate::drbd::options::Options;
+use crate::drbd::verification::differing;
 
 /// Reason and message of what keeps the mode off although the policy asks for it.
 fn exemption(ctx: &RequestContext) -> Option<(&'static str, &'static str)> {
@@ -91,7 +92,9 @@ pub(super) fn report(ctx: &RequestContext, decision: &mut Decision, health: &Hea
     if let Some((mut reason, message)) = exemption(ctx) {
         let before = conditions::get(&decision.status.conditions, type_);
         let used = before.is_some_and(|c| c.reason == condition::SINGLE_SITE);
-        if reason == condition::SINGLE_SITE_ALLOWED && (used || one_copy(ctx, health).is_some()) {
+        // The resync of a few differing blocks is too short to be seen.
+        let needed = one_copy(ctx, health).is_some() || differing(ctx.resources()).is_some();
+        if reason == condition::SINGLE_SITE_ALLOWED && (used || needed) {
             reason = condition::SINGLE_SITE;
         }
         if used && health.in_sync {

@@ -189,6 +189,7 @@ pub async fn observe(
     let mut seen = Observed {
         strict: added.strict,
         metadata_classes: added.metadata_storage_classes,
+        verify_schedule: added.verify_schedule,
         swept,
         zone_namespace_uid: hub.namespace_uid().await?.to_owned(),
         request,

@@ -16,6 +16,7 @@ impl State {
         self.seek_peers(now);
         let unblocked = self.unblock();
         self.tick(now);
+        self.compare(now);
         self.hear() || lost || unblocked
     }
 
@@ -281,6 +282,8 @@ impl State {
                 silent_since: None,
                 lag: Duration::ZERO,
                 sync: None,
+                verifies_until: None,
+                verify_step: None,
             },
         );
         match verdict {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use farshore_agent::kernel::{Kernel, KernelError};
 use farshore_lab::storage::{Storage, Volume};
-use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series};
+use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series, VerifyStep};
 use futures::future::BoxFuture;
 use serde_json::json;
 use tokio::sync::watch;
@@ -240,6 +240,11 @@ impl Kernel for NodeKernel {
                 Ok(())
             })
         })
+    }
+
+    fn verify(&self, resource: &str, step: VerifyStep) -> BoxFuture<'_, Result<(), KernelError>> {
+        let key = self.key(resource);
+        Box::pin(async move { self.change(|state| state.verify(&key, step)) })
     }
 
     fn disconnect(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {

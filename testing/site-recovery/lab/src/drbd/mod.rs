@@ -21,6 +21,7 @@ mod node_storage;
 mod recorded;
 mod state;
 mod sync;
+mod verify;
 mod volumes;
 
 use std::net::IpAddr;

@@ -9,7 +9,7 @@ use farshore_agent::kernel::KernelError;
 use farshore_lab::storage::{BLOCK_BYTES, Volume};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_core::drbd::link_test::Received;
-use farshore_site_recovery_core::drbd::model::{Holder, ResourceConfig, ResourceState};
+use farshore_site_recovery_core::drbd::model::{Holder, ResourceConfig, ResourceState, VerifyStep};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -109,6 +109,9 @@ pub(crate) struct Connection {
     /// How much later than the timeout that is noticed.
     pub(crate) lag: Duration,
     pub(crate) sync: Option<Resync>,
+    /// When the running verification ends.
+    pub(crate) verifies_until: Option<Instant>,
+    pub(crate) verify_step: Option<VerifyStep>,
 }
 
 /// A running sync.
@@ -362,7 +365,8 @@ impl State {
         let wanted = own.config.size_bytes.unsigned_abs() / BLOCK_BYTES as u64;
         let blocks = room(own).min(room(peer)).min(wanted);
         let connection = own.connection.and_then(|id| self.connections.get(&id));
-        let Some(settled) = connection.filter(|c| c.sync.is_none()) else {
+        let Some(settled) = connection.filter(|c| c.sync.is_none() && c.verifies_until.is_none())
+        else {
             return;
         };
         if own.role != Role::Primary || blocks <= own.blocks {
@@ -642,6 +646,8 @@ impl State {
             no_quorum: own.lacks_quorum(),
             suspended: own.suspended,
             holds_writes: own.holds_writes(),
+            verifying: connection.is_some_and(|c| c.verifies_until.is_some()),
+            verify_step: connection.and_then(|c| c.verify_step),
             written_bytes: (own.written * BLOCK_BYTES as u64) as i64,
         }
     }
@@ -655,6 +661,7 @@ impl State {
                 [
                     c.silent_since.map(|s| s + timeout + c.lag),
                     c.sync.as_ref().map(|s| s.next),
+                    c.verifies_until,
                 ]
             })
             .flatten()
@@ -667,7 +674,7 @@ impl State {
     }
 }
 
-fn refused(key: &Key, why: &str) -> KernelError {
+pub(super) fn refused(key: &Key, why: &str) -> KernelError {
     KernelError::Other(format!("{}: State change failed: {why}", key.1))
 }
 

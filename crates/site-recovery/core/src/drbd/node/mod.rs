@@ -23,6 +23,7 @@ mod strict;
 pub mod taint;
 #[cfg(test)]
 mod tests;
+mod verify;
 mod volume;
 mod watch;
 
@@ -32,7 +33,7 @@ pub use config::{config, problems};
 use farshore_common::conditions::Truth;
 use farshore_common::{Note, meta};
 use farshore_site_recovery_api::drbd::{ReplicationState, Role};
-use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeSpec};
+use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeSpec, Verification};
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::{DRBDResource, names};
 use jiff::Timestamp;
@@ -43,7 +44,7 @@ pub use observed::{
 use serde::Serialize;
 use snapshot_hold::SnapshotHold;
 
-use super::model::{Disk, ResourceConfig};
+use super::model::{Disk, ResourceConfig, VerifyStep};
 use super::options::Options;
 use volume::{join, set_up};
 pub use watch::Watch;
@@ -157,6 +158,8 @@ pub enum Step {
     ResumeIo(String),
     /// Begin a new data generation, so that the next connection begins with a resync.
     NewGeneration(String),
+    /// Begin a step of online verification.
+    Verify(String, VerifyStep),
     /// Create the PV and PVC that the VM uses.
     EnsureFrontend(i32),
     /// Detach and forget.
@@ -215,6 +218,8 @@ struct Plan {
     asks: bool,
     /// The hold that is in force.
     held: Option<Time>,
+    /// A new result of online verification.
+    verification: Option<Verification>,
     requeue: Option<Duration>,
 }
 
@@ -368,6 +373,7 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
         (None, Some(volume)) => join(seen, volume, now, plan),
         (None, None) => {}
     }
+    verify::advance(seen, now, plan);
 }
 
 /// Whether every volume of this side has been UpToDate before: the agent keeps it in the condition.
@@ -378,7 +384,7 @@ pub(crate) fn was_up_to_date(resource: &DRBDResource) -> bool {
 /// Whether a sync of any volume runs.
 fn syncing(seen: &Observed) -> bool {
     use ReplicationState as R;
-    let running = |r: R| !matches!(r, R::Off | R::Established | R::VerifyS | R::VerifyT);
+    let running = |r: R| !matches!(r, R::Off | R::Established);
     seen.kernel
         .values()
         .any(|state| running(state.replication_state))

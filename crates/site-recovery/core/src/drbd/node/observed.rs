@@ -54,6 +54,9 @@ pub struct Observed {
     /// Since when each of the kernel's resources has been [`super::stalled::is_drained`] at every look.
     #[serde(default)]
     pub drained_since: BTreeMap<String, Timestamp>,
+    /// Whether any disk of this node is being verified.
+    #[serde(default)]
+    pub node_verifies: bool,
     /// What [`super::Watch`] has recorded.
     #[serde(default)]
     pub interruption: Option<Interruption>,

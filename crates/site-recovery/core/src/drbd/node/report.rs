@@ -58,6 +58,10 @@ pub(super) fn conclude(seen: &Observed, mut plan: Plan, now: Timestamp) -> Decis
     let mut status = describe(seen, &plan, &before, now);
     status.role_asked_at = plan.asks.then(|| Time(whole_second(seen.found.at)));
     status.backing_disks = backing_disks(seen, &before);
+    status.verification = plan
+        .verification
+        .take()
+        .or_else(|| before.verification.clone());
     pace(seen, &before, &mut status, &mut plan, now);
     status.last_change_time = if status_differs(&before, &status) {
         Some(Time(whole_second(now)))

@@ -119,6 +119,7 @@ pub fn observed() -> Observed {
         trouble: None,
         strict: false,
         metadata_classes: BTreeMap::new(),
+        verify_schedule: None,
         swept: false,
     }
 }

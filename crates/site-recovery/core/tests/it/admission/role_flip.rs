@@ -187,6 +187,7 @@ fn told(
         trouble: None,
         strict: false,
         metadata_classes: [].into(),
+        verify_schedule: None,
         swept: false,
     };
     seen.request.metadata.finalizers = Some(vec![finalizers::UNPROTECT.into()]);

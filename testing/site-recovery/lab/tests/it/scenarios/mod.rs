@@ -41,6 +41,7 @@ mod strict;
 mod test_failover;
 mod unplanned;
 mod unprotecting;
+mod verification;
 mod whole_vm;
 mod wire;
 mod zone;

@@ -1,0 +1,34 @@
+//! What the DRBDResources of a pair record of online verification.
+
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::drbd_resource::Verification;
+
+use super::options::{Options, VerifyRun};
+
+/// The run that this side is asked for and has not completed.
+pub(crate) fn pending(resource: &DRBDResource) -> Option<VerifyRun> {
+    let completed = latest([resource]).filter(|v| v.completed_at.is_some());
+    let run = Options::of(resource).verify?;
+    completed
+        .is_none_or(|v| v.requested_at.0 != run.at)
+        .then_some(run)
+}
+
+/// The newest result. It stays on the side that was the primary then.
+pub(crate) fn latest<'a>(
+    sides: impl IntoIterator<Item = &'a DRBDResource>,
+) -> Option<&'a Verification> {
+    let all = sides
+        .into_iter()
+        .filter_map(|r| r.status.as_ref()?.verification.as_ref());
+    all.max_by_key(|v| v.requested_at.0)
+}
+
+/// The difference that the newest result has, as a clause.
+pub(crate) fn differing<'a>(sides: impl IntoIterator<Item = &'a DRBDResource>) -> Option<String> {
+    let found = latest(sides).filter(|v| v.differing_bytes > 0)?;
+    let bytes = farshore_common::words::bytes(found.differing_bytes);
+    Some(format!(
+        "verification found a difference of at least {bytes}"
+    ))
+}

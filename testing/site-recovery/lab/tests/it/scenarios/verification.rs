@@ -1,0 +1,141 @@
+//! Online verification of the replicas.
+
+use farshore_lab::objects::condition;
+use farshore_site_recovery_api::meta::annotations::{ALLOW_SINGLE_SITE, RESYNC_FROM, VERIFY};
+use farshore_site_recovery_api::names;
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use serde_json::{Value, json};
+
+use super::{assert_no_data_loss, instance_uid, lab_with_group, pass, port, request_says, user};
+
+const EQUAL: (&str, &str) = ("ReplicasVerified", "True");
+const DIFFER: (&str, &str) = ("ReplicasVerified", "False");
+const UNKNOWN: (&str, &str) = ("ReplicasVerified", "Unknown");
+
+async fn annotate(lab: &SiteRecoveryLab, key: &str, value: &str) {
+    let patch = json!({"metadata": {"annotations": {key: value}}});
+    user(lab)
+        .hub("ProtectionRequest")
+        .patch("db01", patch)
+        .await
+        .unwrap();
+}
+
+async fn set_policy(lab: &SiteRecoveryLab, spec: Value) {
+    let policies = user(lab).hub("DRBDReplicationPolicy");
+    policies
+        .patch("metro-default", json!({"spec": spec}))
+        .await
+        .unwrap();
+}
+
+async fn reason(lab: &SiteRecoveryLab, type_: &str) -> Value {
+    let request = user(lab)
+        .hub("ProtectionRequest")
+        .get("db01")
+        .await
+        .unwrap();
+    condition(&request, type_)["reason"].clone()
+}
+
+async fn find_difference(lab: &SiteRecoveryLab) {
+    lab.drbd
+        .corrupt("west", names::minor(port(lab, "db01", 1).await.into()));
+    annotate(lab, VERIFY, "true").await;
+    request_says(lab, "db01", DIFFER, "resync-from=east").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_difference_blocks_a_planned_failover_until_it_is_resynced_on_request() {
+    let (lab, vms) = lab_with_group().await;
+    let before = instance_uid(&lab, "east", &vms[0]).await;
+    find_difference(&lab).await;
+    request_says(&lab, "db01", ("Recoverable", "False"), "").await;
+    let manifest = user(&lab).failover_manifest("refused", "shop", "west");
+    user(&lab).apply("hub", &manifest).await.unwrap();
+    let ended = user(&lab).failover_ended("refused").await.unwrap();
+    let message = ended.status.unwrap().message.unwrap();
+    assert!(message.contains("verification found"), "{message}");
+    assert_eq!(instance_uid(&lab, "east", &vms[0]).await, before);
+
+    annotate(&lab, RESYNC_FROM, "west").await;
+    pass(60).await;
+    assert_eq!(reason(&lab, "Protected").await, "ReplicasDiffer");
+    annotate(&lab, RESYNC_FROM, "east").await;
+    request_says(&lab, "db01", ("Recoverable", "True"), "").await;
+    annotate(&lab, VERIFY, "true").await;
+    request_says(&lab, "db01", UNKNOWN, "Verifying").await;
+    request_says(&lab, "db01", EQUAL, "").await;
+    assert_no_data_loss(&lab, "west", &vms).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unplanned_failover_reports_the_difference() {
+    let (lab, _) = lab_with_group().await;
+    find_difference(&lab).await;
+    lab.set_site("east", false).await.unwrap();
+    pass(60).await;
+    let ended = user(&lab)
+        .fail_over_unplanned("lost", "shop", "west")
+        .await
+        .unwrap();
+    let status = json!(ended.status).to_string();
+    assert!(status.contains("The replicas differ"), "{status}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_strict_vm_is_resynced_only_with_permission_and_is_strict_again_afterwards() {
+    let (lab, _) = lab_with_group().await;
+    set_policy(&lab, json!({"strict": true})).await;
+    request_says(&lab, "db01", ("Strict", "True"), "No write").await;
+    find_difference(&lab).await;
+    annotate(&lab, RESYNC_FROM, "east").await;
+    pass(60).await;
+    request_says(&lab, "db01", DIFFER, ALLOW_SINGLE_SITE).await;
+    assert_eq!(reason(&lab, "Strict").await, "Enforced");
+    annotate(&lab, ALLOW_SINGLE_SITE, "true").await;
+    request_says(&lab, "db01", EQUAL, "").await;
+    request_says(&lab, "db01", ("Strict", "True"), "No write").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_interrupted_verification_starts_over() {
+    let (lab, _) = lab_with_group().await;
+    lab.drbd
+        .corrupt("west", names::minor(port(&lab, "db01", 0).await.into()));
+    annotate(&lab, VERIFY, "true").await;
+    request_says(&lab, "db01", UNKNOWN, "Verifying").await;
+    pass(3).await;
+    lab.drbd.link(false);
+    pass(60).await;
+    assert_eq!(reason(&lab, "ReplicasVerified").await, "Verifying");
+    lab.drbd.link(true);
+    request_says(&lab, "db01", DIFFER, "").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_schedule_starts_runs_and_a_node_verifies_one_disk_at_a_time() {
+    let (lab, _) = lab_with_group().await;
+    set_policy(&lab, json!({"net": {"verifyAlgorithm": "sha256"}})).await;
+    request_says(&lab, "db01", UNKNOWN, "Set spec.verifySchedule").await;
+    set_policy(&lab, json!({"verifySchedule": "weekly"})).await;
+    request_says(&lab, "db01", UNKNOWN, "is invalid").await;
+    set_policy(&lab, json!({"verifySchedule": "*/3 * * * *"})).await;
+    let request = user(&lab)
+        .hub("ProtectionRequest")
+        .get("db01")
+        .await
+        .unwrap();
+    let kernel = lab
+        .drbd
+        .kernel("east", request["status"]["sourceNode"].as_str().unwrap());
+    let mut most = 0;
+    for _ in 0..60 {
+        pass(5).await;
+        let states = kernel.status().await.unwrap();
+        most = states.iter().filter(|s| s.verifying).count().max(most);
+        assert_eq!(reason(&lab, "Protected").await, "InSync");
+    }
+    assert_eq!(most, 1);
+    request_says(&lab, "db01", EQUAL, "").await;
+}
