@@ -63,6 +63,7 @@ pub enum Step {
     FixNodes,
     Enlarge,
     TestFailover,
+    Verify,
     StrictFailover,
     GuestFailback,
     UnprotectGuest,
@@ -100,6 +101,7 @@ pub fn steps(variant: Variant) -> &'static [Step] {
             FixNodes,
             Enlarge,
             TestFailover,
+            Verify,
             StrictFailover,
             GuestFailback,
             UnprotectGuest,
@@ -254,6 +256,7 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::StartDomain => libvirt::start().await,
         Step::ProtectDomain => libvirt::protect().await,
         Step::DomainFailover => libvirt::fail_over().await,
+        Step::Verify => storage::verify().await,
         Step::LimitCpu => limit_cpu().await,
         Step::SlowFailover => {
             progress("  Every API server answers 3 s late");

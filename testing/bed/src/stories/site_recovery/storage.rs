@@ -70,7 +70,7 @@ pub async fn protect() -> anyhow::Result<()> {
     }
     nodes::run(
         East.first_node(),
-        "dmsetup remove guest-data 35000000000000001-part1",
+        "udevadm settle && dmsetup remove guest-data 35000000000000001-part1",
     )
     .await?;
     reported(REQUEST, "Protected", Some(true), &[]).await?;
@@ -148,6 +148,30 @@ pub async fn test_failover() -> anyhow::Result<()> {
     .await?;
     protected_on(East).await?;
     checks::same_instances(&instances)
+}
+
+/// A block of the standby is damaged below DRBD. A verification must find it, and a resync restore it.
+pub async fn verify() -> anyhow::Result<()> {
+    let annotate =
+        "kubectl -n dr-metro annotate --overwrite protectionrequest app01 siterecovery.trilio.io";
+    command(&format!("{annotate}/verify=true")).await?;
+    reported(REQUEST, "ReplicasVerified", Some(true), &[]).await?;
+    let disk = APP[0].backing(West).await?;
+    let damage = format!(
+        "dd if=/dev/zero of={} bs=4k seek=257 count=1 oflag=direct",
+        disk.device
+    );
+    nodes::run(disk.node, &damage).await?;
+    ensure!(
+        APP[0].count(&disk).await? == 1,
+        "the second block is not damaged"
+    );
+    command(&format!("{annotate}/verify=true")).await?;
+    reported(REQUEST, "ReplicasVerified", Some(false), &["resync-from"]).await?;
+    reported(REQUEST, "Recoverable", Some(false), &[]).await?;
+    command(&format!("{annotate}/resync-from=east")).await?;
+    reported(REQUEST, "Recoverable", Some(true), &[]).await?;
+    protected_on(East).await
 }
 
 /// A suspended device blocks the thread that submits to it. That is QEMU's main thread, until the VM's next start.
