@@ -51,6 +51,14 @@ spec:
                     - External
                     type: string
                 type: object
+              metadataStorageClasses:
+                additionalProperties:
+                  type: string
+                description: >-
+                  Storage class of the small claims for DRBD's metadata and for TPM and EFI
+                  state, by the cluster's name. By default they have the class of the VM's disk. Claims
+                  that are bound keep their class.
+                type: object
               net:
                 default:
                   connectIntervalSeconds: 10
@@ -187,13 +195,17 @@ spec:
               strict:
                 description: "Acknowledges no write on one site alone: without its peer, a VM's writes wait until a cut link is back or you set the annotation `siterecovery.trilio.io/allow-single-site` on its ProtectionRequest. Needs DRBD 9."
                 type: boolean
+              verifySchedule:
+                description: "When the replicas are compared block by block: a cron expression in UTC, such as `0 2 * * 6`. By default, only on request."
+                nullable: true
+                type: string
             type: object
           status:
             description: Use of the policy.
             nullable: true
             properties:
               conditions:
-                description: "Conditions: `Accepted`."
+                description: "Conditions: `Accepted`, and `FieldsIgnored` while it applies."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

@@ -354,6 +354,55 @@ spec:
                 description: Name of the pod that keeps the volumes attached to the node (placement).
                 nullable: true
                 type: string
+              backingDisks:
+                description: The storage below each volume, and what the node would do with it.
+                items:
+                  description: The storage below one volume.
+                  properties:
+                    lvmScans:
+                      description: The devices through which the node's LVM reads the disk.
+                      items:
+                        type: string
+                      type: array
+                    pvcName:
+                      default: ""
+                      description: The PVC of the data.
+                      type: string
+                    sectorBytes:
+                      description: Logical sector size in bytes.
+                      format: int64
+                      nullable: true
+                      type: integer
+                    settingsError:
+                      description: Why the node's LVM, multipath or mdadm settings are unknown.
+                      nullable: true
+                      type: string
+                    signatures:
+                      description: >-
+                        What the guest has written to the disk. Only the source reports it, until
+                        replication is set up.
+                      items:
+                        description: A structure on a guest's disk that a node's own programs act on.
+                        enum:
+                        - PartitionTable
+                        - LVMLabel
+                        - LVMPartition
+                        - RAIDMember
+                        type: string
+                      type: array
+                    takenWith:
+                      description: The signatures for which the node's multipath, LVM or mdadm would take the disk.
+                      items:
+                        description: A structure on a guest's disk that a node's own programs act on.
+                        enum:
+                        - PartitionTable
+                        - LVMLabel
+                        - LVMPartition
+                        - RAIDMember
+                        type: string
+                      type: array
+                  type: object
+                type: array
               backingUIDs:
                 additionalProperties:
                   type: string
@@ -632,6 +681,27 @@ spec:
                 description: Whether the kernel reported split brain.
                 nullable: true
                 type: boolean
+              verification:
+                description: The result of the last online verification that this side ran as the primary.
+                nullable: true
+                properties:
+                  completedAt:
+                    description: When it had covered every disk. A difference is reported before that.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  differingBytes:
+                    default: 0
+                    description: Bytes that differ between the replicas.
+                    format: int64
+                    type: integer
+                  requestedAt:
+                    description: When it was requested.
+                    format: date-time
+                    type: string
+                required:
+                - requestedAt
+                type: object
               volumes:
                 description: State of each volume.
                 items:

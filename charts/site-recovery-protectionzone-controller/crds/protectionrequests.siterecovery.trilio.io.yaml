@@ -110,7 +110,9 @@ spec:
                   rule: self == oldSelf
               rpo:
                 default: 0
-                description: Recovery point objective in seconds; 0 with protocol C.
+                description: >-
+                  Has no effect, and must be 0 with protocol C. The objective is the
+                  ProtectionGroup's `spec.sla.rpoTargetSeconds`.
                 format: int64
                 minimum: 0.0
                 type: integer
@@ -162,7 +164,7 @@ spec:
                 description: Whether the VM bypassed DRBD or was recreated. A full resync is then required.
                 type: boolean
               conditions:
-                description: "Conditions: Validated, DRBDCreated, Synced, Protected, Recoverable, Connected, SplitBrain, StandbyInStep. Present only while they apply: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing, DependenciesDiffer, UnreplicatedState, NodeLost, StandbyNodeLost, Strict, VMStopped, RolledBack, Unprotected."
+                description: "Conditions: Validated, DRBDCreated, Synced, Protected, Recoverable, Connected, SplitBrain, StandbyInStep. Present only while they apply: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing, DependenciesDiffer, UnreplicatedState, NodeLost, StandbyNodeLost, Strict, VMStopped, RolledBack, Unprotected, StateTooSmall, FieldsIgnored."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

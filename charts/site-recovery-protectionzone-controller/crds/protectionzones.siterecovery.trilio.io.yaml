@@ -374,9 +374,10 @@ spec:
                       description: >-
                         An image with the nodes' kernel headers, which RHEL CoreOS needs to build the
                         module. On OpenShift, use the output of `oc adm release info
-                        --image-for=driver-toolkit`.
+                        --image-for=driver-toolkit`. For nodes with different kernels, as during an upgrade, list several
+                        images, separated by commas.
                       nullable: true
-                      pattern: ^[A-Za-z0-9][A-Za-z0-9._:/@-]{0,510}$
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._:/@-]{0,510}(,[A-Za-z0-9][A-Za-z0-9._:/@-]{0,510})*$
                       type: string
                     enabled:
                       default: false
