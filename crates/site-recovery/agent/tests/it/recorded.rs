@@ -43,7 +43,7 @@ fn every_recorded_status_is_read() {
         for (situation, text) in statuses(series) {
             for s in parse(text, series).unwrap_or_else(|e| panic!("{situation}: {e}")) {
                 table += &format!(
-                    "{series:?} {situation:<36} {}/{} {} {} {}/{}, {} of {} bytes differ, {} %\n",
+                    "{series:?} {situation:<36} {}/{} {} {} {}/{}, {} of {} bytes differ, {} %{}\n",
                     s.role,
                     s.peer_role,
                     s.connection_state,
@@ -52,7 +52,8 @@ fn every_recorded_status_is_read() {
                     s.peer_disk_state,
                     s.out_of_sync_bytes,
                     s.size_bytes,
-                    s.sync_percent
+                    s.sync_percent,
+                    if s.verifying { ", verifying" } else { "" }
                 );
             }
         }

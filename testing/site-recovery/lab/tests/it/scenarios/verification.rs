@@ -55,7 +55,7 @@ async fn a_difference_blocks_a_planned_failover_until_it_is_resynced_on_request(
     user(&lab).apply("hub", &manifest).await.unwrap();
     let ended = user(&lab).failover_ended("refused").await.unwrap();
     let message = ended.status.unwrap().message.unwrap();
-    assert!(message.contains("verification found"), "{message}");
+    assert!(message.contains("ReplicasDiffer"), "{message}");
     assert_eq!(instance_uid(&lab, "east", &vms[0]).await, before);
 
     annotate(&lab, RESYNC_FROM, "west").await;
@@ -130,7 +130,8 @@ async fn only_a_schedule_starts_runs_and_a_node_verifies_one_disk_at_a_time() {
         .drbd
         .kernel("east", request["status"]["sourceNode"].as_str().unwrap());
     let mut most = 0;
-    for _ in 0..60 {
+    // A settled request is looked at every five minutes.
+    for _ in 0..90 {
         pass(5).await;
         let states = kernel.status().await.unwrap();
         most = states.iter().filter(|s| s.verifying).count().max(most);
