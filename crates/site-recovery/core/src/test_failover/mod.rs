@@ -436,10 +436,13 @@ fn go_on(ctx: &TestContext, decision: &mut Decision) {
                 decision.steps.extend(steps);
                 decision.requeue = Some(MOVING);
                 let Some(line) = line else { return };
-                let step = Problem::new(format!("{line} on {}", ctx.target), why).run(format!(
-                    "kubectl --context {} -n {} get vm,pvc,volumesnapshot",
-                    ctx.target, ctx.namespace
-                ));
+                // The first snapshots are in the VMs' own namespaces.
+                let scope = match phase {
+                    Pending | Snapshotting => "get volumesnapshot -A".into(),
+                    _ => format!("-n {} get vm,pvc,volumesnapshot", ctx.namespace),
+                };
+                let step = Problem::new(format!("{line} on {}", ctx.target), why)
+                    .run(format!("kubectl --context {} {scope}", ctx.target));
                 let message = message::progress(
                     step,
                     ctx.seen.trouble.as_ref(),

@@ -443,7 +443,7 @@ fn snapshots_that_were_not_cut_within_a_hold_are_made_anew() {
         world.round(usize::MAX);
     }
     // The manager is away until the hold is over, and the driver cuts late.
-    world.now += SignedDuration::from_secs(70);
+    world.now += SignedDuration::from_secs(130);
     world.cuts = true;
     world.settle();
     let late = world.torn;
@@ -456,6 +456,21 @@ fn snapshots_that_were_not_cut_within_a_hold_are_made_anew() {
         .filter(|s| matches!(s, Step::Delete { kind, .. } if kind == SNAPSHOT.kind))
         .count();
     assert_eq!(deleted, late);
+}
+
+#[test]
+fn a_hold_lasts_for_a_driver_that_cuts_the_four_disks_of_a_node_in_turn() {
+    let mut world = World::new(json!({}));
+    world.cuts = false;
+    while world.objects(SNAPSHOT).is_empty() {
+        world.round(usize::MAX);
+    }
+    let status = json!(world.status()).to_string();
+    assert!(status.contains("get volumesnapshot -A"), "{status}");
+    world.now += SignedDuration::from_secs(4 * 20);
+    world.cuts = true;
+    world.until(TestPhase::Running);
+    assert_eq!(world.torn, 0);
 }
 
 #[test]
