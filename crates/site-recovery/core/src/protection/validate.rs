@@ -328,6 +328,9 @@ fn standby_side(
             .claim(pvc)
             .is_some_and(|claim| !backing::made(ctx, claim))
     });
+    // Those of a request that was just deleted stay until the kubelet has released them.
+    let mut claims = foreign.clone().filter_map(|pvc| ctx.t.claim(pvc));
+    let are_leaving = claims.all(|claim| claim.metadata.deletion_timestamp.is_some());
     let foreign: Vec<String> = foreign
         .map(|pvc| format!("{}/{pvc}", ctx.vm.namespace))
         .collect();
@@ -362,18 +365,21 @@ fn standby_side(
     there.extend(
         (!foreign.is_empty()).then(|| format!("PersistentVolumeClaim {}", words::list(&foreign))),
     );
+    let there = there.join(" with ");
+    let look = format!("kubectl --context {target} -n {namespace} get vm,vmi,pvc");
+    if are_leaving && other.is_none_or(|vm| vm["metadata"]["deletionTimestamp"].is_string()) {
+        let cause = format!("{there} is still being deleted on {target}");
+        return wait(condition::VOLUME_NOT_READY, not_yet(cause).run(look));
+    }
     refuse(
         "StandbyNameTaken",
-        cannot(format!(
-            "{} already exists on {target}",
-            there.join(" with ")
-        ))
+        cannot(format!("{there} already exists on {target}"))
         .advise("Nothing there was changed. Check first whether it holds the newest data. Delete it if you do not need it")
         .advise(format!(
             "If it is an old replica of this VM, `{}` overwrites it and makes it the standby, sending only the differences",
             ctx.annotate_command(annotations::REUSE_STANDBY, "true")
         ))
-        .run(format!("kubectl --context {target} -n {namespace} get vm,vmi,pvc")),
+        .run(look),
     )
 }
 

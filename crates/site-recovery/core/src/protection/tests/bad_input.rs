@@ -41,7 +41,7 @@ type Change = fn(&mut Observed);
 
 #[test]
 fn bad_input_lands_in_a_condition_that_says_what_to_do() {
-    let cases: [(&str, Change); 25] = [
+    let cases: [(&str, Change); 26] = [
         ("all is well", |_| {}),
         ("zone not validated", |s| {
             let zone = s.zone.as_mut().unwrap().status.as_mut().unwrap();
@@ -139,6 +139,13 @@ fn bad_input_lands_in_a_condition_that_says_what_to_do() {
         }),
         ("a VM of that name on the standby side", |s| {
             s.sides.get_mut(WEST).unwrap().vm = Seen::Present(machine())
+        }),
+        ("the claim of an earlier request is being deleted", |s| {
+            let metadata =
+                json!({"name": "db01-root", "deletionTimestamp": "2026-01-01T00:00:00Z"});
+            let claim = serde_json::from_value(json!({"metadata": metadata})).unwrap();
+            let claims = &mut s.sides.get_mut(WEST).unwrap().pvcs;
+            claims.insert("db01-root".into(), Seen::Present(claim));
         }),
         ("no default policy", |s| s.policies.clear()),
         ("a name that no label can have", |s| {
