@@ -465,9 +465,10 @@ fn a_hold_lasts_for_a_driver_that_cuts_the_four_disks_of_a_node_in_turn() {
     while world.objects(SNAPSHOT).is_empty() {
         world.round(usize::MAX);
     }
+    world.now += SignedDuration::from_secs(4 * 20);
+    world.round(usize::MAX);
     let status = json!(world.status()).to_string();
     assert!(status.contains("get volumesnapshot -A"), "{status}");
-    world.now += SignedDuration::from_secs(4 * 20);
     world.cuts = true;
     world.until(TestPhase::Running);
     assert_eq!(world.torn, 0);
