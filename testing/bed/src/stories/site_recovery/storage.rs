@@ -110,7 +110,7 @@ pub async fn test_failover() -> anyhow::Result<()> {
     let (before, instances) = (ledger::read()?, checks::instances()?);
     let volumes = async || nodes::run(West.first_node(), "lvs --noheadings -o lv_name bed").await;
     let replicas = volumes().await?;
-    command("kubectl dr test pg/shop --no-isolation --yes --wait").await?;
+    command("kubectl dr test pg/shop --no-isolation --yes --wait --timeout 30m").await?;
     let mut counts = Vec::new();
     for disk in APP.map(disks::Disk::name) {
         let found = until(&format!("the test VM to write to {disk}"), async || {
