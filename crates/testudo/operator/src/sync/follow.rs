@@ -158,7 +158,7 @@ async fn read_standby(
                 seen.standby.insert(id, Seen::Present(object));
             }
         }
-        if seen.deletes {
+        if seen.may_delete() {
             let claims = standby.view::<Claim>(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
             seen.claims.extend(claims.list("").await?);
         }

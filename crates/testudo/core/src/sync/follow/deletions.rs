@@ -1,5 +1,5 @@
 //! Objects that have left the backup. A deletion at the source may be the disaster, so they are only named, unless the user
-//! has opted in and every doubt is excluded.
+//! has opted in or it is routine, and every doubt is excluded.
 
 use std::collections::BTreeSet;
 
@@ -7,9 +7,11 @@ use farshore_common::object::{Owner, is_deleted, items, namespace, owners, text,
 use farshore_common::{CauseKind, Note, Seen};
 use serde_json::Value;
 
-use super::record::{self, Id, list, saved};
+use super::churn::is_routine;
+use super::record::{self, Id, JOBS, list, saved};
 use super::{Decision, Observed, Step};
-use crate::app_restore::is_restored_by;
+use crate::app_restore::{is_restored_by, skeleton};
+use crate::kinds;
 
 const STATEFUL_SETS: &str = "statefulsets.apps";
 /// The workloads whose absence makes a backup an empty one.
@@ -91,7 +93,9 @@ fn objection(seen: &Observed, emptied: &BTreeSet<&str>, id: &Id) -> Option<&'sta
         Some("the whole application has left the backup")
     } else if takes_a_claim(seen, id, live) {
         Some("a PVC could be deleted with it")
-    } else if live["spec"]["replicas"].as_i64() > Some(0) {
+    } else if live["spec"]["replicas"].as_i64() > Some(0)
+        || (id.resource == JOBS && skeleton::replicas(kinds::JOB, live) > 0)
+    {
         Some("it is running")
     } else {
         None
@@ -100,7 +104,7 @@ fn objection(seen: &Observed, emptied: &BTreeSet<&str>, id: &Id) -> Option<&'sta
 
 pub(super) fn deletable(seen: &Observed) -> Vec<Id> {
     let (mut all, emptied) = (stale(seen), emptied(seen));
-    all.retain(|id| seen.deletes && objection(seen, &emptied, id).is_none());
+    all.retain(|id| (seen.deletes || is_routine(seen, id)) && objection(seen, &emptied, id).is_none());
     all
 }
 
@@ -124,8 +128,13 @@ pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
             (source, seen.source.get(&id).and_then(Seen::unknown)),
             (cluster, seen.refused.get(&id)),
         ];
+        let routine = is_routine(seen, &id);
         for (cluster, cause) in failures {
-            if cause.is_some_and(|cause| cause.kind == CauseKind::Forbidden) {
+            let is_forbidden = cause.is_some_and(|cause| cause.kind == CauseKind::Forbidden);
+            if is_forbidden && routine {
+                // They would fill the record, and each costs a request in every sync.
+                out.record.objects.remove(&id);
+            } else if is_forbidden {
                 grant.get_or_insert(format!(
                     "Testudo lacks the permission to follow {} on cluster {cluster}, and lists them until it has it. Run: {}",
                     id.resource,
@@ -133,7 +142,7 @@ pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
                 ));
             }
         }
-        if !seen.deletes {
+        if !seen.deletes && !routine {
             left.push(object);
             continue;
         }
@@ -149,11 +158,11 @@ pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
                 out.record.objects.remove(&id);
                 let uid = text(&live["metadata"]["uid"]);
                 out.steps.push((id, Step::Delete(uid.into())));
-                deleted.push(object);
+                deleted.extend((!routine).then_some(object));
                 continue;
             }
         };
-        left.push(format!("{object} ({why})"));
+        left.extend((!routine).then(|| format!("{object} ({why})")));
     }
     if !deleted.is_empty() {
         let news = format!(

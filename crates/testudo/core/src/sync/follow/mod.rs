@@ -2,6 +2,7 @@
 //! ServiceAccount, and takes a refused update for a warning. After each restore the standby follows, or the difference is
 //! named.
 
+mod churn;
 mod deletions;
 mod namespaces;
 mod outdated;
@@ -41,7 +42,7 @@ pub struct Observed {
     pub deletes: bool,
     /// The standby's workloads, Services and Ingresses, and the objects of [`Self::to_read`].
     pub standby: BTreeMap<Id, Seen<Value>>,
-    /// The standby's PVCs. Read only if it [`Self::deletes`].
+    /// The standby's PVCs. Read only if it [`Self::may_delete`].
     pub claims: Vec<Claim>,
     /// What the source has of [`Self::to_confirm`].
     pub source: BTreeMap<Id, Seen<()>>,
@@ -82,7 +83,7 @@ pub fn decide(seen: &Observed) -> Decision {
     let found = [
         deletions::follow(seen, &mut out),
         [
-            outdated::find(seen, &mut out.record),
+            outdated::follow(seen, &mut out),
             outdated::without_backends(seen),
         ]
         .concat(),
@@ -105,6 +106,11 @@ impl Observed {
         all.extend(self.record.objects.keys().filter(is_compared).cloned());
         all.extend(outdated::unselected_endpoints(self));
         all.into_iter().collect()
+    }
+
+    /// Whether anything could be deleted.
+    pub fn may_delete(&self) -> bool {
+        self.deletes || (self.record.gone(&self.contents).iter()).any(|id| churn::is_routine(self, id))
     }
 
     /// The objects that are deleted on the standby if the source has none of their names.

@@ -1,19 +1,18 @@
 //! Objects that are on the standby in an older form.
 
 use farshore_common::object::{items, name, path, text};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::Observed;
 use super::namespaces::{is_assigned, metadata};
-use super::record::{ACCOUNTS, Fields, Id, Record, actions, list};
+use super::record::{ACCOUNTS, Fields, Id, JOBS, actions, list};
+use super::{Decision, Observed, Step};
 use crate::app_restore::{digest, endpoints, skeleton};
 
-const JOBS: &str = "jobs.batch";
 const AUTOMOUNT: &str = "automountServiceAccountToken";
 
-/// Returns the sentences about them.
-pub(super) fn find(seen: &Observed, record: &mut Record) -> Vec<String> {
-    let cluster = &seen.restore.cluster;
+/// Updates the ServiceAccounts, and returns the sentences about what stays outdated.
+pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
+    let (cluster, record) = (&seen.restore.cluster, &mut out.record);
     // The update of a Job is refused even if nothing has changed, since its selector has.
     let mut outdated: Vec<String> = (actions(&seen.results).into_iter())
         .filter(|((kind, _), action)| *action == "failed" && *kind != "batch/v1/Job")
@@ -47,7 +46,11 @@ pub(super) fn find(seen: &Observed, record: &mut Record) -> Vec<String> {
     for account in seen.contents.resource(ACCOUNTS) {
         let id = Id::of(ACCOUNTS, account);
         if let Some(entry) = record.objects.get_mut(&id) {
-            let keys = behind(seen, account, seen.live(&id), &mut entry.fields);
+            let (ours, keys) = behind(seen, &id, account, &mut entry.fields);
+            if let Some(live) = seen.live(&id).filter(|_| !ours.is_empty()) {
+                let patch = update(account, live, &ours);
+                out.steps.push((id.clone(), Step::Patch(patch)));
+            }
             if !keys.is_empty() {
                 outdated.push(format!(
                     "ServiceAccount {} ({})",
@@ -101,23 +104,48 @@ fn fields(account: &Value) -> Fields {
     fields
 }
 
-/// The fields of a ServiceAccount that Velero's merge has left behind: it changes and removes none.
+/// The merge patch that gives these of a ServiceAccount's [`fields`] the values of the backup.
+fn update(saved: &Value, live: &Value, keys: &[String]) -> Value {
+    let mut patch = json!({"metadata": {"resourceVersion": live["metadata"]["resourceVersion"]}});
+    for key in keys {
+        match key.split_once(' ') {
+            Some(("imagePullSecret", _)) => {
+                let kept = items(&live["imagePullSecrets"])
+                    .filter(|it| !keys.contains(&format!("imagePullSecret {}", text(&it["name"]))));
+                patch["imagePullSecrets"] = Value::Array(kept.cloned().collect());
+            }
+            Some((map, key)) => {
+                let map = format!("{map}s");
+                patch["metadata"][&map][key] = saved["metadata"][&map][key].clone();
+            }
+            None => patch[AUTOMOUNT] = saved[AUTOMOUNT].clone(),
+        }
+    }
+    patch
+}
+
+/// The fields of a ServiceAccount that Velero's merge has left behind: it changes and removes none. First those to
+/// update, which still have the source's former value; then those to report.
 fn behind(
     seen: &Observed,
+    id: &Id,
     saved: &Value,
-    live: Option<&Value>,
     recorded: &mut Option<Fields>,
-) -> Vec<String> {
-    let (wanted, live) = (fields(saved), live.map(fields));
+) -> (Vec<String>, Vec<String>) {
+    let (wanted, live) = (fields(saved), seen.live(id).map(fields));
     let before = recorded.take().unwrap_or_default();
     let mut rules = seen.restore.resource_modifier_rules.iter();
     let is_modified = rules.any(|rule| matches!(&*rule.conditions.group_resource, ACCOUNTS | "*"));
-    let (mut behind, mut after) = (Vec::new(), wanted.clone());
+    let may_update = live.is_some() && !is_modified && !seen.refused.contains_key(id);
+    let (mut ours, mut behind, mut after) = (Vec::new(), Vec::new(), wanted.clone());
     for (key, was) in before {
         let stays = live
             .as_ref()
             .is_none_or(|live| live.get(&key) == Some(&was));
-        if wanted.get(&key) != Some(&was) && stays {
+        let is_behind = wanted.get(&key) != Some(&was) && stays;
+        if is_behind && may_update {
+            ours.push(key);
+        } else if is_behind {
             behind.push(key.clone());
             after.insert(key, was);
         }
@@ -125,11 +153,11 @@ fn behind(
     if let Some(live) = live.filter(|_| !is_modified) {
         let other = wanted
             .iter()
-            .filter(|(key, value)| live.get(*key) != Some(value));
+            .filter(|(key, value)| live.get(*key) != Some(value) && !ours.contains(*key));
         behind.extend(other.map(|(key, _)| key.clone()));
     }
     *recorded = Some(after);
     behind.sort();
     behind.dedup();
-    behind
+    (ours, behind)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::object::{items, name, namespace, owners, text};
+use farshore_common::object::{controller, items, name, namespace, owners, text};
 use farshore_common::text::shell;
 use farshore_testudo_api::app_restore::AppRestoreSpec;
 use farshore_testudo_api::velero::{self, BackupSpec};
@@ -13,6 +13,7 @@ use crate::app_restore::{Contents, digest, endpoints, takes_namespace, takes_res
 use crate::velero_install;
 
 pub(super) const NAMESPACES: &str = "namespaces";
+pub(super) const JOBS: &str = "jobs.batch";
 pub(super) const ACCOUNTS: &str = "serviceaccounts";
 /// How many objects that left the backup are remembered. Each is looked up after every restore.
 const MOST_GONE: usize = 500;
@@ -105,6 +106,9 @@ pub(super) struct Entry {
     /// The clusters on which a restore created it. Velero's labels do not tell: it also puts them on what it updates.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub created_on: BTreeSet<String>,
+    /// The UID of its controller on the source.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub controller: Option<String>,
     /// The source's values that the standby last had, of fields that Velero does not update.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fields: Option<Fields>,
@@ -175,6 +179,7 @@ impl Record {
             let entry = self.objects.entry(id).or_default();
             entry.api_version = text(&object["apiVersion"]).into();
             entry.kind = text(&object["kind"]).into();
+            entry.controller = controller(object).map(|owner| owner.uid.into());
             let kind = format!("{}/{}", entry.api_version, entry.kind);
             if actions.get(&(&*kind, &*path)) == Some(&"created") {
                 entry.created_on.insert(restore.cluster.clone());

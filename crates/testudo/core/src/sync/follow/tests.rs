@@ -150,6 +150,42 @@ fn a_deleted_object_is_named_until_it_is_gone_and_deleted_only_on_opt_in() {
 }
 
 #[test]
+fn routine_deletions_follow_without_opt_in_and_are_never_named() {
+    let helm = "secrets/shop/sh.helm.release.v1.web.v10";
+    let web = "deployments.apps/shop/web";
+    for (gone, owner, routine) in [
+        ("jobs.batch/shop/report-1", "", true),
+        ("secrets/shop/sh.helm.release.v1.web.v9", "", true),
+        ("secrets/shop/sh.helm.release.v1.web.v11", "", false),
+        ("secrets/shop/sh.helm.release.v1.db.v9", "", false),
+        ("configmaps/shop/env-5k8h2m9c7t", "", true),
+        ("configmaps/shop/env-production", "", false),
+        ("orders.example.com/shop/a", web, true),
+        ("orders.example.com/shop/a", "deleted", false),
+    ] {
+        for created in [true, false] {
+            let mut pair = Pair::new();
+            pair.seen.deletes = false;
+            pair.add(helm, "Secret", json!({}));
+            pair.add("configmaps/shop/env-g4b6d7f8h9", "ConfigMap", json!({}));
+            pair.add(gone, "Any", json!({"spec": {"suspend": true}}));
+            if !created {
+                pair.standby = pair.source.clone();
+            }
+            pair.sync();
+            // Afterwards, because a restored object has no owners.
+            pair.source.get_mut(&id(gone)).unwrap()["metadata"]["ownerReferences"] =
+                json!([{"uid": owner, "controller": !owner.is_empty()}]);
+            pair.sync();
+            pair.source.remove(&id(gone));
+            let decision = pair.sync();
+            assert_eq!(decision.differences.is_empty(), routine, "{gone}");
+            assert_eq!(decision.steps.len(), usize::from(routine && created), "{gone}");
+        }
+    }
+}
+
+#[test]
 fn nothing_is_deleted_in_doubt() {
     type Change = fn(&mut Pair);
     let delete: Change = |p| _ = p.source.remove(&id(SETTINGS));
@@ -270,6 +306,12 @@ fn what_velero_cannot_update_is_named_until_it_is_recreated() {
         account("new", json!([])),
     );
     pair.immutable.push(id("services/shop/web"));
+    pair.restore();
+    let app = id("serviceaccounts/shop/app");
+    let patch = json!({"metadata": {"annotations": {"role": "new"}, "resourceVersion": null}, "imagePullSecrets": []});
+    assert_eq!(decide(&pair.seen).steps, [(app.clone(), Step::Patch(patch))]);
+    let forbidden = Cause::new(CauseKind::Forbidden, "403");
+    pair.seen.refused.insert(app, forbidden);
     for _ in 0..2 {
         let decision = pair.sync();
         for words in [

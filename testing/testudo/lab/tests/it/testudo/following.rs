@@ -189,10 +189,9 @@ async fn deletions_are_named_and_on_opt_in_follow_only_for_what_a_restore_create
     let synced = sync(&user).await?;
     let all = "StatefulSet shop/db, ConfigMap shop/hidden, ConfigMap shop/ours, ConfigMap shop/theirs, Secret shop/key.";
     names(&synced, "StaleObjects", &[all]);
-    names(
-        &synced,
-        "ObjectsOutdated",
-        &["ServiceAccount shop/app (annotation role)"],
+    has(
+        &west("ServiceAccount").get("app").await?,
+        json!({"metadata": {"annotations": {"role": "new"}}}),
     );
     assert_eq!(
         west("ConfigMap").get("edited").await?["data"],
@@ -206,7 +205,6 @@ async fn deletions_are_named_and_on_opt_in_follow_only_for_what_a_restore_create
         json!({"propagateDeletions": true}),
     )
     .await?;
-    west("ServiceAccount").delete("app").await?;
     let synced = sync(&user).await?;
     let kept = [
         "shop/db (a PVC could",
