@@ -48,7 +48,8 @@ rules:
   - apiGroups: [""]
     resources: ["persistentvolumes"]
     verbs: ["get"]
-  # Only trafficless pods are created and deleted. The application's pods are created as a dry run.
+  # Trafficless pods are created and deleted. The application's pods are created as a dry run, and deleted only on a
+  # standby whose operator does not stop them.
   - apiGroups: [""]
     resources: ["pods"]
     verbs: ["list", "create", "delete"]
@@ -68,6 +69,14 @@ rules:
   - apiGroups: ["batch"]
     resources: ["cronjobs", "jobs"]
     verbs: ["list", "patch"]
+  # So that a resumed CronJob does not repeat the source's last run.
+  - apiGroups: ["batch"]
+    resources: ["cronjobs/status"]
+    verbs: ["patch"]
+  # Velero only adds to a ServiceAccount. Changed and removed values follow the source's.
+  - apiGroups: [""]
+    resources: ["serviceaccounts"]
+    verbs: ["patch"]
   # What could start a stopped workload again.
   - apiGroups: ["autoscaling"]
     resources: ["horizontalpodautoscalers"]
@@ -100,7 +109,7 @@ rules:
   - apiGroups: ["rbac.authorization.k8s.io"]
     resources: ["rolebindings", "clusterrolebindings"]
     verbs: ["list"]
-  # Objects that have left the backup are named. They are deleted only with an instance's spec.propagateDeletions.
+  # Deleted on a standby: objects that must be recreated or were replaced on the source, and others with spec.propagateDeletions.
   - apiGroups: [""]
     resources: ["configmaps", "secrets", "services", "endpoints", "serviceaccounts", "resourcequotas", "limitranges", "replicationcontrollers"]
     verbs: ["get", "delete"]

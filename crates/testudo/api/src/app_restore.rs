@@ -178,6 +178,9 @@ pub struct AppRestoreStatus {
     /// Differences between the target and the backup that a restore does not fix, keyed by the condition type of the sync.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub differences: BTreeMap<String, String>,
+    /// The objects that cannot be updated, as `<kind>/<namespace>/<name>`. They are deleted on the standby and restored.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recreated: Vec<String>,
     /// The last action that was processed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_action: Option<RestoreAction>,

@@ -8,6 +8,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::CustomResourceExt;
 
 use crate::cluster_settings::ClusterSettingsSpec;
+use crate::hold_settings::HoldSettingsSpec;
 use crate::instance_settings::InstanceSettingsSpec;
 use crate::operation_settings::OperationSettingsSpec;
 use crate::upstream_fields::{
@@ -21,7 +22,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         super::StorageRepository::crd(),
         super::DisasterConfig::crd(),
         super::DisasterPolicy::crd(),
-        with_fields::<InstanceSettingsSpec>(super::DisasterInstance::crd()),
+        with_fields::<HoldSettingsSpec>(with_fields::<InstanceSettingsSpec>(super::DisasterInstance::crd())),
         super::DataSync::crd(),
         super::ResourceSync::crd(),
         with_fields::<WithTemplate<BackupTemplateFields>>(super::AppBackup::crd()),

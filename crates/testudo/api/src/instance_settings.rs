@@ -24,14 +24,14 @@ pub struct InstanceSettingsSpec {
     /// deleted, and never a PVC or a namespace.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub propagate_deletions: bool,
-    /// Custom resources that are treated as workloads: kept at zero replicas on the standby, and stopped and started by a
+    /// Custom resources that are treated as workloads: kept stopped on the standby, and stopped and started by a
     /// failover. Some operators delete the PVCs of replicas that are scaled away. Check yours before you list its kind.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub hold_kinds: Vec<HoldKind>,
 }
 
-/// A namespaced custom resource with a number of replicas.
+/// A namespaced custom resource whose operator runs pods.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HoldKind {

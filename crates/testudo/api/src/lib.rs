@@ -16,6 +16,7 @@ pub mod config;
 pub mod crds;
 pub mod drill;
 pub mod group;
+pub mod hold_settings;
 pub mod hub_copy;
 pub mod instance;
 pub mod instance_settings;

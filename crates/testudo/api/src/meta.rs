@@ -57,6 +57,12 @@ pub mod annotations {
     pub const ORIGINAL_REPLICAS: &str = "testudo.softcdata.com/original-replicas";
     /// Beside it on a StatefulSet: `Delete`, if it deleted the PVCs of pods that were scaled away.
     pub const ORIGINAL_WHEN_SCALED: &str = "testudo.softcdata.com/original-when-scaled";
+    /// On an object that `holdKinds[].fields` have stopped: the values that they had, as JSON.
+    pub const ORIGINAL_FIELDS: &str = "testudo.softcdata.com/original-fields";
+    /// On a standby's Job: the UID of the Job that it was restored from.
+    pub const SOURCE_UID: &str = "testudo.softcdata.com/source-uid";
+    /// On a standby's CronJob: its `status.lastScheduleTime` in the backup.
+    pub const LAST_SCHEDULE_TIME: &str = "testudo.softcdata.com/last-schedule-time";
     /// On a DisasterDrill: a moment after its end runs it again.
     pub const RESTART_TIMESTAMP: &str = "testudo.softcdata.com/restart-timestamp";
     /// "true" on a DisasterOperation: as `spec.skipScaleDownSource`.

@@ -336,7 +336,7 @@ pub struct DisasterOperationStatus {
     /// When the operation ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
-    /// `Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `Lossless`, `VolumesLeftBehind`, `MixedRecoveryPoints` and `StandbyDiffers`.
+    /// `Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `Lossless`, `VolumesLeftBehind`, `MixedRecoveryPoints`, `WorkloadsNotStarted` and `StandbyDiffers`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -374,6 +374,8 @@ pub mod condition {
     pub const TARGET_FENCED: &str = "TargetFenced";
     /// There when a failover starts the application without the data of some PVCs.
     pub const VOLUMES_LEFT_BEHIND: &str = "VolumesLeftBehind";
+    /// There when the application has custom resources with pods, which a failover or drill does not start.
+    pub const WORKLOADS_NOT_STARTED: &str = "WorkloadsNotStarted";
     /// There when some PVCs hold a newer backup than `status.recoveryPoint`.
     pub const MIXED_RECOVERY_POINTS: &str = "MixedRecoveryPoints";
     /// There when the syncs report that the standby differs from the backup.

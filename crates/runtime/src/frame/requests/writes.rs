@@ -351,6 +351,18 @@ impl Requests {
         self.delete_within(name, uid, None).await
     }
 
+    /// As [`Self::delete_uid`], and what it owns stays.
+    pub async fn delete_orphaning(&self, name: &str, uid: &str) -> Result<()> {
+        let params = DeleteParams::orphan().preconditions(Preconditions {
+            uid: Some(uid.into()),
+            resource_version: None,
+        });
+        let request = self.request().delete(name, &params);
+        self.write("deleting", name, request, &["NotFound", "Conflict"])
+            .await
+            .map(drop)
+    }
+
     /// As [`Self::delete_uid`], with a grace period in seconds in place of the object's own.
     pub async fn delete_within(&self, name: &str, uid: &str, grace: Option<u32>) -> Result<()> {
         let same = Preconditions {

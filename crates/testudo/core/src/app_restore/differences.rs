@@ -152,6 +152,8 @@ impl Pass<'_> {
                 .workloads
                 .iter()
                 .chain(&target.routes)
+                // The sync deletes these afterwards.
+                .filter(|(kind, _)| kind.kind != "Job")
                 .map(|(kind, object)| (*kind, object as _))
                 .collect(),
             None => Vec::new(),

@@ -8,7 +8,7 @@ use farshore_testudo_api::restore_policy::{FieldMatch, ResourceModifierRule};
 use farshore_testudo_api::velero::RestoreSpec;
 use serde_json::Value;
 
-use super::plan::{Contents, takes};
+use super::plan::{Contents, only_for, takes};
 use super::skeleton;
 use crate::application::{FurtherKinds, Unusable, WorkloadKind, is_derived};
 use crate::kinds::{self, Kind, group_resource};
@@ -69,8 +69,13 @@ impl<'a> Held<'a> {
 
     /// The rules under which they start no pod, and a StatefulSet at zero loses no PVC.
     pub fn rules(&self) -> Vec<ResourceModifierRule> {
-        let mut held = BTreeSet::new();
+        let (mut held, mut by_fields) = (BTreeSet::new(), Vec::new());
         for (kind, object) in self.all() {
+            if let Some(fields) = kind.fields() {
+                let stop = rule(&group_resource(kind.api()), fields.for_standby(object));
+                by_fields.push(only_for(object, stop));
+                continue;
+            }
             let path = kind.replicas_path().unwrap_or_default();
             // A listed object without a number could not be started again.
             let only = object.pointer(path).map(Value::to_string);
@@ -84,6 +89,7 @@ impl<'a> Held<'a> {
             rule
         });
         let sets = self.contents.of(kinds::STATEFUL_SET);
+        let rules = rules.chain(by_fields);
         rules.chain(skeleton::retain_claims(sets)).collect()
     }
 

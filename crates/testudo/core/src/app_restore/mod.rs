@@ -4,6 +4,7 @@
 //! there is in the way; `verify` compares each volume with the plan; `finish` stops Velero and removes the trafficless
 //! pods before the outcome becomes the phase.
 
+mod batch;
 mod differences;
 mod drill_copy;
 pub mod endpoints;
@@ -17,6 +18,7 @@ mod plan;
 mod prepare;
 pub mod prune;
 pub mod queue;
+pub mod recreate;
 pub mod skeleton;
 #[cfg(test)]
 mod tests;
@@ -104,6 +106,8 @@ pub struct Target {
     pub nodes: Vec<Node>,
     /// Those of [`Plan::extensions`] that the API server does not serve, as `<plural>.<group>`.
     pub unserved: Vec<String>,
+    /// The metadata of those of [`recreate::objects`] that exist. Read only before the Velero Restore does.
+    pub outdated: Vec<(Kind, Value)>,
     /// AppRestores that have trafficless pods there, and have ended or are gone.
     pub ended_runs: BTreeSet<String>,
     /// Velero's list of what it did to each object. Read only when [`has_warnings`].
@@ -148,6 +152,15 @@ pub enum Step {
         /// The new request, as a quantity.
         size: String,
     },
+    /// Deletes an object that the restore recreates. The restore goes on if that is refused.
+    DeleteOutdated {
+        kind: Kind,
+        namespace: String,
+        name: String,
+        uid: String,
+        /// Whether what it owns stays: a workload may own PVCs.
+        orphan: bool,
+    },
     /// Deletes a trafficless pod, and never one that took its name.
     DeletePod(TrafficlessPod),
 }
@@ -188,7 +201,11 @@ pub fn wants_to_start(restore: &AppRestore) -> bool {
         RestorePhase::Pending | RestorePhase::Initiating
     ) && restore.status.as_ref().is_none_or(|s| s.outcome.is_none())
         && restore.metadata.deletion_timestamp.is_none()
-        && !matches!(new_action(restore).as_deref(), Some("cancel" | "withdraw"))
+        && match new_action(restore).as_deref() {
+            Some("cancel") => false,
+            Some("withdraw") => recreate::has_begun(restore),
+            _ => true,
+        }
 }
 
 /// Whether nothing has moved for as long as that is allowed.
@@ -298,7 +315,7 @@ impl<'a> Pass<'a> {
         };
         restore.metadata.deletion_timestamp.is_some()
             || new_action(restore).as_deref() == Some("cancel")
-            || (self.is_withdrawn() && not_begun)
+            || (self.is_withdrawn() && not_begun && !recreate::has_begun(restore))
     }
 
     fn retry(&mut self) {

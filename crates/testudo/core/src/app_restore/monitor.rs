@@ -64,6 +64,9 @@ impl Pass<'_> {
             return self.fail(Fault::new(reason::RESTORE_FAILED, why));
         }
         if over && self.volumes(VolumeState::Pending).is_empty() {
+            if self.restores_again(target) {
+                return;
+            }
             return match &target.results {
                 Some(Seen::Unknown(why)) if !self.is_withdrawn() => self.wait(
                     Fault::new(reason::STORAGE_UNAVAILABLE, why.clone()),
@@ -218,7 +221,7 @@ impl Pass<'_> {
             )
         } else if !outdated.is_empty() {
             let why = format!(
-                "the update of {} was rejected. If an immutable field changed, delete the object on the standby",
+                "the update of {} was rejected. Fix the cause, or delete the object on the standby",
                 words::list(&outdated)
             );
             Fault::new(reason::SKELETON_INCOMPLETE, why)

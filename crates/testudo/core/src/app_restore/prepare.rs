@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::held::Held;
 use super::placement::{self, Placements};
 use super::plan::{mapped, only_for, takes};
-use super::{Pass, Plan, Step, Target, drill_copy, endpoints, prune, skeleton};
+use super::{Pass, Plan, Step, Target, batch, drill_copy, endpoints, prune, skeleton};
 use crate::kinds;
 use crate::modifiers::system::{patch, rule};
 use crate::modifiers::{BackedUpPod, Refusal, for_velero, images};
@@ -124,6 +124,7 @@ impl Pass<'_> {
             let why = "Velero takes one ConfigMap of modifiers. Remove either template.resourceModifier, or resourceModifierRules and imageRewrites";
             return Err(Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, why));
         }
+        self.delete_outdated(plan, target)?;
         self.compare(plan, target);
         let not_held = |held: &Held| held.not_held(self.cluster(), &observed.velero_namespace);
         if let Some(message) = held.as_ref().and_then(not_held) {
@@ -148,6 +149,7 @@ impl Pass<'_> {
         }
         if spec.standby == Some(Part::Resources) {
             rules.extend(endpoints::rules(&plan.contents));
+            rules.extend(batch::rules(&plan.contents));
         }
         let workloads = skeleton::WORKLOADS
             .into_iter()

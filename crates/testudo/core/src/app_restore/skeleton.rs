@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::application::{NO_NODE, resource};
 pub use crate::application::{has_ended, mounts, names_claim, replicas};
 use crate::kinds::{self, Kind};
-use crate::modifiers::system::{patch, rule, rule_if};
+use crate::modifiers::system::{annotate, patch, rule, rule_if};
 
 /// The basic kinds that start pods.
 pub const WORKLOADS: [Kind; 5] = [
@@ -43,11 +43,9 @@ pub(super) fn retain_claims(sets: &[Value]) -> Option<ResourceModifierRule> {
     const WHEN_SCALED: &str = "/spec/persistentVolumeClaimRetentionPolicy/whenScaled";
     sets.iter()
         .find(|set| set.pointer(WHEN_SCALED).is_some_and(|it| it == "Delete"))?;
-    let note = ORIGINAL_WHEN_SCALED.replace('/', "~1");
     let retain = patch("add", WHEN_SCALED, "Retain");
     let mut rule = rule_if("statefulsets.apps", "Delete", retain);
-    let note = patch("add", &format!("/metadata/annotations/{note}"), "Delete");
-    rule.patches.push(note);
+    rule.patches.push(annotate(ORIGINAL_WHEN_SCALED, "Delete"));
     Some(rule)
 }
 

@@ -3,9 +3,10 @@
 use farshore_common::kind::kind;
 use farshore_common::object::{controller, items, text};
 use farshore_common::text::shell;
-use farshore_testudo_api::instance_settings::HoldKind;
-use serde_json::Value;
+use farshore_testudo_api::hold_settings::HoldEntry;
+use serde_json::{Value, json};
 
+use super::fields::HoldFields;
 use crate::kinds::{self, Kind, group_resource};
 use crate::velero_install::grant;
 
@@ -58,8 +59,29 @@ impl WorkloadKind {
     pub fn replicas_path(self) -> Option<&'static str> {
         match self {
             Self::DaemonSet | Self::CronJob | Self::Job => None,
-            Self::Listed(listed) => Some(listed.replicas),
+            Self::Listed(listed) => listed.replicas,
             _ => Some("/spec/replicas"),
+        }
+    }
+
+    /// The fields that stop it in place of its replicas, if it has any.
+    pub(crate) fn fields(self) -> Option<HoldFields> {
+        match self {
+            Self::Listed(listed) => serde_json::from_str(listed.fields?).ok().map(HoldFields),
+            _ => None,
+        }
+    }
+
+    /// The number in an object's replicas field.
+    pub(super) fn size(self, object: &Value) -> Option<i64> {
+        object.pointer(self.replicas_path()?)?.as_i64()
+    }
+
+    /// The replicas that an object states. One that fields stop has 1, or 0 while they are set.
+    pub(super) fn stated_replicas(self, object: &Value) -> Option<i64> {
+        match self.fields() {
+            Some(fields) => Some(i64::from(!fields.are_set(object))),
+            None => self.size(object),
         }
     }
 
@@ -88,17 +110,17 @@ impl WorkloadKind {
     /// Whether it is held on its own account. A listed object without a number has none that could be given back.
     pub fn holds(self, object: &Value) -> bool {
         match self {
-            Self::Listed(listed) => object.pointer(listed.replicas).is_some_and(Value::is_i64),
+            Self::Listed(_) => self.stated_replicas(object).is_some(),
             _ => !is_derived(self.api(), object),
         }
     }
 
     /// The object with its replicas at `spec.replicas`, where [`super::replicas`] looks for them.
     pub fn normalized(self, mut object: Value) -> Value {
-        if let Self::Listed(listed) = self
-            && let Some(replicas) = object.pointer(listed.replicas).cloned()
+        if let Self::Listed(_) = self
+            && let Some(replicas) = self.stated_replicas(&object)
         {
-            object["spec"]["replicas"] = replicas;
+            object["spec"]["replicas"] = replicas.into();
         }
         object
     }
@@ -121,12 +143,14 @@ pub fn resource(kind: Kind) -> String {
     group_resource(kind)
 }
 
-/// A custom resource with replicas, as one cluster defines it.
+/// A custom resource of `holdKinds`, as one cluster defines it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListedKind {
     api: Kind,
     /// JSON pointer.
-    replicas: &'static str,
+    replicas: Option<&'static str>,
+    /// The entry's `fields` as JSON, which keeps a kind `Copy`.
+    fields: Option<&'static str>,
     /// JSON pointer to the selector of its pods, as text.
     pub(super) selector: Option<&'static str>,
 }
@@ -134,10 +158,11 @@ pub struct ListedKind {
 impl ListedKind {
     /// Reads an entry of `holdKinds` with its CustomResourceDefinition. `keep` makes a name last, as a [`Kind`] needs it.
     pub fn of(
-        entry: &HoldKind,
+        entry: &HoldEntry,
         definition: &Value,
         keep: impl Fn(&str) -> &'static str,
     ) -> Result<Self, Unusable> {
+        let (entry, fields) = (&entry.kind, &entry.fields);
         let spec = &definition["spec"];
         let version = items(&spec["versions"])
             .filter(|version| version["served"] == true)
@@ -146,8 +171,13 @@ impl ListedKind {
             .ok_or_else(|| Unusable::NotDefined(entry.resource.clone()))?;
         let scale = &version["subresources"]["scale"];
         let replicas = (entry.replicas_path.as_deref())
-            .or(scale["specReplicasPath"].as_str())
-            .ok_or_else(|| Unusable::NoScale(entry.resource.clone()))?;
+            .or(scale["specReplicasPath"].as_str());
+        if fields.is_empty() && replicas.is_none() {
+            return Err(Unusable::NoScale(entry.resource.clone()));
+        }
+        if !fields.is_empty() && fields.iter().all(|field| field.standby_only) {
+            return Err(Unusable::NoStoppingField(entry.resource.clone()));
+        }
         let pointer = |path: &str| keep(&path.replace('.', "/"));
         let api_version = format!("{}/{}", text(&spec["group"]), text(&version["name"]));
         Ok(Self {
@@ -156,7 +186,8 @@ impl ListedKind {
                 keep(text(&spec["names"]["kind"])),
                 keep(text(&spec["names"]["plural"])),
             ),
-            replicas: pointer(replicas),
+            replicas: replicas.map(pointer),
+            fields: (!fields.is_empty()).then(|| keep(&json!(fields).to_string())),
             selector: scale["labelSelectorPath"].as_str().map(pointer),
         })
     }
@@ -191,6 +222,8 @@ pub enum Unusable {
     NotDefined(String),
     /// This resource has no scale subresource, and no path is stated.
     NoScale(String),
+    /// All fields of this resource are `standbyOnly`.
+    NoStoppingField(String),
 }
 
 impl Unusable {
@@ -198,7 +231,7 @@ impl Unusable {
     pub fn resource(&self) -> String {
         match self {
             Self::Forbidden(kind) => group_resource(kind.api()),
-            Self::DefinitionForbidden(name) | Self::NotDefined(name) | Self::NoScale(name) => {
+            Self::DefinitionForbidden(name) | Self::NotDefined(name) | Self::NoScale(name) | Self::NoStoppingField(name) => {
                 name.clone()
             }
         }
@@ -227,7 +260,10 @@ impl Unusable {
                 "it has no namespaced custom resource of this name. Install the CRD, or correct spec.holdKinds. Run: {kubectl} api-resources --namespaced"
             ),
             Self::NoScale(_) => {
-                "they have no scale subresource. Set replicasPath in spec.holdKinds.".into()
+                "they have no scale subresource. Set replicasPath or fields in spec.holdKinds.".into()
+            }
+            Self::NoStoppingField(_) => {
+                "all of spec.holdKinds[].fields are standbyOnly. Add one that stops running pods.".into()
             }
         };
         format!("Cannot stop or start {resource} on cluster {cluster}: {why}")

@@ -4,6 +4,7 @@
 //! DaemonSet asks for a label that no node has. A standby's skeleton arrives in the same state. What cannot be held is
 //! named (`unheld`).
 
+mod fields;
 mod kind;
 mod pod;
 #[cfg(test)]
@@ -35,6 +36,8 @@ pub struct Application {
     pub workloads: Vec<Workload>,
     /// Their pods that have not ended. One that is being deleted may still write.
     pub pods: Vec<String>,
+    /// Those of them that no operator deletes any more, because it ignores their stopped owner.
+    pub ignored_pods: Vec<TrafficlessPod>,
     /// Its pods that belong to none of the workloads: holding those does not stop them.
     pub unheld_pods: Vec<UnheldPod>,
     /// Those of them that can write to a PVC.
@@ -110,7 +113,12 @@ impl Application {
             for (workload, ready) in found.iter().zip(&mut ready) {
                 if stops(workload, pod, &owners) {
                     is_held = true;
-                    *ready += i64::from(pod.is_ready() && !is_deleted(pod));
+                    if workload.is_ignored() == Some(true) && !is_deleted(pod) {
+                        self.ignored_pods.push(TrafficlessPod::read(pod));
+                    }
+                    // An operator's Job, such as one that initializes a volume, is no replica.
+                    let serves = !is_deleted(pod) && !object::is_owned_by(pod, "Job");
+                    *ready += i64::from(serves && pod.is_ready());
                 }
             }
             let name = format!("Pod {}", path(pod));
@@ -135,7 +143,7 @@ impl Application {
         }
         for (workload, ready) in found.iter_mut().zip(ready) {
             if let WorkloadKind::Listed(_) = workload.kind {
-                workload.ready = ready >= workload.replicas;
+                workload.ready = ready >= workload.wanted_pods();
             }
         }
         self.workloads.extend(found);

@@ -5,7 +5,7 @@ use farshore_common::projection::Pod;
 use farshore_testudo_api::meta::labels;
 use jiff::Timestamp;
 
-/// A pod through which a restore writes.
+/// A pod that Testudo may delete: usually one through which a restore writes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TrafficlessPod {
     pub namespace: String,

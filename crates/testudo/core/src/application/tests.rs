@@ -1,4 +1,4 @@
-use farshore_testudo_api::instance_settings::HoldKind;
+use farshore_testudo_api::hold_settings::HoldEntry;
 use serde_json::{Value, from_value, json};
 
 use super::WorkloadKind::*;
@@ -29,10 +29,12 @@ fn read(workloads: &[(WorkloadKind, Value)], pods: &[Value]) -> Application {
 }
 
 fn listed(path: Option<&str>, scale: Value) -> Result<WorkloadKind, Unusable> {
-    let entry = HoldKind {
-        resource: "statefulsets.example.com".into(),
-        replicas_path: path.map(Into::into),
-    };
+    listed_as(json!({"replicasPath": path}), scale)
+}
+
+fn listed_as(mut entry: Value, scale: Value) -> Result<WorkloadKind, Unusable> {
+    entry["resource"] = "statefulsets.example.com".into();
+    let entry: HoldEntry = from_value(entry).unwrap();
     let definition = json!({"spec": {
         "group": "example.com", "scope": "Namespaced", "names": {"kind": "StatefulSet", "plural": "statefulsets"},
         "versions": [{"name": "v2", "served": true, "storage": true, "subresources": {"scale": scale}}, {"name": "v1", "served": true}],
@@ -114,6 +116,55 @@ fn a_listed_kind_is_held_at_its_scale_path_or_the_stated_one() {
         listed(None, Value::Null),
         Err(Unusable::NoScale(_))
     ));
+}
+
+#[test]
+fn fields_stop_an_object_and_get_their_values_back() {
+    let ignore = json!({"path": "/metadata/labels/ignore", "value": "true", "standbyOnly": true});
+    let fields = json!([
+        {"path": "/spec/paused", "value": "true"},
+        {"path": "/metadata/annotations/a.test~1sleep", "value": "true"},
+        ignore,
+    ]);
+    let kind = listed_as(json!({"fields": fields}), Value::Null).unwrap();
+    let patched = |workload: &Workload, patch: Value| {
+        let mut object = workload.object.clone();
+        json_patch::merge(&mut object, &patch);
+        Workload::read(kind, &object)
+    };
+    let mut database = object("db", "", None, json!({"size": 3}));
+    database["metadata"]["annotations"] = json!({"a.test/sleep": "no"});
+    let running = Workload::read(kind, &database);
+    let held = patched(&running, running.hold());
+    assert_eq!((running.replicas, held.replicas), (1, 0));
+    assert_eq!(held.object["spec"], json!({"size": 3, "paused": true}));
+    assert_eq!(held.object["metadata"]["annotations"]["a.test/sleep"], "true");
+    assert!(held.object["metadata"]["labels"]["ignore"].is_null());
+
+    let standby = patched(&held, json!({"metadata": {"labels": {"ignore": "true"}}}));
+    assert_eq!(patched(&standby, standby.release(1)).object, database);
+    let off = patched(&standby, standby.release(0));
+    assert!(off.replicas == 0 && off.object["metadata"]["labels"]["ignore"].is_null());
+
+    let never_stops = listed_as(json!({"fields": [ignore]}), Value::Null);
+    assert!(matches!(never_stops, Err(Unusable::NoStoppingField(_))));
+}
+
+#[test]
+fn an_object_with_fields_is_ready_with_all_its_replicas_and_no_job_counts() {
+    let entry = json!({"replicasPath": ".spec.size", "fields": [{"path": "/spec/paused", "value": "true"}]});
+    let (kind, db) = (listed_as(entry, Value::Null).unwrap(), ("Database", "db"));
+    let workloads = [
+        (kind, object("db", "", None, json!({"size": 2}))),
+        (Job, object("join", "", Some(db), json!({}))),
+    ];
+    let pods = [("a", db), ("b", ("Job", "join")), ("c", db)].map(|(name, owner)| {
+        let mut pod = pod(name, "", Some(owner));
+        pod["status"]["conditions"] = json!([{"type": "Ready", "status": "True"}]);
+        pod
+    });
+    assert!(!read(&workloads, &pods[..2]).workloads[0].ready);
+    assert!(read(&workloads, &pods).workloads[0].ready);
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! What a failover cannot stop or keep stopped: pods without a held workload, autoscalers and operators.
 
+use std::collections::BTreeSet;
+
 use farshore_common::object::{controller, is_deleted, name, namespace, path};
 use farshore_common::projection::Pod;
 use farshore_common::words;
@@ -9,7 +11,7 @@ use super::Application;
 use super::kind::{Unusable, WorkloadKind};
 use crate::kinds::group_resource;
 
-const REMEDY: &str = "Give a bare pod a workload; list an operator's kind in spec.holdKinds.";
+const REMEDY: &str = "Give a bare pod a workload; list an operator's kind in spec.holdKinds, with fields if it cannot scale to zero.";
 
 /// A pod of the application that no held workload owns.
 #[derive(Clone, Debug, PartialEq)]
@@ -125,6 +127,18 @@ impl Application {
         }));
         all.extend(self.unusable_kinds(cluster));
         all
+    }
+
+    /// The objects that control pods or workloads and are not held, such as `Postgres shop/ledger`.
+    pub fn unheld_owners(&self) -> Vec<String> {
+        let staying = self.unheld_pods.iter().filter(|pod| !pod.leaving);
+        let of_pods = (staying.filter_map(|pod| pod.controller.as_ref()))
+            .map(|(kind, path)| format!("{kind} {path}"));
+        let of_workloads = self.restarters.iter().filter_map(|found| match found {
+            Restarter::Operator(name) => Some(name.clone()),
+            Restarter::Autoscaler { .. } => None,
+        });
+        Vec::from_iter(BTreeSet::from_iter(of_pods.chain(of_workloads)))
     }
 
     /// What runs although every workload is held.

@@ -3,7 +3,10 @@
 use farshore_common::object::{
     annotation, controller, items, name, text, true_condition, volumes_of,
 };
-use farshore_testudo_api::meta::annotations::{ORIGINAL_REPLICAS, ORIGINAL_WHEN_SCALED};
+use farshore_testudo_api::meta::annotations::{
+    LAST_SCHEDULE_TIME, ORIGINAL_FIELDS, ORIGINAL_REPLICAS, ORIGINAL_WHEN_SCALED,
+};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
 
@@ -48,9 +51,8 @@ impl Workload {
             number.or(text(&status[field]).parse().ok()).unwrap_or(0)
         };
         let observed = count("observedGeneration") >= metadata["generation"].as_i64().unwrap_or(0);
-        let stated = kind.replicas_path().and_then(|path| object.pointer(path));
-        let replicas = stated
-            .and_then(Value::as_i64)
+        let replicas = kind
+            .stated_replicas(object)
             .unwrap_or_else(|| replicas(kind.api(), object).into());
         let ready = match kind {
             WorkloadKind::DaemonSet => {
@@ -89,6 +91,36 @@ impl Workload {
             || (!self.kind.is_batch() && controller(&self.object).is_some())
     }
 
+    /// How many pods of a listed kind must be ready.
+    pub(super) fn wanted_pods(&self) -> i64 {
+        self.kind.size(&self.object).unwrap_or(self.replicas)
+    }
+
+    /// Whether a restore or an operation has set its `holdKinds[].fields`.
+    pub fn has_held_fields(&self) -> bool {
+        self.kind.fields().is_some() && !annotation(&self.object, ORIGINAL_FIELDS).is_empty()
+    }
+
+    /// Whether its `standbyOnly` fields keep its operator from deleting and creating pods. None without such fields.
+    pub(super) fn is_ignored(&self) -> Option<bool> {
+        self.kind.fields()?.is_ignored(&self.object)
+    }
+
+    /// The merge patch that sets those fields, if any is not set.
+    pub fn ignore(&self) -> Option<Value> {
+        let fields = self.kind.fields()?;
+        (!self.is_ignored()?).then(|| fields.hold(&self.object, true))
+    }
+
+    /// The `status.lastScheduleTime` that a standby's CronJob needs before it resumes, if it lacks that. Kubernetes would
+    /// take the source's last run for a missed one, and repeat it at once. The source is known to have `run_until` then.
+    pub fn last_schedule(&self, run_until: Option<Timestamp>) -> Option<Timestamp> {
+        let time = |stamp: &str| stamp.parse::<Timestamp>().ok();
+        let own = time(text(&self.object["status"]["lastScheduleTime"]));
+        let source = time(annotation(&self.object, LAST_SCHEDULE_TIME)).max(run_until);
+        source.filter(|_| self.kind == WorkloadKind::CronJob && source > own)
+    }
+
     /// The merge patch that stops it. What it had is noted in the same write, so that it cannot be lost.
     pub fn hold(&self) -> Value {
         self.patch(0, Some(self.replicas.to_string()))
@@ -101,11 +133,13 @@ impl Workload {
 
     fn patch(&self, replicas: i64, original: Option<String>) -> Value {
         let held = replicas == 0;
-        let mut patch = match self.kind.replicas_path() {
-            Some(path) => (path.rsplit('/').filter(|key| !key.is_empty()))
+        let mut patch = match (self.kind.fields(), self.kind.replicas_path()) {
+            (Some(fields), _) if original.is_some() => fields.hold(&self.object, false),
+            (Some(fields), _) => fields.release(&self.object, !held),
+            (None, Some(path)) => (path.rsplit('/').filter(|key| !key.is_empty()))
                 .fold(json!(replicas), |inner, key| json!({key: inner})),
-            None if self.kind.is_batch() => json!({"spec": {"suspend": held}}),
-            None => {
+            (None, None) if self.kind.is_batch() => json!({"spec": {"suspend": held}}),
+            (None, None) => {
                 json!({"spec": {"template": {"spec": {"nodeSelector": {STANDBY: held.then_some("true")}}}}})
             }
         };

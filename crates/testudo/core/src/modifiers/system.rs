@@ -21,6 +21,12 @@ pub fn patch(operation: &str, path: &str, value: &str) -> JsonPatch {
     }
 }
 
+/// A patch that sets an annotation.
+pub(crate) fn annotate(key: &str, value: &str) -> JsonPatch {
+    let path = format!("/metadata/annotations/{}", key.replace('/', "~1"));
+    patch("add", &path, value)
+}
+
 /// A rule for every object of a resource.
 pub fn rule(group_resource: &str, patches: Vec<JsonPatch>) -> ResourceModifierRule {
     let conditions = ModifierConditions {

@@ -75,7 +75,7 @@ fn is_in_string_map(path: &str) -> bool {
 }
 
 /// What a value means at a path: JSON, unless it is none or the field only takes strings.
-fn typed(path: &str, text: &str) -> Value {
+pub(crate) fn typed(path: &str, text: &str) -> Value {
     let mut keys = path.rsplit('/');
     let (key, parent, above) = (keys.next().unwrap_or_default(), keys.next(), keys.next());
     let takes_strings = is_in_string_map(path)

@@ -14,7 +14,7 @@ use farshore_testudo_api::instance::{DisasterInstance, FsmState};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
 use farshore_testudo_api::operation::{
-    DisasterOperation, DisasterOperationStatus, DrillConfig, OperationState, reason,
+    DisasterOperation, DisasterOperationStatus, DrillConfig, OperationState, StepName, reason,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
@@ -24,6 +24,14 @@ use super::step::{Halt, Outcome, Step, fail, not_found, readable, skip, wait_on}
 use crate::instance::{SyncView, Syncs};
 use crate::kinds::NAMESPACE;
 use crate::sync::{follow, templates};
+
+/// The steps of a drill with a custom resource that is not held: its operator would create empty PVCs as soon as it is
+/// restored. Otherwise the resources go first, because the restored workloads decide where their PVCs bind.
+pub(super) const DATA_FIRST: [StepName; 3] = [
+    StepName::RestoreData,
+    StepName::RestoreResource,
+    StepName::ScaleUp,
+];
 
 /// What only drills and clean-ups look at.
 #[derive(Clone, Debug, Default)]
@@ -166,8 +174,7 @@ impl<'a> Step<'a> {
 
     pub(super) fn restore_resources(&mut self) -> Outcome {
         let name = names::drill_resource_restore(&self.attempt());
-        if self.found(&name).is_none() {
-            restore_mode(&self.seen.syncs).or_else(|why| fail(BACKUP_UNAVAILABLE, why))?;
+        if self.found(&name).is_none() && self.out.status.data_restore_name.is_none() {
             self.create_namespaces()?;
         }
         self.out.status.resource_restore_name = Some(name.clone());
@@ -176,10 +183,13 @@ impl<'a> Step<'a> {
 
     pub(super) fn restore_data(&mut self) -> Outcome {
         let name = names::drill_data_restore(&self.attempt());
-        if self.found(&name).is_none()
-            && restore_mode(&self.seen.syncs) == Ok(RestoreMode::ResourceOnly)
-        {
-            return skip("The application has no volumes.");
+        if self.found(&name).is_none() {
+            if restore_mode(&self.seen.syncs) == Ok(RestoreMode::ResourceOnly) {
+                return skip("The application has no volumes.");
+            }
+            if self.out.status.resource_restore_name.is_none() {
+                self.create_namespaces()?;
+            }
         }
         self.out.status.data_restore_name = Some(name.clone());
         self.restore(&self.seen.syncs.data, &name, "data")
@@ -265,6 +275,7 @@ impl<'a> Step<'a> {
     }
 
     fn create_namespaces(&mut self) -> Outcome<()> {
+        restore_mode(&self.seen.syncs).or_else(|why| fail(BACKUP_UNAVAILABLE, why))?;
         let (instance, drill, cluster) = (self.instance()?, self.drill(), self.target.cluster);
         let namespaces = readable(
             cluster,

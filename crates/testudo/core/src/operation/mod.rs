@@ -142,6 +142,8 @@ pub struct Observed {
     pub target: Seen<Application>,
     /// The check of the standby, if the step [`checks::needs_standby`].
     pub standby: Option<Report>,
+    /// The source's [`Application::unheld_owners`], as last recorded. Read before a failover or drill begins.
+    pub unheld_owners: Vec<String>,
     pub drill: drill_steps::Observed,
     pub lossless: lossless::Observed,
     pub settings: Settings,
@@ -152,7 +154,7 @@ pub struct Observed {
 pub enum Action {
     /// Merges this into the spec of one of the instance's syncs.
     PatchSync(Part, Value),
-    /// Holds or releases a workload.
+    /// Holds or releases a workload. A `status` in the patch is written first.
     PatchWorkload {
         cluster: String,
         workload: Workload,
@@ -162,7 +164,7 @@ pub enum Action {
     RecordPods(Vec<Value>),
     /// Creates one of them, or a drill's namespace, on this cluster.
     Create(String, Kind, Value),
-    /// Deletes a trafficless pod; with `force`, without waiting for its node.
+    /// Deletes a trafficless or ignored pod; with `force`, without waiting for its node.
     DeletePod {
         cluster: String,
         pod: TrafficlessPod,

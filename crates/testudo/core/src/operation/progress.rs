@@ -159,6 +159,12 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
     }
     out.start(kind, now);
     out.status.steps = pending(plan(kind));
+    if !seen.unheld_owners.is_empty() {
+        warnings::of_unheld_owners(seen, out, now);
+        if kind == OperationType::Drill {
+            out.status.steps = pending(&drill_steps::DATA_FIRST);
+        }
+    }
     add_last_sync(seen, out, now);
     out.start_next_step(now);
 }

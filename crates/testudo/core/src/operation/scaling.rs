@@ -11,7 +11,7 @@ use farshore_testudo_api::meta::annotations::SKIP_SCALE_DOWN_SOURCE;
 use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationStatus, OperationType, condition, reason,
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::Action;
 use super::step::{Halt, Outcome, Side, Step, fail, skip, wait};
@@ -22,6 +22,9 @@ const FORCED_STOP: Duration = Duration::from_mins(2);
 
 /// A workload that still has replicas after this time is being scaled up again.
 const CONTESTED_AFTER: Duration = Duration::from_secs(30);
+
+/// How long an operator may take to stop its pods on a cluster that becomes the standby.
+const OPERATOR_STOP: Duration = Duration::from_secs(30);
 
 /// Reason of a fence: every workload has stopped, and the pods that still run cannot write to a PVC.
 const UNHELD_PODS_RUNNING: &str = "UnheldPodsRunning";
@@ -174,6 +177,7 @@ impl Step<'_> {
             );
         }
         self.check_uncontested(side)?;
+        self.stop_without_operator(side)?;
         // Listed kinds first: their operators would restore the replicas of what they own, and may refuse zero.
         let (listed, others): (Vec<_>, Vec<_>) = application
             .running()
@@ -192,6 +196,29 @@ impl Step<'_> {
         }
         wait_for_unmanaged()?;
         Ok(self.report_stopped(side, application))
+    }
+
+    /// CloudNativePG never hibernates a database that failed to start, and a rollback would wait for that with production
+    /// down. So the target's operator is told to ignore the object, and then its pods are deleted.
+    fn stop_without_operator(&mut self, side: Side) -> Outcome<()> {
+        let application = side.application()?;
+        if side.cluster != self.target.cluster
+            || application.runs()
+            || application.pods.is_empty()
+            || self.fencing_since(side) < Some(OPERATOR_STOP)
+        {
+            return Ok(());
+        }
+        let patches = (application.workloads.iter()).filter_map(|w| Some((w, w.ignore()?)));
+        self.patch(side, patches.collect(), "stopping")?;
+        for pod in &application.ignored_pods {
+            self.out.actions.push(Action::DeletePod {
+                cluster: side.cluster.into(),
+                pod: pod.clone(),
+                force: false,
+            });
+        }
+        Ok(())
     }
 
     /// Whether this is a failover that may give up. The way back must not keep production down.
@@ -214,6 +241,15 @@ impl Step<'_> {
         {
             let message = format!("{workload} would be stopped and not started. {why}");
             return fail(reason::STANDBY_INCOMPLETE, message);
+        }
+        // CloudNativePG, for one, hibernates only a healthy database. The other workloads would be down meanwhile.
+        let is_unready = |w: &&Workload| w.kind.fields().is_some() && !w.ready;
+        if let Some(workload) = source.running().find(is_unready) {
+            let cause = format!(
+                "the pods of {workload} are not ready on {}, so its operator may refuse to stop them",
+                self.source.cluster
+            );
+            return Err(Halt::Blocked(cause.into(), self.source.show_pods()));
         }
         let Some((autoscaler, workload)) = source.restarted_writer() else {
             return Ok(());
@@ -297,15 +333,28 @@ impl Step<'_> {
         wanted: impl Fn(&Workload) -> Option<i64>,
     ) -> Outcome {
         let application = side.application()?;
+        let is_standby = side.cluster == self.target.cluster;
+        // A lossless failover has its recovery point after the source's CronJobs were suspended.
+        let point = self.out.status.recovery_point.as_ref().map(|at| at.0);
+        let run_until = point.filter(|_| !self.seen.lossless.wanted);
         let patches = application.workloads.iter().filter_map(|workload| {
             let replicas = if workload.replicas > 0 {
                 workload.replicas
             } else {
                 wanted(workload).unwrap_or(0)
             };
+            let starts = replicas != workload.replicas;
+            let mut patch = workload.release(replicas);
+            if starts
+                && is_standby
+                && let Some(at) = workload.last_schedule(run_until)
+            {
+                patch["status"] = json!({"lastScheduleTime": at.to_string()});
+            }
+            // An object that its owner keeps stopped is returned to its operator too.
+            let is_held = workload.has_held_fields() && wanted(workload).is_some();
             // A note of replicas that was left behind would start the workload at some later undo.
-            (replicas != workload.replicas || workload.original_replicas.is_some())
-                .then(|| (workload, workload.release(replicas)))
+            (starts || is_held || workload.original_replicas.is_some()).then_some((workload, patch))
         });
         self.patch(side, patches.collect(), "starting")?;
         let all = words::count(application.workloads.len(), "workload");

@@ -5,13 +5,15 @@ use farshore_testudo_api::app_restore::Volume;
 use farshore_testudo_api::operation::DisasterOperationStatus;
 use farshore_testudo_api::operation::condition::{
     LOSSLESS, MIXED_RECOVERY_POINTS, SOURCE_FENCED, STANDBY_DIFFERS, TARGET_FENCED,
-    VOLUMES_LEFT_BEHIND,
+    VOLUMES_LEFT_BEHIND, WORKLOADS_NOT_STARTED,
 };
 use farshore_testudo_api::sync::condition::VOLUMES_SKIPPED;
 use farshore_testudo_api::sync::reason::VOLUMES_NOT_BACKED_UP;
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::step::Step;
+use super::{Decision, Observed};
 use crate::recoverable::STANDBY_INCOMPLETE;
 use crate::volumes::{claim_name, left_behind};
 
@@ -23,6 +25,7 @@ pub(super) fn of(status: &DisasterOperationStatus) -> impl Iterator<Item = &Cond
         .into_iter()
         .flatten();
     let others = [
+        WORKLOADS_NOT_STARTED,
         VOLUMES_LEFT_BEHIND,
         MIXED_RECOVERY_POINTS,
         STANDBY_DIFFERS,
@@ -32,6 +35,18 @@ pub(super) fn of(status: &DisasterOperationStatus) -> impl Iterator<Item = &Cond
     guarantees
         .filter(|guarantee| guarantee.status != "True")
         .chain(others.into_iter().flatten())
+}
+
+/// Names what the operation neither starts nor waits for. A modifier rule may keep it stopped.
+pub(super) fn of_unheld_owners(seen: &Observed, out: &mut Decision, now: Timestamp) {
+    let message = format!(
+        "The {} does not start {} on cluster {}. Start each there unless it runs, and list its kind in spec.holdKinds.",
+        seen.operation.spec.operation_type,
+        seen.unheld_owners.join(", "),
+        out.status.target_cluster.as_deref().unwrap_or_default()
+    );
+    let type_ = WORKLOADS_NOT_STARTED;
+    out.set(type_, true.into(), type_, &message, now);
 }
 
 impl Step<'_> {

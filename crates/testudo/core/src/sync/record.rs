@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 /// The record after a backup with these workloads. A source that was stopped or emptied says nothing of what the
 /// application needs.
 pub fn updated(
-    before: BTreeMap<String, i32>,
+    mut before: BTreeMap<String, i32>,
     mut backup: BTreeMap<String, i32>,
 ) -> BTreeMap<String, i32> {
     if backup.is_empty() {
+        // A Job that has ended is in no backup's record, and must not run again.
+        before.retain(|key, _| key.split('/').nth(1) != Some("jobs"));
         return before;
     }
     let scales = |key: &str| {
@@ -36,6 +38,8 @@ mod tests {
         before.insert("shop/cronjobs/invoices".into(), 1);
         assert_eq!(updated(before.clone(), web(0)), web(3));
         assert_eq!(updated(before.clone(), web(2)), web(2));
-        assert_eq!(updated(before.clone(), BTreeMap::new()), before);
+        let mut with_job = before.clone();
+        with_job.insert("shop/jobs/import".into(), 1);
+        assert_eq!(updated(with_job, BTreeMap::new()), before);
     }
 }

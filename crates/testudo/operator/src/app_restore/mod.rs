@@ -87,6 +87,23 @@ async fn act(cx: &Context, restore: &AppRestore, steps: &[Step]) -> Result<()> {
                         .await;
                 }
             }
+            Step::DeleteOutdated {
+                kind,
+                namespace,
+                name,
+                uid,
+                orphan,
+            } => {
+                let objects = target.json(*kind, namespace);
+                let deleted = match orphan {
+                    true => objects.delete_orphaning(name, uid).await,
+                    false => objects.delete_uid(name, uid).await,
+                };
+                if let Err(error) = deleted {
+                    cx.warn(restore, "RecreationFailed", error.to_string())
+                        .await;
+                }
+            }
             Step::DeletePod(pod) => {
                 let pods = target.json(kinds::POD, &pod.namespace);
                 pods.delete_uid(&pod.name, &pod.uid).await?

@@ -3,6 +3,7 @@
 use farshore_common::object::{items, label, name as name_of, phase, text};
 use farshore_common::projection::{Claim, Pod};
 use farshore_common::text::given;
+use farshore_common::{CauseKind, Seen};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::upstream_fields::{RestoreSettings, RestoreTemplateFields};
@@ -11,7 +12,7 @@ use farshore_testudo_core::app_restore::placement::volumes_to_read;
 use farshore_testudo_core::app_restore::skeleton::{WORKLOADS, is_basic};
 use farshore_testudo_core::app_restore::{
     Observed, Plan, ROUTES, Target, has_errors, has_warnings, is_active, is_overdue, queue,
-    wants_to_start,
+    recreate, wants_to_start,
 };
 use farshore_testudo_core::readiness::{Fault, unavailable};
 use farshore_testudo_core::{kinds, location};
@@ -121,6 +122,16 @@ async fn target(
             if spec.standby.is_some() {
                 application::add_further(cx, cluster, restore, &plan.namespaces, &mut target)
                     .await?;
+            }
+            for (kind, namespace, name) in recreate::objects(&status) {
+                match cluster.json(kind, namespace).look_metadata(name).await {
+                    Seen::Present(it) => target.outdated.push((kind, json!({"metadata": it}))),
+                    Seen::Unknown(why) if why.kind != CauseKind::Forbidden => {
+                        return Err(why.into());
+                    }
+                    // What the credential may not read stays, and is reported after the restore.
+                    Seen::Unknown(_) | Seen::Absent => {}
+                }
             }
             read_leftovers(cx, cluster, plan, &mut target).await?;
             read_differences(cluster, spec, plan, &mut target).await?;

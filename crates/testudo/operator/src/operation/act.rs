@@ -1,6 +1,6 @@
 //! Carries out an operation's writes.
 
-use farshore_common::object;
+use farshore_common::{CauseKind, object};
 use farshore_testudo_api::app_restore::AppRestore;
 use farshore_testudo_api::operation::DisasterOperation;
 use farshore_testudo_core::kinds;
@@ -42,6 +42,19 @@ async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Res
                 .cluster(&cluster)
                 .await
                 .json(workload.kind.api(), &workload.namespace);
+            if let Some(status) = patch.get("status") {
+                let status = json!({"status": status});
+                match workloads.merge_status(&workload.name, &status).await {
+                    // The credential of an earlier release must still start the application.
+                    Err(why) if why.0.kind == CauseKind::Forbidden => {
+                        let message = format!(
+                            "{workload} may repeat its last run: Testudo may not patch its status. Apply charts/testudo-access.yaml on cluster {cluster}."
+                        );
+                        cx.warn(operation, "RunMayRepeat", message).await;
+                    }
+                    written => written?,
+                }
+            }
             workloads.merge(&workload.name, &patch).await
         }
         Action::RecordPods(pods) => super::lossless::record(cx, operation, &pods).await,

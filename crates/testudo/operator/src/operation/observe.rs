@@ -4,7 +4,7 @@ use farshore_common::Seen;
 use farshore_testudo_api::drill::DisasterDrill;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
-use farshore_testudo_api::operation::{DisasterOperation, OperationType};
+use farshore_testudo_api::operation::{DisasterOperation, OperationState, OperationType};
 use farshore_testudo_api::operation_settings::OperationSettings;
 use farshore_testudo_core::instance::Syncs;
 use farshore_testudo_core::operation::{
@@ -58,6 +58,7 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Res
         source: Seen::Unknown("not looked at".into()),
         target: Seen::Unknown("not looked at".into()),
         standby: None,
+        unheld_owners: Vec::new(),
         drill: drill(cx, operation, instance.as_ref()).await?,
         lossless: Default::default(),
         settings: cx.settings(),
@@ -70,6 +71,12 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Res
     seen.operations = instance::operations(cx, instance).await?;
     seen.config = cx.hub().get(&instance.spec.config).await?;
     seen.syncs = instance::syncs(cx, instance).await?;
+    let starts_standby = [OperationType::Failover, OperationType::Drill];
+    if operation.state() == OperationState::Pending
+        && starts_standby.contains(&operation.spec.operation_type)
+    {
+        seen.unheld_owners = recoverable::unheld_owners(&cx.unwatched(), instance).await?;
+    }
 
     let Some(status) = &operation.status else {
         return Ok(seen);

@@ -1,0 +1,269 @@
+//! Recreates the standby's objects in which an immutable field has changed, as was done on the source.
+//!
+//! The API server's refusal tells which they are, whatever modifier rules and defaults made of them. They go into
+//! `status.recreated`, and the AppRestore returns to Pending. They are deleted last, when nothing else prevents the next
+//! Velero Restore. From then on a failover waits for that Restore.
+
+use std::time::Duration;
+
+use farshore_common::object::{is_deleted, name, namespace, path, uid};
+use farshore_common::{Note, Seen, words};
+use farshore_testudo_api::app_restore::{AppRestore, AppRestoreStatus, RestorePhase, reason};
+use farshore_velero::errors;
+
+use super::{Pass, Plan, Step, Target, batch, is_restored_by, skeleton};
+use crate::kinds::{self, JOB, Kind};
+use crate::readiness::Fault;
+
+/// The kinds that a restore brings back complete. A Service would lose its addresses, and a custom resource its data.
+const KINDS: [Kind; 7] = [
+    kinds::DEPLOYMENT,
+    kinds::STATEFUL_SET,
+    kinds::DAEMON_SET,
+    JOB,
+    kinds::CONFIG_MAP,
+    kinds::SECRET,
+    kinds::ROLE_BINDING,
+];
+
+/// How long deletions may take. One that hangs must not keep the other objects from being restored.
+const DELETION_LIMIT: Duration = Duration::from_secs(30);
+
+/// How the API server begins each error of a field.
+const FIELD_ERRORS: [&str; 7] = [
+    ": Invalid value",
+    ": Forbidden",
+    ": Required value",
+    ": Unsupported value",
+    ": Duplicate value",
+    ": Not found",
+    ": Too ",
+];
+/// Its words for a field that only a new object can change.
+const IMMUTABLE: [&str; 3] = [
+    "field is immutable",
+    "updates to statefulset spec for fields other than",
+    "cannot change roleRef",
+];
+
+/// The kind, namespace and name of each entry of `status.recreated`.
+pub fn objects(status: &AppRestoreStatus) -> Vec<(Kind, &str, &str)> {
+    let all = status.recreated.iter().filter_map(|entry| {
+        let (kind, rest) = entry.split_once('/')?;
+        let (there, named) = rest.split_once('/')?;
+        Some((known(kind)?, there, named))
+    });
+    all.collect()
+}
+
+fn known(kind: &str) -> Option<Kind> {
+    KINDS.into_iter().find(|it| it.kind == kind)
+}
+
+/// Whether the standby may lack objects that this restore has deleted.
+pub(super) fn has_begun(restore: &AppRestore) -> bool {
+    restore.phase() != RestorePhase::Pending
+        && (restore.status.as_ref()).is_some_and(|status| !status.recreated.is_empty())
+}
+
+/// The kind and name in a refusal that is only about immutable fields. With any other error, creating it would fail too.
+fn immutable(warning: &str) -> Option<(Kind, &str)> {
+    let (object, why) = warning.split_once("\" is invalid")?;
+    let (kind, named) = object.split_once(" \"")?;
+    let (kind, group) = kind.split_once('.').unwrap_or((kind, ""));
+    let kind = known(kind)?;
+    let count = |all: &[&str]| -> usize { all.iter().map(|it| why.matches(*it).count()).sum() };
+    let is_built_in = kind.api_version.split_once('/').unwrap_or_default().0 == group;
+    (is_built_in && count(&IMMUTABLE) >= count(&FIELD_ERRORS).max(1)).then_some((kind, named))
+}
+
+impl Pass<'_> {
+    /// Returns whether any of them is new. So an object that is refused again fails the restore.
+    fn plan_recreation(&mut self, mut entries: Vec<String>) -> bool {
+        entries.retain(|entry| !self.out.status.recreated.contains(entry));
+        if entries.is_empty() {
+            return false;
+        }
+        let news = format!(
+            "Recreating {} on {}: an immutable field has changed.",
+            words::list_by(&entries, |entry| entry.replacen('/', " ", 1)),
+            self.cluster()
+        );
+        self.out.status.message = Some(news.clone());
+        self.out.notes.push(Note::normal("Recreating", news));
+        self.out.status.recreated.extend(entries);
+        true
+    }
+
+    /// After a Velero Restore: returns whether another one follows, to recreate what it could not update.
+    pub(super) fn restores_again(&mut self, target: &Target) -> bool {
+        // There are results only of a restore that updates a standby's resources, and had no errors.
+        let (Some(_), Some(Seen::Present(messages))) = (&target.results, &target.messages) else {
+            return false;
+        };
+        let mut refused = Vec::new();
+        for there in &self.out.status.target_namespaces {
+            for warning in errors::warnings(messages, std::slice::from_ref(there)) {
+                let found = immutable(&warning);
+                refused.extend(found.map(|(kind, it)| format!("{}/{there}/{it}", kind.kind)));
+            }
+        }
+        let again = !self.is_withdrawn() && self.plan_recreation(refused);
+        if again {
+            self.enter(RestorePhase::Pending);
+            self.poll_pods();
+        }
+        again
+    }
+
+    fn earlier_jobs(&self, plan: &Plan, target: &Target) -> Vec<String> {
+        let spec = &self.observed.restore.spec;
+        let updates = spec.template.existing_resource_policy.as_deref() == Some("update");
+        let all = plan.contents.of(JOB).iter().filter_map(|saved| {
+            let (key, _) = skeleton::recorded(JOB, saved)?;
+            let (_, live) = self.workload(target, &key)?;
+            (updates && plan.replicas.contains_key(&key) && batch::is_earlier(live, saved))
+                .then(|| format!("Job/{}", path(live)))
+        });
+        all.collect()
+    }
+
+    /// Before a Velero Restore: deletes what it is to recreate, and waits until that is gone.
+    pub(super) fn delete_outdated(&mut self, plan: &Plan, target: &Target) -> Result<(), Fault> {
+        let observed = self.observed;
+        let mut left = Vec::from_iter(&target.outdated);
+        // Velero also labels an object whose update was refused.
+        left.retain(|(_, object)| is_restored_by(&observed.restore.spec, object));
+        let jobs = self.earlier_jobs(plan, target);
+        // New entries are read in the next pass.
+        if !self.plan_recreation(jobs) {
+            self.enter(RestorePhase::Initiating);
+            if left.is_empty() || self.now >= self.since() + DELETION_LIMIT {
+                return Ok(());
+            }
+            for (kind, object) in left.into_iter().filter(|(_, it)| !is_deleted(it)) {
+                self.out.steps.push(Step::DeleteOutdated {
+                    kind: *kind,
+                    namespace: namespace(object).into(),
+                    name: name(object).into(),
+                    uid: uid(object).into(),
+                    orphan: kind.api_version == "apps/v1",
+                });
+            }
+        }
+        self.poll_pods();
+        let why = "deleting the objects that must be recreated";
+        Err(Fault::new(reason::TIMEOUT_EXCEEDED, why))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use farshore_testudo_api::meta::annotations::SOURCE_UID;
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+    use crate::app_restore::{Contents, Observed, decide};
+
+    const REFUSAL: &str = r#"StatefulSet.apps "db" is invalid: spec: Forbidden: updates to statefulset spec for fields other than 'replicas' are forbidden"#;
+
+    /// One pass. Returns its steps, and leaves the new status in `restore`.
+    fn pass(restore: &mut AppRestore, contents: &Contents, target: &Target) -> Vec<Step> {
+        let observed = Observed {
+            restore: restore.clone(),
+            settings: Default::default(),
+            plan: Ok(Some(Plan::of(&restore.spec, contents.clone()))),
+            target: Ok(target.clone()),
+            velero_namespace: "velero".into(),
+            resource_modifier: None,
+        };
+        let decision = decide(&observed, jiff::Timestamp::UNIX_EPOCH);
+        restore.status = Some(decision.status);
+        decision.steps
+    }
+
+    fn in_phase(phase: &str, recreated: &[&str]) -> AppRestore {
+        let spec = json!({"cluster": "west", "backupSource": "bak-2", "standby": "Resources", "template": {"existingResourcePolicy": "update"}});
+        let mut restore = AppRestore::new("rec", from_value(spec).unwrap());
+        let status = json!({"status": phase, "targetNamespaces": ["shop"], "recreated": recreated});
+        restore.status = from_value(status).unwrap();
+        restore
+    }
+
+    fn restored_by(backup: &str) -> Value {
+        json!({"metadata": {"namespace": "shop", "name": "db", "uid": "1", "labels": {"velero.io/backup-name": backup}}})
+    }
+
+    #[test]
+    fn only_a_refusal_of_immutable_fields_alone_counts() {
+        assert_eq!(immutable(REFUSAL), Some((kinds::STATEFUL_SET, "db")));
+        for other in [
+            format!("{REFUSAL}, spec.template.spec.containers: Required value"),
+            REFUSAL.replace(".apps", ".apps.kruise.io"),
+            REFUSAL.replace("StatefulSet.apps", "Service"),
+        ] {
+            assert_eq!(immutable(&other), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn a_refused_object_gets_one_more_restore() {
+        let results = json!({"apps/v1/StatefulSet": ["shop/db(failed)"]});
+        let messages = json!({"warnings": {"namespaces": {"shop": [REFUSAL]}}});
+        let target = Target {
+            restore: Some(json!({"status": {"phase": "Completed", "warnings": 1}})),
+            results: Some(Seen::Present(results)),
+            messages: Some(Seen::Present(messages)),
+            ..Target::default()
+        };
+        for (tried, phase) in [
+            (vec![], RestorePhase::Pending),
+            (vec!["StatefulSet/shop/db"], RestorePhase::PartiallyFailed),
+        ] {
+            let mut restore = in_phase("Restoring", &tried);
+            assert_eq!(pass(&mut restore, &Contents::default(), &target), []);
+            assert_eq!(restore.phase(), phase);
+        }
+    }
+
+    #[test]
+    fn a_failover_withdraws_the_restore_only_before_a_deletion() {
+        let withdraw = json!({"type": "Withdraw", "requestAt": "2026-01-01T00:00:00Z"});
+        let contents = Contents::default();
+        let target = Target {
+            outdated: vec![(kinds::STATEFUL_SET, restored_by("bak-2"))],
+            ..Target::default()
+        };
+        let mut early = in_phase("Pending", &["StatefulSet/shop/db"]);
+        let mut late = early.clone();
+        early.spec.action = from_value(withdraw.clone()).unwrap();
+        assert_eq!(pass(&mut early, &contents, &target), []);
+        assert_eq!(early.phase(), RestorePhase::Cancelled);
+
+        let steps = pass(&mut late, &contents, &target);
+        assert!(matches!(steps[..], [Step::DeleteOutdated { orphan: true, .. }]));
+        late.spec.action = from_value(withdraw).unwrap();
+        let steps = pass(&mut late, &contents, &Target::default());
+        assert!(matches!(steps[..], [.., Step::CreateRestore(_)]));
+    }
+
+    #[test]
+    fn a_job_is_recreated_if_the_source_has_another_and_this_sync_restored_it() {
+        let contents = Contents {
+            objects: [("jobs", vec![restored_by("")])].into(),
+            ..Contents::default()
+        };
+        for (source, backup, deleted) in [("1", "bak-1", false), ("0", "bak-1", true), ("0", "other-1", false)] {
+            let mut live = restored_by(backup);
+            live["metadata"]["annotations"][SOURCE_UID] = source.into();
+            live["spec"]["suspend"] = true.into();
+            let (mut restore, mut target) = (in_phase("Pending", &[]), Target::default());
+            target.workloads.push((JOB, live.clone()));
+            pass(&mut restore, &contents, &target);
+            let listed = objects(restore.status.as_ref().unwrap()) == [(JOB, "shop", "db")];
+            target.outdated.extend(listed.then_some((JOB, live)));
+            let steps = pass(&mut restore, &contents, &target);
+            assert_eq!(matches!(steps[..], [Step::DeleteOutdated { .. }]), deleted);
+        }
+    }
+}
