@@ -88,7 +88,12 @@ impl Objects {
     /// Those of a namespace; `""` is all. A kind without namespaces ignores it.
     pub fn new(client: &Client, kind: &str, namespace: &str) -> Self {
         let (resource, namespaced) = resource(kind);
-        let namespace = Some(namespace).filter(|n| namespaced && !n.is_empty());
+        Self::of(client, resource, if namespaced { namespace } else { "" })
+    }
+
+    /// The same for a kind whose name another has in `KINDS`.
+    pub fn of(client: &Client, resource: ApiResource, namespace: &str) -> Self {
+        let namespace = Some(namespace).filter(|n| !n.is_empty());
         Self {
             client: client.clone(),
             request: Request::new(DynamicObject::url_path(&resource, namespace)),

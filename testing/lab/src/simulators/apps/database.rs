@@ -1,9 +1,10 @@
-//! An operator in the manner of CloudNativePG. It runs a pod on a claim for each Database, with no workload in between that
-//! could be scaled to zero. On a standby it does so as soon as a Database is restored, and races with the restore of its data.
+//! A database operator. It runs a pod on a claim for each Database, with no workload in between that could be scaled to
+//! zero. On a standby it does so as soon as a Database is restored, and races with the restore of its data.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use super::WRITER;
@@ -12,23 +13,35 @@ use crate::simulators::{Sim, SimError, present_is_fine};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
+type Reconciler = for<'a> fn(&'a Sim, &'a Value) -> BoxFuture<'a, Result<(), SimError>>;
+
 /// Installs the kind `Database` of `lab.farshore.io/v1` on a cluster, and runs its operator. Pod and claim have the name of
 /// their Database; one with `spec.hibernated`, or scaled to zero `spec.instances`, has no pod. Fails if
 /// the API server refuses the definition.
 pub async fn install(sim: &Arc<Sim>) -> Result<(), SimError> {
+    let databases = Objects::new(&sim.client, "Database", "");
+    operate(sim, databases, |sim, it| Box::pin(reconcile(sim, it))).await
+}
+
+/// Defines the kind of these objects, and reconciles each of them every second.
+pub(super) async fn operate(
+    sim: &Arc<Sim>,
+    databases: Objects,
+    reconcile: Reconciler,
+) -> Result<(), SimError> {
     let schema = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
+    let (api, sim) = (databases.resource().clone(), sim.clone());
     let definition = json!({
-        "metadata": { "name": "databases.lab.farshore.io" },
+        "metadata": { "name": format!("{}.{}", api.plural, api.group) },
         "spec": {
-            "group": "lab.farshore.io", "scope": "Namespaced", "names": { "kind": "Database", "plural": "databases" },
+            "group": api.group, "scope": "Namespaced", "names": { "kind": api.kind, "plural": api.plural },
             "versions": [{ "name": "v1", "served": true, "storage": true, "schema": { "openAPIV3Schema": schema },
-                "subresources": { "scale": { "specReplicasPath": ".spec.instances", "statusReplicasPath": ".status.instances" } } }],
+                "subresources": { "status": {}, "scale": { "specReplicasPath": ".spec.instances", "statusReplicasPath": ".status.instances" } } }],
         },
     });
     Objects::new(&sim.client, "CustomResourceDefinition", "")
         .create(definition)
         .await?;
-    let (sim, databases) = (sim.clone(), Objects::new(&sim.client, "Database", ""));
     while databases.list("").await.is_err() {
         tokio::time::sleep(INTERVAL).await;
     }
@@ -55,21 +68,25 @@ async fn reconcile(sim: &Sim, database: &Value) -> Result<(), SimError> {
     let spec = &database["spec"];
     match (runs, spec["hibernated"] == true || spec["instances"] == 0) {
         (true, true) => Ok(objects("Pod").delete(name).await?),
-        (false, false) => {
-            let metadata = json!({ "name": name, "labels": { "database": name }, "ownerReferences": [{
-                "apiVersion": "lab.farshore.io/v1", "kind": "Database", "name": name,
-                "uid": database["metadata"]["uid"], "controller": true,
-            }] });
-            let claim = json!({ "metadata": metadata, "spec": {
-                "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } },
-            } });
-            present_is_fine(objects("PersistentVolumeClaim").create(claim).await)?;
-            let pod = json!({ "metadata": metadata, "spec": {
-                "containers": [{ "name": "main", "image": WRITER, "volumeMounts": [{ "name": "data", "mountPath": "/data" }] }],
-                "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": name } }],
-            } });
-            present_is_fine(objects("Pod").create(pod).await)
-        }
+        (false, false) => start(sim, database, name).await,
         _ => Ok(()),
     }
+}
+
+/// Creates a database's claim and pod of this name, unless they exist.
+pub(super) async fn start(sim: &Sim, database: &Value, name: &str) -> Result<(), SimError> {
+    let objects = |kind| Objects::new(&sim.client, kind, namespace_of(database));
+    let metadata = json!({ "name": name, "labels": { "database": name }, "ownerReferences": [{
+        "apiVersion": database["apiVersion"], "kind": database["kind"], "name": name_of(database),
+        "uid": database["metadata"]["uid"], "controller": true,
+    }] });
+    let claim = json!({ "metadata": metadata, "spec": {
+        "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } },
+    } });
+    present_is_fine(objects("PersistentVolumeClaim").create(claim).await)?;
+    let pod = json!({ "metadata": metadata, "spec": {
+        "containers": [{ "name": "main", "image": WRITER, "volumeMounts": [{ "name": "data", "mountPath": "/data" }] }],
+        "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": name } }],
+    } });
+    present_is_fine(objects("Pod").create(pod).await)
 }

@@ -3,6 +3,7 @@
 //! of it, and each request would be paid for in every simulation run.
 
 pub(super) mod claims;
+pub mod cloudnativepg;
 pub(super) mod containers;
 pub mod database;
 mod programs;

@@ -239,11 +239,11 @@ async fn the_skeleton_is_held_still_follows_the_source_and_outlives_its_namespac
     // Velero only warns of an update that is refused.
     east("ConfigMap").delete("x").await.unwrap();
     user.apply("east", &settings("2")).await.unwrap();
-    says(
+    has(
         &user.sync("ResourceSync", RESOURCES).await.unwrap(),
-        "SkeletonIncomplete",
-        "ConfigMap shop/x",
+        json!({"state": "Ready"}),
     );
+    assert_eq!(on_west(&user, "ConfigMap", "x").await["data"]["a"], "2");
 
     east("Namespace").delete("shop").await.unwrap();
     for (kind, name) in [("DataSync", DATA), ("ResourceSync", RESOURCES)] {

@@ -5,6 +5,7 @@
 
 mod admission;
 mod backups;
+mod churn;
 mod compatibility;
 mod coverage;
 mod data_sync;
@@ -18,6 +19,7 @@ mod kubernetes;
 mod lossless;
 mod metrics;
 mod operations;
+mod operators;
 mod overlap;
 mod pitfalls;
 mod record;
