@@ -207,7 +207,7 @@ impl<'a> Run<'a> {
         Box::pin(self.add(id, object)).await
     }
 
-    pub async fn add(&mut self, id: Id, object: Value) -> Result {
+    pub async fn add(&mut self, id: Id, mut object: Value) -> Result {
         if !self.wants(&id, &object) {
             return Ok(());
         }
@@ -224,6 +224,13 @@ impl<'a> Run<'a> {
                 let message = "Additional item was not found in Kubernetes API, can't back it up";
                 self.results
                     .log_warning(&other.namespace, &about, message, "");
+            }
+        }
+        // A bound claim loses what would keep it from being provisioned again.
+        if id.resource == CLAIMS && object.phase() == "Bound" {
+            object.unset("spec", &["dataSource", "dataSourceRef"]);
+            if object["spec"]["storageClassName"] != "" {
+                object.unset("spec", &["selector"]);
             }
         }
         self.items.insert(id, object);
