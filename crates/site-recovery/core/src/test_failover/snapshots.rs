@@ -23,7 +23,6 @@ use super::{Decision, Failure, Next, SNAPSHOT_LIMIT, Step, TestContext};
 /// Longest time that replication is held for one attempt. A shorter one would not shorten the pause: the hold is
 /// released once the snapshots are cut, and an attempt that expires begins again.
 const HOLD: SignedDuration = SNAPSHOT_LIMIT;
-const DEFAULT_CLASS: &str = "snapshot.storage.kubernetes.io/is-default-class";
 
 /// Name of the snapshot of a volume; what is made of it has the same.
 pub(super) fn name(ctx: &TestContext, resource: &DRBDResource, volume: &DRBDVolumeSpec) -> String {
@@ -36,17 +35,12 @@ pub(super) fn name(ctx: &TestContext, resource: &DRBDResource, volume: &DRBDVolu
     )
 }
 
-/// The VolumeSnapshotClass for volumes of a storage class: the default of its driver, else the first by name. One that
-/// retains its snapshots, as those for backups often do, comes last.
+/// The VolumeSnapshotClass for volumes of a storage class.
 pub(super) fn class(ctx: &TestContext, storage_class: &str) -> Option<String> {
     let classes = ctx.seen.target.storage_classes.present()?;
     let driver = &meta::named(classes, storage_class)?.provisioner;
     let all = ctx.seen.target.snapshot_classes.present()?;
-    let is_default = |c: &Value| c["metadata"]["annotations"][DEFAULT_CLASS] == "true";
-    let fit = all.iter().filter(|c| c["driver"] == driver.as_str());
-    let retains = |c: &Value| c["deletionPolicy"] == "Retain";
-    let ranked = fit.map(|c| (!is_default(c), retains(c), text(c, "/metadata/name")));
-    ranked.min().map(|(.., name)| name.to_owned())
+    farshore_common::snapshot::class(all, driver).map(Into::into)
 }
 
 fn resource<'a>(ctx: &'a TestContext, vm: &VmRef) -> Option<&'a DRBDResource> {

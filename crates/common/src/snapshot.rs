@@ -1,0 +1,25 @@
+//! CSI snapshots.
+
+use serde_json::Value;
+
+use crate::kind::Kind;
+use crate::object::{annotation, name};
+
+crate::kinds! {
+    SNAPSHOT = "snapshot.storage.k8s.io/v1" "VolumeSnapshot" "volumesnapshots";
+    SNAPSHOT_CLASS = "snapshot.storage.k8s.io/v1" "VolumeSnapshotClass" "volumesnapshotclasses";
+}
+
+const DEFAULT_CLASS: &str = "snapshot.storage.kubernetes.io/is-default-class";
+
+/// Whether a VolumeSnapshotClass keeps the data of deleted snapshots, as those for backups often do.
+pub fn retains(class: &Value) -> bool {
+    class["deletionPolicy"] == "Retain"
+}
+
+/// The VolumeSnapshotClass for a driver: its default, else the first by name. One that [`retains`] comes last.
+pub fn class<'a>(all: impl IntoIterator<Item = &'a Value>, driver: &str) -> Option<&'a str> {
+    let fit = all.into_iter().filter(|it| it["driver"] == driver);
+    let ranked = fit.map(|it| (annotation(it, DEFAULT_CLASS) != "true", retains(it), name(it)));
+    ranked.min().map(|(.., name)| name)
+}
