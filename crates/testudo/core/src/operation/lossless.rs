@@ -27,6 +27,7 @@ use super::step::{Halt, Outcome, Step, fail, readable, refuse, skip, wait, wait_
 use super::syncing::FORCED_SYNC;
 use super::{Action, step_at_work};
 use crate::kinds::POD;
+use crate::sync::source_pod::obstacle;
 use crate::sync::{downtime, last};
 use crate::velero_install::grant;
 
@@ -588,23 +589,4 @@ impl<'a> Step<'a> {
 /// Whether our own image is at fault, and not that of an injected init container.
 fn cannot_pull(pod: &Pod) -> bool {
     (pod.status.container_statuses.first()).is_some_and(|it| it.cannot_pull())
-}
-
-/// Why a pod does not run.
-fn obstacle(pod: &Pod) -> String {
-    let waiting = (pod.container_statuses().find_map(|it| it.obstacle())).or_else(|| {
-        pod.status
-            .container_statuses
-            .first()?
-            .state
-            .waiting
-            .as_ref()
-    });
-    let waiting = waiting.map(|it| (&*it.reason, &*it.message));
-    let unscheduled = pod.unscheduled().map(|it| (&*it.reason, &*it.message));
-    match unscheduled.or(waiting).unwrap_or_default() {
-        ("", _) => format!("it is {}", phase(pod)),
-        (reason, "") => reason.into(),
-        (reason, message) => format!("{reason} ({message})"),
-    }
 }

@@ -97,6 +97,7 @@ impl Pass<'_> {
                 (_, Some(why)) => Err(Fault::new(reason::BACKUP_FAILED, why.as_str())),
                 (_, None) => Err(failed(&format!("it is {}", record.phase))),
             },
+            None if self.awaits_clones(run) && !self.mount_clones(run)? => Ok(false),
             None if self.now >= run.start_time.0 + observed.settings.backup_unknown_max_wait => {
                 Err(failed("it never started, or was deleted"))
             }
@@ -109,7 +110,11 @@ impl Pass<'_> {
                 };
                 let mut template =
                     templates::backup(sync.part, instance, &run.storage_repository, &sync.excluded);
-                if observed.is_last_sync(&run.manual) {
+                if observed.takes_snapshots(run) {
+                    // The application's pods bring the PVCs into the backup, and only the clones' pods offer files.
+                    template.default_volumes_to_fs_backup = Some(false);
+                }
+                if observed.takes_snapshots(run) || observed.is_last_sync(&run.manual) {
                     last::adapt_backup(&mut template, &sync.instance);
                 }
                 self.out.step = Some(Step::RequestBackup(Box::new(AppBackupSpec {
@@ -161,9 +166,11 @@ impl Pass<'_> {
     /// Keeps the run, and points to the object that knows the details and the deadline.
     pub(super) fn keep_running(&mut self, run: Run) {
         let backup = self.observed.sync.app_backup();
+        let awaits_clones = self.awaits_clones(&run);
         let status = &mut self.out.status;
         status.message = Some(match &run.restore_name {
             Some(name) => format!("Restoring on {} (AppRestore {name}).", run.target_cluster),
+            None if awaits_clones => format!("Taking snapshots on {}.", run.source_cluster),
             None => format!("Backing up {} (AppBackup {backup}).", run.source_cluster),
         });
         status.last_restore_name = run.restore_name.clone().or(status.last_restore_name.take());

@@ -2,7 +2,7 @@
 //!
 //! The application has stopped, and source pods mount its PVCs in place of its own. They have none of its labels, so that no
 //! Service selects them and no controller adopts them. Every selector that was written for the application's pods must
-//! therefore be adapted.
+//! therefore be adapted. A sync from snapshots has such pods too.
 
 use std::collections::BTreeMap;
 
@@ -15,12 +15,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
+use crate::app_restore::Plan;
+use crate::kinds::POD;
 use crate::selectors::require;
 
 /// Label of a source pod: the name of its instance.
 pub const LABEL: &str = "testudo.softcdata.com/last-sync";
 /// Start of the name of a source pod whose PVCs no pod of the application had mounted.
 pub(crate) const IDLE: &str = "last-sync-idle-";
+/// The same in a sync from snapshots.
+pub(super) const IDLE_CLONE: &str = "snapshot-idle-";
 
 /// The label `trafficless-run` of an instance's source pods. It names no AppRestore, so a later restore into their
 /// namespace deletes any that are left.
@@ -33,9 +37,9 @@ pub(crate) fn is_source_pod(pod: &Pod, instance: &str) -> bool {
     label(pod, LABEL) == names::label(instance)
 }
 
-/// Whether only a last sync has mounted this PVC. Other runs are expected to find it without a pod.
+/// Whether only a source pod has mounted this PVC. Runs without those are expected to find it without a pod.
 pub(crate) fn was_idle(volume: &Volume) -> bool {
-    volume.pod.as_ref().is_some_and(|pod| pod.starts_with(IDLE))
+    volume.pod.as_ref().is_some_and(|pod| pod.starts_with(IDLE) || pod.starts_with(IDLE_CLONE))
 }
 
 /// The key under which a source pod has the value of one of the application's labels.
@@ -59,7 +63,12 @@ pub(super) fn adapt_backup(backup: &mut BackupSpec, instance: &str) {
 }
 
 /// Makes a restore's modifier rules and hooks select each source pod as they would the pod that it replaces.
-pub(super) fn adapt_restore(restore: &mut AppRestoreSpec) {
+pub fn adapt_restore(restore: &mut AppRestoreSpec, plan: &Plan) {
+    let has_none = (plan.contents.of(POD).iter()).all(|pod| label(pod, LABEL).is_empty());
+    // Release 0.1.0 stored the adapted spec.
+    if restore.standby.is_none() || has_none || json!(*restore).to_string().contains(LABEL) {
+        return;
+    }
     let rules = std::mem::take(&mut restore.resource_modifier_rules);
     for rule in rules {
         match &rule.conditions.label_selector {

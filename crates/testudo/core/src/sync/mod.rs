@@ -10,6 +10,8 @@ pub mod last;
 mod outcome;
 pub mod record;
 pub mod retention;
+pub mod snapshots;
+pub(crate) mod source_pod;
 mod start;
 pub mod templates;
 #[cfg(test)]
@@ -149,6 +151,10 @@ pub struct Observed {
     pub inventory: Option<Result<Inventory, Fault>>,
     /// The trigger of the [`last`] sync that a lossless failover waits for.
     pub last_sync: Option<String>,
+    /// Whether it is a DataSync whose instance has `spec.syncFromSnapshots`. Read only with a run, or when one is due.
+    pub from_snapshots: bool,
+    /// The source, or why a request to it failed. Read only if [`Decision::asks_for_source`].
+    pub source: Option<Result<snapshots::Source, farshore_common::Cause>>,
 }
 
 impl Observed {
@@ -164,6 +170,11 @@ impl Observed {
     /// Whether this value of `trigger.manual` asks for a last sync, which runs although the standby is locked.
     fn is_last_sync(&self, manual: &Option<String>) -> bool {
         manual.is_some() && *manual == self.last_sync
+    }
+
+    /// Whether a run backs up clones. A last sync needs none: nothing writes, and they would add to the downtime.
+    fn takes_snapshots(&self, run: &Run) -> bool {
+        self.from_snapshots && !self.is_last_sync(&run.manual)
     }
 
     /// Whether a failover has taken the standby.
@@ -192,6 +203,10 @@ pub enum Step {
 pub struct Decision {
     /// The write, if one is needed.
     pub step: Option<Step>,
+    /// Snapshots, clones and pods to create on the source of the run, in this order.
+    pub create: Vec<(crate::kinds::Kind, serde_json::Value)>,
+    /// Whether to decide again, with [`Observed::source`].
+    pub asks_for_source: bool,
     /// The new status.
     pub status: SyncStatus,
     /// Events.

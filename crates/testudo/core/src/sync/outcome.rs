@@ -59,7 +59,15 @@ impl Pass<'_> {
         let before = &self.observed.sync.status.volumes;
         let whole = self.take_volumes(run, volumes);
         let skipped: Vec<&Volume> = volumes.iter().filter(|v| is_skipped(v)).collect();
+        let from_snapshots = self.observed.takes_snapshots(run);
         let lacks = |volumes: &[&Volume]| {
+            if from_snapshots {
+                return format!(
+                    "The backup has no data for {}: the PVC was not Bound when the snapshots were taken, or the pod of its clone was deleted. Run: {}",
+                    words::list_by(volumes, |volume| claim_name(volume)),
+                    words::kubectl(&run.source_cluster, &volumes[0].namespace, "get pvc,events")
+                );
+            }
             format!(
                 "The backup has no data for {}. Velero needs a running pod to read a volume. Start one, or label the PVC velero.io/exclude-from-backup=true. Run: kubectl --context {} -n {} get pods,pvc",
                 words::list_by(volumes, |volume| why_skipped(volume)),
@@ -98,7 +106,7 @@ impl Pass<'_> {
             v.state != VolumeState::NotMounted
                 || nothing_copied
                 || entry(before, &v.namespace, &v.pvc).is_some_and(|was| {
-                    was.state != VolumeState::NotMounted && !super::last::was_idle(was)
+                    was.state != VolumeState::NotMounted && (from_snapshots || !super::last::was_idle(was))
                 })
         };
         let missed: Vec<&Volume> = skipped.into_iter().filter(is_missed).collect();

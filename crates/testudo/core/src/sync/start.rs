@@ -13,6 +13,7 @@ use farshore_testudo_api::config::DisasterConfigSpec;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::instance::condition::OVERLAP;
 use farshore_testudo_api::names;
+use farshore_testudo_api::snapshots::SNAPSHOT_OF;
 use farshore_testudo_api::sync::{Cause, Run, SyncState, condition, reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
@@ -101,7 +102,8 @@ impl Inventory {
         ))
     }
 
-    fn selected(&self, instance: &DisasterInstance) -> Vec<&Claim> {
+    /// The PVCs that a backup takes.
+    pub(super) fn selected(&self, instance: &DisasterInstance) -> Vec<&Claim> {
         let is_mounted = |claim: &Claim| {
             let uses = |pod: &Pod| namespace(pod) == namespace(claim) && pod.uses(name(claim));
             let name = meta::name(&instance.metadata);
@@ -109,6 +111,7 @@ impl Inventory {
                 .any(|pod| uses(pod) && (selects(instance, pod) || last::is_source_pod(pod, name)))
         };
         (self.claims.iter())
+            .filter(|claim| label(claim, SNAPSHOT_OF).is_empty())
             .filter(|claim| selects(instance, claim) || is_mounted(claim))
             .collect()
     }
@@ -125,7 +128,7 @@ impl Inventory {
     }
 }
 
-fn selects(instance: &DisasterInstance, object: &dyn Object) -> bool {
+pub(super) fn selects(instance: &DisasterInstance, object: &dyn Object) -> bool {
     (instance.spec.label_selector.as_ref()).is_none_or(|selector| matches(selector, object))
 }
 
@@ -177,8 +180,10 @@ impl<'a> Pass<'a> {
             .backup
             .as_ref()
             .and_then(|backup| backup.spec.action.as_ref());
-        let free =
-            last.and_then(|action| action.request_at.0.checked_add(Duration::from_secs(1)).ok());
+        // Snapshots are named after it too, and those of a run that failed before its backup may still be terminating.
+        let previous = (observed.sync.status.history.last()).filter(|_| observed.from_snapshots);
+        let taken = (last.map(|action| action.request_at.0)).max(previous.map(|run| run.backup_time.0));
+        let free = taken.and_then(|at| at.checked_add(Duration::from_secs(1)).ok());
         Run {
             trigger,
             manual: None,
@@ -336,15 +341,7 @@ impl<'a> Pass<'a> {
                 .is_none_or(|run| run.backup_name.is_none()),
             drill: None,
         };
-        let mut spec = templates::restore(&request)
-            .map_err(|why| Fault::new(BUILD_RESTORE_SPEC_FAILED, why))?;
-        // A repair may be of a last sync.
-        if sync.part == Part::Data
-            && (run.trigger == Cause::Repair || self.observed.is_last_sync(&run.manual))
-        {
-            last::adapt_restore(&mut spec);
-        }
-        Ok(spec)
+        templates::restore(&request).map_err(|why| Fault::new(BUILD_RESTORE_SPEC_FAILED, why))
     }
 }
 

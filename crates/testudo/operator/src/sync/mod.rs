@@ -3,13 +3,16 @@
 mod follow;
 mod observe;
 mod retention;
+mod snapshots;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use farshore_runtime::frame::Own;
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::hub_copy::RECOVERING;
 use farshore_testudo_api::meta::{finalizers, labels};
+use farshore_testudo_api::snapshots::SNAPSHOT_OF;
 use farshore_testudo_api::sync::SyncStatus;
 use farshore_testudo_api::{API_VERSION, AppBackup, AppRestore, names};
 use farshore_testudo_core::kinds;
@@ -20,6 +23,9 @@ use serde_json::{Value, json};
 
 use crate::{Context, Requeue, Result};
 
+/// How long a deleted sync waits for its snapshots to go. A lost cluster must not hold it for ever.
+const DELETION_LIMIT: Duration = Duration::from_mins(10);
+
 pub(crate) async fn reconcile<K>(cx: &Context, mut object: K) -> Result<Requeue>
 where
     K: Own + Clone + HasStatus<Status = SyncStatus> + Into<AnySync>,
@@ -29,8 +35,18 @@ where
         Part::Data => finalizers::DATA_SYNC,
         Part::Resources => finalizers::RESOURCE_SYNC,
     };
-    if sync.metadata.deletion_timestamp.is_some() {
+    if let Some(deleted) = &sync.metadata.deletion_timestamp {
         if stop(cx, &sync).await? {
+            if let Some(again) = Box::pin(delete_snapshots(cx, &mut object)).await? {
+                if cx.now() < deleted.0 + DELETION_LIMIT {
+                    return Ok(Requeue::After(again));
+                }
+                let message = format!(
+                    "Snapshots and clones may be left. Delete them on both clusters. Run: kubectl delete pod,pvc,volumesnapshot -A -l {SNAPSHOT_OF}={}",
+                    names::label(&sync.instance)
+                );
+                cx.warn(&object, "CleanupIncomplete", message).await;
+            }
             cx.remove_finalizer(&mut object, finalizer).await?;
         }
         return Ok(Requeue::Change);
@@ -43,7 +59,12 @@ where
     let mut observed = Box::pin(observe::observe(cx, sync)).await?;
     let notes = Box::pin(follow::after_restore(cx, &mut observed)).await;
     cx.publish(&object, &notes).await;
-    let decision = decide(&observed);
+    let mut decision = decide(&observed);
+    if decision.asks_for_source {
+        observed.sync.metadata.clone_from(object.meta());
+        decision = Box::pin(snapshots::take(cx, &mut observed)).await?;
+        object.meta_mut().clone_from(&observed.sync.metadata);
+    }
     if let Some(step) = &decision.step
         && let Err(error) = Box::pin(act(cx, &observed.sync, step)).await
     {
@@ -62,7 +83,24 @@ where
             cx.warn(&object, "RetentionFailed", error.to_string()).await;
         }
     }
-    Ok(decision.requeue.into())
+    let again = Box::pin(delete_snapshots(cx, &mut object)).await?;
+    Ok(decision.requeue.into_iter().chain(again).min().into())
+}
+
+/// Returns when to look again, if any are left.
+async fn delete_snapshots<K>(cx: &Context, object: &mut K) -> Result<Option<Duration>>
+where
+    K: Own + Clone + HasStatus<Status = SyncStatus> + Into<AnySync>,
+{
+    let mut sync: AnySync = object.clone().into();
+    let before = sync.status.conditions.clone();
+    let (notes, again) = snapshots::delete_unused(cx, &mut sync).await?;
+    object.meta_mut().clone_from(&sync.metadata);
+    if sync.status.conditions != before {
+        cx.write_status(object, &sync.status).await?;
+    }
+    cx.publish(&*object, &notes).await;
+    Ok(again)
 }
 
 async fn restores(cx: &Context, sync: &AnySync) -> Result<Vec<AppRestore>> {

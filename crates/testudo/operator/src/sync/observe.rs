@@ -6,6 +6,7 @@ use farshore_common::projection::{Claim, Pod};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
 use farshore_testudo_api::instance::StandbyLock;
+use farshore_testudo_api::snapshots::SnapshotSettings;
 use farshore_testudo_api::sync::{Cause, reason};
 use farshore_testudo_api::{
     Cluster, DisasterConfig, DisasterInstance, DisasterOperation, StorageRepository,
@@ -30,6 +31,8 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
         backup: None,
         restore: None,
         inventory: None,
+        from_snapshots: false,
+        source: None,
         now: cx.now(),
     };
     observed.backup = cx.hub().get(&observed.sync.app_backup()).await?;
@@ -43,6 +46,10 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
             .get(&instance.spec.config)
             .await?;
         observed.config = config.map(|config| config.spec);
+    }
+    if observed.sync.part == Part::Data {
+        let settings = cx.hub::<SnapshotSettings>().get(&observed.sync.instance).await?;
+        observed.from_snapshots = settings.is_some_and(|it| it.spec.sync_from_snapshots);
     }
     if let Some(run) = &observed.sync.status.run {
         observed.restore = cx.hub().get(&observed.sync.app_restore(run)).await?;

@@ -1,0 +1,69 @@
+//! The deletion of snapshots, clones and their pods. It goes by labels and not by a run, so it follows every kind of end,
+//! the return of a lost cluster, and the rebuild of a hub.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use farshore_common::object::{deletion_time, is_deleted, name, namespace, path, text};
+use farshore_common::snapshot::SNAPSHOT;
+use farshore_common::{Cause, Note, ObjectRef, Problem, meta};
+use farshore_testudo_api::snapshots::{SNAPSHOTS_LEFT, SNAPSHOTS_ON};
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::objects::{is_provisioned_for, prefix};
+use crate::kinds::{Kind, PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
+use crate::readiness::Report;
+use crate::sync::AnySync;
+
+/// What a run creates.
+pub const KINDS: [Kind; 3] = [POD, CLAIM, SNAPSHOT];
+/// How long one of them may be terminating before that is reported.
+const LIMIT: Duration = Duration::from_mins(5);
+
+impl AnySync {
+    /// The clusters that may have its snapshots.
+    pub fn snapshot_clusters(&self) -> BTreeSet<String> {
+        let listed = meta::annotation(&self.metadata, SNAPSHOTS_ON).split(',');
+        listed.filter(|it| !it.is_empty()).map(Into::into).collect()
+    }
+
+    /// Whether a backup may still read the clones on a cluster.
+    pub fn uses_snapshots_on(&self, cluster: &str) -> bool {
+        let backs_up = self.status.run.as_ref().filter(|run| run.restore_name.is_none());
+        self.metadata.deletion_timestamp.is_none() && backs_up.is_some_and(|run| run.source_cluster == cluster)
+    }
+
+    /// Sets or removes the condition `SnapshotsLeft`. Returns the events.
+    pub fn report_snapshots(&mut self, left: Option<(&str, Cause)>, now: Timestamp) -> Vec<Note> {
+        let message = left.map(|(cluster, why)| {
+            Problem::new(format!("Snapshots and clones are left on cluster {cluster}"), why).to_string()
+        });
+        let mut report = Report::new(&mut self.status.conditions, &self.metadata, meta::time(now).0);
+        report.warn(SNAPSHOTS_LEFT, message);
+        report.notes
+    }
+}
+
+/// What to delete now. A snapshot that is deleted before its pending clone stays until its controller's next resync.
+pub fn deletions(left: &[(Kind, Value)]) -> Vec<&(Kind, Value)> {
+    let has_clone = |of: &Value| left.iter().any(|(kind, it)| *kind == CLAIM && path(it) == path(of));
+    (left.iter())
+        .filter(|(kind, it)| !(is_deleted(it) || (*kind == SNAPSHOT && has_clone(it))))
+        .collect()
+}
+
+/// An object that has been terminating for too long.
+pub fn stuck(left: &[(Kind, Value)], cluster: &str, now: Timestamp) -> Option<Cause> {
+    let (kind, it) = (left.iter()).find(|(_, it)| deletion_time(it).is_some_and(|at| now >= at + LIMIT))?;
+    let object = ObjectRef::new(kind.kind, namespace(it), name(it));
+    Some(Cause::of(object.on(cluster), "is still terminating"))
+}
+
+/// Whether a PersistentVolume was provisioned for a clone of this instance, and would outlast it.
+pub fn is_retained_clone(volume: &Value, instance: &str) -> bool {
+    let (spec, claim) = (&volume["spec"], &volume["spec"]["claimRef"]);
+    spec["persistentVolumeReclaimPolicy"] == "Retain"
+        && text(&claim["name"]).starts_with(&prefix(instance))
+        && is_provisioned_for(name(volume), text(&claim["uid"]))
+}

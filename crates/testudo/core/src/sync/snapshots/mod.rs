@@ -1,0 +1,145 @@
+//! A sync from snapshots. Before its backup, a run takes a VolumeSnapshot of each PVC, and mounts a clone in a source pod.
+//!
+//! The backup has the application's PVCs without their files, and the clones' files without their PVCs.
+//! [`crate::app_restore::clones`] joins the two. Every name has the run's time: a deleted snapshot can stay for minutes.
+
+pub mod clean_up;
+mod objects;
+mod selection;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use farshore_common::object::{Object, find, is_deleted, name, namespace, path, phase, uid};
+use farshore_common::projection::Claim;
+use farshore_common::snapshot::SNAPSHOT;
+use farshore_common::{Cause, CauseKind, ObjectRef, Problem, words};
+use farshore_testudo_api::snapshots::SNAPSHOT_FAILED;
+use farshore_testudo_api::sync::Run;
+pub use objects::Snapshot;
+pub use selection::Source;
+
+use self::objects::{Manifests, is_provisioned_for};
+use super::{Pass, source_pod};
+use crate::app_restore::clones;
+use crate::kinds::{PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
+use crate::readiness::Fault;
+use crate::velero_install::grant;
+
+/// The shortest and the longest time between looks at objects that are not watched.
+const POLL: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+
+/// Adds the command that grants the permissions, if a request was forbidden.
+pub fn with_permissions(cause: Cause, cluster: &str, velero_namespace: &str) -> Cause {
+    if cause.kind != CauseKind::Forbidden {
+        return cause;
+    }
+    let problem = Problem::new("the request was refused", cause)
+        .advise("Check the namespace's quotas and admission policies, or update the credential's permissions")
+        .run(grant("testudo-access.yaml", cluster, velero_namespace));
+    Cause::new(CauseKind::Forbidden, problem)
+}
+
+impl Pass<'_> {
+    /// Whether a run needs clones, and has not requested its backup yet.
+    pub(super) fn awaits_clones(&self, run: &Run) -> bool {
+        let action = (self.observed.backup.as_ref()).and_then(|it| it.spec.action.as_ref());
+        self.observed.takes_snapshots(run) && action.is_none_or(|it| it.request_at < run.backup_time)
+    }
+
+    /// Returns whether the pods of all clones run.
+    pub(super) fn mount_clones(&mut self, run: &Run) -> Result<bool, Fault> {
+        let (observed, cluster) = (self.observed, &run.source_cluster);
+        self.parents()?;
+        let fact = format!("Cannot sync from snapshots on cluster {cluster}");
+        let awaited = match &observed.source {
+            None => {
+                self.out.asks_for_source = true;
+                return Ok(false);
+            }
+            Some(Err(why)) if why.kind == CauseKind::Forbidden || why.is_invalid => {
+                return Err(Fault::new(SNAPSHOT_FAILED, format!("{fact}: {why}")));
+            }
+            Some(Err(why)) => Some(why.clone()),
+            Some(Ok(source)) => self.create_missing(run, source)?,
+        };
+        let Some(awaited) = awaited else {
+            return Ok(true);
+        };
+        let age = self.now.duration_since(run.start_time.0).unsigned_abs();
+        if age < observed.settings.backup_unknown_max_wait {
+            self.out.requeue = Some((age / 10).clamp(POLL.0, POLL.1));
+            return Ok(false);
+        }
+        self.out.create.clear();
+        // The object is about to be deleted. Its events stay.
+        let events = (awaited.object.as_ref()).map(|it| words::kubectl(cluster, &it.namespace, "get events"));
+        let problem = Problem::new(fact, awaited)
+            .advise("The timeout is backup.unknownMaxWait of the OperatorRuntimeConfig")
+            .run(events.unwrap_or_default());
+        Err(Fault::new(SNAPSHOT_FAILED, problem.to_string()))
+    }
+
+    /// Returns what the backup still waits for.
+    fn create_missing(&mut self, run: &Run, source: &Source) -> Result<Option<Cause>, Fault> {
+        let (instance, _) = self.parents()?;
+        let selection = source.select(instance, &run.source_cluster)?;
+        let manifests = Manifests { sync: &self.observed.sync, run };
+        let cause = |kind: &str, it: &dyn Object, state: &str| {
+            let object = ObjectRef::new(kind, namespace(it), name(it));
+            Cause::of(object.on(&run.source_cluster), state)
+        };
+        let (mut awaited, mut missing) = (None, Vec::new());
+        for &(claim, class) in &selection.copied {
+            let wanted = manifests.snapshot(claim, class);
+            let state = match find(&source.snapshots, namespace(claim), name(&wanted)) {
+                None => {
+                    self.out.create.push((SNAPSHOT, wanted.clone()));
+                    Some("does not exist".to_owned())
+                }
+                Some(snapshot) => {
+                    match find(&source.claims, namespace(claim), name(&wanted)) {
+                        None => missing.push((CLAIM, manifests.claim(claim, snapshot))),
+                        Some(clone) => check_binding(clone).inspect_err(|_| self.out.create.clear())?,
+                    }
+                    snapshot.obstacle()
+                }
+            };
+            awaited = awaited.or(state.map(|state| cause(SNAPSHOT.kind, &wanted, &state)));
+        }
+        // A provisioner backs off from a clone whose snapshot is not ready.
+        if awaited.is_some() {
+            return Ok(awaited);
+        }
+        // Their originals may have been replaced since.
+        let mut mounted = Vec::new();
+        for pod in (source.pods.iter()).filter(|pod| clones::is_pod_of(pod, manifests.backup())) {
+            mounted.push(clones::as_original(&pod.json()));
+            if phase(pod) != "Running" || is_deleted(pod) {
+                let state = format!("cannot start: {}", source_pod::obstacle(pod));
+                awaited = Some(cause(POD.kind, pod, &state));
+            }
+        }
+        for (original, taken) in selection.assign(&mounted) {
+            missing.push((POD, manifests.pod(original, &taken, &source.affinities(original, &taken))));
+        }
+        let first = missing.first().map(|(kind, it)| cause(kind.kind, it, "does not exist"));
+        self.out.create = missing;
+        Ok(awaited.or(first))
+    }
+}
+
+/// Kubernetes binds a PVC to any available PV of its class, whatever its data source is.
+fn check_binding(clone: &Claim) -> Result<(), Fault> {
+    let volume = &clone.spec.volume_name;
+    if volume.is_empty() || is_provisioned_for(volume, uid(clone)) {
+        return Ok(());
+    }
+    let why = format!(
+        "PVC {} was bound to the existing PV {volume}, and does not hold its snapshot. Reserve the available PVs of StorageClass {} with a claimRef.",
+        path(clone),
+        clone.class()
+    );
+    Err(Fault::new(SNAPSHOT_FAILED, why))
+}

@@ -1,0 +1,106 @@
+use farshore_common::object::annotation;
+use farshore_common::snapshot::SNAPSHOT;
+use farshore_testudo_api::snapshots::SNAPSHOTS_NOT_SUPPORTED;
+use farshore_testudo_api::{DataSync, DisasterInstance};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::objects::{Manifests, OFFERED_VOLUMES, prefix};
+use super::{Source, check_binding, clean_up};
+use crate::app_restore::clones;
+use crate::application::EXCLUDED_VOLUMES;
+use crate::kinds::PERSISTENT_VOLUME_CLAIM as CLAIM;
+use crate::sync::source_pod::claims_of;
+use crate::typed;
+
+fn instance() -> DisasterInstance {
+    DisasterInstance::new("shop", typed(json!({"config": "c", "namespaces": ["shop"]})))
+}
+
+/// Two pods that share the PVCs `data` and `cache`.
+fn source(annotations: Value) -> Source {
+    let names = ["data", "cache"];
+    let volumes = names.map(|it| json!({"name": it, "persistentVolumeClaim": {"claimName": it}}));
+    let pods = ["a", "b"].map(|it| json!({
+        "metadata": {"namespace": "shop", "name": it, "annotations": annotations},
+        "spec": {"containers": [{"name": "db"}], "volumes": volumes},
+    }));
+    let claims = names.map(|it| json!({
+        "metadata": {"namespace": "shop", "name": it},
+        "spec": {"storageClassName": "lvm", "volumeName": "pv"}, "status": {"phase": "Bound"},
+    }));
+    let term = json!({"matchExpressions": [{"key": "node", "operator": "In", "values": ["east-2"]}]});
+    let volume = json!({"csi": {"driver": "lvm"}, "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}});
+    Source {
+        pods: serde_json::from_str(&json!(pods).to_string()).unwrap(),
+        claims: typed(claims),
+        volumes: vec![json!({"metadata": {"name": "pv"}, "spec": volume})],
+        storage_classes: vec![json!({"metadata": {"name": "lvm"}, "volumeBindingMode": "WaitForFirstConsumer"})],
+        snapshot_classes: vec![json!({"metadata": {"name": "lvm"}, "driver": "lvm", "deletionPolicy": "Delete"})],
+        ..Source::default()
+    }
+}
+
+#[test]
+fn one_pod_mounts_only_clones_on_the_source_and_only_the_applications_pvcs_on_the_standby() {
+    let source = source(json!({EXCLUDED_VOLUMES: "cache"}));
+    let selection = source.select(&instance(), "east").unwrap();
+    let assigned = selection.assign(&[]);
+    assert_eq!((selection.copied.len(), assigned.len()), (1, 1));
+    let at = Timestamp::UNIX_EPOCH;
+    let run = typed(json!({
+        "trigger": "Manual", "sourceCluster": "east", "targetCluster": "west", "storageRepository": "s3",
+        "startTime": at, "backupTime": at, "backupName": "first",
+    }));
+    let sync = DataSync::new("shop", typed(json!({"instance": "shop"}))).into();
+    let (original, taken) = &assigned[0];
+    let manifests = Manifests { sync: &sync, run: &run };
+    let pod = manifests.pod(original, taken, &source.affinities(original, taken));
+    let clone = prefix("shop") + "0-data";
+    assert_eq!(Vec::from_iter(claims_of(&pod)), [("data", clone.as_str())]);
+    assert_eq!(annotation(&pod, OFFERED_VOLUMES), "data");
+    assert!(pod["spec"]["affinity"].to_string().contains("east-2"));
+    assert!(clones::is_pod_of(&pod, "first") && !clones::is_pod_of(&pod, "second"));
+
+    let restored = clones::as_original(&pod);
+    assert_eq!(restored["spec"]["volumes"], original["spec"]["volumes"]);
+    assert!(restored["spec"]["affinity"].is_null());
+    assert!(selection.assign(&[restored]).is_empty());
+}
+
+#[test]
+fn what_cannot_be_copied_or_cleaned_up_is_refused() {
+    let changes: [fn(&mut Source); 6] = [
+        |it| it.snapshot_classes[0]["deletionPolicy"] = json!("Retain"),
+        |it| it.snapshot_classes[0]["driver"] = json!("other"),
+        |it| it.storage_classes.clear(),
+        |it| it.volumes[0]["spec"]["csi"] = Value::Null,
+        |it| it.claims[0].spec.volume_mode = "Block".into(),
+        |it| *it = source(json!({"pre.hook.backup.velero.io/command": "dump"})),
+    ];
+    for change in changes {
+        let mut source = source(json!({}));
+        change(&mut source);
+        let fault = source.select(&instance(), "east").err();
+        assert_eq!(fault.map(|it| it.reason), Some(SNAPSHOTS_NOT_SUPPORTED));
+    }
+}
+
+#[test]
+fn an_existing_pv_that_a_clone_has_bound_is_neither_copied_nor_deleted() {
+    let clone = json!({"name": prefix("shop") + "0-data", "uid": "12345678-9"});
+    for (name, is_own) in [("pvc-12345678-9", true), ("spare", false)] {
+        let claim = typed(json!({"metadata": clone, "spec": {"volumeName": name}}));
+        assert_eq!(check_binding(&claim).is_ok(), is_own);
+        let volume = json!({"metadata": {"name": name}, "spec": {"persistentVolumeReclaimPolicy": "Retain", "claimRef": clone}});
+        assert_eq!(clean_up::is_retained_clone(&volume, "shop"), is_own);
+        assert!(!clean_up::is_retained_clone(&volume, "other"));
+    }
+}
+
+#[test]
+fn a_snapshot_is_deleted_after_its_clone() {
+    let left = [CLAIM, SNAPSHOT].map(|kind| (kind, json!({"metadata": {"name": "one"}})));
+    assert_eq!(clean_up::deletions(&left), [&left[0]]);
+    assert_eq!(clean_up::deletions(&left[1..]), [&left[1]]);
+}

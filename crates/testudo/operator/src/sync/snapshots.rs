@@ -1,0 +1,135 @@
+//! Reads, creates and deletes the snapshots, clones and pods of a sync from snapshots.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use farshore_common::object::{name, namespace, uid};
+use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CLASS};
+use farshore_common::{Cause, Note};
+use farshore_testudo_api::snapshots::{SNAPSHOT_OF, SNAPSHOTS_ON};
+use farshore_testudo_api::{Cluster, DataSync, DisasterInstance};
+use farshore_testudo_core::kinds;
+use farshore_testudo_core::readiness::cluster_ref;
+use farshore_testudo_core::sync::snapshots::{Snapshot, Source, clean_up, with_permissions};
+use farshore_testudo_core::sync::{AnySync, Decision, Observed, decide};
+use kube::ResourceExt;
+use serde_json::{Value, json};
+
+use crate::context::labelled;
+use crate::{ClusterClient, Context, Result, application};
+
+/// Time between looks at what is being deleted, and at what is stuck.
+const SOON: Duration = Duration::from_secs(3);
+const LATER: Duration = Duration::from_secs(30);
+
+/// Decides with the source, and creates what is missing there. Updates the sync's metadata.
+pub(super) async fn take(cx: &Context, seen: &mut Observed) -> Result<Decision> {
+    let (Some(instance), Some(run)) = (&seen.instance, &seen.sync.status.run) else {
+        return Ok(decide(seen));
+    };
+    let cluster = run.source_cluster.clone();
+    let remote = cx.cluster(&cluster).await;
+    let explained = |cause: Cause| with_permissions(cause, &cluster, &remote.namespace);
+    let source = read(cx, &remote, instance).await;
+    seen.source = Some(source.map_err(|error| explained(error.0)));
+    let decision = decide(seen);
+    let mut clusters = seen.sync.snapshot_clusters();
+    if !decision.create.is_empty() && clusters.insert(cluster.clone()) {
+        record(cx, &mut seen.sync, &clusters).await?;
+    }
+    for (kind, object) in &decision.create {
+        if let Err(error) = remote.json(*kind, namespace(object)).create(object).await {
+            seen.source = Some(Err(explained(error.0)));
+            return Ok(decide(seen));
+        }
+    }
+    Ok(decision)
+}
+
+async fn read(cx: &Context, remote: &ClusterClient, instance: &DisasterInstance) -> Result<Source> {
+    let contents = application::contents(cx, &remote.name, &instance.spec.namespaces).await?;
+    let own = labelled(SNAPSHOT_OF, &instance.name_any());
+    let mut source = Source {
+        workloads: contents.workloads,
+        pods: contents.pods,
+        claims: contents.claims,
+        volumes: Vec::new(),
+        snapshots: remote.view::<Snapshot>(SNAPSHOT, "").list_if_served(&own).await?,
+        storage_classes: remote.json(kinds::STORAGE_CLASS, "").list("").await?,
+        snapshot_classes: remote.json(SNAPSHOT_CLASS, "").list_if_served("").await?,
+    };
+    let (all, mut volumes) = (remote.json(kinds::PERSISTENT_VOLUME, ""), Vec::new());
+    for claim in source.protected(instance) {
+        volumes.extend(all.get(&claim.spec.volume_name).await?);
+    }
+    source.volumes = volumes;
+    Ok(source)
+}
+
+async fn record(cx: &Context, sync: &mut AnySync, clusters: &BTreeSet<String>) -> Result<()> {
+    let listed = Vec::from_iter(clusters.iter().cloned()).join(",");
+    let listed = (!listed.is_empty()).then_some(listed);
+    let patch = json!({"metadata": {"annotations": {SNAPSHOTS_ON: listed}}});
+    cx.hub::<DataSync>().patch(&mut sync.metadata, patch).await
+}
+
+/// Deletes what no run needs, and updates the sync's metadata and conditions. Returns the events, and when to look again if
+/// anything is left.
+pub(super) async fn delete_unused(cx: &Context, sync: &mut AnySync) -> Result<(Vec<Note>, Option<Duration>)> {
+    let before = sync.snapshot_clusters();
+    let (mut clusters, mut again, mut left, mut in_use) = (before.clone(), None, None, false);
+    for cluster in &before {
+        if sync.uses_snapshots_on(cluster) {
+            in_use = true;
+            continue;
+        }
+        match delete_on(cx, cluster, &sync.instance).await {
+            Ok(true) => _ = clusters.remove(cluster),
+            Ok(false) => again = Some(SOON),
+            Err(why) => left = Some((cluster.as_str(), why)),
+        }
+    }
+    if clusters != before {
+        record(cx, sync, &clusters).await?;
+    }
+    let again = again.or(left.is_some().then_some(LATER));
+    // The condition may be about the cluster that was not looked at.
+    if in_use && left.is_none() {
+        return Ok((Vec::new(), again));
+    }
+    Ok((sync.report_snapshots(left, cx.now()), again))
+}
+
+/// Returns whether all is gone.
+async fn delete_on(cx: &Context, cluster: &str, instance: &str) -> Result<bool, Cause> {
+    // A failover must not wait for a lost cluster.
+    let registered = cx.hub::<Cluster>().get(cluster).await?;
+    if !registered.is_some_and(|it| it.is_ready()) {
+        return Err(Cause::of(cluster_ref(cluster), "is not Ready"));
+    }
+    let (remote, own) = (cx.cluster(cluster).await, labelled(SNAPSHOT_OF, instance));
+    let mut left = Vec::new();
+    // In all namespaces: those of the instance may have changed.
+    for kind in clean_up::KINDS {
+        let found = remote.json(kind, "").list_if_served(&own).await?;
+        left.extend(found.into_iter().map(|object| (kind, object)));
+    }
+    for (kind, object) in clean_up::deletions(&left) {
+        let objects = remote.json(*kind, namespace(object));
+        objects.delete_uid(name(object), uid(object)).await?;
+    }
+    let stuck = clean_up::stuck(&left, cluster, cx.now());
+    // Last, because a PV can still be provisioned while its PVC is being deleted.
+    if left.is_empty() || stuck.is_some() {
+        let volumes = remote.json(kinds::PERSISTENT_VOLUME, "");
+        let retained = |it: Value| clean_up::is_retained_clone(&it, instance).then_some(it);
+        for volume in volumes.filter_map("", retained).await? {
+            let patch = json!({
+                "metadata": {"resourceVersion": volume["metadata"]["resourceVersion"]},
+                "spec": {"persistentVolumeReclaimPolicy": "Delete"},
+            });
+            volumes.merge(name(&volume), &patch).await?;
+        }
+    }
+    stuck.map_or(Ok(left.is_empty()), Err)
+}
