@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::crds::{definition, open, remove_status};
 use super::placement::bound_volume;
 use super::{CLASS, PROVISIONER, Requeue, Sim, SimError, drive, present_is_fine};
-use crate::objects::{annotation, name_of, namespace_of, or_null, text};
+use crate::objects::{annotation, name_of, namespace_of, or_null, text, uid_of};
 use crate::storage::{BLOCK_BYTES, Volume};
 use crate::wait::eventually;
 
@@ -123,6 +123,9 @@ async fn snapshot(sim: Arc<Sim>, snapshot: Arc<DynamicObject>) -> Requeue {
             let copy = bytes.copy();
             copy.driver_state(|node: &mut Node| node.0 = affinity.clone());
             copy.place(&sim.storage, &sim.cluster, &handle);
+            if let Some(apps) = &sim.apps {
+                apps.copy(volume, &handle);
+            }
         }
         let manifest = json!({ "metadata": { "name": content }, "spec": {
             "deletionPolicy": "Delete", "driver": PROVISIONER, "source": { "volumeHandle": volume }, "sourceVolumeMode": mode,
@@ -165,6 +168,9 @@ async fn content(sim: Arc<Sim>, content: Arc<DynamicObject>) -> Requeue {
         (false, []) if ours => json!(["lab.farshore.io/snapshot"]),
         (true, [_, ..]) => {
             sim.storage.remove(&sim.cluster, handle);
+            if let Some(apps) = &sim.apps {
+                apps.destroy(handle);
+            }
             Value::Null
         }
         _ => return Ok(None),
@@ -227,6 +233,9 @@ pub(super) async fn restored(
         } else if elsewhere {
             Err("the source snapshot is on another node".into())
         } else {
+            if let Some(apps) = sim.apps_of_claim(claim) {
+                apps.copy(handle, &format!("pvc-{}", uid_of(claim)));
+            }
             Ok(bytes.copy())
         },
     )

@@ -131,6 +131,9 @@ impl Oracle {
         if let Some(claim) = metadata["annotations"]["velero.io/pvc-name"].as_str()
             && let Some(contents) = self.snapshot(&volume["status"]["snapshotID"])
         {
+            // A clone is named `snapshot-<instance>-<time>-<claim>`.
+            let original = claim.strip_prefix("snapshot-").and_then(|it| it.splitn(3, '-').nth(2));
+            let claim = original.unwrap_or(claim);
             let backup = text(&metadata["labels"]["velero.io/backup-name"]);
             let claim = (
                 text(&volume["spec"]["pod"]["namespace"]).into(),

@@ -1,0 +1,149 @@
+//! Syncs from CSI snapshots.
+
+use anyhow::Result;
+use farshore_lab::objects::{condition, items, name_of, text};
+use farshore_lab::scenario::{engine, until};
+use farshore_lab::simulators::{PROVISIONER, snapshots};
+use farshore_testudo_lab::{App, User};
+use serde_json::{Value, json};
+
+use super::{CheckedUser, lab};
+
+const SYNC: &str = "dr-ds-shop";
+const OWN: &str = "testudo.softcdata.com/snapshot-of";
+
+fn on() -> Value {
+    json!({"syncFromSnapshots": true})
+}
+
+async fn lab_with_snapshots() -> Result<CheckedUser> {
+    let user = lab().await?;
+    snapshots::start(&user.cluster("east").sim).await?;
+    Ok(user)
+}
+
+/// Waits until east has only the application's volumes.
+async fn nothing_is_left(user: &User, volumes: usize) -> Result<()> {
+    until("the deletion of snapshots and clones", async || {
+        let mut counts = Vec::new();
+        for (kind, selector) in [
+            ("Pod", OWN),
+            ("VolumeSnapshot", ""),
+            ("VolumeSnapshotContent", ""),
+            ("PersistentVolumeClaim", ""),
+            ("PersistentVolume", ""),
+        ] {
+            counts.push(user.objects("east", kind, "").list(selector).await?.len());
+        }
+        Ok(counts == [0, 0, 0, volumes, volumes])
+    })
+    .await
+}
+
+/// Starts a run whose pods cannot start, and returns when it has a clone.
+async fn stuck_with_clone(user: &User) -> Result<()> {
+    user.apps("east").refuse_image("busybox:1.36", true);
+    let trigger = json!({"trigger": {"manual": "2030-01-01T00:00:00Z"}});
+    user.change("DataSync", SYNC, trigger).await?;
+    until("the pod of a clone", async || {
+        Ok(!user.objects("east", "Pod", "shop").list(OWN).await?.is_empty())
+    })
+    .await
+}
+
+#[tokio::test(start_paused = true)]
+async fn local_retained_and_unused_volumes_arrive_as_they_were_at_their_snapshots() -> Result<()> {
+    let user = lab_with_snapshots().await?;
+    for cluster in ["east", "west"] {
+        let class = json!({"metadata": {"name": "kept"}, "provisioner": PROVISIONER, "reclaimPolicy": "Retain"});
+        user.objects(cluster, "StorageClass", "").create(class).await?;
+    }
+    let mut app = App::new("shop").deployment("web").claim("archive");
+    app.manifest("PersistentVolumeClaim", "archive")["spec"]["storageClassName"] = json!("kept");
+    let local = app.manifest("PersistentVolumeClaim", "web");
+    local["spec"]["storageClassName"] = json!("lab-local");
+    // The scheduler would choose the first node for the clone.
+    let nodes = user.objects("east", "Node", "");
+    nodes.patch("east-1", json!({"spec": {"unschedulable": true}})).await?;
+    user.protect(&app, on()).await?;
+    nothing_is_left(&user, 2).await?;
+    for volume in user.objects("east", "PersistentVolume", "").list("").await? {
+        let on_west = user.objects("west", "PersistentVolume", "").get(name_of(&volume)).await?;
+        assert!(on_west.is_null(), "{on_west}");
+    }
+
+    user.writing(false);
+    let write = |path: &str| -> Result<()> {
+        for claim in ["archive", "web"] {
+            user.volume("east", "shop", claim)?.write(path, "x", user.clock.now());
+        }
+        Ok(())
+    };
+    write("before")?;
+    let at_snapshot = user.files("east", "shop");
+    stuck_with_clone(&user).await?;
+    write("after")?;
+    user.apps("east").refuse_image("busybox:1.36", false);
+    user.in_state("DataSync", SYNC, "Ready").await?;
+    assert_eq!(user.files("west", "shop"), at_snapshot);
+
+    let drill = json!({"instanceName": "shop", "namespaceMapping": {"shop": "copy"}, "confirmed": true});
+    user.create("DisasterDrill", "friday", drill).await?;
+    user.in_state("DisasterDrill", "friday", "Completed").await?;
+    assert_eq!(user.files("west", "copy")["archive"], at_snapshot["archive"]);
+
+    let status = user.operate("shop", "failover", json!({"lossless": true})).await?;
+    assert_eq!(condition(&json!({"status": status}), "Lossless")["status"], "True");
+    nothing_is_left(&user, 2).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_class_without_snapshots_is_refused_by_name() -> Result<()> {
+    let user = lab().await?;
+    user.deploy("east", &App::shop()).await?;
+    user.create_instance("shop", on()).await?;
+    let status = user.in_state("DataSync", SYNC, "Failed").await?;
+    assert_eq!(status["reason"], "SnapshotsNotSupported");
+    assert!(text(&status["message"]).contains("lab-block"), "{status}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_left_after_crashes_a_timeout_or_unprotecting_in_virtual_time() -> Result<()> {
+    assert!(engine().is_virtual(), "use --skip in_virtual_time");
+    let user = lab_with_snapshots().await?;
+    let mut spec = on();
+    spec["labelSelector"] = json!({"matchLabels": {"app": "web"}});
+    user.protect(&App::new("shop").deployment("web"), spec).await?;
+    user.testudo.kill_at_each_write(true);
+    assert_eq!(user.sync("DataSync", SYNC).await?["state"], "Ready");
+    nothing_is_left(&user, 1).await?;
+    user.testudo.kill_at_each_write(false);
+
+    stuck_with_clone(&user).await?;
+    let claims = user.objects("east", "PersistentVolumeClaim", "shop");
+    let first = claims.list(OWN).await?.remove(0);
+    let status = user.in_state("DataSync", SYNC, "Failed").await?;
+    assert_eq!(status["reason"], "SnapshotFailed");
+    until("the clone of the retry, alone", async || {
+        Ok(matches!(&claims.list(OWN).await?[..], [one] if name_of(one) != name_of(&first)))
+    })
+    .await?;
+    user.delete("DisasterInstance", "shop").await?;
+    nothing_is_left(&user, 1).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_snapshots_of_a_lost_source_are_reported_and_deleted_when_it_returns() -> Result<()> {
+    let user = lab_with_snapshots().await?;
+    user.protect(&App::shop(), on()).await?;
+    nothing_is_left(&user, 2).await?;
+    stuck_with_clone(&user).await?;
+    user.fault("east down").await?;
+    user.operate("shop", "failover", json!({"force": true})).await?;
+    let reported = |status: &Value| items(&status["conditions"]).any(|c| c["type"] == "SnapshotsLeft");
+    user.until("DataSync", SYNC, reported).await?;
+    user.fault("east up").await?;
+    user.until("DataSync", SYNC, |status| !reported(status)).await?;
+    nothing_is_left(&user, 2).await
+}
