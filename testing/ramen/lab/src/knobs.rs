@@ -47,7 +47,7 @@ pub struct Vendor {
     pub resync: Duration,
     /// It does nothing at all.
     pub paused: bool,
-    /// Whether an external VGR gets conditions. By default it does unless its class has the interval `0m`.
+    /// Whether an external VGR gets conditions. By default it does unless it is global and its class has the interval `0m`.
     pub conditions: Option<bool>,
     /// Whether an external VGR gets `status.observedGeneration`. By default it does if it gets conditions.
     pub observed_generation: Option<bool>,

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use farshore_lab::objects::{condition, text};
+use farshore_lab::objects::{condition, namespace_of, text};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{RETRY, Site};
 use crate::array::Standing;
-use crate::{Destination, VR, Vendor};
+use crate::{Destination, NAMESPACE, VR, Vendor};
 
 /// A bound claim that is replicated.
 pub(super) struct Member<'a> {
@@ -42,7 +42,8 @@ impl Report<'_> {
         let interval = interval(text(
             &self.class["spec"]["parameters"]["schedulingInterval"],
         ));
-        let detailed = !external || self.knobs.conditions.unwrap_or(!interval.is_zero());
+        let state_suffices = interval.is_zero() && namespace_of(self.object) == NAMESPACE;
+        let detailed = !external || self.knobs.conditions.unwrap_or(!state_suffices);
         let before = self.object["status"]["state"].as_str().unwrap_or("Unknown");
         let (state, message) = match &outcome {
             Outcome::Promoted(_) => ("Primary", "volume is marked primary"),

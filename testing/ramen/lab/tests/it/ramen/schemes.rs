@@ -25,6 +25,8 @@ async fn each_sort_of_replication_fails_over_returns_and_ends() -> Result<()> {
         App::of("offloaded", OFFLOADED),
         App::global("scheduled").under("policy-5m"),
     ];
+    user.ramen
+        .set_vendor("east", |vendor| vendor.conditions = Some(false));
     user.deploy(&apps[3]).await?;
     user.apply("hub", &apps[3].drpc()).await?;
     // Outside a global group the state alone is not enough.
@@ -33,10 +35,8 @@ async fn each_sort_of_replication_fails_over_returns_and_ends() -> Result<()> {
         "reports no observedGeneration",
     ];
     user.hears(&apps[3], "Available", "False", &why).await?;
-    for site in SITES {
-        user.ramen
-            .set_vendor(site, |vendor| vendor.conditions = Some(true));
-    }
+    user.ramen
+        .set_vendor("east", |vendor| vendor.conditions = None);
     user.protect(&apps).await?;
     has_its_replications(&user, "east").await?;
     lists_what_is_stored(&user, &apps).await?;
