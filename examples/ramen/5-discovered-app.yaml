@@ -71,6 +71,7 @@ spec:
       type: resource
       includedNamespaces: [shop]
       includedResourceTypes: [configmaps, secrets]
+      restoreOverwriteResources: true
     - name: workloads
       type: resource
       includedNamespaces: [shop]

@@ -119,10 +119,14 @@ pub(super) fn proceed(
         let message = match &run.warnings[..] {
             [] => "Kube objects restored".into(),
             warnings => format!(
-                "Kube objects restored. The Recipe tolerated: {}",
+                "Kube objects restored, with warnings: {}",
                 warnings.join("; ")
             ),
         };
+        if !run.warnings.is_empty() {
+            pass.notes
+                .push(Note::warning("KubeObjectsRestoreWarning", message.clone()));
+        }
         pass.report.set(KUBE_OBJECTS_READY, true, RESTORED, message);
         pass.captures().progress.captured_plan.clear();
     } else if succeeded {

@@ -362,12 +362,14 @@ pub(super) fn restore(o: &Observed, group: &Group, index: usize, backup: &str) -
         "backupName": backup, "includedNamespaces": group.namespaces, "includedResources": group.included,
         "excludedResources": excluded, "includeClusterResources": group.cluster_resources,
     });
+    // An object that was left here would bring its old content back. The groups of a Recipe have a field for this.
+    let updates = group.overwrite || group.backup.is_empty();
     let optional = [
         ("labelSelector", json!(group.selector)),
         ("restoreStatus", json!(group.restore_status)),
         (
             "existingResourcePolicy",
-            json!(group.overwrite.then_some("update")),
+            json!(updates.then_some("update")),
         ),
     ];
     for (field, value) in optional.into_iter().filter(|(_, value)| !value.is_null()) {
@@ -375,6 +377,24 @@ pub(super) fn restore(o: &Observed, group: &Group, index: usize, backup: &str) -
     }
     let metadata = metadata(o, o.kube_objects.namespace(), &restore_name(o, index));
     json!({"apiVersion": RESTORE.api_version, "kind": RESTORE.kind, "metadata": metadata, "spec": spec})
+}
+
+/// The warnings of a complete Restore. They name the objects that keep their old content.
+pub(super) fn warnings(o: &Observed, restore: &Value, group: &Group) -> Option<String> {
+    let subject = format!("Velero's Restore {}", name(restore));
+    let Some(results) = o.kube_objects.results.get(name(restore)) else {
+        return has_warnings(restore)
+            .then(|| format!("the warnings of {subject} could not be read from the S3 store"));
+    };
+    let mut all = errors::warnings(results, &group.namespaces);
+    // These differ between any two clusters.
+    let expected = ["kube-root-ca.crt", "openshift-service-ca.crt", "Pod \"", "Pod:"];
+    all.retain(|warning| !expected.iter().any(|object| warning.contains(object)));
+    (!all.is_empty()).then(|| format!("{subject} reports: {}", errors::quote_all(&all)))
+}
+
+pub(super) fn has_warnings(request: &Value) -> bool {
+    request["status"]["warnings"].as_u64() > Some(0)
 }
 
 /// How a Backup or Restore has ended, if it has. An error quotes Velero.

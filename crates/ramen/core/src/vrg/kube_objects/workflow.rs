@@ -123,7 +123,10 @@ pub(super) fn advance(
                     false => backup(pass, run, group)?,
                 };
                 match result {
-                    Ok(_) => next(run),
+                    Ok(warning) => {
+                        run.warnings.extend(warning);
+                        next(run);
+                    }
                     Err(why) => step_failed(run, plan, step, why),
                 }
             }
@@ -438,7 +441,7 @@ fn restore(
     let waiting = format!("Velero has not finished Restore {}/{name}", k.namespace());
     if let Some(restore) = find(&k.restores, k.namespace(), &name) {
         return velero::result(o, restore)
-            .map(|result| result.map(|()| None))
+            .map(|result| result.map(|()| velero::warnings(o, restore, group)))
             .ok_or(waiting);
     }
     let mut profiles = velero::sources(pass, locations, run.number);
