@@ -183,6 +183,18 @@ mod tests {
     }
 
     #[test]
+    fn a_relocation_names_a_former_member_of_its_group() {
+        let mut all = [policy(), drpc("pay"), drpc("tax")];
+        for member in &mut all[1..] {
+            member["metadata"]["labels"] = json!({ GLOBAL_VGR: "lun" });
+        }
+        all[2]["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+        let proposal = proposed(&all, None, true);
+        assert_eq!(proposal.writes.len(), 1);
+        assert!(proposal.warnings.concat().contains("/tax"));
+    }
+
+    #[test]
     fn what_would_wait_or_start_empty_is_refused() {
         let blocker = |all: &[Value], to, planned| proposed(all, to, planned).blockers.concat();
         let mut all = [policy(), drpc("pay")];

@@ -63,7 +63,8 @@ pub(super) async fn plan_of(call: Call, action: Action, target: &str) -> Result<
         name: path(&drpc.metadata),
         steps: match request.keeps(drpc) {
             true => vec![format!("Keep it on {target}, where it was last placed.")],
-            false => plan.steps.clone(),
+            false if plan.steps.is_empty() => Vec::new(),
+            false => ramen::steps(drpc, request),
         },
     };
     plan.workloads = ramen::members(&objects, &drpc)

@@ -54,8 +54,10 @@ impl From<&DRPlacementControl> for Peer {
 
 /// What was said of another spec is no longer so, and must not keep an alert firing.
 pub(super) fn forget_old(pass: &mut Pass) {
+    let drpc = &pass.o.drpc;
+    let is_idle = drpc.spec.action.is_none() && drpc.metadata.deletion_timestamp.is_none();
     for type_ in [GLOBAL_ACTION, READY_TO_MOVE] {
-        if pass.report.current(type_).is_none() || pass.o.drpc.spec.action.is_none() {
+        if pass.report.current(type_).is_none() || is_idle {
             pass.report.remove(type_);
         }
     }
@@ -70,6 +72,14 @@ pub(super) fn arrived(pass: &mut Pass) {
             "Ready",
             "This application does not block its group",
         );
+    }
+}
+
+/// Neither does a deleted one whose PVCs are released.
+pub(super) fn released(pass: &mut Pass) {
+    if pass.o.group().is_some() && pass.o.drpc.metadata.deletion_timestamp.is_some() {
+        pass.report
+            .set(READY_TO_MOVE, true, "Released", "The PVCs are released");
     }
 }
 
@@ -155,7 +165,10 @@ pub(super) fn check(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
         );
     }
     own?;
-    let unready: Vec<&Peer> = voters(o).filter(|peer| !peer.ready).collect();
+    // Until a deleted member has released its PVCs, the source expects its pods to stop with the group.
+    let is_placed = (pass.status.primary.as_ref()).is_some_and(|it| it.stage == Stage::Placed);
+    let deleted = (o.peers.iter()).filter(|it| it.deleted && is_placed && action == Action::Relocate);
+    let unready: Vec<&Peer> = voters(o).chain(deleted).filter(|it| !it.ready).collect();
     // Once it is stopped, going on is the shorter way.
     if unready.is_empty() || (begun && action == Action::Relocate && pass.last_placed() != target) {
         return Ok(());

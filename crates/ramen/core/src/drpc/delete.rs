@@ -10,7 +10,7 @@ use farshore_ramen_api::meta::{annotations, finalizers};
 use serde_json::json;
 
 use super::placement::Entry;
-use super::{Observed, Outcome, Pass, Site, Step, at, checks, desired_vrg, routine};
+use super::{Observed, Outcome, Pass, Site, Step, at, checks, consensus, desired_vrg, routine};
 use crate::{Write, write};
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
@@ -101,6 +101,7 @@ pub(super) fn withdraw(pass: &mut Pass) -> Outcome {
             }
         }
     }
+    consensus::released(pass);
     staying
 }
 

@@ -1,15 +1,16 @@
 //! A relocation loses nothing: the application is removed, both clusters become secondary, and only then is the target
 //! promoted.
 
-use farshore_common::Problem;
 use farshore_common::hold::{self, Hold};
+use farshore_common::words::list;
+use farshore_common::{Note, Problem};
 use farshore_ramen_api::conditions::{
-    CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, KUBE_OBJECTS_PROTECTED,
+    CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, FINAL_SYNC_PREPARED, KUBE_OBJECTS_PROTECTED,
     NO_CLUSTER_DATA_CONFLICT, PEER_READY,
 };
 use farshore_ramen_api::drpc::{Phase, Primary, Progression, Stage};
 use farshore_ramen_api::vrg::Role;
-use farshore_ramen_api::{Action, VolumeReplicationGroup};
+use farshore_ramen_api::{Action, DRPlacementControl, VolumeReplicationGroup};
 
 use super::site::DesiredState;
 use super::{
@@ -21,8 +22,8 @@ use crate::epoch;
 const CANCEL: &str = "To cancel, remove spec.action";
 const BY_GITOPS: &str = "The application and its PVCs must be gone from the source, and the storage must send the last writes. Delete any PVC that GitOps leaves behind";
 const BY_HAND: &str = "Remove the application and its PVCs from the source cluster";
-/// What the source reports of the stores.
-const STORED: [&str; 2] = [KUBE_OBJECTS_PROTECTED, CLUSTER_DATA_PROTECTED];
+/// What the source reports of its preparation.
+const PREPARED: [&str; 3] = [FINAL_SYNC_PREPARED, KUBE_OBJECTS_PROTECTED, CLUSTER_DATA_PROTECTED];
 const NOT_STARTED: &str = "The relocation cannot start";
 
 pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
@@ -37,6 +38,8 @@ pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
         if primary.stage == Stage::Placed {
             // A rollback counts from here, and the check of the target has left the condition False.
             pass.report.restart(PEER_READY);
+            pass.notes
+                .push(Note::normal("RelocationPlanned", removal_notice(&o.drpc)));
         }
         pass.status.primary = Some(Primary {
             stage: Stage::Vacating,
@@ -61,6 +64,23 @@ pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
     }
     pass.promote(&target.name, Some(Action::Relocate));
     Ok(())
+}
+
+/// What a relocation will wait for, and who has to do it.
+pub fn removal_notice(drpc: &DRPlacementControl) -> String {
+    let placement = drpc.spec.placement_ref.name.as_deref().unwrap_or_default();
+    let who = match placement.is_empty() || !drpc.spec.protected_namespaces.is_empty() {
+        true => "At WaitOnUserToCleanUp, you",
+        false => "GitOps",
+    };
+    let fact = format!("{who} must delete the workloads on the source");
+    match drpc.vrg_meta().filter(|vrg| !vrg.protectedpvcs.is_empty()) {
+        Some(vrg) => format!(
+            "{fact}, and each PVC that no StatefulSet created. The relocation waits for PVC {}.",
+            list(&vrg.protectedpvcs)
+        ),
+        None => format!("{fact}."),
+    }
 }
 
 /// Nothing is stopped unless it can be started on the target.
@@ -206,7 +226,7 @@ fn stop(pass: &mut Pass, primary: &Primary, source: &Site, target: &Site) -> Out
         (Some(_), _) => step(
             Progression::PreparingFinalSync,
             "Preparing to stop the application",
-            source.unmet(&STORED),
+            source.unmet(&PREPARED),
         ),
         (None, Some(status))
             if status.final_sync_complete && source.is_true(CLUSTER_DATA_PROTECTED) =>
@@ -216,7 +236,7 @@ fn stop(pass: &mut Pass, primary: &Primary, source: &Site, target: &Site) -> Out
         (None, _) => step(
             Progression::RunningFinalSync,
             "Stopping the application and running the final sync",
-            source.unmet(&STORED),
+            source.unmet(&PREPARED),
         ),
     }
 }

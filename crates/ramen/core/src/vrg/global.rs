@@ -94,8 +94,9 @@ pub(super) fn unused(o: &Observed) -> Result<(), String> {
         ));
     }
     // A sibling's word is some moments old, and a pod may have come since.
-    if !o.group_users.is_empty() {
-        return Err(list(&o.group_users));
+    let users = Vec::from_iter(o.group_users.iter().chain(&o.bystanders));
+    if !users.is_empty() {
+        return Err(list(&users));
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use farshore_common::Problem;
 use farshore_common::object::{
-    creation_time, has_finalizer, is_deleted, label, name, namespace, path, phase,
+    creation_time, has_finalizer, is_deleted, is_owned_by, label, name, namespace, path, phase,
 };
 use farshore_common::words::list_by;
 use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY};
@@ -17,7 +17,7 @@ use super::pvc::{self, Volume};
 use super::replication::{self, ReplicationRef, group_of};
 use super::summary::{self, PvcState};
 use super::verdict::Verdict;
-use super::{Observed, Pass, Step, destination, foreign, global, restore, upload};
+use super::{Observed, Pass, Step, destination, foreign, global, relocation, restore, upload};
 use crate::kinds::VGR;
 use crate::report::holds;
 use crate::stored::Pvc;
@@ -34,9 +34,10 @@ pub(super) fn run(pass: &mut Pass) {
     }
     let foreign = foreign::on_primary(pass);
     let restored = restore::run(pass);
-    // The last data crosses with the demotion; there is nothing to prepare.
-    pass.status.prepare_for_final_sync_complete = o.is_vacated();
-    pass.status.final_sync_complete = o.vrg.spec.run_final_sync;
+    // The last data crosses with the demotion, so the final sync has no step of its own.
+    let prepared = relocation::prepare(pass);
+    pass.status.prepare_for_final_sync_complete = prepared && o.is_vacated();
+    pass.status.final_sync_complete = prepared && o.vrg.spec.run_final_sync;
     let ready = restored && replicate(pass, &agreed, foreign);
     if !restored {
         pass.report.set(
@@ -168,12 +169,16 @@ fn select<'a>(
     let o = pass.o;
     // After a failover, GitOps can remove the application from a cluster that returns before the hub demotes it.
     let is_moving = o.is_vacated() || upload::superseded(o).is_some();
-    let (mut stay, mut leave): (Vec<_>, Vec<_>) = o
+    let (mut stay, leave): (Vec<_>, Vec<_>) = o
         .members()
         .filter(|claim| o.holds(claim) || !(is_deleted(claim) || foreign.contains(claim)))
         .partition(|claim| is_moving || (o.selects(claim) && !is_deleted(claim)));
-    if !o.config.volume_unprotection_enabled && !leave.is_empty() {
-        let names = list_by(&leave, path);
+    // Kubernetes deletes a PVC with its pod only on request: an ephemeral volume, or `whenScaled: Delete` of a StatefulSet.
+    let (leave, mut kept): (Vec<&Pvc>, Vec<&Pvc>) = leave
+        .into_iter()
+        .partition(|claim| o.config.volume_unprotection_enabled || is_owned_by(*claim, "Pod"));
+    if !kept.is_empty() {
+        let names = list_by(&kept, path);
         let fact = format!("PVC {names} is deleted or no longer selected, but stays protected");
         let edit = format!(
             "-n {} edit configmap ramen-dr-cluster-operator-config",
@@ -183,7 +188,7 @@ fn select<'a>(
             .advise("To release the PVC, enable that setting or delete the VRG")
             .run(o.kubectl(&edit));
         conflict = Some(problem);
-        stay.append(&mut leave);
+        stay.append(&mut kept);
     }
     foreign::conflict(pass, "ClusterDataConflictPrimary", conflict);
     (stay, leave)

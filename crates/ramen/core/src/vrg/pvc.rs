@@ -23,6 +23,13 @@ pub(super) fn volume_name(claim: &Pvc) -> &str {
     &claim.spec.volume_name
 }
 
+/// Whether it is a generic ephemeral volume. Kubernetes refuses to start a pod on a restored one, which the pod does not own.
+pub(super) fn is_ephemeral(claim: &Pvc) -> bool {
+    object::controller(claim).is_some_and(|owner| {
+        owner.kind == "Pod" && name(claim).starts_with(&format!("{}-", owner.name))
+    })
+}
+
 /// The labels by which an object is this VRG's.
 pub(super) fn owner_labels(o: &Observed) -> Value {
     let (namespace, name) = meta::namespace_and_name(&o.vrg.metadata);
@@ -121,7 +128,7 @@ pub(super) fn release(o: &Observed, claim: &Pvc, volume: Volume) -> Vec<Write> {
         .filter(|f| !ours.contains(f));
     let unmarked = json!({"metadata": {
         "labels": {labels::OWNER_NAMESPACE: null, labels::OWNER_NAME: null, labels::CONSISTENCY_GROUP: null, labels::VGR_OWNER: null},
-        "annotations": {annotations::PROTECTED: null, annotations::RESTORED: null, annotations::ARCHIVED: null},
+        "annotations": {annotations::PROTECTED: null, annotations::RESTORED: null, annotations::ARCHIVED: null, annotations::STATEFUL_SET: null},
         "finalizers": Vec::from_iter(others),
     }});
     let as_before = o.volume(claim).filter(|_| volume == Volume::AsBefore);

@@ -9,7 +9,7 @@ use farshore_common::{Problem, conditions};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
-    DESTINATION_INFO_AVAILABLE, GLOBAL_SECONDARY, STANDBY_READY,
+    DESTINATION_INFO_AVAILABLE, FINAL_SYNC_PREPARED, GLOBAL_SECONDARY, STANDBY_READY,
 };
 use farshore_ramen_api::vrg::Role;
 use serde_json::Value;
@@ -18,7 +18,7 @@ use super::pvc::{self, Volume};
 use super::replication::{ReplicationRef, wants};
 use super::summary::{self, PvcState};
 use super::verdict::Verdict;
-use super::{Observed, POLL, Pass, Step, foreign, global};
+use super::{Observed, POLL, Pass, Step, foreign, global, relocation};
 use crate::stored::Pvc;
 use crate::{Write, stored};
 
@@ -33,12 +33,14 @@ pub(super) fn run(pass: &mut Pass) {
         "Cluster data is not protected as Secondary",
     );
     pass.report.remove(DESTINATION_INFO_AVAILABLE);
+    pass.report.remove(FINAL_SYNC_PREPARED);
     pass.status.prepare_for_final_sync_complete = false;
     pass.status.final_sync_complete = false;
     pass.status.last_group_sync_bytes = None;
     pass.status.pvcgroups.clear();
 
     check_stores(pass);
+    relocation::delete_stateful_set_claims(pass);
     let foreign = foreign::on_secondary(pass);
     let (held, left): (Vec<&Pvc>, Vec<&Pvc>) = o.members().partition(|claim| o.holds(claim));
     let mut units = BTreeMap::<ReplicationRef, Vec<&Pvc>>::new();
@@ -220,7 +222,12 @@ fn demote_shared(pass: &mut Pass, unit: &ReplicationRef, foreign: &[&Pvc]) -> Ve
                 .map(Step::WriteShared),
         ),
         Err(why) if !wants(found, Role::Secondary) => {
-            return Verdict::Waiting(format!("{unit} stays primary because {why}"));
+            let why = format!("{unit} stays primary because {why}");
+            // Nothing stops those pods, so the relocation must roll back.
+            return match o.bystanders.is_empty() {
+                true => Verdict::Waiting(why),
+                false => Verdict::Failed(why),
+            };
         }
         Err(_) => {}
     }

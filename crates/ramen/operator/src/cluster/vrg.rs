@@ -54,6 +54,9 @@ pub(super) async fn reconcile(
             o.siblings = cx.state.siblings.live(frame, &group).await?;
             if !o.is_primary() && !o.is_deleted() {
                 o.group_users = observe::group_users(frame, &group).await?;
+                if o.demotes_group_for_relocation() {
+                    o.bystanders = Box::pin(super::relocation::bystanders(frame, &group)).await?;
+                }
             }
             decision = decide(&o, frame.now());
         }
@@ -70,7 +73,7 @@ pub(super) async fn reconcile(
         Requeue::After(if o.last_error.is_some() {
             // The status still quotes it.
             Duration::ZERO
-        } else if o.group_users.is_empty() {
+        } else if o.group_users.is_empty() && o.bystanders.is_empty() {
             decision.requeue
         } else {
             HELD_BACK

@@ -219,6 +219,13 @@ impl User {
         Ok(())
     }
 
+    /// Scales an application's Deployment on a site, and does not wait.
+    pub async fn scale(&self, app: &App, site: &str, replicas: u32) -> Result<()> {
+        let deployments = self.objects(site, "Deployment", app.site_namespace());
+        let patch = json!({ "spec": { "replicas": replicas } });
+        Ok(deployments.patch(&app.name, patch).await.map(drop)?)
+    }
+
     /// Sets how GitOps removes an application from a cluster.
     pub async fn set_removal(&self, app: &App, removal: Removal) -> Result<()> {
         let placements = self.objects(self.hub(), app.placement_kind(), &app.namespace);

@@ -48,7 +48,12 @@ impl RamenRun {
                 }
             }
         }
-        self.within(SHORT_WAIT, || self.problem().is_none()).await?;
+        let is_well = || self.problem().is_none();
+        self.within(SHORT_WAIT, || is_well() || self.waits_for_bystanders())
+            .await?;
+        if self.stop_bystanders().await {
+            self.within(SHORT_WAIT, is_well).await?;
+        }
         Ok(())
     }
 

@@ -23,6 +23,7 @@ const MAX_INTERVENTIONS: usize = 10;
 
 const ACCEPT: &str = "ramendr.openshift.io/accept-data-loss";
 const NOT_DELETED: &str = ": unable to transition to Secondary as PVC is not deleted";
+const BYSTANDER: &str = "uses the unprotected PVC";
 const LEAVE: &str = "ramendr.openshift.io/leave-global-group";
 
 impl RamenRun {
@@ -104,6 +105,7 @@ impl RamenRun {
             if self.within(WAIT, || problem().is_none()).await? {
                 return Ok(());
             }
+            self.stop_bystanders().await;
             for n in 0..self.apps.len() {
                 self.remove_added_claim(n).await?;
                 self.help(n).await?;
@@ -117,6 +119,29 @@ impl RamenRun {
         });
         let all: String = all.collect();
         problem().map_or(Ok(()), |why| Err(("converges", why + &all)))
+    }
+
+    pub(super) fn waits_for_bystanders(&self) -> bool {
+        let names_one = |drpc: &Value| message(drpc, "Available").contains(BYSTANDER);
+        (0..self.apps.len()).any(|n| self.look("hub", DRPC, n, names_one))
+    }
+
+    /// Stops the disabled applications if a relocation waits for one, and returns whether it does.
+    pub(super) async fn stop_bystanders(&self) -> bool {
+        if !self.waits_for_bystanders() {
+            return false;
+        }
+        let disabled = Vec::from_iter(self.state().disabled.keys().copied());
+        for n in disabled {
+            let app = &self.apps[n];
+            self.trace.event(&format!("{} is stopped", app.name));
+            self.state().disabled.insert(n, false);
+            for site in SITES {
+                // It is on at most one, which may be down. The next intervention tries again.
+                let _ = self.user.scale(app, site, 0).await;
+            }
+        }
+        true
     }
 
     /// Does what a DRPC's conditions say. Nobody accepts empty volumes.

@@ -376,6 +376,14 @@ async fn a_deleted_member_has_no_vote_and_goes_when_it_is_told_to_leave() -> Res
         user.until_drpc(stays, |drpc| tells(drpc, "GlobalAction", "True", &[])),
     )
     .await?;
+    let pods = ["pod before-ns/", "pod after-ns/"];
+    user.hears(stays, "Available", "False", &pods).await?;
+    pass(20).await;
+    assert_eq!(user.places(stays), ["east"]);
+    user.are_released(&apps[..2], "east").await?;
+    for former in [before, after] {
+        user.scale(former, "east", 0).await?;
+    }
     user.settled(&apps[2..], "Relocated").await?;
     user.runs(stays, "west").await?;
 
@@ -394,5 +402,5 @@ async fn a_deleted_member_has_no_vote_and_goes_when_it_is_told_to_leave() -> Res
     }
     assert_eq!(uid(&user.vgr("east").await?), uid(&vgr));
     assert_eq!(user.objects("east", PVC, "").list("").await?.len(), 2);
-    user.are_released(&apps[..2], "east").await
+    Ok(())
 }
