@@ -78,6 +78,9 @@ kinds! {
     PRIORITY_CLASS = "scheduling.k8s.io/v1" "PriorityClass" "priorityclasses";
     RUNTIME_CLASS = "node.k8s.io/v1" "RuntimeClass" "runtimeclasses";
     DEFINITION = "apiextensions.k8s.io/v1" "CustomResourceDefinition" "customresourcedefinitions";
+    ROLE = "rbac.authorization.k8s.io/v1" "Role" "roles";
+    CLUSTER_ROLE = "rbac.authorization.k8s.io/v1" "ClusterRole" "clusterroles";
+    ROLE_BINDING = "rbac.authorization.k8s.io/v1" "RoleBinding" "rolebindings";
     CLUSTER_ROLE_BINDING = "rbac.authorization.k8s.io/v1" "ClusterRoleBinding" "clusterrolebindings";
     SELF_ACCESS_REVIEW = "authorization.k8s.io/v1" "SelfSubjectAccessReview" "selfsubjectaccessreviews";
 }

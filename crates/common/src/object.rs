@@ -41,6 +41,16 @@ impl Object for Value {
     }
 }
 
+impl Object for ObjectMeta {
+    fn metadata(&self) -> Metadata<'_> {
+        Metadata::Typed(self)
+    }
+
+    fn phase(&self) -> &str {
+        ""
+    }
+}
+
 impl<T: Object + ?Sized> Object for &T {
     fn metadata(&self) -> Metadata<'_> {
         (**self).metadata()

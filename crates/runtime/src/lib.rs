@@ -19,6 +19,7 @@ pub mod kubeconfig;
 pub mod leader;
 pub mod listening;
 pub mod metrics;
+pub mod needs;
 pub mod node_report;
 mod process;
 mod proxy;

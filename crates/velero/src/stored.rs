@@ -34,6 +34,29 @@ pub fn unzip(json: &[u8]) -> io::Result<Value> {
     ))?)?)
 }
 
+/// Shows each file of a backup's archive to `take`, with its path.
+pub fn each_file(
+    archive: &[u8],
+    mut take: impl FnMut(&str, &mut dyn io::Read) -> io::Result<()>,
+) -> io::Result<()> {
+    for entry in tar::Archive::new(GzDecoder::new(archive)).entries()? {
+        let mut entry = entry?;
+        let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+        take(&path, &mut entry)?;
+    }
+    Ok(())
+}
+
+/// The resource of the object at a path of an archive, such as `deployments.apps`. None for other files, and for each
+/// object's second copy under its API version.
+pub fn resource_at(path: &str) -> Option<&str> {
+    let parts = Vec::from_iter(path.strip_suffix(".json")?.split('/'));
+    match parts[..] {
+        ["resources", resource, "namespaces", _, _] | ["resources", resource, "cluster", _] => Some(resource),
+        _ => None,
+    }
+}
+
 /// The Backup to create from a stored one, on a cluster that sees the bucket through `location`.
 pub fn import(stored: &Value, location: &str) -> Value {
     let mut backup = portable(stored, kinds::BACKUP);

@@ -342,5 +342,7 @@ pub mod reason {
     /// A failover neither stops nor starts some pods.
     pub const UNHELD_PODS: &str = "UnheldPods";
     pub const STANDBY_DIFFERS: &str = "StandbyDiffers";
+    /// The syncs leave out files, or the records of a Helm release.
+    pub const PARTLY_PROTECTED: &str = "PartlyProtected";
     pub const PERMISSION_MISSING: &str = "PermissionMissing";
 }

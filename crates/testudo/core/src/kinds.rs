@@ -8,9 +8,6 @@ pub use farshore_velero::kinds::*;
 farshore_common::kinds! {
     AUTOSCALER = "autoscaling/v2" "HorizontalPodAutoscaler" "horizontalpodautoscalers";
     RESOURCE_QUOTA = "v1" "ResourceQuota" "resourcequotas";
-    ROLE = "rbac.authorization.k8s.io/v1" "Role" "roles";
-    CLUSTER_ROLE = "rbac.authorization.k8s.io/v1" "ClusterRole" "clusterroles";
-    ROLE_BINDING = "rbac.authorization.k8s.io/v1" "RoleBinding" "rolebindings";
 }
 
 /// Testudo's own kinds that a site has copies of.

@@ -85,7 +85,15 @@ fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
             return match (met(conditions, &[PODS_MAY_BE_FROZEN]), incomplete) {
                 (Some(frozen), _) => Health::Warning.is("Pods may be frozen").by(frozen),
                 (_, Some(incomplete)) => Health::Warning.is("Not recoverable").by(incomplete),
-                (None, None) => Health::Ok.is(state).because(unscheduled),
+                (None, None) => match unmet(conditions, &[condition::RECOVERABLE]) {
+                    Some(it) if it.reason == reason::PARTLY_PROTECTED => {
+                        Health::Warning.is("Not fully protected").by(it)
+                    }
+                    Some(it) if it.status == "False" && unscheduled.is_none() => {
+                        Health::Ok.is(state).because(it.message.clone())
+                    }
+                    _ => Health::Ok.is(state).because(unscheduled),
+                },
             };
         }
         (FsmState::Pending | FsmState::Initializing, ..) => Health::Busy,

@@ -10,6 +10,7 @@ use farshore_common::object::{
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume, VolumeState};
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use farshore_testudo_api::velero::{COMPLETED, RestoreSpec};
+use farshore_velero::stored::resource_at;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -54,11 +55,7 @@ impl Contents {
         {
             self.resources.insert((resource.into(), namespace.into()));
         }
-        let path = path.strip_suffix(".json").unwrap_or_default();
-        // Every object is there a second time, under its API version.
-        let (["resources", resource, "namespaces", _, _] | ["resources", resource, "cluster", _]) =
-            path.split('/').collect::<Vec<_>>()[..]
-        else {
+        let Some(resource) = resource_at(path) else {
             return Ok(());
         };
         let mut object: Value = serde_json::from_str(&io::read_to_string(file)?)?;
@@ -316,6 +313,7 @@ fn volume(template: &RestoreSpec, contents: &Contents, claim: &Value) -> Volume 
         backup_time: None,
         files: None,
         removed_files: None,
+        ignore_files: None,
         message: (state == VolumeState::Failed)
             .then(|| format!("its backup did not complete ({})", text(&status["message"]))),
     }

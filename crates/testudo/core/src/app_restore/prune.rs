@@ -80,6 +80,8 @@ pub struct Report {
     pub hard_links: i64,
     /// Older symbolic links that led to something written. The restore follows a link where the source has a file or folder.
     pub followed_links: i64,
+    /// Files named `.kopiaignore` that are not marked as accepted.
+    pub ignore_files: i64,
 }
 
 impl Report {
@@ -90,7 +92,7 @@ impl Report {
             .find_map(|line| line.strip_prefix(volume)?.strip_prefix(' '))?;
         let numbers: Option<Vec<i64>> = line.split(' ').map(|n| n.parse().ok()).collect();
         // A pod that release 0.1.0 has started reports the first six.
-        let numbers = numbers.filter(|all| matches!(all.len(), 6 | 8))?;
+        let numbers = numbers.filter(|all| matches!(all.len(), 6 | 8 | 9))?;
         let column = |at: usize| numbers.get(at).copied().unwrap_or(0);
         Some(Self {
             files: column(0),
@@ -101,6 +103,7 @@ impl Report {
             incomplete: column(5) > 0,
             hard_links: column(6),
             followed_links: column(7),
+            ignore_files: column(8),
         })
     }
 }
@@ -190,6 +193,14 @@ mod tests {
     fn the_scripts_do_the_same_in_busybox() {
         prunes_with(&["busybox", "sh"]);
         unlinks_with(&["busybox", "sh"]);
+    }
+
+    #[test]
+    fn ignore_files_are_counted_unless_they_are_empty_or_accepted() {
+        let scene = r"mkdir -p v/data/a v/data/b; touch pod; tick; cd v/data
+            echo log >a/.kopiaignore; touch b/.kopiaignore; printf 'log\n# testudo: accepted\n' >.kopiaignore";
+        let report = Node::with(&["sh"], scene).prune("data=28");
+        assert_eq!(Report::parse(&report, "data").unwrap().ignore_files, 1);
     }
 
     fn prunes_with(shell: &[&str]) {

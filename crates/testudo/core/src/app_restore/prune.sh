@@ -70,5 +70,7 @@ for volume in $TESTUDO_VOLUMES; do (
       LC_ALL=C sort -zru | xargs -0r sh -c "$remove" sh
     left=$(count | cut -d ' ' -f 3)
   fi
-  echo "${volume%=*} $1 $2 $(($3 - left)) $left $4 $5 $6 $((followed))"
+  # Kopia copies such a file, and skips what it names without a word.
+  ignores=$(files -name .kopiaignore -size +0 ! -exec grep -qs '^# testudo: accepted' {} ';' -print | wc -l)
+  echo "${volume%=*} $1 $2 $(($3 - left)) $left $4 $5 $6 $((followed)) $((ignores))"
 ) || exit 1; done >"$3"

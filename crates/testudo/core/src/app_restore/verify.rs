@@ -117,6 +117,7 @@ impl Pass<'_> {
 
 fn compare(volume: &mut Volume, report: Report) -> Result<(), Unverified> {
     volume.removed_files = Some(report.removed);
+    volume.ignore_files = (report.ignore_files > 0).then_some(report.ignore_files);
     if report.hard_links > 0 {
         return Err(Unverified::Never(format!(
             "{} restored files are hard links, which overwrite each other, and the pod's user could not separate them; delete the PVC on the standby, and the next sync recreates it",

@@ -1,17 +1,16 @@
 //! The pods that a failover would create, and what admission says about them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::ops::Deref;
 
 use farshore_common::kind::Kind;
-use farshore_common::object::{items, name, namespace};
 use farshore_common::pod::{self, Dependency};
 use farshore_common::projection::Pod;
 use farshore_common::text::shell;
-use farshore_common::{Cause, ObjectRef, Problem};
+use farshore_common::{Cause, Problem, needs};
 use farshore_velero::errors::quote;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{Observed, Report, Severity, Standby};
 use crate::application::{Application, Workload, WorkloadKind};
@@ -22,7 +21,7 @@ use crate::kinds;
 pub struct Launch {
     pub api: Kind,
     /// The workload, once `release` is applied.
-    pub object: Value,
+    workload: needs::Workload,
     /// The merge patch that starts it.
     pub release: Value,
 }
@@ -72,107 +71,23 @@ impl Launch {
     fn of(workload: &Workload, replicas: i64) -> Option<Self> {
         let (mut object, release) = (workload.object.clone(), workload.release(replicas));
         json_patch::merge(&mut object, &release);
+        let api = workload.kind.api();
         let launch = Self {
-            api: workload.kind.api(),
-            object,
+            api,
+            workload: needs::Workload::new(api.api_version, api.kind, object)?,
             release,
         };
         // A listed kind's operator may complete a template in any way.
-        let is_literal = !matches!(workload.kind, WorkloadKind::Listed(_))
-            && launch.template()["spec"]["containers"].is_array();
+        let is_literal = !matches!(workload.kind, WorkloadKind::Listed(_));
         (replicas > 0 && is_literal).then_some(launch)
     }
+}
 
-    pub(super) fn kind(&self) -> &str {
-        self.api.kind
-    }
+impl Deref for Launch {
+    type Target = needs::Workload;
 
-    pub fn namespace(&self) -> &str {
-        namespace(&self.object)
-    }
-
-    pub(super) fn is_batch(&self) -> bool {
-        matches!(self.kind(), "Job" | "CronJob")
-    }
-
-    pub(super) fn reference(&self) -> ObjectRef {
-        ObjectRef::new(self.kind(), self.namespace(), name(&self.object))
-    }
-
-    fn template(&self) -> &Value {
-        match self.kind() {
-            "CronJob" => &self.object["spec"]["jobTemplate"]["spec"]["template"],
-            _ => &self.object["spec"]["template"],
-        }
-    }
-
-    /// The pods that it creates at once. A CronJob waits for its time, and a DaemonSet has one for each node that fits.
-    pub(super) fn replicas(&self) -> i64 {
-        let count = |field: &str| self.object["spec"][field].as_i64();
-        match self.kind() {
-            "CronJob" => 0,
-            "Job" => {
-                (count("parallelism").unwrap_or(1)).min(count("completions").unwrap_or(i64::MAX))
-            }
-            _ => count("replicas").unwrap_or(1),
-        }
-    }
-
-    /// The ordinals of a StatefulSet's pods. The pods of any other kind are all alike, so one stands for them.
-    pub(super) fn ordinals(&self) -> Range<i64> {
-        let start = self.object["spec"]["ordinals"]["start"]
-            .as_i64()
-            .unwrap_or(0);
-        match self.kind() {
-            "StatefulSet" => start..start + self.replicas(),
-            _ => 0..1,
-        }
-    }
-
-    /// The claim templates, each with the name of its PVC for one pod.
-    pub(super) fn claim_templates(&self, ordinal: i64) -> impl Iterator<Item = (&Value, String)> {
-        items(&self.object["spec"]["volumeClaimTemplates"]).map(move |template| {
-            let claim = format!("{}-{}-{ordinal}", name(template), name(&self.object));
-            (template, claim)
-        })
-    }
-
-    /// Its first pod, as its controller would submit it.
-    pub fn pod(&self) -> Value {
-        self.pod_at(self.ordinals().start)
-    }
-
-    pub(super) fn pod_at(&self, ordinal: i64) -> Value {
-        let (template, object) = (self.template(), &self.object);
-        let mut spec = template["spec"].clone();
-        for (claim_template, claim) in self.claim_templates(ordinal) {
-            let volume = name(claim_template);
-            let mut volumes: Vec<_> = items(&spec["volumes"]).cloned().collect();
-            volumes.retain(|other| other["name"] != volume);
-            volumes.push(json!({"name": volume, "persistentVolumeClaim": {"claimName": claim}}));
-            spec["volumes"] = volumes.into();
-        }
-        // A trafficless pod may have the real name, and a generated one would change every message.
-        let stem: String = name(object).chars().take(50).collect();
-        kinds::POD.manifest(json!({
-            "metadata": {
-                "name": format!("{}-dry-run", stem.trim_end_matches(['.', '-'])),
-                "namespace": self.namespace(),
-                "labels": template["metadata"]["labels"],
-                "annotations": template["metadata"]["annotations"],
-                // Some policies refuse a pod without a controller.
-                "ownerReferences": [{
-                    "apiVersion": self.api.api_version, "kind": self.api.kind, "name": name(object),
-                    "uid": object["metadata"]["uid"], "controller": true,
-                }],
-            },
-            "spec": spec,
-        }))
-    }
-
-    /// The fact of a finding about it.
-    pub(super) fn cannot_start(&self, cluster: &str) -> String {
-        format!("{} cannot start on {cluster}", self.reference())
+    fn deref(&self) -> &needs::Workload {
+        &self.workload
     }
 }
 

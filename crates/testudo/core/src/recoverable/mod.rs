@@ -22,6 +22,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_common::needs::Api;
 use farshore_common::object::{find, is_deleted, name, text};
 pub use farshore_common::pod::Reference;
 use farshore_common::projection::{Node, Pod};
@@ -30,7 +31,7 @@ use farshore_testudo_api::app_restore::{Part, Volume, VolumeState};
 use farshore_testudo_api::instance::{DisasterInstance, NODES_ON_DEMAND};
 use farshore_testudo_api::sync::SyncStatus;
 pub use launch::{Admission, Launch, Trial};
-pub use needs::{Api, BackupNeeds, Binding, Denied, Needs, SourceNeeds};
+pub use needs::{BackupNeeds, Binding, Denied, Needs, SourceNeeds};
 pub use references::Objects;
 pub use report::{Finding, Report, STANDBY_INCOMPLETE, Severity};
 use serde_json::Value;
@@ -200,6 +201,14 @@ fn judge_syncs(seen: &Observed, report: &mut Report) {
         for condition in status.differences().filter(|_| seen.has_arrived(status)) {
             report.add(Severity::Differs, &condition.message);
         }
+    }
+    let is_partial = |v: &&Volume| v.state == VolumeState::Verified && v.ignore_files.is_some();
+    let partial = Vec::from_iter(seen.data.volumes.iter().filter(is_partial).map(claim_name));
+    if !partial.is_empty() {
+        let fact = format!("Not all files of {} are copied", words::list(&partial));
+        let problem = Problem::new(fact, "Velero skips what a .kopiaignore in the volume names")
+            .advise("Delete that file, or add the line \"# testudo: accepted\" to it, then sync");
+        report.add(Severity::LeftOut, problem);
     }
     let left = left_behind(&seen.data.volumes);
     if !left.is_empty() {

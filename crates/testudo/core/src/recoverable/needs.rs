@@ -3,21 +3,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_common::helm::Releases;
+use farshore_common::needs::{Api, problems, role_of};
 use farshore_common::object::{
     Object, annotation, find, items, label, matches, name, namespace, owners, path, text,
 };
 use farshore_common::pod::Reference;
 use farshore_common::projection::Claim;
-use farshore_common::text::shell;
 use farshore_common::{Cause, ObjectRef, Problem, words};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Volume};
 use farshore_testudo_api::instance::DisasterInstance;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::references::role_of;
 use super::{Objects, Observed, Report, Severity, Standby, is_restoring};
-use crate::app_restore::{Contents, Plan, takes};
+use crate::app_restore::{Contents, Plan, takes, takes_resource};
 use crate::kinds;
 
 /// Velero leaves out what has this label.
@@ -89,16 +89,11 @@ pub struct BackupNeeds {
     /// Its AppRestore.
     pub restore: String,
     pub apis: BTreeSet<Api>,
+    /// The Helm releases whose records it lacks.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unrecorded: BTreeSet<String>,
     /// The fixed node ports of each Service, by `namespace/name`.
     pub services: BTreeMap<String, BTreeSet<i64>>,
-}
-
-/// A version of a custom resource.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Api {
-    pub group: String,
-    pub version: String,
-    pub plural: String,
 }
 
 impl SourceNeeds {
@@ -171,7 +166,7 @@ impl SourceNeeds {
     /// Notes the references of the source's objects, of which `absent` do not exist there.
     pub fn note_absent(&mut self, objects: &Objects, absent: &BTreeSet<Reference>) {
         self.dangling = absent.iter().map(ToString::to_string).collect();
-        for (reference, (_, users)) in objects.users() {
+        for (reference, (_, users)) in objects.users().0 {
             self.referrers.extend(users.iter().cloned());
             if reference.kind == kinds::INGRESS_CLASS && absent.contains(&reference) {
                 self.classless.extend(users);
@@ -243,15 +238,14 @@ impl BackupNeeds {
         for (plural, group) in &plan.extensions {
             let objects = plan.contents.resource(&format!("{plural}.{group}"));
             // An owned one is generated, often by an add-on that only the source has.
-            let versions = objects
-                .iter()
-                .filter(|object| owners(object).is_empty())
-                .filter_map(|object| text(&object["apiVersion"]).split_once('/'));
-            apis.extend(versions.map(|(_, version)| Api {
-                group: group.clone(),
-                version: version.into(),
-                plural: plural.clone(),
-            }));
+            let own = objects.iter().filter(|object| owners(object).is_empty());
+            apis.extend(own.filter_map(|object| Api::of(plural, object)));
+        }
+        let mut releases = Releases::default();
+        for (resource, object) in plan.contents.all() {
+            if takes_resource(&spec.template, &resource, object) {
+                releases.add(object);
+            }
         }
         // A Service with an owner is that controller's to create.
         let services = plan.contents.of(kinds::SERVICE).iter().filter(|service| {
@@ -260,6 +254,7 @@ impl BackupNeeds {
         Self {
             restore: restore.into(),
             apis,
+            unrecorded: releases.unrecorded(),
             services: services.map(|s| (path(s), chosen_ports(s))).collect(),
         }
     }
@@ -310,23 +305,17 @@ fn chosen_ports(service: &Value) -> BTreeSet<i64> {
 }
 
 pub(super) fn judge(seen: &Observed, standby: &Standby, report: &mut Report) {
-    let target = seen.target;
     for api in &standby.unserved {
-        let Api {
-            group,
-            version,
-            plural,
-        } = api;
-        let fact = format!("Cluster {target} does not serve {plural}.{group} in version {version}");
-        let problem = Problem::new(fact, "the application has such objects")
-            .advise("Install the CRD there with this version, or exclude the resource, then sync")
-            .run(seen.on_standby(format_args!(
-                "get crd {}",
-                shell(&format!("{plural}.{group}"))
-            )));
-        report.add(Severity::Missing, problem);
+        let problem = problems::unserved(seen.target, api);
+        report.add(Severity::Missing, problem.advise("Then sync"));
     }
     if let Some(backup) = &seen.needs.backup {
+        // Without a selector, the source has no records either, or you have excluded them.
+        if seen.instance.spec.label_selector.is_some() {
+            for release in &backup.unrecorded {
+                report.add(Severity::LeftOut, problems::unrecorded(seen.source, release));
+            }
+        }
         for (service, ports) in backup.missing(&standby.services) {
             judge_service(seen, standby, service, ports, report);
         }
@@ -385,11 +374,8 @@ fn judge_binding(
     let has_other_role = same.is_some_and(|same| same["roleRef"]["name"] != binding.role);
     // The roles of synced bindings are among the references of the standby's own objects.
     if standby.absent.contains(&role) && !has_other_role && !binding.synced {
-        let problem = Problem::new(
-            format!("Cluster {target} lacks {role}"),
-            format!("it is needed by {reference}"),
-        );
-        report.add(lacks, problem.run(seen.copy_command(&role)));
+        let user = reference.to_string();
+        report.add(lacks, problems::lacks(seen.source, target, &role, &user));
     }
     let lacking: Vec<_> = (binding.subjects.iter())
         .filter(|subject| !binding.is_granted(subject, there))
@@ -404,7 +390,7 @@ fn judge_binding(
     );
     let problem = match same {
         None => Problem::new(format!("Cluster {target} lacks {reference}"), cause)
-            .run(seen.copy_command(&reference)),
+            .run(problems::copy_command(seen.source, target, &reference)),
         Some(_) => {
             let object =
                 ObjectRef::new(reference.kind.kind, &binding.namespace, &binding.name).on(target);

@@ -1,13 +1,11 @@
 //! The result of a check, and its messages.
 
 use farshore_common::conditions::Truth;
+use farshore_common::needs::problems;
 use farshore_testudo_api::instance::reason;
 
 /// The warning condition of a failover that continues although its standby lacks something.
 pub const STANDBY_INCOMPLETE: &str = reason::STANDBY_INCOMPLETE;
-
-/// The most findings in one message.
-const MOST_LINES: usize = 30;
 
 /// What a finding means for a failover, the gravest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +20,8 @@ pub enum Severity {
     Unreachable,
     /// A failover neither stops nor starts some pods.
     Unheld,
+    /// The application would start, without something that no sync copies.
+    LeftOut,
     /// The application would start, on a standby that differs from the source.
     Differs,
     /// The source or the backup could not be read.
@@ -37,6 +37,7 @@ impl Severity {
             Self::Missing | Self::Restorable => (Truth::False, reason::STANDBY_INCOMPLETE),
             Self::NotSynced => (Truth::False, reason::NOT_SYNCED),
             Self::Unheld => (Truth::False, reason::UNHELD_PODS),
+            Self::LeftOut => (Truth::False, reason::PARTLY_PROTECTED),
             Self::Differs => (Truth::False, reason::STANDBY_DIFFERS),
             Self::Unreachable | Self::Unread => (Truth::Unknown, reason::CHECK_FAILED),
             Self::Denied => (Truth::Unknown, reason::PERMISSION_MISSING),
@@ -97,11 +98,6 @@ impl Report {
     /// The findings of the wanted severities, one in a line, so that each command can be copied. None if there are none.
     pub fn lines(&self, wanted: impl Fn(Severity) -> bool) -> Option<String> {
         let all = self.findings.iter().filter(|f| wanted(f.severity));
-        let mut lines: Vec<_> = all.map(|f| f.message.clone()).collect();
-        if let Some(more @ 1..) = lines.len().checked_sub(MOST_LINES) {
-            lines.truncate(MOST_LINES);
-            lines.push(format!("Further problems: {more}."));
-        }
-        (!lines.is_empty()).then(|| lines.join("\n"))
+        problems::lines(all.map(|f| f.message.clone()).collect())
     }
 }

@@ -197,12 +197,12 @@ fn a_mapped_ingress_class_counts_as_far_as_the_source_has_the_ingress_and_its_cl
         ]
     };
     let mut case = Case::new();
-    case.standby.objects.ingresses = ingress("traefik");
+    case.standby.objects.ingresses = typed(ingress("traefik"));
     let mut case = case.lacking_all();
     // The source no longer has the Ingress.
     case.passes();
     let source = Objects {
-        ingresses: ingress("nginx"),
+        ingresses: typed(ingress("nginx")),
         ..Objects::default()
     };
     case.source().note_absent(&source, &BTreeSet::new());

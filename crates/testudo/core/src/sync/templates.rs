@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::helm;
 use farshore_common::object::items;
 use farshore_common::text::given;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part};
@@ -10,6 +11,7 @@ use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::restore_policy::{ApplyTo, ResourceModifierRule, RestorePolicy};
 use farshore_testudo_api::sync::{Run, TrafficlessConfig};
 use farshore_testudo_api::velero::BackupSpec;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
 
 use crate::app_restore::{DATA, skeleton};
@@ -83,11 +85,23 @@ pub(super) fn backup(
                 .and_then(|hooks| hooks.data_backup.clone()),
             ..common
         },
-        Part::Resources => BackupSpec {
-            excluded_resources: outside_skeleton(excluded),
-            ..common
-        },
+        Part::Resources => {
+            let mut backup = BackupSpec {
+                excluded_resources: outside_skeleton(excluded),
+                ..common
+            };
+            if let Some(records) = spec.label_selector.as_ref().and_then(helm::records_for) {
+                backup.or_label_selectors = Vec::from_iter(backup.label_selector.take());
+                backup.or_label_selectors.push(records);
+            }
+            backup
+        }
     }
+}
+
+/// The instance's selector in a sync's backup. It is the first of several.
+pub fn own_selector(backup: &BackupSpec) -> Option<&LabelSelector> {
+    (backup.label_selector.as_ref()).or(backup.or_label_selectors.first())
 }
 
 /// A restore of one half of an instance.

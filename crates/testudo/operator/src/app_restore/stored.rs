@@ -10,8 +10,7 @@ use farshore_testudo_api::velero::COMPLETED;
 use farshore_testudo_core::app_restore::Contents;
 use farshore_testudo_core::app_restore::import::Import;
 use farshore_testudo_core::readiness::Fault;
-use farshore_velero::stored::{BACKUP_OBJECT, backup_file, restore_file, unzip};
-use flate2::read::GzDecoder;
+use farshore_velero::stored::{BACKUP_OBJECT, backup_file, each_file, restore_file, unzip};
 use serde_json::Value;
 
 use crate::Context;
@@ -110,10 +109,6 @@ pub(crate) fn unpack(archive: &[u8], volume_backups: Vec<Value>) -> io::Result<C
         volume_backups,
         ..Contents::default()
     };
-    for entry in tar::Archive::new(GzDecoder::new(archive)).entries()? {
-        let entry = entry?;
-        let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-        contents.add(&path, entry)?;
-    }
+    each_file(archive, |path, file| contents.add(path, file))?;
     Ok(contents)
 }

@@ -7,6 +7,7 @@ use farshore_common::kind::Kind;
 use farshore_common::object::{find, matches};
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::frame::{Readable, lock};
+use farshore_runtime::needs::lacks;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_core::recoverable::{Denied, Launch, Objects, Reference, kinds};
 use futures::future::BoxFuture;
@@ -83,21 +84,22 @@ impl Reader {
         launches: Vec<Launch>,
     ) -> Result<Objects, Cause> {
         let namespaces = namespaces(instance);
-        let (claims, mut ingresses, mut role_bindings) = try_join!(
+        let (claims, ingresses, role_bindings) = try_join!(
             self.any(kinds::PERSISTENT_VOLUME_CLAIM, &namespaces),
-            self.any::<Value>(kinds::INGRESS, &namespaces),
-            self.any::<Value>(kinds::ROLE_BINDING, &namespaces),
+            self.any(kinds::INGRESS, &namespaces),
+            self.any(kinds::ROLE_BINDING, &namespaces),
         )?;
-        if let Some(selector) = &instance.spec.label_selector {
-            ingresses.retain(|object| matches(selector, object));
-            role_bindings.retain(|object| matches(selector, object));
-        }
-        Ok(Objects {
+        let mut all = Objects {
             launches,
             claims,
             ingresses,
             role_bindings,
-        })
+        };
+        if let Some(selector) = &instance.spec.label_selector {
+            all.ingresses.retain(|it| matches(selector, &it.metadata));
+            all.role_bindings.retain(|it| matches(selector, &it.metadata));
+        }
+        Ok(all)
     }
 
     /// Those of the references that are seen not to exist.
@@ -124,7 +126,6 @@ impl Reader {
             namespace,
             name,
         } = reference;
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || ":._-".contains(c);
         match *kind {
             kinds::PERSISTENT_VOLUME_CLAIM => Ok(find(&objects.claims, namespace, name).is_none()),
             // Every credential may list these.
@@ -132,18 +133,9 @@ impl Reader {
                 let classes = self.list::<Value>(*kind, &[""]).await?;
                 Ok(classes.is_some_and(|classes| find(&classes, "", name).is_none()))
             }
-            // A name becomes part of a URL, and Kubernetes does not validate all of these.
-            _ if !(name.chars().all(is_plain) && name.starts_with(char::is_alphanumeric)) => {
-                Ok(false)
-            }
-            _ => match self
-                .cluster
-                .json(*kind, namespace)
-                .look_metadata(name)
-                .await
-            {
-                Seen::Unknown(why) => self.excuse("get", *kind, why).map(|()| false),
-                seen => Ok(seen.is_absent()),
+            _ => match lacks(&self.cluster, reference).await {
+                Err(why) => self.excuse("get", *kind, why).map(|()| false),
+                known => known,
             },
         }
     }

@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 
 use farshore_common::kind::Kind;
-use farshore_common::object::{items, name, namespace, phase};
+use farshore_common::object::{name, namespace, phase};
 use farshore_common::{Cause, CauseKind};
+use farshore_runtime::needs::unserved;
 use farshore_testudo_core::application::Application;
 use farshore_testudo_core::recoverable::{
-    Admission, Api, Launch, Needs, Observed, Standby, Trial, kinds,
+    Admission, Launch, Needs, Observed, Standby, Trial, kinds,
 };
 use futures::try_join;
 use serde_json::Value;
 
 use super::all;
 use super::reader::{Reader, namespaces};
-use crate::application::has_resource;
 use crate::{ClusterClient, Context};
 
 /// In two rounds of concurrent requests, so that a slow cluster is not taken for an unreachable one.
@@ -25,6 +25,7 @@ pub(super) async fn read(
 ) -> Result<Standby, Cause> {
     let reader = &Reader::new(cx.cluster(seen.target).await);
     let (cluster, own) = (&reader.cluster, namespaces(seen.instance));
+    let apis = Vec::from_iter(seen.needs.backup.iter().flat_map(|it| it.apis.clone()));
     let (objects, found, quotas, nodes, storage_classes, services, unserved, bindings) = try_join!(
         reader.objects(seen.instance, Launch::all(held, seen.record)),
         all(&own, |name| Box::pin(get(cluster, kinds::NAMESPACE, name))),
@@ -32,7 +33,7 @@ pub(super) async fn read(
         reader.list(kinds::NODE, &[""]),
         reader.any(kinds::STORAGE_CLASS, &[""]),
         services(reader, seen.needs, &own),
-        unserved(cluster, seen.needs),
+        unserved(cluster, &apis),
         bindings(reader, seen.needs),
     )?;
     let mut references = objects.references();
@@ -91,25 +92,6 @@ async fn services(reader: &Reader, needs: &Needs, own: &[&str]) -> Result<Vec<Va
         return reader.any(kinds::SERVICE, &[""]).await;
     }
     Ok(there)
-}
-
-async fn unserved(cluster: &ClusterClient, needs: &Needs) -> Result<Vec<Api>, Cause> {
-    let apis = Vec::from_iter(
-        needs
-            .backup
-            .as_ref()
-            .map(|backup| backup.apis.clone())
-            .unwrap_or_default(),
-    );
-    if apis.is_empty() {
-        return Ok(apis);
-    }
-    let groups = &cluster.at("/apis").await?.unwrap_or_default();
-    let served = all(&apis, |api| Box::pin(serves(cluster, groups, api))).await?;
-    let both = apis.into_iter().zip(served);
-    Ok(both
-        .filter_map(|(api, is_served)| (!is_served).then_some(api))
-        .collect())
 }
 
 async fn bindings(reader: &Reader, needs: &Needs) -> Result<Option<Vec<Value>>, Cause> {
@@ -171,14 +153,4 @@ async fn may_create_pods(cluster: &ClusterClient, namespace: &str) -> Result<boo
         .dry_run_admitted(&review)
         .await?;
     Ok(answer.is_some_and(|answer| answer["status"]["allowed"] == true))
-}
-
-/// `groups` is the cluster's list of API groups.
-async fn serves(cluster: &ClusterClient, groups: &Value, api: &Api) -> Result<bool, Cause> {
-    // Asked first, since a version that is not served answers with a bare 404, as a proxy would.
-    let is_listed = items(&groups["groups"]).any(|group| {
-        group["name"] == api.group && items(&group["versions"]).any(|v| v["version"] == api.version)
-    });
-    let version = format!("{}/{}", api.group, api.version);
-    Ok(is_listed && has_resource(cluster, &version, &api.plural).await?)
 }

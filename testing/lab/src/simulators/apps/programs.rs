@@ -72,6 +72,13 @@ pub(super) fn prune(
         for path in &old {
             tree.remove(path);
         }
-        format!("{name} {files} {bytes} {} 0 0 0 {linked} 0\n", old.len())
+        let ignores = tree.iter().filter(|(path, file)| {
+            path.rsplit('/').next() == Some(".kopiaignore")
+                && !file.content.is_empty()
+                && !(file.content.split(|byte| *byte == b'\n'))
+                    .any(|line| line.starts_with(b"# testudo: accepted"))
+        });
+        let (removed, ignores) = (old.len(), ignores.count());
+        format!("{name} {files} {bytes} {removed} 0 0 0 {linked} 0 {ignores}\n")
     })
 }

@@ -88,6 +88,45 @@ async fn a_missing_priority_class_is_named_and_stops_a_planned_failover_until_it
 }
 
 #[tokio::test(start_paused = true)]
+async fn helms_records_follow_a_selected_release_or_are_named() -> Result<()> {
+    let user = lab().await?;
+    for (namespace, key, copied, reason) in [
+        ("shop", "app.kubernetes.io/instance", 1, "ChecksPassed"),
+        ("blog", "team", 0, "PartlyProtected"),
+    ] {
+        let mut app = stateless(namespace, json!({}));
+        let web = &mut app.manifest("Deployment", "web")["metadata"];
+        web["labels"][key] = json!("orders");
+        web["annotations"] = json!({"meta.helm.sh/release-name": "orders", "meta.helm.sh/release-namespace": namespace});
+        for release in ["orders", "other"] {
+            let fields = json!({"metadata": {"labels": {"owner": "helm", "name": release, "status": "deployed"}}});
+            app = app.with(object("v1", "Secret", &format!("sh.helm.release.v1.{release}.v1"), fields));
+        }
+        user.protect(&app, json!({"labelSelector": {"matchLabels": {key: "orders"}}})).await?;
+        let records = user.objects("west", "Secret", namespace).list("owner=helm").await?;
+        assert_eq!(records.len(), copied);
+        assert_eq!(recoverable(&user, namespace).await?["reason"], reason);
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_with_a_kopiaignore_is_named_until_that_is_accepted() -> Result<()> {
+    let user = lab().await?;
+    user.protect(&App::shop(), json!({})).await?;
+    for (rules, reason) in [
+        ("*.tmp", "PartlyProtected"),
+        ("*.tmp\n# testudo: accepted", "ChecksPassed"),
+    ] {
+        let volume = user.volume("east", "shop", "web")?;
+        volume.write(".kopiaignore", rules, user.lab.clock.now());
+        user.operate("shop", "synconce", json!({})).await?;
+        assert_eq!(rechecked(&user).await?["reason"], reason);
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_need_that_arrives_with_the_final_sync_is_found_before_the_source_stops() -> Result<()> {
     let user = lab().await?;
     user.protect(&stateless("shop", json!({})), json!({}))
