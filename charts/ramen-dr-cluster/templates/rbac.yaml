@@ -85,6 +85,22 @@ rules:
       {{- end }}
     verbs: ["get", "patch", "delete"]
   {{- end }}
+  # To report those that a capture needs and the standby lacks.
+  - apiGroups: ["scheduling.k8s.io"]
+    resources: ["priorityclasses"]
+    verbs: ["get"]
+  - apiGroups: ["node.k8s.io"]
+    resources: ["runtimeclasses"]
+    verbs: ["get"]
+  - apiGroups: ["storage.k8s.io"]
+    resources: ["csidrivers"]
+    verbs: ["get"]
+  - apiGroups: ["networking.k8s.io"]
+    resources: ["ingressclasses"]
+    verbs: ["get"]
+  - apiGroups: ["rbac.authorization.k8s.io"]
+    resources: ["clusterroles"]
+    verbs: ["get"]
   # The hooks of Recipes.
   - apiGroups: [""]
     resources: ["pods/exec"]

@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::ops::Deref;
 
+use farshore_common::needs::Api;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Resource;
 use kube::core::ObjectMeta;
@@ -102,6 +103,32 @@ pub struct VrgAdded {
     /// Every S3 profile that the VRG has named, so that its deletion also empties those that were removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub s3_profiles: Vec<String>,
+    /// On a primary: what its last capture needs of a cluster. On a secondary: what it has checked its cluster for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs: Option<Needs>,
+}
+
+/// What a cluster must have before a capture is restored there.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Needs {
+    /// The custom resources in the capture.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub apis: Vec<Api>,
+    /// The cluster-scoped objects that it names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub objects: Vec<NeededObject>,
+}
+
+/// A cluster-scoped object.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NeededObject {
+    /// Its kind.
+    pub kind: String,
+    /// Its name.
+    pub name: String,
+    /// The first objects that name it.
+    pub needed_by: String,
 }
 
 /// The captures of an application's resources.

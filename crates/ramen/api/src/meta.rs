@@ -70,6 +70,10 @@ pub mod annotations {
     pub const ACCEPT_DATA_LOSS: &str = "ramendr.openshift.io/accept-data-loss";
     /// On a VRG: a number that rises with each promotion of one of the application's VRGs.
     pub const EPOCH: &str = "ramendr.openshift.io/epoch";
+    /// On a secondary VRG: `status.needs` of the primary, as JSON.
+    pub const NEEDS: &str = "ramendr.openshift.io/needs";
+    /// On a DRPC and its VRGs: what the application needs and Ramen need not provide, such as `Secret shop/tls`, with commas.
+    pub const IGNORE_NEEDS: &str = "ramendr.openshift.io/ignore-needs";
     /// On a secondary VRG: the epoch and the DRPC's generation for which a relocation has checked that the cluster responds.
     pub const RELOCATION_CHECK: &str = "ramendr.openshift.io/relocation-check";
     /// On a DRPC: its `spec.kubeObjectProtection` as release 0.1.0 saw it. The field is inactive while it equals this.

@@ -81,7 +81,9 @@ fn manifest(o: &Observed, site: &Site, want: &DesiredState) -> VolumeReplication
         (annotations::AWAITS_APPLICATION, &awaits),
     ];
     let captures = o.protects_kube_objects();
+    let needs = needs(o, site, want);
     let marks = (marks.into_iter())
+        .chain(needs.iter().map(|(key, value)| (*key, value.as_str())))
         .chain(captures.then_some((ENABLE, "true")))
         .chain((!want.check.is_empty()).then_some((annotations::RELOCATION_CHECK, &*want.check)));
     // The secondary has no PVC to learn its group from.
@@ -118,6 +120,20 @@ fn manifest(o: &Observed, site: &Site, want: &DesiredState) -> VolumeReplication
         spec,
         status: None,
     }
+}
+
+/// The annotations for the check of the application's needs. One is cleared by an empty value, which [`covers`] notices.
+fn needs(o: &Observed, site: &Site, want: &DesiredState) -> Vec<(&'static str, String)> {
+    let sent = |key: &str| site.vrg().map_or("", |vrg| annotation(&vrg.metadata, key));
+    let home = o.site(&want.primary);
+    let needs = match home.filter(|it| it.name != site.name && it.view.present().is_some()) {
+        Some(home) => home.needs.as_ref().map(|it| json!(it).to_string()).unwrap_or_default(),
+        None => sent(annotations::NEEDS).to_owned(),
+    };
+    let ignored = annotation(&o.drpc.metadata, annotations::IGNORE_NEEDS);
+    let mut all = vec![(annotations::NEEDS, needs), (annotations::IGNORE_NEEDS, ignored.to_owned())];
+    all.retain(|(key, value)| !(value.is_empty() && sent(key).is_empty()));
+    all
 }
 
 impl Observed {

@@ -218,6 +218,9 @@ fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict 
     }
     let has_pvcs = !status.protected_pvcs.is_empty();
     if !has_pvcs && !pass.o.protects_kube_objects() {
+        if let Some(problem) = gaps::unmet_needs(home, peer) {
+            return (Truth::False, NO_PVCS, problem.into());
+        }
         let elsewhere = match vrg.spec.protected_namespaces[..] {
             [] => format!(
                 " If the application is in another namespace, create its ApplicationSet, or set the annotation {APP_NAMESPACE}."

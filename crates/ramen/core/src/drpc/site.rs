@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use farshore_common::meta::{self, annotation};
 use farshore_common::{Cause, ObjectRef, Seen, words};
+use farshore_ramen_api::added::Needs;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_READY, CRD_CURRENT, CRD_MISMATCH, DATA_PROTECTED, DATA_READY, FOREIGN_PVCS,
     RECONCILED, VALIDATED,
@@ -99,6 +100,8 @@ pub struct Site {
     pub delivery: Delivery,
     /// When the capture ended that the view's status names.
     pub captured: Option<Time>,
+    /// `status.needs` of the view.
+    pub needs: Option<Needs>,
     /// The protected namespaces, if the cluster is reachable.
     pub namespaces: BTreeMap<String, Namespace>,
 }

@@ -51,6 +51,7 @@ impl DrpcEnv {
             pending: false,
             delivery: Delivery::Done,
             captured: None,
+            needs: None,
             namespaces: Default::default(),
         };
         let placement = json!({"metadata": {"name": "p", "namespace": "ns", "uid": "p", "annotations": {annotations::SCHEDULING_DISABLED: "true"}}});

@@ -13,6 +13,7 @@ mod foreign;
 mod global;
 pub mod kube_objects;
 mod localize;
+pub mod needs;
 mod primary;
 mod pvc;
 mod replication;
@@ -98,6 +99,8 @@ pub struct Observed {
     pub last_error: Option<Cause>,
     /// Its Recipe and Velero's objects.
     pub kube_objects: kube_objects::KubeObjects,
+    /// What the application needs.
+    pub needs: needs::Check,
 }
 
 /// How much of the stores a decision needs.
@@ -171,6 +174,7 @@ impl Observed {
             leaving: false,
             last_error: None,
             kube_objects: Default::default(),
+            needs: Default::default(),
         }
     }
 
@@ -458,6 +462,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
             secondary::run(&mut pass)
         }
         kube_objects::run(&mut pass);
+        needs::run(&mut pass);
     }
     report_failure(&mut pass);
     let Pass {

@@ -4,6 +4,7 @@ mod config;
 mod hub_copy;
 mod kube_objects;
 mod listing;
+mod needs;
 mod observe;
 mod vrg;
 
@@ -33,6 +34,7 @@ struct SharedState {
     /// Held from the last look at a group until its shared VGR is written.
     vgr_lock: tokio::sync::Mutex<()>,
     tasks: kube_objects::Tasks,
+    captures: needs::Captures,
 }
 
 /// Runs the process until it is shut down or loses its Lease.
@@ -45,6 +47,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             siblings,
             vgr_lock: ().into(),
             tasks: kube_objects::Tasks::new(&frame),
+            captures: Default::default(),
         });
         let cx = Context::new(frame, CLUSTER, state);
         let controllers = vec![

@@ -62,6 +62,8 @@ pub(super) async fn vrg(
     let store = cx.store(&o.config);
     o.stores = store.read(&o.vrg.spec.s3_profiles, &own, reading).await;
     o.former_stores = store.read(&o.former_profiles(), &own, Reading::All).await;
+    let checked = Box::pin(super::needs::observe(cx, &mut o)).await;
+    o.needs.error = checked.err();
     for name in o.volume_names() {
         o.volumes.extend(
             frame

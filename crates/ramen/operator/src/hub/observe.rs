@@ -117,6 +117,7 @@ async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Res
         cluster: dr_cluster(cx, cluster).await?,
         sent,
         captured: capture.and_then(|capture| capture.end_time.clone()),
+        needs: view.present().and_then(|vrg| vrg.added.needs.clone()),
         view: view.map_into(|vrg| vrg.object),
         pending: shown.pending,
         delivery: match delivery {

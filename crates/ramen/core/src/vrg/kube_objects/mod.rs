@@ -5,6 +5,7 @@
 //!
 //! Nothing here holds up the volumes: every failure ends in a condition.
 
+mod archives;
 mod observed;
 mod primary;
 mod record;

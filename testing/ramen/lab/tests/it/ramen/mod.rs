@@ -14,6 +14,7 @@ mod hub_copy;
 mod hub_loss;
 mod mirroring;
 mod moving;
+mod needs;
 mod oracle;
 mod owning;
 mod quiet;

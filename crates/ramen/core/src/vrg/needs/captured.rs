@@ -1,0 +1,109 @@
+//! What the objects in a capture need.
+
+use std::collections::BTreeSet;
+
+use farshore_common::helm::Releases;
+use farshore_common::needs::{Api, References, Workload};
+use farshore_common::object::{controller, has_finished, name, namespace, text};
+use farshore_common::pod::{Need, Reference};
+use farshore_common::{ObjectRef, once};
+use k8s_openapi::api::networking::v1::Ingress;
+use k8s_openapi::api::rbac::v1::RoleBinding;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::kinds::{DEFINITION, PERSISTENT_VOLUME_CLAIM};
+
+/// The API groups with a dot that every cluster of Ramen serves.
+const ALWAYS_SERVED: [&str; 6] = [
+    "coordination.k8s.io",
+    "discovery.k8s.io",
+    "events.k8s.io",
+    "networking.k8s.io",
+    "rbac.authorization.k8s.io",
+    farshore_ramen_api::GROUP,
+];
+/// The versions of Kubernetes' own workloads. An operator may complete the template of its kind in any way.
+const WORKLOAD_VERSIONS: [&str; 3] = ["v1", "apps/v1", "batch/v1"];
+
+/// The names in a capture. It keeps no object.
+#[derive(Clone, Debug, Default)]
+pub struct Captured {
+    objects: BTreeSet<ObjectRef>,
+    references: References,
+    apis: BTreeSet<Api>,
+    pub(super) releases: Releases,
+}
+
+impl Captured {
+    /// Takes an object of a resource such as `deployments.apps`.
+    pub fn add(&mut self, resource: &str, object: &Value) {
+        let (version, kind) = (text(&object["apiVersion"]), text(&object["kind"]));
+        self.objects.insert(ObjectRef::new(kind, namespace(object), name(object)));
+        self.releases.add(object);
+        if let Some((plural, group)) = resource.split_once('.')
+            && group.contains('.')
+            && !ALWAYS_SERVED.contains(&group)
+        {
+            self.apis.extend(Api::of(plural, object));
+        }
+        // These refuse any other kind.
+        if let Ok(ingress) = Ingress::deserialize(object) {
+            self.references.add_ingress(&ingress);
+        } else if let Ok(binding) = RoleBinding::deserialize(object) {
+            self.references.add_role_binding(&binding);
+        } else if WORKLOAD_VERSIONS.contains(&version)
+            && starts_by_itself(object)
+            && let Some(workload) = Workload::new(version, kind, object.clone())
+        {
+            self.add_workload(&workload);
+        }
+    }
+
+    fn add_workload(&mut self, workload: &Workload) {
+        workload.add_references(&[], &mut self.references);
+        // A StatefulSet would recreate these empty.
+        let user = workload.reference().to_string();
+        for ordinal in workload.ordinals() {
+            for (_, claim) in workload.claim_templates(ordinal) {
+                let claim = Reference::new(PERSISTENT_VOLUME_CLAIM, workload.namespace(), &claim);
+                self.references.add(claim, Need::Start, &user);
+            }
+        }
+    }
+
+    /// What it names and does not contain. It never contains the data of a PVC.
+    pub(super) fn outside(&self) -> References {
+        let mut all = self.references.clone();
+        all.0.retain(|it, _| {
+            it.kind == PERSISTENT_VOLUME_CLAIM || !self.has(it.kind.kind, &it.namespace, &it.name)
+        });
+        all
+    }
+
+    /// Its custom resources, unless it has their CRDs.
+    pub(super) fn apis(&self) -> impl Iterator<Item = &Api> {
+        (self.apis.iter()).filter(|api| !self.has(DEFINITION.kind, "", &api.resource()))
+    }
+
+    /// The cluster-scoped objects that it names and does not contain.
+    pub fn of_cluster(&self) -> Vec<Reference> {
+        let all = self.outside().0.into_keys();
+        all.filter(|it| super::OF_CLUSTER.contains(&it.kind)).collect()
+    }
+
+    /// Drops a reference that is dangling on the primary too, unless a pod could not start without it.
+    pub fn note_absent(&mut self, reference: &Reference) {
+        (self.references.0).retain(|it, (need, _)| it != reference || *need == Need::Start);
+    }
+
+    fn has(&self, kind: &str, namespace: &str, name: &str) -> bool {
+        self.objects.contains(&ObjectRef::new(kind, namespace, name))
+    }
+}
+
+/// A workload stands for the ReplicaSets, Jobs and pods that it controls.
+fn starts_by_itself(object: &Value) -> bool {
+    let is_derived = controller(object).is_some_and(|it| WORKLOAD_VERSIONS.contains(&it.api_version));
+    !(is_derived || has_finished(object) || once::must_not_repeat(object))
+}

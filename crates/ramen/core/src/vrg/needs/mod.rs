@@ -1,0 +1,201 @@
+//! The condition Recoverable: whether the other cluster would have all that the application needs.
+//!
+//! A primary names what its selectors leave out, and puts what its capture needs of a cluster into `status.needs`. The hub
+//! passes that to the secondary, which names what its cluster lacks.
+
+mod captured;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+pub use captured::Captured;
+use farshore_common::meta::annotation;
+use farshore_common::needs::{Api, References, problems};
+use farshore_common::object::{find, has_finalizer, is_deleted, namespace, path};
+use farshore_common::pod::{Need, Reference};
+use farshore_common::projection::Pod;
+use farshore_common::text::shell;
+use farshore_common::{Cause, Problem, words};
+use farshore_ramen_api::added::{NeededObject, Needs};
+use farshore_ramen_api::conditions::RECOVERABLE;
+use farshore_ramen_api::meta::annotations::{DESTINATION, IGNORE_NEEDS, NEEDS, PRIMARY_CLUSTER};
+use farshore_ramen_api::meta::finalizers;
+
+use super::{Observed, POLL, Pass};
+use crate::kinds::{self, Kind, PERSISTENT_VOLUME_CLAIM};
+use crate::stored::Pvc;
+
+/// The kinds that a secondary looks up. The hub compares the StorageClasses of protected PVCs.
+const OF_CLUSTER: [Kind; 5] = [
+    kinds::PRIORITY_CLASS,
+    kinds::RUNTIME_CLASS,
+    kinds::CSI_DRIVER,
+    kinds::INGRESS_CLASS,
+    kinds::CLUSTER_ROLE,
+];
+
+/// What was read for the check.
+#[derive(Clone, Debug, Default)]
+pub struct Check {
+    /// The pods of [`Observed::partly_protected`].
+    pub pods: Vec<Pod>,
+    /// The capture of [`Observed::capture_to_check`].
+    pub captured: Option<Arc<Captured>>,
+    /// The APIs of [`Observed::asked_needs`] that the cluster does not serve.
+    pub unserved: Vec<Api>,
+    /// Its objects that the cluster lacks.
+    pub absent: BTreeSet<Reference>,
+    /// Why not all of this could be read.
+    pub error: Option<Cause>,
+}
+
+/// None for a kind that this release does not look up.
+pub fn reference(object: &NeededObject) -> Option<Reference> {
+    let kind = OF_CLUSTER.into_iter().find(|it| it.kind == object.kind)?;
+    Some(Reference::new(kind, "", &object.name))
+}
+
+impl Observed {
+    /// The namespaces in which a running primary sees a PVC that no VRG protects.
+    pub fn partly_protected(&self) -> BTreeSet<String> {
+        let left_out = (self.claims.iter()).filter(|it| self.is_home() && self.leaves_out(it));
+        left_out.map(|it| namespace(it).to_owned()).collect()
+    }
+
+    /// What the hub asks a secondary to check its cluster for.
+    pub fn asked_needs(&self) -> Option<Needs> {
+        let asked = annotation(&self.vrg.metadata, NEEDS);
+        serde_json::from_str(asked).ok().filter(|_| self.is_standby())
+    }
+
+    fn leaves_out(&self, claim: &Pvc) -> bool {
+        !(self.selects(claim) || is_deleted(claim) || has_finalizer(claim, finalizers::PVC))
+    }
+
+    fn ignores(&self, need: &str) -> bool {
+        let mut all = annotation(&self.vrg.metadata, IGNORE_NEEDS).split(',');
+        all.any(|it| it.trim() == need)
+    }
+}
+
+pub(super) fn run(pass: &mut Pass) {
+    let o = pass.o;
+    let (mut reason, mut all) = ("PartlyProtected", Vec::new());
+    if !o.is_primary() {
+        pass.added.needs = o.asked_needs();
+        (reason, all) = ("StandbyIncomplete", lacking(o));
+    } else if o.is_home() {
+        if let Some(captured) = &o.needs.captured {
+            pass.added.needs = of_cluster(o, captured);
+        } else if o.vrg.spec.kube_object_protection.is_none() {
+            pass.added.needs = None;
+        }
+        all.extend(terminating(o));
+        all.extend(left_out(o));
+    }
+    if let Some(why) = &o.needs.error {
+        if all.is_empty() {
+            reason = "CheckFailed";
+        }
+        all.push(Problem::new("Cannot check what the application needs", why));
+    }
+    // No watch reports that these are fixed.
+    if o.needs.error.is_some() || (o.is_standby() && !all.is_empty()) {
+        pass.requeue = pass.requeue.min(POLL);
+    }
+    match problems::lines(all.into_iter().map(String::from).collect()) {
+        Some(message) => pass.report.set(RECOVERABLE, false, reason, message),
+        None => pass.report.remove(RECOVERABLE),
+    }
+}
+
+fn of_cluster(o: &Observed, captured: &Captured) -> Option<Needs> {
+    let mut objects = Vec::new();
+    for (it, (_, users)) in captured.outside().0 {
+        if OF_CLUSTER.contains(&it.kind) && !o.ignores(&it.to_string()) {
+            objects.push(NeededObject {
+                kind: it.kind.kind.into(),
+                name: it.name,
+                needed_by: words::list(&Vec::from_iter(users)),
+            });
+        }
+    }
+    let apis = captured.apis().filter(|api| !o.ignores(&api.resource()));
+    let needs = Needs { apis: apis.cloned().collect(), objects };
+    (needs != Needs::default()).then_some(needs)
+}
+
+fn lacking(o: &Observed) -> Vec<Problem> {
+    let [source, target] = [PRIMARY_CLUSTER, DESTINATION].map(|key| annotation(&o.vrg.metadata, key));
+    let unserved = o.needs.unserved.iter();
+    let mut all = Vec::from_iter(unserved.map(|api| problems::unserved(target, api)));
+    for object in o.asked_needs().unwrap_or_default().objects {
+        let absent = reference(&object).filter(|it| o.needs.absent.contains(it));
+        all.extend(absent.map(|it| problems::lacks(source, target, &it, &object.needed_by)));
+    }
+    all
+}
+
+/// Explains why nothing is protected although the selector matches.
+fn terminating(o: &Observed) -> Option<Problem> {
+    let members = Vec::from_iter(o.members());
+    let first = *members.first()?;
+    members.iter().all(|it| is_deleted(it) && !o.holds(it)).then(|| {
+        let fact = format!("PVC {} is not protected", words::list_by(&members, path));
+        Problem::new(fact, "it is being deleted")
+            .run(o.kubectl(&format!("-n {} describe pvc", shell(namespace(first)))))
+    })
+}
+
+fn left_out(o: &Observed) -> Vec<Problem> {
+    let captured = o.needs.captured.as_deref();
+    let mut named = captured.map(Captured::outside).unwrap_or_default();
+    add_mounted(o, &mut named);
+    let mut all = Vec::new();
+    let mut report = |need: String, problem: Problem| {
+        if !o.ignores(&need) {
+            all.push(problem.advise(format!(
+                "To go without it, add \"{need}\" to the DRPC's annotation {IGNORE_NEEDS}"
+            )));
+        }
+    };
+    let is_filtered = o.filters_captures();
+    for (it, (need, users)) in named.0 {
+        let (counts, advice) = if it.kind == PERSISTENT_VOLUME_CLAIM {
+            let claim = find(&o.claims, &it.namespace, &it.name);
+            (claim.is_some_and(|claim| o.leaves_out(claim)), "Give it the labels that select PVCs")
+        } else {
+            // What a complete capture lacks, the primary lacks too.
+            let matters = is_filtered || need == Need::Start;
+            (matters && !it.namespace.is_empty(), "Check that it exists, and that kubeObjectSelector or the Recipe includes it")
+        };
+        if counts {
+            let cause = format!("it is needed by {}", words::list(&Vec::from_iter(users)));
+            let list = format!("-n {} get {} --show-labels", shell(&it.namespace), it.kind.plural);
+            let problem = Problem::new(format!("{it} is not protected"), cause);
+            report(it.to_string(), problem.advise(advice).run(o.kubectl(&list)));
+        }
+    }
+    if let Some(captured) = captured.filter(|_| is_filtered) {
+        let here = annotation(&o.vrg.metadata, DESTINATION);
+        for release in captured.releases.unrecorded() {
+            report(format!("Helm release {release}"), problems::unrecorded(here, &release));
+        }
+    }
+    all
+}
+
+/// Adds the PVCs of each pod that mounts a selected one. Without a capture, only that shows which pods are the application's.
+fn add_mounted(o: &Observed, named: &mut References) {
+    for pod in &o.needs.pods {
+        let (home, user) = (namespace(pod), format!("Pod {}", path(pod)));
+        let claims = || pod.claims().map(|(_, it)| it.claim_name.as_str());
+        if claims().any(|name| find(&o.claims, home, name).is_some_and(|it| o.selects(it))) {
+            for name in claims() {
+                named.add(Reference::new(PERSISTENT_VOLUME_CLAIM, home, name), Need::Start, &user);
+            }
+        }
+    }
+}
