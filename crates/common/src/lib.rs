@@ -22,6 +22,7 @@ pub mod quantity;
 pub mod schedule;
 pub mod scheduling;
 pub mod seen;
+pub mod snapshot;
 pub mod status;
 mod string_enum;
 pub mod text;

@@ -46,6 +46,8 @@ pub const CLUSTER_DATA_PROTECTED: &str = "ClusterDataProtected";
 pub const KUBE_OBJECTS_READY: &str = "KubeObjectsReady";
 /// VRG: no PVC is left on a secondary.
 pub const NO_CLUSTER_DATA_CONFLICT: &str = "NoClusterDataConflict";
+/// Primary VRG: False while a relocation must not stop its application, else absent.
+pub const FINAL_SYNC_PREPARED: &str = "FinalSyncPrepared";
 /// VRG: workloads are removed by Ramen. Always Unused.
 pub const AUTO_CLEANUP: &str = "AutoCleanup";
 /// VRG: a field of its Recipe has no effect. Present only while False.

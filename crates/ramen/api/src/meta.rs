@@ -95,6 +95,8 @@ pub mod annotations {
     pub const SOURCE_GROUP_HANDLE: &str = "ramendr.openshift.io/source-volume-group-handle";
     /// On a PVC or PV that RamenDR has uploaded.
     pub const ARCHIVED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-archived";
+    /// On a PVC: its StatefulSet. A relocation deletes the PVC from the source once that is gone.
+    pub const STATEFUL_SET: &str = "ramendr.openshift.io/stateful-set";
     /// "protected" on a PVC.
     pub const PROTECTED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-protected";
     /// "retained" on a PV whose reclaim policy was Delete.

@@ -21,7 +21,8 @@ pub const VRG_KEY: &str = "v1alpha1.VolumeReplicationGroup/a";
 const KINDS: [Kind; 4] = [PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT];
 
 /// Annotations that tell of one cluster's dealings with an object.
-const LOCAL: [&str; 6] = [
+const LOCAL: [&str; 7] = [
+    annotations::STATEFUL_SET,
     "pv.kubernetes.io/bind-completed",
     "pv.kubernetes.io/bound-by-controller",
     "volume.kubernetes.io/selected-node",

@@ -94,7 +94,7 @@ pub(crate) fn frame(
 /// One watch for each kind, over all namespaces: applications are in hundreds. Secrets have none.
 fn watch(read: &Collection) -> Option<Watch> {
     match &*read.kind {
-        "Secret" | "Namespace" | "ApplicationSet" => None,
+        "StatefulSet" | "Secret" | "Namespace" | "ApplicationSet" => None,
         "ConfigMap" => Some(Watch::cache(read.clone())),
         // Only their volumes matter. The rest of a pod is large, and may hold secrets.
         "Pod" => Some(Watch::cache(read.everywhere()).without(&[

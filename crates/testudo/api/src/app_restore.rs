@@ -242,6 +242,9 @@ pub struct Volume {
     /// Files removed from the target because they are not in the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_files: Option<i64>,
+    /// Files named .kopiaignore that are not marked as accepted. The backup lacks what they name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ignore_files: Option<i64>,
     /// Why the volume failed. For a verified volume: why it may hold files that are not in the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,

@@ -11,6 +11,7 @@ use crate::cluster_settings::ClusterSettingsSpec;
 use crate::hold_settings::HoldSettingsSpec;
 use crate::instance_settings::InstanceSettingsSpec;
 use crate::operation_settings::OperationSettingsSpec;
+use crate::snapshots::SnapshotSettingsSpec;
 use crate::upstream_fields::{
     BackupTemplateFields, RestoreTemplateFields, RuntimeSectionNames, WithTemplate,
 };
@@ -22,7 +23,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         super::StorageRepository::crd(),
         super::DisasterConfig::crd(),
         super::DisasterPolicy::crd(),
-        with_fields::<HoldSettingsSpec>(with_fields::<InstanceSettingsSpec>(super::DisasterInstance::crd())),
+        with_fields::<HoldSettingsSpec>(with_fields::<InstanceSettingsSpec>(with_fields::<SnapshotSettingsSpec>(super::DisasterInstance::crd()))),
         super::DataSync::crd(),
         super::ResourceSync::crd(),
         with_fields::<WithTemplate<BackupTemplateFields>>(super::AppBackup::crd()),

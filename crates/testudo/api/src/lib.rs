@@ -30,6 +30,7 @@ pub mod policy;
 mod reference;
 pub mod restore_policy;
 pub mod runtime_config;
+pub mod snapshots;
 pub mod statistics;
 pub mod storage;
 pub mod sync;

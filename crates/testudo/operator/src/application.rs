@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use farshore_common::kind::Kind;
-use farshore_common::object::items;
 use farshore_common::{CauseKind, Seen};
 use farshore_runtime::frame::lock;
 use farshore_testudo_api::instance::DisasterInstance;
@@ -236,10 +235,4 @@ pub(crate) async fn namespaces(cx: &Context, cluster: &str) -> Seen<Vec<ObjectMe
     let remote = cx.cluster(cluster).await;
     let all = remote.view::<Namespace>(kinds::NAMESPACE, "");
     all.look_some("", |it| Some(it.metadata)).await
-}
-
-/// Whether a version that the cluster lists, such as `velero.io/v1`, has this resource.
-pub(crate) async fn has_resource(on: &ClusterClient, version: &str, plural: &str) -> Result<bool> {
-    let served = on.at(&format!("/apis/{version}")).await?;
-    Ok(served.is_some_and(|it| items(&it["resources"]).any(|r| r["name"] == plural)))
 }

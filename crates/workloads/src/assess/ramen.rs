@@ -6,6 +6,7 @@ use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
 use farshore_common::conditions::{get, is_true};
 use farshore_common::meta::path;
 use farshore_common::words;
+use farshore_ramen_core::drpc::removal_notice;
 use farshore_ramen_core::fence;
 use serde_json::{Value, json};
 
@@ -96,7 +97,7 @@ pub fn assess(
     }
     let planned = asked.action == Action::Relocate;
     let mut out = Assessment {
-        steps: steps(asked),
+        steps: steps(drpc, asked),
         destructive: !planned,
         ..Assessment::default()
     };
@@ -110,6 +111,9 @@ pub fn assess(
             all.iter()
                 .flat_map(|it| check_member(objects, it, asked, !unreachable.is_empty())),
         );
+    }
+    if planned {
+        out.findings.extend(former_members(objects, drpc));
     }
     let leaving = Vec::from_iter(all.into_iter().filter(|it| !asked.keeps(it)));
     let at_risk = match source.filter(|_| policy.is_some_and(shares_storage)) {
@@ -181,7 +185,22 @@ pub(crate) fn check_member(
     found
 }
 
-fn steps(asked: Request) -> Vec<String> {
+/// Only the source knows whether their pods still use the group's storage.
+fn former_members(objects: &HubObjects, drpc: &DRPlacementControl) -> Vec<Finding> {
+    let group = drpc.global_group();
+    let former = objects.all().filter(|other: &&DRPlacementControl| {
+        group.is_some()
+            && other.global_group() == group
+            && other.metadata.deletion_timestamp.is_some()
+    });
+    let why = "It is no longer protected, and its volumes on the group's storage turn read-only. Nothing is stopped while a pod uses them.";
+    former
+        .map(|it| Finding::new(Warning, &format!("drpc/{}", path(&it.metadata)), why))
+        .collect()
+}
+
+/// For one member.
+pub fn steps(drpc: &DRPlacementControl, asked: Request) -> Vec<String> {
     let start = format!(
         "Promote its volumes on {}, and start it there.",
         asked.target
@@ -191,6 +210,6 @@ fn steps(asked: Request) -> Vec<String> {
             start,
             "Remove it from the old site once that is reachable.".into(),
         ],
-        Action::Relocate => vec!["Stop it, and send its last writes.".into(), start],
+        Action::Relocate => vec![format!("Stop it, and send its last writes. {}", removal_notice(drpc)), start],
     }
 }

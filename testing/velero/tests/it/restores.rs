@@ -15,6 +15,26 @@ async fn pair() -> (Site, Site) {
     (east, west)
 }
 
+#[tokio::test(start_paused = true)]
+async fn only_a_bound_claim_is_restored_without_its_data_source() {
+    let (east, claims) = (east().await, format!("{SHOP}/persistentvolumeclaims"));
+    let claim = json!({"spec": {
+        "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
+        "dataSource": {"apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "name": "old"},
+    }});
+    east.create(&claims, "bound", claim.clone()).await;
+    east.create(&claims, "pending", claim).await;
+    east.bind(SHOP, "bound").await;
+    east.backup("first", json!({})).await;
+    let west = east.west().await;
+    west.restore("one", json!({})).await;
+    for (name, kept) in [("bound", false), ("pending", true)] {
+        let claim = west.get(&format!("{claims}/{name}")).await;
+        assert_eq!(claim["metadata"]["name"], name);
+        assert_eq!(claim["spec"]["dataSource"].is_object(), kept, "{claim}");
+    }
+}
+
 async fn copy_of(site: &Site, restore: &str) -> Value {
     site.list(&format!(
         "podvolumerestores?labelSelector=velero.io/restore-name={restore}"

@@ -57,6 +57,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub use namespaces::lacks_permission_to_label;
 pub use placement::Placement;
+pub use relocate::removal_notice;
 use serde_json::Value;
 pub use site::{Delivery, Namespace, Site};
 

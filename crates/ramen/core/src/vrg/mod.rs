@@ -16,6 +16,7 @@ mod localize;
 pub mod needs;
 mod primary;
 mod pvc;
+pub mod relocation;
 mod replication;
 mod restore;
 mod secondary;
@@ -93,6 +94,10 @@ pub struct Observed {
     pub siblings: Arc<Vec<Sibling>>,
     /// What [`users`] finds of the whole group. It is read just before the shared VGR is demoted.
     pub group_users: Vec<String>,
+    /// What [`relocation::bystanders`] finds, before a relocation stops the application and before it demotes the shared VGR.
+    pub bystanders: Vec<String>,
+    /// The StatefulSets in [`Self::stateful_set_namespaces`], unless the operator may not list them.
+    pub stateful_sets: Option<Vec<relocation::StatefulSet>>,
     /// Whether the hub says that its DRPC leaves the group.
     pub leaving: bool,
     /// Why the steps of the last decision failed.
@@ -171,6 +176,8 @@ impl Observed {
             attachments: Vec::new(),
             siblings: Arc::default(),
             group_users: Vec::new(),
+            bystanders: Vec::new(),
+            stateful_sets: None,
             leaving: false,
             last_error: None,
             kube_objects: Default::default(),
@@ -280,6 +287,7 @@ impl Observed {
     fn selects(&self, claim: &Pvc) -> bool {
         self.namespaces().contains(&object::namespace(claim))
             && self.has_volume(claim)
+            && !pvc::is_ephemeral(claim)
             && object::label(claim, labels::CREATED_BY_RAMEN) != "true"
             && object::label(claim, "app.kubernetes.io/created-by") != "volsync"
     }

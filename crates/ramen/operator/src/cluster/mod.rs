@@ -6,6 +6,7 @@ mod kube_objects;
 mod listing;
 mod needs;
 mod observe;
+mod relocation;
 mod vrg;
 
 use std::sync::Arc;

@@ -95,6 +95,7 @@ pub(super) async fn vrg(
     } else if !o.is_primary() && o.members().next().is_some() {
         users(frame, &mut o).await?;
     }
+    Box::pin(super::relocation::observe(frame, &mut o)).await?;
     Ok(o)
 }
 

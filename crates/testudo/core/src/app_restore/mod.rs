@@ -5,6 +5,7 @@
 //! pods before the outcome becomes the phase.
 
 mod batch;
+pub mod clones;
 mod differences;
 mod drill_copy;
 pub mod endpoints;

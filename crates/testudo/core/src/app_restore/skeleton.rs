@@ -1,6 +1,7 @@
 //! Workloads on a standby: how each kind is kept stopped, and its replicas on the source.
 
-use farshore_common::object::{annotation, is_owned_by, items, name, namespace, text};
+use farshore_common::object::{annotation, items, name, namespace, text};
+use farshore_common::once::must_not_repeat;
 use farshore_testudo_api::meta::annotations::{ORIGINAL_REPLICAS, ORIGINAL_WHEN_SCALED};
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use serde_json::Value;
@@ -100,7 +101,7 @@ pub(super) fn with_mapped_classes(
 
 /// A workload's key in the record, and the replicas that a failover gives it. None for a Job that must not run again.
 pub(super) fn recorded(kind: Kind, workload: &Value) -> Option<(String, i32)> {
-    if kind.kind == "Job" && (has_ended(workload) || is_owned_by(workload, "CronJob")) {
+    if kind.kind == "Job" && must_not_repeat(workload) {
         return None;
     }
     let count = match replicas(kind, workload) {

@@ -16,6 +16,7 @@ use farshore_common::object::{
     self, Object, controller, has_finished, is_deleted, matches, namespace, path, uid,
 };
 use farshore_common::projection::{Claim, Pod};
+use farshore_testudo_api::snapshots::SNAPSHOT_OF;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::Value;
 
@@ -153,6 +154,7 @@ impl Application {
     pub fn add_claims(&mut self, claims: &[Claim]) {
         let bound = claims
             .iter()
+            .filter(|claim| object::label(claim, SNAPSHOT_OF).is_empty())
             .filter(|claim| claim.status.phase == "Bound" && !is_deleted(claim));
         self.claims
             .extend(bound.map(|claim| format!("PVC {}", path(claim))));

@@ -1,11 +1,12 @@
 //! One workload: what it asks for, and the patches that stop and release it.
 
 use farshore_common::object::{
-    annotation, controller, items, name, text, true_condition, volumes_of,
+    annotation, controller, items, name, text, volumes_of,
 };
 use farshore_testudo_api::meta::annotations::{
     LAST_SCHEDULE_TIME, ORIGINAL_FIELDS, ORIGINAL_REPLICAS, ORIGINAL_WHEN_SCALED,
 };
+pub use farshore_common::once::has_ended;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
@@ -183,11 +184,6 @@ fn selector(kind: WorkloadKind, object: &Value) -> Option<LabelSelector> {
 fn templates(workload: &Value) -> impl Iterator<Item = &Value> {
     let spec = &workload["spec"];
     [&spec["template"], &spec["jobTemplate"]["spec"]["template"]].into_iter()
-}
-
-/// Whether a Job has completed or failed.
-pub fn has_ended(job: &Value) -> bool {
-    true_condition(job, "Complete").is_some() || true_condition(job, "Failed").is_some()
 }
 
 /// The replicas that a workload asks for; of a kind without any, 1 unless it is held still.

@@ -50,6 +50,9 @@ pub struct SourceNeeds {
     pub claims: BTreeSet<String>,
     /// A sentence for each pod or controller that a failover does not stop.
     pub unheld: Vec<String>,
+    /// The custom resources among them, which no failover or drill starts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unheld_owners: Vec<String>,
     /// The DaemonSets that have no node there either.
     pub idle: BTreeSet<String>,
     pub denied: Denied,

@@ -30,6 +30,8 @@ impl SyncEnv {
             backup: None,
             restore: None,
             last_sync: None,
+            from_snapshots: false,
+            source: None,
             inventory: Some(Ok(Inventory { claims: typed([json!({})]), ..Inventory::default() })),
         })
     }

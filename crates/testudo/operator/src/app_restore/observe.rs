@@ -11,10 +11,11 @@ use farshore_testudo_api::{AppRestore, Cluster, DataSync, names, velero};
 use farshore_testudo_core::app_restore::placement::volumes_to_read;
 use farshore_testudo_core::app_restore::skeleton::{WORKLOADS, is_basic};
 use farshore_testudo_core::app_restore::{
-    Observed, Plan, ROUTES, Target, has_errors, has_warnings, is_active, is_overdue, queue,
+    Observed, Plan, ROUTES, Target, clones, has_errors, has_warnings, is_active, is_overdue, queue,
     recreate, wants_to_start,
 };
 use farshore_testudo_core::readiness::{Fault, unavailable};
+use farshore_testudo_core::sync::last;
 use farshore_testudo_core::{kinds, location};
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -48,6 +49,11 @@ pub(super) async fn observe(cx: &Context, mut restore: AppRestore) -> Observed {
         Box::pin(target(cx, &cluster, &restore, &mut plan)).await
     };
     let target = read.await.map_err(Into::into);
+    // Only the backup shows how it was taken: a repair or a drill can restore any.
+    if let Ok(Some(plan)) = &plan {
+        last::adapt_restore(&mut restore.spec, plan);
+        clones::adapt(&mut restore.spec, plan);
+    }
     Observed {
         restore,
         settings: cx.settings(),
@@ -250,7 +256,7 @@ async fn read_plan(
     })?;
     (target.stored, target.import_forbidden) = (Some(stored.import().await?), !allowed);
     match target.backup {
-        Some(_) => Ok(Some(Plan::of(spec, stored.contents().await?))),
+        Some(_) => clones::plan(spec, stored.contents().await?).map(Some),
         None => Ok(None),
     }
 }
@@ -371,7 +377,7 @@ async fn serves(cluster: &ClusterClient, apis: &Value, plural: &str, group: &str
     let found = items(&apis["groups"]).find(|it| it["name"] == group);
     for version in items(&found.unwrap_or(&Value::Null)["versions"]) {
         let version = version["groupVersion"].as_str().unwrap_or(group);
-        if application::has_resource(cluster, version, plural).await? {
+        if farshore_runtime::needs::has_resource(cluster, version, plural).await? {
             return Ok(true);
         }
     }

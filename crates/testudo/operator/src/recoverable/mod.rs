@@ -15,7 +15,7 @@ use farshore_testudo_core::operation::{self, checks};
 use farshore_testudo_core::recoverable::{Observed, Report, assess};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-pub(crate) use needs::Refresh;
+pub(crate) use needs::{Refresh, unheld_owners};
 use tokio::time::timeout;
 
 use crate::application::{self, Depth};

@@ -28,6 +28,17 @@ pub(crate) enum Refresh {
     Now,
 }
 
+fn record_name(instance: &DisasterInstance) -> String {
+    names::label(&format!("needs-{}", instance.name_any()))
+}
+
+/// The recorded [`SourceNeeds::unheld_owners`].
+pub(crate) async fn unheld_owners(cx: &Context, instance: &DisasterInstance) -> Result<Vec<String>> {
+    let stored = cx.record::<Needs>(&record_name(instance), "needs").await?;
+    let source = stored.and_then(|needs| needs.source);
+    Ok(source.unwrap_or_default().unheld_owners)
+}
+
 /// The needs, and why they are not up to date if a read failed. `running` is the application, if it has just been read.
 pub(super) async fn load(
     cx: &Context,
@@ -36,7 +47,7 @@ pub(super) async fn load(
     (source, running): (&str, Option<&Application>),
     refresh: Refresh,
 ) -> Result<(Needs, Option<Cause>)> {
-    let name = names::label(&format!("needs-{}", instance.name_any()));
+    let name = record_name(instance);
     let stored = cx.record::<Needs>(&name, "needs").await?;
     let stored = stored
         .filter(|needs| needs.cluster == source)
@@ -122,6 +133,7 @@ async fn of_source(
     }
     Ok(SourceNeeds {
         unheld: application.unheld(source),
+        unheld_owners: application.unheld_owners(),
         denied: reader.denied(),
         ..needs
     })

@@ -100,7 +100,7 @@ async fn follow(
         contents,
         results,
         record,
-        selective: backup.spec.template.label_selector.is_some(),
+        selective: sync::templates::own_selector(&backup.spec.template).is_some(),
         deletes: settings.is_some_and(|settings| settings.spec.propagate_deletions),
         ..Observed::default()
     };

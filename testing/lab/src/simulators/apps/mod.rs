@@ -248,6 +248,16 @@ impl Apps {
             .insert((namespace.into(), claim.into()), pv.into());
     }
 
+    /// Makes a snapshot or a clone of the files of a volume, if it has any and the copy does not exist.
+    pub(super) fn copy(&self, from: &str, to: &str) {
+        let mut state = self.state();
+        if let Some(files) = state.disks.get(from).map(|disk| disk.volume.tree()) {
+            let copy = Disk::default();
+            copy.volume.with(|tree| *tree = files);
+            state.disks.entry(to.into()).or_insert(copy);
+        }
+    }
+
     pub(super) fn destroy(&self, pv: &str) {
         let mut state = self.state();
         state.disks.remove(pv);

@@ -6,6 +6,7 @@
 //! Nothing here holds up the volumes: every failure ends in a condition.
 
 mod archives;
+mod jobs;
 mod observed;
 mod primary;
 mod record;
@@ -27,6 +28,7 @@ use farshore_ramen_api::conditions::{
 };
 use farshore_ramen_api::kube_objects::ENABLE;
 use jiff::{SignedDuration, Timestamp};
+pub use jobs::exclude_jobs;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub use observed::{Attempt, KubeObjects};
 pub(super) use record::adopt;

@@ -138,7 +138,8 @@ impl Observed {
         };
     }
 
-    /// Name, S3 profile and key of the errors of each Backup and Restore that has partially failed in the current run.
+    /// Name, S3 profile and key of the results of each request of the current run that has partially failed, and of each
+    /// Restore with warnings.
     pub fn result_files(&self) -> Vec<(String, String, String)> {
         let (k, Some(run)) = (&self.kube_objects, self.run()) else {
             return Vec::new();
@@ -161,7 +162,11 @@ impl Observed {
                 backup_file(&prefix, name(backup), &file),
             ))
         });
-        let restores = k.restores.iter().filter(failed).filter_map(|restore| {
+        let has_results = |restore: &&Value| {
+            failed(restore)
+                || (phase(restore) == farshore_velero::COMPLETED && velero::has_warnings(restore))
+        };
+        let restores = k.restores.iter().filter(has_results).filter_map(|restore| {
             let backup = k
                 .backups
                 .iter()

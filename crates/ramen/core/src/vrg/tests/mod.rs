@@ -10,6 +10,7 @@ use crate::stored::portable;
 
 mod csi_addons;
 mod ownership;
+mod relocating;
 
 const GROUP: &str = "global-g";
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_common::object::{label, name, namespace, path, phase, uid};
+use farshore_common::object::{items, label, name, namespace, path, phase, text, uid};
 use farshore_common::{Cause, Seen, meta};
 use farshore_ramen_api::config::CLUSTER;
 use farshore_ramen_api::meta::labels::CREATED_BY_RAMEN;
@@ -235,7 +235,13 @@ async fn start(cx: &Context, o: &Observed, key: &str, task: &Task) {
                 cx.frame.local::<Value>(*kind, o.kube_objects.namespace()),
                 Ok(()),
             );
-            for manifest in manifests {
+            let mut manifests = manifests.clone();
+            if *kind == BACKUP
+                && let Err(error) = exclude_jobs(&tasks.frame, &mut manifests).await
+            {
+                return finish(Err(error.to_string()));
+            }
+            for manifest in &manifests {
                 done = done.and(objects.create_new(manifest).await.map(drop));
             }
             done.map_err(|error| error.to_string())
@@ -249,6 +255,23 @@ async fn start(cx: &Context, o: &Observed, key: &str, task: &Task) {
         }
     };
     finish(done.map(|()| None));
+}
+
+/// For the Backups of one group, which have the same namespaces.
+async fn exclude_jobs(frame: &Frame, backups: &mut [Value]) -> crate::Result<()> {
+    let mut jobs = Vec::new();
+    let first = backups.first().unwrap_or(&Value::Null);
+    let namespaces = Vec::from_iter(items(&first["spec"]["includedNamespaces"]).map(text));
+    for within in namespaces {
+        jobs.extend(frame.local::<Value>(JOB, within).list("").await?);
+    }
+    for write in vrg::kube_objects::exclude_jobs(backups, &jobs) {
+        // A Job that is gone, or whose label is refused, must not cost the application its capture.
+        if let Err(error) = shared::write(frame, &write).await {
+            tracing::warn!(%error, "a Job could not be excluded from a capture");
+        }
+    }
+    Ok(())
 }
 
 async fn file(cx: &Context, o: &Observed, profile: &str, key: &str) -> Result<Vec<u8>, String> {

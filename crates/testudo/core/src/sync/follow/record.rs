@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::app_restore::{Contents, digest, endpoints, takes_namespace, takes_resource};
+use crate::sync::templates::own_selector;
 use crate::velero_install;
 
 pub(super) const NAMESPACES: &str = "namespaces";
@@ -125,7 +126,7 @@ pub struct Record {
 
 /// A digest of what a backup selects.
 pub fn scope(backup: &BackupSpec) -> String {
-    let filters = json!([backup.excluded_resources, backup.label_selector]);
+    let filters = json!([backup.excluded_resources, own_selector(backup)]);
     digest(&filters.to_string())
 }
 

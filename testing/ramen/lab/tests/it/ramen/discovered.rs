@@ -145,6 +145,39 @@ async fn an_application_with_a_recipe_fails_over_relocates_and_is_released() -> 
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_restore_updates_what_exists_names_what_it_cannot_and_repeats_no_job() -> Result<()> {
+    let protection = json!({"captureInterval": "1m"});
+    let user = protected(Transport::Direct, true, Some(protection)).await?;
+    let app = [control()];
+    user.settled(&app, "Deployed").await?;
+    for (site, name) in [("west", "settings"), ("west", "fixed"), ("east", "fixed")] {
+        let map = json!({"metadata": {"name": name}, "immutable": name == "fixed", "data": {"color": site}});
+        user.objects(site, "ConfigMap", "shop").create(map).await?;
+    }
+    let jobs = user.objects("east", "Job", "shop");
+    for (end, code) in [("succeeded", "0"), ("failed", "1")] {
+        let pod = json!({"restartPolicy": "Never", "containers": [{"name": "main", "image": "busybox"}]});
+        let job = json!({
+            "metadata": {"name": end, "labels": {"team": "shop"}, "annotations": {"lab.farshore.io/exit-code": code}},
+            "spec": {"backoffLimit": 0, "template": {"spec": pod}},
+        });
+        jobs.create(job).await?;
+        user.until(jobs.clone(), end, |job| job["status"][end] == 1)
+            .await?;
+    }
+
+    user.ask(&app[0], "Relocate", "west").await?;
+    remove(&user, "east").await?;
+    user.settled(&app, "Relocated").await?;
+    assert_eq!(color(&user, "west").await?, "green");
+    user.hears_on("west", &app[0], "KubeObjectsReady", "True", &["fixed"])
+        .await?;
+    let repeated = user.objects("west", "Job", "shop").list("").await?;
+    assert!(repeated.is_empty(), "{repeated:?}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_keeps_velero_from_capturing_or_restoring_reaches_the_drpc() -> Result<()> {
     let protection =
         json!({"captureInterval": "1m", "kubeObjectSelector": {"matchLabels": {"app": "shop"}}});

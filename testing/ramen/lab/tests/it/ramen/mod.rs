@@ -18,6 +18,7 @@ mod needs;
 mod oracle;
 mod owning;
 mod quiet;
+mod relocating;
 mod schemas;
 mod schemes;
 mod setbacks;

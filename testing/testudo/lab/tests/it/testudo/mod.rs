@@ -25,6 +25,7 @@ mod pitfalls;
 mod record;
 mod recoverable;
 mod registration;
+mod snapshots;
 mod source;
 mod story;
 mod sync_faults;
