@@ -83,14 +83,16 @@ impl Observed {
     }
 
     fn claims_to_mark(&self) -> impl Iterator<Item = &Pvc> {
-        // Without a store, a cancelled relocation could not restore a deleted PVC.
-        let due = self.is_preparing() && !self.store_profiles().is_empty();
+        let due = self.is_preparing();
         self.held()
             .filter(move |claim| due && !is_marked(claim) && without_ordinal(claim).is_some())
     }
 
     fn claims_to_delete(&self) -> impl Iterator<Item = &Pvc> {
-        let due = !self.is_primary() && self.vrg.spec.action == Some(Action::Relocate);
+        // Without a store, a cancelled relocation could not restore a deleted PVC.
+        let due = !self.is_primary()
+            && self.vrg.spec.action == Some(Action::Relocate)
+            && !self.store_profiles().is_empty();
         self.held().filter(move |claim| {
             due && is_marked(claim)
                 && !is_deleted(claim)
@@ -132,7 +134,7 @@ pub(super) fn prepare(pass: &mut Pass) -> bool {
             "The group's storage would turn read-only under other pods",
             list(&o.bystanders),
         )
-        .advise("Stop them, protect them, or migrate their PVCs to another storage class");
+        .advise("Remove the pods, migrate their PVCs to another storage class, or cancel the relocation and protect them");
         pass.wait(FINAL_SYNC_PREPARED, "Error", problem);
         pass.requeue = pass.requeue.min(POLL);
         return false;

@@ -51,7 +51,7 @@ impl RamenRun {
         let is_well = || self.problem().is_none();
         self.within(SHORT_WAIT, || is_well() || self.waits_for_bystanders())
             .await?;
-        if self.stop_bystanders().await {
+        if self.stop_bystanders().await? {
             self.within(SHORT_WAIT, is_well).await?;
         }
         Ok(())

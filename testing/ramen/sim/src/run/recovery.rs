@@ -24,6 +24,7 @@ const MAX_INTERVENTIONS: usize = 10;
 const ACCEPT: &str = "ramendr.openshift.io/accept-data-loss";
 const NOT_DELETED: &str = ": unable to transition to Secondary as PVC is not deleted";
 const BYSTANDER: &str = "uses the unprotected PVC";
+const CANNOT_JOIN: &str = "of its storage group is being relocated";
 const LEAVE: &str = "ramendr.openshift.io/leave-global-group";
 
 impl RamenRun {
@@ -105,7 +106,7 @@ impl RamenRun {
             if self.within(WAIT, || problem().is_none()).await? {
                 return Ok(());
             }
-            self.stop_bystanders().await;
+            self.stop_bystanders().await?;
             for n in 0..self.apps.len() {
                 self.remove_added_claim(n).await?;
                 self.help(n).await?;
@@ -126,10 +127,16 @@ impl RamenRun {
         (0..self.apps.len()).any(|n| self.look("hub", DRPC, n, names_one))
     }
 
-    /// Stops the disabled applications if a relocation waits for one, and returns whether it does.
-    pub(super) async fn stop_bystanders(&self) -> bool {
+    /// Stops the unprotected applications if a relocation waits for one, and returns whether it does.
+    pub(super) async fn stop_bystanders(&self) -> Result<bool, Broken> {
         if !self.waits_for_bystanders() {
-            return false;
+            return Ok(false);
+        }
+        // None can join the group while that is being relocated.
+        for n in self.protected() {
+            if self.look("hub", DRPC, n, |drpc| message(drpc, "Available").contains(CANNOT_JOIN)) {
+                self.disable(n).await?;
+            }
         }
         let disabled = Vec::from_iter(self.state().disabled.keys().copied());
         for n in disabled {
@@ -141,7 +148,7 @@ impl RamenRun {
                 let _ = self.user.scale(app, site, 0).await;
             }
         }
-        true
+        Ok(true)
     }
 
     /// Does what a DRPC's conditions say. Nobody accepts empty volumes.

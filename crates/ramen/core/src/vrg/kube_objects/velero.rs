@@ -11,6 +11,7 @@ use farshore_velero::location::{Location, unavailable};
 use farshore_velero::{COMPLETED, errors, has_ended};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 
 use super::super::{Observed, Pass};
 use super::{CAPTURE_ERROR, Step, Unprotected, last_capture, unprotected};
@@ -362,14 +363,12 @@ pub(super) fn restore(o: &Observed, group: &Group, index: usize, backup: &str) -
         "backupName": backup, "includedNamespaces": group.namespaces, "includedResources": group.included,
         "excludedResources": excluded, "includeClusterResources": group.cluster_resources,
     });
-    // An object that was left here would bring its old content back. The groups of a Recipe have a field for this.
-    let updates = group.overwrite || group.backup.is_empty();
     let optional = [
         ("labelSelector", json!(group.selector)),
         ("restoreStatus", json!(group.restore_status)),
         (
             "existingResourcePolicy",
-            json!(updates.then_some("update")),
+            json!(group.overwrite.then_some("update")),
         ),
     ];
     for (field, value) in optional.into_iter().filter(|(_, value)| !value.is_null()) {
@@ -377,6 +376,43 @@ pub(super) fn restore(o: &Observed, group: &Group, index: usize, backup: &str) -
     }
     let metadata = metadata(o, o.kube_objects.namespace(), &restore_name(o, index));
     json!({"apiVersion": RESTORE.api_version, "kind": RESTORE.kind, "metadata": metadata, "spec": spec})
+}
+
+/// The Restore that precedes that of all resources, so that no pod starts with a leftover ConfigMap or Secret. It updates only
+/// those that an earlier restore took to the other cluster, which Velero has labelled. One that its owner created on each
+/// cluster has no such label. None for a Recipe's group, which has a field for this.
+pub(super) fn update_leftovers(
+    o: &Observed,
+    group: &Group,
+    index: usize,
+    backup: &str,
+) -> Option<Value> {
+    if !(group.backup.is_empty() && group.included.is_empty() && group.excluded.is_empty()) {
+        return None;
+    }
+    let configuration = Group {
+        included: vec!["configmaps".into(), "secrets".into()],
+        overwrite: true,
+        ..group.clone()
+    };
+    let main = restore_name(o, index);
+    let own = format!("{main}-update");
+    let names = [label_value(&main), label_value(&own)];
+    let restored = json!({"key": "velero.io/restore-name", "operator": "In", "values": names});
+    let mut request = restore(o, &configuration, index, backup);
+    request["metadata"]["name"] = json!(own);
+    let all = &mut request["spec"]["labelSelector"]["matchExpressions"];
+    *all = items(all).cloned().chain([restored]).collect();
+    Some(request)
+}
+
+/// A name as Velero writes it into a label.
+fn label_value(name: &str) -> String {
+    if name.len() <= 63 {
+        return name.into();
+    }
+    let digest = format!("{:x}", Sha256::digest(name));
+    format!("{name:.57}{digest:.6}")
 }
 
 /// The warnings of a complete Restore. They name the objects that keep their old content.

@@ -1,6 +1,6 @@
 //! Takes a workflow through its steps. The status records a step before it starts, so a restart repeats no command.
 
-use farshore_common::object::{find, items, name, namespace};
+use farshore_common::object::{find, items, name, namespace, path};
 use farshore_ramen_api::kube_objects::Run;
 use farshore_velero::kinds::{BACKUP, RESTORE};
 use farshore_velero::stored::{BACKUP_OBJECT, backup_file};
@@ -425,6 +425,21 @@ fn backup(pass: &mut Pass, run: &Run, group: &Group) -> Outcome {
     attempt(pass, run, Task::Create(BACKUP, missing), waiting)
 }
 
+/// The Restore of a group to create now. An error says which one is still running.
+fn next_restore(o: &Observed, group: &Group, index: usize, backup: &str) -> Result<Value, String> {
+    let k = &o.kube_objects;
+    if let Some(update) = velero::update_leftovers(o, group, index, backup) {
+        let Some(found) = find(&k.restores, k.namespace(), name(&update)) else {
+            return Ok(update);
+        };
+        // It may fail: the next one names each object that still differs.
+        if velero::result(o, found).is_none() {
+            return Err(format!("Velero has not finished Restore {}", path(found)));
+        }
+    }
+    Ok(velero::restore(o, group, index, backup))
+}
+
 fn restore(
     pass: &mut Pass,
     run: &Run,
@@ -476,7 +491,7 @@ fn restore(
         .map(|profile| backup(profile))
         .find(|name| find(&k.backups, k.namespace(), name).is_some())
     {
-        Some(imported) => Task::Create(RESTORE, vec![velero::restore(o, group, index, &imported)]),
+        Some(imported) => Task::Create(RESTORE, vec![next_restore(o, group, index, &imported)?]),
         None => Task::Import(profiles.iter().map(source).collect()),
     };
     attempt(pass, run, task, waiting)

@@ -41,7 +41,9 @@ fn a_pvc_is_deleted_only_where_that_is_safe() {
         decide(&o, now()).steps.contains(&Step::Write(deletion))
     };
     assert!(deletes(|_| {}));
-    let obstacles: [fn(&mut Observed); 6] = [
+    let obstacles: [fn(&mut Observed); 8] = [
+        |o| o.vrg.spec.s3_profiles = vec![NO_S3.into()],
+        |o| edit(&mut o.claims[0], |it| it["metadata"]["finalizers"] = json!([finalizers::VOLSYNC_PVC])),
         |o| o.stateful_sets = None,
         |o| o.stateful_sets = Some(vec![stateful_set()]),
         |o| o.pods.push(pod(&["data-db-0"])),
@@ -49,7 +51,7 @@ fn a_pvc_is_deleted_only_where_that_is_safe() {
         |o| o.volumes[0]["spec"]["persistentVolumeReclaimPolicy"] = json!("Delete"),
         |o| edit(&mut o.claims[0], |it| it["metadata"]["annotations"] = json!({})),
     ];
-    assert_eq!(obstacles.map(deletes), [false; 6]);
+    assert_eq!(obstacles.map(deletes), [false; 8]);
 }
 
 #[test]

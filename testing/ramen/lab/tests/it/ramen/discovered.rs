@@ -145,13 +145,13 @@ async fn an_application_with_a_recipe_fails_over_relocates_and_is_released() -> 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restore_updates_what_exists_names_what_it_cannot_and_repeats_no_job() -> Result<()> {
+async fn a_restore_updates_leftovers_names_what_else_differs_and_repeats_no_job() -> Result<()> {
     let protection = json!({"captureInterval": "1m"});
     let user = protected(Transport::Direct, true, Some(protection)).await?;
     let app = [control()];
     user.settled(&app, "Deployed").await?;
-    for (site, name) in [("west", "settings"), ("west", "fixed"), ("east", "fixed")] {
-        let map = json!({"metadata": {"name": name}, "immutable": name == "fixed", "data": {"color": site}});
+    for (site, name) in [("east", "left"), ("east", "per-site"), ("west", "per-site")] {
+        let map = json!({"metadata": {"name": name}, "data": {"color": site}});
         user.objects(site, "ConfigMap", "shop").create(map).await?;
     }
     let jobs = user.objects("east", "Job", "shop");
@@ -170,10 +170,20 @@ async fn a_restore_updates_what_exists_names_what_it_cannot_and_repeats_no_job()
     remove(&user, "east").await?;
     user.settled(&app, "Relocated").await?;
     assert_eq!(color(&user, "west").await?, "green");
-    user.hears_on("west", &app[0], "KubeObjectsReady", "True", &["fixed"])
+    user.hears_on("west", &app[0], "KubeObjectsReady", "True", &["per-site"])
         .await?;
     let repeated = user.objects("west", "Job", "shop").list("").await?;
     assert!(repeated.is_empty(), "{repeated:?}");
+
+    let [east, west] = ["east", "west"].map(|site| user.objects(site, "ConfigMap", "shop"));
+    let edit = json!({"data": {"color": "red"}});
+    west.patch("left", edit).await?;
+    user.ask(&app[0], "Relocate", "east").await?;
+    remove(&user, "west").await?;
+    user.settled(&app, "Relocated").await?;
+    assert_eq!(east.get("left").await?["data"]["color"], "red");
+    assert_eq!(east.get("per-site").await?["data"]["color"], "east");
+    assert_eq!(west.get("per-site").await?["data"]["color"], "west");
     Ok(())
 }
 
