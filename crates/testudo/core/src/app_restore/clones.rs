@@ -76,7 +76,8 @@ pub fn adapt(spec: &mut AppRestoreSpec, plan: &Plan) {
     // Velero knows of no files for these PVs, so it would restore a retained one as it is, with the source's storage.
     if (plan.contents.of(CLAIM).iter()).any(|claim| is_retained(claim, spec, plan)) {
         spec.template.include_cluster_resources = Some(false);
-        spec.resource_modifier_rules.push(volume_name_cleanup(&[]));
+        // First, so that a user's rule can still name a PV of the standby.
+        spec.resource_modifier_rules.insert(0, volume_name_cleanup(&[]));
     }
     // Restore hooks would find the volumes of these pods empty.
     let marker = format!("/metadata/labels/{}", REPLACED.replace('/', "~1"));

@@ -58,11 +58,9 @@ async fn read(cx: &Context, remote: &ClusterClient, instance: &DisasterInstance)
         storage_classes: remote.json(kinds::STORAGE_CLASS, "").list("").await?,
         snapshot_classes: remote.json(SNAPSHOT_CLASS, "").list_if_served("").await?,
     };
-    let (all, mut volumes) = (remote.json(kinds::PERSISTENT_VOLUME, ""), Vec::new());
-    for claim in source.protected(instance) {
-        volumes.extend(all.get(&claim.spec.volume_name).await?);
-    }
-    source.volumes = volumes;
+    let bound: BTreeSet<String> = (source.protected(instance).iter()).map(|it| it.spec.volume_name.clone()).collect();
+    let needed = |it: Value| (bound.contains(name(&it)) || it["spec"]["claimRef"].is_null()).then_some(it);
+    source.volumes = remote.json(kinds::PERSISTENT_VOLUME, "").filter_map("", needed).await?;
     Ok(source)
 }
 
@@ -111,7 +109,8 @@ async fn delete_on(cx: &Context, cluster: &str, instance: &str) -> Result<bool, 
     let mut left = Vec::new();
     // In all namespaces: those of the instance may have changed.
     for kind in clean_up::KINDS {
-        let found = remote.json(kind, "").list_if_served(&own).await?;
+        let mut found = remote.json(kind, "").list_if_served(&own).await?;
+        found.retain(|object| clean_up::is_own(kind, object, instance));
         left.extend(found.into_iter().map(|object| (kind, object)));
     }
     for (kind, object) in clean_up::deletions(&left) {

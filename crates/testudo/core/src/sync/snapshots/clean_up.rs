@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_common::object::{deletion_time, is_deleted, name, namespace, path, text};
+use farshore_common::object::{deletion_time, is_deleted, name, namespace, path, text, uid};
 use farshore_common::snapshot::SNAPSHOT;
 use farshore_common::{Cause, Note, ObjectRef, Problem, meta};
 use farshore_testudo_api::snapshots::{SNAPSHOTS_LEFT, SNAPSHOTS_ON};
@@ -45,19 +45,37 @@ impl AnySync {
     }
 }
 
+/// Whether an object with the instance's label is a run's. A user's copy of its manifest has the label too.
+pub fn is_own(kind: Kind, object: &Value, instance: &str) -> bool {
+    kind == POD || name(object).starts_with(&prefix(instance))
+}
+
+/// The PV of a clone, if it was not provisioned for it. Deleting the clone would release or delete that PV.
+fn foreign_volume(clone: &Value) -> Option<&str> {
+    let volume = text(&clone["spec"]["volumeName"]);
+    (!volume.is_empty() && !is_provisioned_for(volume, uid(clone))).then_some(volume)
+}
+
 /// What to delete now. A snapshot that is deleted before its pending clone stays until its controller's next resync.
 pub fn deletions(left: &[(Kind, Value)]) -> Vec<&(Kind, Value)> {
     let has_clone = |of: &Value| left.iter().any(|(kind, it)| *kind == CLAIM && path(it) == path(of));
     (left.iter())
         .filter(|(kind, it)| !(is_deleted(it) || (*kind == SNAPSHOT && has_clone(it))))
+        .filter(|(_, it)| foreign_volume(it).is_none())
         .collect()
 }
 
-/// An object that has been terminating for too long.
+/// An object that must not be deleted, or has been terminating for too long.
 pub fn stuck(left: &[(Kind, Value)], cluster: &str, now: Timestamp) -> Option<Cause> {
-    let (kind, it) = (left.iter()).find(|(_, it)| deletion_time(it).is_some_and(|at| now >= at + LIMIT))?;
-    let object = ObjectRef::new(kind.kind, namespace(it), name(it));
-    Some(Cause::of(object.on(cluster), "is still terminating"))
+    left.iter().find_map(|(kind, it)| {
+        let state = match deletion_time(it) {
+            Some(at) if now < at + LIMIT => return None,
+            Some(_) => "is still terminating".to_owned(),
+            None => format!("is bound to the existing PV {}", foreign_volume(it)?),
+        };
+        let object = ObjectRef::new(kind.kind, namespace(it), name(it));
+        Some(Cause::of(object.on(cluster), state))
+    })
 }
 
 /// Whether a PersistentVolume was provisioned for a clone of this instance, and would outlast it.

@@ -20,7 +20,7 @@ use farshore_testudo_api::sync::Run;
 pub use objects::Snapshot;
 pub use selection::Source;
 
-use self::objects::{Manifests, is_provisioned_for};
+use self::objects::{Manifests, is_provisioned_for, prefix};
 use super::{Pass, source_pod};
 use crate::app_restore::clones;
 use crate::kinds::{PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
@@ -84,6 +84,11 @@ impl Pass<'_> {
     /// Returns what the backup still waits for.
     fn create_missing(&mut self, run: &Run, source: &Source) -> Result<Option<Cause>, Fault> {
         let (instance, _) = self.parents()?;
+        // Also those of earlier runs: such a clone stays, and each retry would add one.
+        let own = prefix(&self.observed.sync.instance);
+        for clone in source.claims.iter().filter(|it| name(it).starts_with(&own)) {
+            check_binding(clone)?;
+        }
         let selection = source.select(instance, &run.source_cluster)?;
         let manifests = Manifests { sync: &self.observed.sync, run };
         let cause = |kind: &str, it: &dyn Object, state: &str| {
@@ -99,9 +104,8 @@ impl Pass<'_> {
                     Some("does not exist".to_owned())
                 }
                 Some(snapshot) => {
-                    match find(&source.claims, namespace(claim), name(&wanted)) {
-                        None => missing.push((CLAIM, manifests.claim(claim, snapshot))),
-                        Some(clone) => check_binding(clone).inspect_err(|_| self.out.create.clear())?,
+                    if find(&source.claims, namespace(claim), name(&wanted)).is_none() {
+                        missing.push((CLAIM, manifests.claim(claim, snapshot)));
                     }
                     snapshot.obstacle()
                 }
@@ -130,16 +134,15 @@ impl Pass<'_> {
     }
 }
 
-/// Kubernetes binds a PVC to any available PV of its class, whatever its data source is.
+/// A PV can become available between the selection and the binding.
 fn check_binding(clone: &Claim) -> Result<(), Fault> {
     let volume = &clone.spec.volume_name;
     if volume.is_empty() || is_provisioned_for(volume, uid(clone)) {
         return Ok(());
     }
     let why = format!(
-        "PVC {} was bound to the existing PV {volume}, and does not hold its snapshot. Reserve the available PVs of StorageClass {} with a claimRef.",
-        path(clone),
-        clone.class()
+        "PVC {} may not hold its snapshot: its PV {volume} is not named after its UID, as a new PV would be. To keep that PV, set its reclaim policy to Retain. Then delete the PVC.",
+        path(clone)
     );
     Err(Fault::new(SNAPSHOT_FAILED, why))
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use farshore_common::object::{
     Object, WithJson, annotation, find, has_finished, label, name, namespace,
-    path, volumes_of,
+    path, text, volumes_of,
 };
 use farshore_common::projection::{Claim, Pod};
 use farshore_common::text::shell;
-use farshore_common::{Problem, scheduling, snapshot, words};
+use farshore_common::{Problem, quantity, scheduling, snapshot, words};
 use farshore_testudo_api::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::snapshots::SNAPSHOTS_NOT_SUPPORTED;
@@ -35,7 +35,7 @@ pub struct Source {
     /// Read before the PVCs, so that the clone of a running pod is seen bound.
     pub pods: Vec<WithJson<Pod>>,
     pub claims: Vec<Claim>,
-    /// The PersistentVolumes of [`Self::protected`].
+    /// The PersistentVolumes of [`Self::protected`], and those without a `claimRef`.
     pub volumes: Vec<Value>,
     pub snapshots: Vec<Snapshot>,
     pub storage_classes: Vec<Value>,
@@ -104,7 +104,7 @@ impl Source {
         }
         if !refused.is_empty() {
             let problem = Problem::new(format!("Cluster {cluster} cannot sync these PVCs from snapshots"), words::list(&refused))
-                .advise("Add the class, exclude the PVC, or turn spec.syncFromSnapshots off")
+                .advise("Fix the cause, exclude the PVC, or turn spec.syncFromSnapshots off")
                 .run(format!("kubectl --context {} get storageclass,volumesnapshotclass", shell(cluster)));
             return Err(Fault::new(SNAPSHOTS_NOT_SUPPORTED, problem.to_string()));
         }
@@ -120,6 +120,16 @@ impl Source {
         let driver = find(&self.volumes, "", &claim.spec.volume_name)
             .and_then(|volume| volume["spec"]["csi"]["driver"].as_str())
             .ok_or("it is not a CSI volume")?;
+        // Kubernetes binds a PVC to any available PV of its class, whatever its data source is.
+        let would_bind = |volume: &&Value| {
+            let spec = &volume["spec"];
+            spec["claimRef"].is_null()
+                && spec["storageClassName"] == claim.class()
+                && quantity::bytes(text(&spec["capacity"]["storage"])) >= quantity::bytes(claim.capacity())
+        };
+        if let Some(spare) = self.volumes.iter().find(would_bind) {
+            return Err(format!("its clone could bind PV {}, which no claimRef reserves", name(spare)));
+        }
         let deleting = self.snapshot_classes.iter().filter(|it| !snapshot::retains(it));
         snapshot::class(deleting, driver)
             .ok_or_else(|| format!("driver {driver} has no VolumeSnapshotClass with deletionPolicy Delete"))

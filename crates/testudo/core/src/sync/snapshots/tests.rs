@@ -70,10 +70,11 @@ fn one_pod_mounts_only_clones_on_the_source_and_only_the_applications_pvcs_on_th
 
 #[test]
 fn what_cannot_be_copied_or_cleaned_up_is_refused() {
-    let changes: [fn(&mut Source); 6] = [
+    let changes: [fn(&mut Source); 7] = [
         |it| it.snapshot_classes[0]["deletionPolicy"] = json!("Retain"),
         |it| it.snapshot_classes[0]["driver"] = json!("other"),
         |it| it.storage_classes.clear(),
+        |it| it.volumes.push(json!({"metadata": {"name": "spare"}, "spec": {"storageClassName": "lvm"}})),
         |it| it.volumes[0]["spec"]["csi"] = Value::Null,
         |it| it.claims[0].spec.volume_mode = "Block".into(),
         |it| *it = source(json!({"pre.hook.backup.velero.io/command": "dump"})),
@@ -90,12 +91,21 @@ fn what_cannot_be_copied_or_cleaned_up_is_refused() {
 fn an_existing_pv_that_a_clone_has_bound_is_neither_copied_nor_deleted() {
     let clone = json!({"name": prefix("shop") + "0-data", "uid": "12345678-9"});
     for (name, is_own) in [("pvc-12345678-9", true), ("spare", false)] {
-        let claim = typed(json!({"metadata": clone, "spec": {"volumeName": name}}));
+        let left = [(CLAIM, json!({"metadata": clone, "spec": {"volumeName": name}}))];
+        let claim = typed(&left[0].1);
         assert_eq!(check_binding(&claim).is_ok(), is_own);
+        assert_eq!(clean_up::deletions(&left).len(), usize::from(is_own));
+        assert_eq!(clean_up::stuck(&left, "east", Timestamp::UNIX_EPOCH).is_none(), is_own);
         let volume = json!({"metadata": {"name": name}, "spec": {"persistentVolumeReclaimPolicy": "Retain", "claimRef": clone}});
         assert_eq!(clean_up::is_retained_clone(&volume, "shop"), is_own);
         assert!(!clean_up::is_retained_clone(&volume, "other"));
     }
+}
+
+#[test]
+fn the_label_alone_makes_no_pvc_a_clone() {
+    let claims = [prefix("shop") + "0-data", "rescued".to_owned()].map(|name| json!({"metadata": {"name": name}}));
+    assert_eq!(claims.map(|it| clean_up::is_own(CLAIM, &it, "shop")), [true, false]);
 }
 
 #[test]
