@@ -32,6 +32,7 @@ pub struct PodSpec {
     pub overhead: Quantities,
     pub priority_class_name: String,
     pub resources: Resources,
+    pub restart_policy: String,
     pub tolerations: Vec<Toleration>,
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
     pub volumes: Vec<Volume>,

@@ -129,6 +129,8 @@ pub struct NeededObject {
     pub name: String,
     /// The first objects that name it.
     pub needed_by: String,
+    /// Whether a pod cannot start without it.
+    pub essential: bool,
 }
 
 /// The captures of an application's resources.

@@ -68,7 +68,7 @@ pub const DESTINATION_INFO_AVAILABLE: &str = "DestinationInfoAvailable";
 pub const RECONCILED: &str = "Reconciled";
 /// Reason of both conditions of a VRG's PVC that no storage replicates.
 pub const NOT_REPLICATED: &str = "NotReplicated";
-/// VRG, present only while False: a primary leaves out something that the application needs, or a secondary's cluster lacks it.
+/// DRPC, VRG: False if the application would lack something on the standby, Unknown if it may, else absent.
 pub const RECOVERABLE: &str = "Recoverable";
 /// Secondary VRG: False while it can read none of its S3 stores, else absent.
 pub const STANDBY_READY: &str = "StandbyReady";

@@ -76,6 +76,11 @@ use super::{Action, Opaque, upstream_fields};
         type_ = "string",
         json_path = ".status.conditions[0].reason",
         priority = 2
+    ),
+    printcolumn(
+        name = "Recoverable",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"Recoverable\")].status"
     )
 )]
 #[serde(rename_all = "camelCase")]

@@ -1,6 +1,6 @@
 //! The failover or relocation of a DRPC. A global group acts only when all members ask for the same.
 
-use farshore_api::ramen::conditions::{PEER_READY, PROTECTED};
+use farshore_api::ramen::conditions::{PEER_READY, PROTECTED, RECOVERABLE};
 use farshore_api::ramen::policy::DrType;
 use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
 use farshore_common::conditions::{get, is_true};
@@ -167,6 +167,10 @@ pub(crate) fn check_member(
     if found.is_empty() && !has_data && !drpc.accepts_loss_on(asked.target) {
         let why = "It has no protected PVC, and starts only if its resources have been captured.";
         found.push(Finding::new(Warning, &own, why));
+    }
+    // Protected repeats it if it is False.
+    if get(all, RECOVERABLE).is_some_and(|it| it.status != "False" || is_source_lost) {
+        found.push(Finding::quoting(Warning, &own, all, RECOVERABLE));
     }
     let unmet = [PEER_READY, PROTECTED]
         .into_iter()

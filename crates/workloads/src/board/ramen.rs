@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, PROTECTED, STALLED, VALIDATED};
+use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, PROTECTED, RECOVERABLE, STALLED, VALIDATED};
 use farshore_api::ramen::drpc::{Phase, Progression};
 use farshore_api::ramen::meta::UNSCHEDULED;
 use farshore_api::ramen::{DRCluster, DRPlacementControl, DRPolicy};
@@ -138,7 +138,10 @@ fn verdict(objects: &HubObjects, drpc: &DRPlacementControl) -> Verdict {
     match (unmet(all, &[PEER_READY]), unmet(all, &[PROTECTED])) {
         (Some(lacks), _) => Health::Warning.is(NOT_PROTECTED).by(lacks),
         (_, Some(lacks)) => Health::Warning.is("Not fully protected").by(lacks),
-        (None, None) => Health::Ok.is(PROTECTED),
+        (None, None) => match unmet(all, &[RECOVERABLE]) {
+            Some(doubt) => Health::Ok.is(PROTECTED).because(doubt.message.clone()),
+            None => Health::Ok.is(PROTECTED),
+        },
     }
 }
 

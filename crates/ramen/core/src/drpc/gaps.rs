@@ -1,15 +1,14 @@
 //! What would keep the application from starting on the standby with its data, beyond what its primary VRG reports. Each
 //! gap makes Protected False, and holds a relocation before it stops anything.
 
-use farshore_common::problem::split_command;
 use farshore_common::words::moment;
 use farshore_common::{Cause, ObjectRef, Problem, meta};
-use farshore_ramen_api::conditions::{KUBE_OBJECTS_PROTECTED, RECOVERABLE, STANDBY_READY};
+use farshore_ramen_api::conditions::{KUBE_OBJECTS_PROTECTED, STANDBY_READY};
 use farshore_ramen_api::policy::{PeerClass, PeerClasses};
 use jiff::Timestamp;
 
 use super::desired_vrg::is_metro;
-use super::{Observed, Site, namespaces};
+use super::{Observed, Site, namespaces, recoverable};
 use crate::{fence, lateness};
 
 pub(super) struct Gap {
@@ -39,32 +38,16 @@ pub(super) fn first(o: &Observed, home: &Site, standby: &Site, now: Timestamp) -
         .or_else(|| standby.foreign_pvcs().map(unusable))
         .or_else(|| standby.denies(STANDBY_READY).map(unusable))
         .or_else(|| lost_class(o, home).map(unusable))
-        .or_else(|| unmet_needs(home, standby));
+        .or_else(|| recoverable::gap(home, standby));
     if let Some(problem) = problem {
         return Some(problem.into());
     }
     let (cause, passing) = namespaces::lacking(standby)
-        .or_else(|| [home, standby].into_iter().find_map(|site| lags(o, site)))
-        .or_else(|| unchecked(home, standby))?;
+        .or_else(|| [home, standby].into_iter().find_map(|site| lags(o, site)))?;
     Some(Gap {
         problem: unusable(cause),
         passing,
     })
-}
-
-/// What the primary leaves out and what the standby lacks, in their own words.
-pub(super) fn unmet_needs(home: &Site, standby: &Site) -> Option<Problem> {
-    let said = [home, standby].map(|site| site.condition(RECOVERABLE));
-    let lines = Vec::from_iter(said.into_iter().flatten().map(|it| it.message.as_str())).join("\n");
-    let (text, command) = split_command(&lines);
-    let fact = format!("The application is not fully recoverable on {}", standby.name);
-    (!text.is_empty()).then(|| Problem::new(fact, text).run(command.unwrap_or_default()))
-}
-
-fn unchecked(home: &Site, standby: &Site) -> Option<(Cause, bool)> {
-    let state = "has not checked its cluster for what the application needs yet";
-    (standby.status().is_some() && home.needs.is_some() && home.needs != standby.needs)
-        .then(|| (Cause::of(standby.object(), state), true))
 }
 
 fn fenced(o: &Observed, standby: &Site) -> Option<Problem> {

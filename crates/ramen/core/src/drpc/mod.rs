@@ -27,6 +27,7 @@ mod namespaces;
 mod placement;
 mod protected;
 mod recover;
+mod recoverable;
 mod relocate;
 mod rollback;
 mod site;
@@ -259,6 +260,7 @@ pub fn is_at_rest(drpc: &DRPlacementControl) -> bool {
     drpc.metadata.deletion_timestamp.is_none()
         && drpc.status.as_ref().and_then(|it| it.progression) == Some(Progression::Completed)
         && [AVAILABLE, PEER_READY, PROTECTED].into_iter().all(holds)
+        && !recoverable::is_checking(drpc)
 }
 
 /// Whether a namespace can have this name.

@@ -10,7 +10,7 @@ use farshore_ramen_api::added::DrpcAdded;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
     DESTINATION_INFO_AVAILABLE, HOOKS_READY, KUBE_OBJECTS_PROTECTED, NO_CLUSTER_DATA_CONFLICT,
-    PROTECTED,
+    PROTECTED, RECOVERABLE,
 };
 use farshore_ramen_api::drpc::{Phase, Primary, RequiredMode, ResourceConditions, Stage};
 use farshore_ramen_api::meta::UNSCHEDULED;
@@ -19,7 +19,7 @@ use farshore_ramen_api::vrg::{Role, State};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::vrg_namespace::NO_PVCS;
-use super::{Observed, Pass, Site, checks, converge, gaps, ignored};
+use super::{Observed, Pass, Site, checks, converge, gaps, ignored, recoverable};
 
 /// The conditions of a primary that must hold, and what each is about.
 const NEEDED: [(&str, &str); 5] = [
@@ -48,6 +48,7 @@ pub(super) fn report(pass: &mut Pass) {
     let Some((primary, (home, peer))) =
         primary.and_then(|primary| o.pair(&primary.cluster).map(|pair| (primary, pair)))
     else {
+        pass.report.remove(RECOVERABLE);
         return pass.report.set(
             PROTECTED,
             false,
@@ -80,6 +81,7 @@ pub(super) fn report(pass: &mut Pass) {
             verdict => verdict,
         };
     pass.report.set(PROTECTED, truth, reason, message);
+    recoverable::report(pass, home, peer);
 }
 
 /// A target that is demoted again before it got the application knows only what it could restore.
@@ -218,8 +220,8 @@ fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict 
     }
     let has_pvcs = !status.protected_pvcs.is_empty();
     if !has_pvcs && !pass.o.protects_kube_objects() {
-        if let Some(problem) = gaps::unmet_needs(home, peer) {
-            return (Truth::False, NO_PVCS, problem.into());
+        if let Some(said) = home.condition(RECOVERABLE).filter(|it| it.reason == "PartlyProtected") {
+            return (Truth::False, NO_PVCS, said.message.clone());
         }
         let elsewhere = match vrg.spec.protected_namespaces[..] {
             [] => format!(

@@ -1,6 +1,6 @@
 //! What makes Protected False, what is named as ignored, and the application's namespaces.
 
-use farshore_ramen_api::conditions::{CRD_MISMATCH, FOREIGN_PVCS, UNSUPPORTED};
+use farshore_ramen_api::conditions::{CRD_MISMATCH, FOREIGN_PVCS, RECOVERABLE, UNSUPPORTED};
 use farshore_ramen_api::kube_objects::ENABLE;
 
 use super::*;
@@ -43,7 +43,11 @@ impl DrpcEnv {
 #[test]
 fn each_gap_makes_protected_false_and_holds_a_relocation() {
     type Fault = fn(&mut DrpcEnv);
-    let faults: [(Fault, &str); 9] = [
+    let faults: [(Fault, &str); 10] = [
+        (
+            |env| env.reports("west", [RECOVERABLE, "False", "StandbyIncomplete", "no CRD"]),
+            "no CRD",
+        ),
         (
             |env| env.site("west").delivery = Delivery::Refused("it is forbidden".into()),
             "it is forbidden",
@@ -102,6 +106,20 @@ fn each_gap_makes_protected_false_and_holds_a_relocation() {
         assert_eq!(env.run(), NOTHING, "{cause}");
         env.assert_says(PROTECTED, "False", cause);
         env.assert_says(AVAILABLE, "False Waiting", cause);
+    }
+}
+
+#[test]
+fn a_suspected_or_unchecked_need_is_named_and_is_no_gap() {
+    for reason in ["PartlyProtected", "CheckFailed", "Checking"] {
+        let mut env = DrpcEnv::deployed();
+        match reason {
+            "Checking" => env.site("east").needs = Some(Default::default()),
+            _ => env.reports("east", [RECOVERABLE, "Unknown", reason, "Secret tls"]),
+        }
+        env.run();
+        env.assert_says(RECOVERABLE, "Unknown", reason);
+        env.assert_says(PROTECTED, "True", "");
     }
 }
 

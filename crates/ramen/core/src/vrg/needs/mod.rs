@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub use captured::Captured;
+use farshore_common::conditions::Truth;
 use farshore_common::meta::annotation;
 use farshore_common::needs::{Api, References, problems};
 use farshore_common::object::{find, has_finalizer, is_deleted, namespace, path};
@@ -49,6 +50,23 @@ pub struct Check {
     pub absent: BTreeSet<Reference>,
     /// Why not all of this could be read.
     pub error: Option<Cause>,
+}
+
+struct Finding {
+    problem: Problem,
+    /// Whether a relocation would lose data or leave the application down. Only such a finding may hold one.
+    is_certain: bool,
+}
+
+impl Finding {
+    fn warning(problem: Problem) -> Self {
+        Self { problem, is_certain: false }
+    }
+
+    fn of_need(need: &str, problem: Problem, is_certain: bool) -> Self {
+        let advice = format!("To go without it, add \"{need}\" to the DRPC's annotation {IGNORE_NEEDS}");
+        Self { problem: problem.advise(advice), is_certain }
+    }
 }
 
 /// None for a kind that this release does not look up.
@@ -92,32 +110,38 @@ pub(super) fn run(pass: &mut Pass) {
         } else if o.vrg.spec.kube_object_protection.is_none() {
             pass.added.needs = None;
         }
-        all.extend(terminating(o));
+        all.extend(terminating(o).map(Finding::warning));
         all.extend(left_out(o));
     }
     if let Some(why) = &o.needs.error {
         if all.is_empty() {
             reason = "CheckFailed";
         }
-        all.push(Problem::new("Cannot check what the application needs", why));
+        all.push(Finding::warning(Problem::new("Cannot check what the application needs", why.clone())));
     }
     // No watch reports that these are fixed.
     if o.needs.error.is_some() || (o.is_standby() && !all.is_empty()) {
         pass.requeue = pass.requeue.min(POLL);
     }
-    match problems::lines(all.into_iter().map(String::from).collect()) {
-        Some(message) => pass.report.set(RECOVERABLE, false, reason, message),
+    all.sort_by_key(|it| !it.is_certain);
+    let truth = match all.iter().any(|it| it.is_certain) {
+        true => Truth::False,
+        false => Truth::Unknown,
+    };
+    match problems::lines(all.iter().map(|it| it.problem.to_string()).collect()) {
+        Some(message) => pass.report.set(RECOVERABLE, truth, reason, message),
         None => pass.report.remove(RECOVERABLE),
     }
 }
 
 fn of_cluster(o: &Observed, captured: &Captured) -> Option<Needs> {
     let mut objects = Vec::new();
-    for (it, (_, users)) in captured.outside().0 {
+    for (it, (need, users)) in captured.outside().0 {
         if OF_CLUSTER.contains(&it.kind) && !o.ignores(&it.to_string()) {
             objects.push(NeededObject {
                 kind: it.kind.kind.into(),
                 name: it.name,
+                essential: need == Need::Start,
                 needed_by: words::list(&Vec::from_iter(users)),
             });
         }
@@ -127,13 +151,22 @@ fn of_cluster(o: &Observed, captured: &Captured) -> Option<Needs> {
     (needs != Needs::default()).then_some(needs)
 }
 
-fn lacking(o: &Observed) -> Vec<Problem> {
+fn lacking(o: &Observed) -> Vec<Finding> {
     let [source, target] = [PRIMARY_CLUSTER, DESTINATION].map(|key| annotation(&o.vrg.metadata, key));
-    let unserved = o.needs.unserved.iter();
-    let mut all = Vec::from_iter(unserved.map(|api| problems::unserved(target, api)));
+    // A Recipe may install it in a hook, skip it or tolerate the error.
+    let restores_all = o.recipe_ref().is_none();
+    // GitOps deploys after the restore, and may bring a class along.
+    let is_discovered = !o.vrg.spec.protected_namespaces.is_empty();
+    let mut all = Vec::new();
+    for api in &o.needs.unserved {
+        all.push(Finding::of_need(&api.resource(), problems::unserved(target, api), restores_all));
+    }
     for object in o.asked_needs().unwrap_or_default().objects {
-        let absent = reference(&object).filter(|it| o.needs.absent.contains(it));
-        all.extend(absent.map(|it| problems::lacks(source, target, &it, &object.needed_by)));
+        if let Some(absent) = reference(&object).filter(|it| o.needs.absent.contains(it)) {
+            let problem = problems::lacks(source, target, &absent, &object.needed_by);
+            let is_certain = object.essential && restores_all && is_discovered;
+            all.push(Finding::of_need(&absent.to_string(), problem, is_certain));
+        }
     }
     all
 }
@@ -149,16 +182,14 @@ fn terminating(o: &Observed) -> Option<Problem> {
     })
 }
 
-fn left_out(o: &Observed) -> Vec<Problem> {
+fn left_out(o: &Observed) -> Vec<Finding> {
     let captured = o.needs.captured.as_deref();
     let mut named = captured.map(Captured::outside).unwrap_or_default();
-    add_mounted(o, &mut named);
+    let written = add_mounted(o, &mut named);
     let mut all = Vec::new();
-    let mut report = |need: String, problem: Problem| {
+    let mut report = |need: String, problem: Problem, is_certain: bool| {
         if !o.ignores(&need) {
-            all.push(problem.advise(format!(
-                "To go without it, add \"{need}\" to the DRPC's annotation {IGNORE_NEEDS}"
-            )));
+            all.push(Finding::of_need(&need, problem, is_certain));
         }
     };
     let is_filtered = o.filters_captures();
@@ -175,27 +206,38 @@ fn left_out(o: &Observed) -> Vec<Problem> {
             let cause = format!("it is needed by {}", words::list(&Vec::from_iter(users)));
             let list = format!("-n {} get {} --show-labels", shell(&it.namespace), it.kind.plural);
             let problem = Problem::new(format!("{it} is not protected"), cause);
-            report(it.to_string(), problem.advise(advice).run(o.kubectl(&list)));
+            // The standby may have its own copy of anything but written data.
+            report(it.to_string(), problem.advise(advice).run(o.kubectl(&list)), written.contains(&it));
         }
     }
     if let Some(captured) = captured.filter(|_| is_filtered) {
         let here = annotation(&o.vrg.metadata, DESTINATION);
         for release in captured.releases.unrecorded() {
-            report(format!("Helm release {release}"), problems::unrecorded(here, &release));
+            report(format!("Helm release {release}"), problems::unrecorded(here, &release), false);
         }
     }
     all
 }
 
 /// Adds the PVCs of each pod that mounts a selected one. Without a capture, only that shows which pods are the application's.
-fn add_mounted(o: &Observed, named: &mut References) {
+/// Returns those that a long-running pod can write to.
+fn add_mounted(o: &Observed, named: &mut References) -> BTreeSet<Reference> {
+    let mut written = BTreeSet::new();
     for pod in &o.needs.pods {
         let (home, user) = (namespace(pod), format!("Pod {}", path(pod)));
-        let claims = || pod.claims().map(|(_, it)| it.claim_name.as_str());
-        if claims().any(|name| find(&o.claims, home, name).is_some_and(|it| o.selects(it))) {
-            for name in claims() {
-                named.add(Reference::new(PERSISTENT_VOLUME_CLAIM, home, name), Need::Start, &user);
+        let is_selected = |name: &str| find(&o.claims, home, name).is_some_and(|it| o.selects(it));
+        if !pod.claims().any(|(_, it)| is_selected(&it.claim_name)) {
+            continue;
+        }
+        // Such as a Job that dumps a database to a second volume.
+        let is_batch = matches!(&*pod.spec.restart_policy, "Never" | "OnFailure");
+        for (_, source) in pod.claims() {
+            let claim = Reference::new(PERSISTENT_VOLUME_CLAIM, home, &source.claim_name);
+            if !is_batch && source.read_only != Some(true) {
+                written.insert(claim.clone());
             }
+            named.add(claim, Need::Start, &user);
         }
     }
+    written
 }

@@ -61,7 +61,9 @@ fn a_pvc_is_named_if_it_is_mounted_beside_a_selected_one_or_all_are_terminating(
     o.needs.pods = vec![pod(["data", "of-sibling"]), pod(["of-sibling", "uploads"])];
     assert!(left_out(&o).is_empty() && terminating(&o).is_none());
     o.needs.pods.push(pod(["data", "uploads"]));
-    assert!(matches!(&left_out(&o)[..], [one] if one.fact.contains("shop/uploads")));
+    assert!(matches!(&left_out(&o)[..], [one] if one.is_certain && one.problem.fact.contains("shop/uploads")));
+    o.needs.pods[2].spec.restart_policy = "Never".into();
+    assert!(matches!(&left_out(&o)[..], [one] if !one.is_certain));
 
     let deleted = json!({"labels": {"app": "shop"}, "deletionTimestamp": "2026-01-01T00:00:00Z"});
     o.claims[0] = claim("data", deleted);

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use farshore_lab::lab::documents;
-use farshore_ramen_lab::{App, Options, PVC, Transport};
+use farshore_ramen_lab::{App, Options, Transport};
 use serde_json::json;
 
 use super::steps::{registered_with, said};
@@ -66,9 +66,9 @@ async fn what_is_left_out_or_lacking_is_named_and_holds_a_relocation_in_virtual_
     user.change(&app, json!({"action": null, "preferredCluster": "east"})).await?;
 
     user.apply_all("west", OF_CLUSTER).await?;
-    let claims = user.objects("east", PVC, "shop");
-    claims.patch("uploads", json!({"metadata": {"labels": labels}})).await?;
-    user.annotate(&app, "ramendr.openshift.io/ignore-needs", named[1]).await?;
+    user.annotate(&app, "ramendr.openshift.io/ignore-needs", "PersistentVolumeClaim shop/uploads").await?;
     user.hears(&app, "Protected", "True", &[]).await?;
+    // West may have a ConfigMap of its own.
+    user.hears(&app, "Recoverable", "Unknown", &named[1..2]).await?;
     Ok(())
 }
