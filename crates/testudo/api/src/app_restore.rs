@@ -44,6 +44,10 @@ pub const BACKUP_IMPORT_FORBIDDEN: &str = "BackupImportForbidden";
 pub const RESTORE_WARNINGS: &str = "RestoreWarnings";
 /// Further keys of `status.differences`, which become conditions of the sync.
 pub const NOTICES: [&str; 2] = [BACKUP_IMPORT_FORBIDDEN, RESTORE_WARNINGS];
+/// Key of `status.differences`, and condition of a DataSync: a volume has a `.kopiaignore` that is not marked as accepted.
+pub const FILES_IGNORED: &str = "FilesIgnored";
+/// Start of the keys of `status.differences` that name an object to recreate.
+pub const RECREATED: &str = "Recreated/";
 /// Annotation of a Velero Backup that the operator imported from the object store: the number of its PodVolumeBackups.
 pub const IMPORTED_VOLUMES: &str = "testudo.softcdata.com/imported-volumes";
 
@@ -176,11 +180,9 @@ pub struct AppRestoreStatus {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replicas: BTreeMap<String, i32>,
     /// Differences between the target and the backup that a restore does not fix, keyed by the condition type of the sync.
+    /// A key `Recreated/<kind>/<namespace>/<name>` names an object that cannot be updated, and is deleted and restored.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub differences: BTreeMap<String, String>,
-    /// The objects that cannot be updated, as `<kind>/<namespace>/<name>`. They are deleted on the standby and restored.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub recreated: Vec<String>,
     /// The last action that was processed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_action: Option<RestoreAction>,
@@ -242,9 +244,6 @@ pub struct Volume {
     /// Files removed from the target because they are not in the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_files: Option<i64>,
-    /// Files named .kopiaignore that are not marked as accepted. The backup lacks what they name.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ignore_files: Option<i64>,
     /// Why the volume failed. For a verified volume: why it may hold files that are not in the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,

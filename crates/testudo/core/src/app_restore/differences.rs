@@ -6,7 +6,7 @@ use farshore_common::object::{
     path, text,
 };
 use farshore_common::{quantity, words};
-use farshore_testudo_api::app_restore::{AppRestoreSpec, Part};
+use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, RECREATED};
 use farshore_testudo_api::sync::condition::{
     CLAIMS_MISSING, INLINE_VOLUMES, RESOURCES_NOT_SERVED, RESTORE_HOOKS_IGNORED, STALE_OBJECTS,
     VOLUMES_MISPLACED, VOLUMES_TOO_SMALL,
@@ -22,7 +22,7 @@ impl Pass<'_> {
     /// Grows the PVCs that can grow, and puts the differences into status.
     pub(super) fn compare(&mut self, plan: &Plan, target: &Target) {
         let (stale, small) = (self.stale(plan, target), self.grow(plan, target));
-        let cluster = self.cluster();
+        let cluster = &self.observed.restore.spec.cluster;
         let (missing, inline) = self.unprotected(plan, target);
         let spec = &self.observed.restore.spec;
         let misplaced = placement::misplaced(&placement::carriers(spec, plan, target), target);
@@ -71,7 +71,7 @@ impl Pass<'_> {
                 "If the next sync reports this again, allow volume expansion in the StorageClass there, or resize the PVCs manually",
             ),
         ];
-        self.out.status.differences = all
+        let found = all
             .into_iter()
             .filter(|(_, names, ..)| !names.is_empty())
             .map(|(type_, names, what, advice)| {
@@ -79,9 +79,11 @@ impl Pass<'_> {
                     "Cluster {cluster} {what}: {}. {advice}.",
                     words::list(names)
                 );
-                (type_.into(), message)
-            })
-            .collect();
+                (type_.to_owned(), message)
+            });
+        let differences = &mut self.out.status.differences;
+        differences.retain(|key, _| key.starts_with(RECREATED));
+        differences.extend(found);
     }
 
     /// Velero would fail the restore for each such object, unless it also restores their CRDs.

@@ -3,7 +3,7 @@
 use farshore_common::object::{name, phase};
 use farshore_common::{Seen, words};
 use farshore_testudo_api::app_restore::{
-    RESTORE_WARNINGS, RestorePhase, Volume, VolumeState, reason,
+    FILES_IGNORED, RESTORE_WARNINGS, RestorePhase, Volume, VolumeState, reason,
 };
 use farshore_testudo_api::velero;
 use farshore_velero::errors;
@@ -239,6 +239,9 @@ impl Pass<'_> {
                 self.observed.restore.spec.backup_source,
                 self.cluster()
             );
+            if let Some(ignored) = verify::ignored_files(&verified, target) {
+                self.out.status.differences.insert(FILES_IGNORED.into(), ignored);
+            }
             if messages.is_some() {
                 self.note_warnings(velero, warnings);
             }

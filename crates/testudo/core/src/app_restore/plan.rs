@@ -313,7 +313,6 @@ fn volume(template: &RestoreSpec, contents: &Contents, claim: &Value) -> Volume 
         backup_time: None,
         files: None,
         removed_files: None,
-        ignore_files: None,
         message: (state == VolumeState::Failed)
             .then(|| format!("its backup did not complete ({})", text(&status["message"]))),
     }

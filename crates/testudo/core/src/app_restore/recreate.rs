@@ -1,14 +1,14 @@
 //! Recreates the standby's objects in which an immutable field has changed, as was done on the source.
 //!
 //! The API server's refusal tells which they are, whatever modifier rules and defaults made of them. They go into
-//! `status.recreated`, and the AppRestore returns to Pending. They are deleted last, when nothing else prevents the next
+//! `status.differences`, and the AppRestore returns to Pending. They are deleted last, when nothing else prevents the next
 //! Velero Restore. From then on a failover waits for that Restore.
 
 use std::time::Duration;
 
 use farshore_common::object::{is_deleted, name, namespace, path, uid};
 use farshore_common::{Note, Seen, words};
-use farshore_testudo_api::app_restore::{AppRestore, AppRestoreStatus, RestorePhase, reason};
+use farshore_testudo_api::app_restore::{AppRestore, AppRestoreStatus, RECREATED, RestorePhase, reason};
 use farshore_velero::errors;
 
 use super::{Pass, Plan, Step, Target, batch, is_restored_by, skeleton};
@@ -46,10 +46,10 @@ const IMMUTABLE: [&str; 3] = [
     "cannot change roleRef",
 ];
 
-/// The kind, namespace and name of each entry of `status.recreated`.
+/// The kind, namespace and name of each object to recreate.
 pub fn objects(status: &AppRestoreStatus) -> Vec<(Kind, &str, &str)> {
-    let all = status.recreated.iter().filter_map(|entry| {
-        let (kind, rest) = entry.split_once('/')?;
+    let all = status.differences.keys().filter_map(|key| {
+        let (kind, rest) = key.strip_prefix(RECREATED)?.split_once('/')?;
         let (there, named) = rest.split_once('/')?;
         Some((known(kind)?, there, named))
     });
@@ -63,7 +63,7 @@ fn known(kind: &str) -> Option<Kind> {
 /// Whether the standby may lack objects that this restore has deleted.
 pub(super) fn has_begun(restore: &AppRestore) -> bool {
     restore.phase() != RestorePhase::Pending
-        && (restore.status.as_ref()).is_some_and(|status| !status.recreated.is_empty())
+        && (restore.status.as_ref()).is_some_and(|status| !objects(status).is_empty())
 }
 
 /// The kind and name in a refusal that is only about immutable fields. With any other error, creating it would fail too.
@@ -80,7 +80,9 @@ fn immutable(warning: &str) -> Option<(Kind, &str)> {
 impl Pass<'_> {
     /// Returns whether any of them is new. So an object that is refused again fails the restore.
     fn plan_recreation(&mut self, mut entries: Vec<String>) -> bool {
-        entries.retain(|entry| !self.out.status.recreated.contains(entry));
+        let differences = &mut self.out.status.differences;
+        let why = "An immutable field has changed.";
+        entries.retain(|entry| differences.insert(format!("{RECREATED}{entry}"), why.into()).is_none());
         if entries.is_empty() {
             return false;
         }
@@ -91,7 +93,6 @@ impl Pass<'_> {
         );
         self.out.status.message = Some(news.clone());
         self.out.notes.push(Note::normal("Recreating", news));
-        self.out.status.recreated.extend(entries);
         true
     }
 
@@ -185,7 +186,10 @@ mod tests {
     fn in_phase(phase: &str, recreated: &[&str]) -> AppRestore {
         let spec = json!({"cluster": "west", "backupSource": "bak-2", "standby": "Resources", "template": {"existingResourcePolicy": "update"}});
         let mut restore = AppRestore::new("rec", from_value(spec).unwrap());
-        let status = json!({"status": phase, "targetNamespaces": ["shop"], "recreated": recreated});
+        let mut status = json!({"status": phase, "targetNamespaces": ["shop"]});
+        for entry in recreated {
+            status["differences"][format!("{RECREATED}{entry}")] = json!("");
+        }
         restore.status = from_value(status).unwrap();
         restore
     }

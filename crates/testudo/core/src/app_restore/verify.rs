@@ -2,7 +2,7 @@
 
 use farshore_common::object::{find, is_deleted, name, phase, text, uid};
 use farshore_common::projection::{ContainerStatus, Pod};
-use farshore_common::{Cause, ObjectRef};
+use farshore_common::{Cause, ObjectRef, Problem, words};
 use farshore_testudo_api::app_restore::{Volume, VolumeState, reason};
 use farshore_testudo_api::velero::{COMPLETED, has_ended};
 
@@ -10,6 +10,7 @@ use super::plan::is_about;
 use super::prune::{self, Report};
 use super::{Pass, Target};
 use crate::readiness::Fault;
+use crate::volumes::claim_name;
 
 /// Why a volume is not verified.
 enum Unverified {
@@ -117,7 +118,6 @@ impl Pass<'_> {
 
 fn compare(volume: &mut Volume, report: Report) -> Result<(), Unverified> {
     volume.removed_files = Some(report.removed);
-    volume.ignore_files = (report.ignore_files > 0).then_some(report.ignore_files);
     if report.hard_links > 0 {
         return Err(Unverified::Never(format!(
             "{} restored files are hard links, which overwrite each other, and the pod's user could not separate them; delete the PVC on the standby, and the next sync recreates it",
@@ -150,6 +150,21 @@ fn compare(volume: &mut Volume, report: Report) -> Result<(), Unverified> {
         )),
     };
     Ok(())
+}
+
+/// A message that names the volumes in which their pods have found a `.kopiaignore`, if there are any.
+pub(super) fn ignored_files(volumes: &[&Volume], target: &Target) -> Option<String> {
+    let partial = volumes.iter().filter_map(|volume| {
+        let pod = find(&target.pods, &volume.namespace, volume.pod.as_deref()?)?;
+        let ended = prune::state(pod)?.terminated.as_ref()?;
+        let report = Report::parse(&ended.message, volume.volume.as_deref()?)?;
+        (report.ignore_files > 0).then(|| claim_name(volume))
+    });
+    let partial: Vec<String> = partial.collect();
+    let fact = format!("Not all files of {} are copied", words::list(&partial));
+    let problem = Problem::new(fact, "Velero skips what a .kopiaignore in the volume names")
+        .advise("Delete that file, or add the line \"# testudo: accepted\" to it, then sync");
+    (!partial.is_empty()).then(|| problem.to_string())
 }
 
 /// What keeps a volume pending, if its pod or its PVC reports it.

@@ -26,8 +26,8 @@ use farshore_common::needs::Api;
 use farshore_common::object::{find, is_deleted, name, text};
 pub use farshore_common::pod::Reference;
 use farshore_common::projection::{Node, Pod};
-use farshore_common::{Cause, ObjectRef, Problem, meta, words};
-use farshore_testudo_api::app_restore::{Part, Volume, VolumeState};
+use farshore_common::{Cause, ObjectRef, Problem, conditions, meta, words};
+use farshore_testudo_api::app_restore::{FILES_IGNORED, Part, Volume, VolumeState};
 use farshore_testudo_api::instance::{DisasterInstance, NODES_ON_DEMAND};
 use farshore_testudo_api::sync::SyncStatus;
 pub use launch::{Admission, Launch, Trial};
@@ -202,13 +202,8 @@ fn judge_syncs(seen: &Observed, report: &mut Report) {
             report.add(Severity::Differs, &condition.message);
         }
     }
-    let is_partial = |v: &&Volume| v.state == VolumeState::Verified && v.ignore_files.is_some();
-    let partial = Vec::from_iter(seen.data.volumes.iter().filter(is_partial).map(claim_name));
-    if !partial.is_empty() {
-        let fact = format!("Not all files of {} are copied", words::list(&partial));
-        let problem = Problem::new(fact, "Velero skips what a .kopiaignore in the volume names")
-            .advise("Delete that file, or add the line \"# testudo: accepted\" to it, then sync");
-        report.add(Severity::LeftOut, problem);
+    if let Some(ignored) = conditions::get(&seen.data.conditions, FILES_IGNORED) {
+        report.add(Severity::LeftOut, &ignored.message);
     }
     let left = left_behind(&seen.data.volumes);
     if !left.is_empty() {

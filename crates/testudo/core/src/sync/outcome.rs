@@ -6,7 +6,7 @@ use farshore_common::conditions::{self, Truth};
 use farshore_common::meta;
 use farshore_common::{Note, words};
 use farshore_testudo_api::app_restore::{
-    AppRestoreStatus, NOTICES, Part, RestorePhase, Volume, VolumeState,
+    AppRestoreStatus, FILES_IGNORED, NOTICES, Part, RestorePhase, Volume, VolumeState,
 };
 use farshore_testudo_api::sync::{Run, RunResult, SyncState, condition, reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -23,7 +23,7 @@ const MOST_GONE: usize = 100;
 impl Pass<'_> {
     /// Ends a run whose AppRestore has ended.
     pub(super) fn restored(&mut self, mut run: Run, restore: &AppRestoreStatus) {
-        for type_ in condition::differences().chain(NOTICES) {
+        for type_ in condition::differences().chain(NOTICES).chain([FILES_IGNORED]) {
             let found = restore.differences.get(type_).cloned();
             // One that failed may not have looked.
             if found.is_some() || restore.status == Some(RestorePhase::Succeeded) {
