@@ -22,7 +22,7 @@ impl Pass<'_> {
     /// Grows the PVCs that can grow, and puts the differences into status.
     pub(super) fn compare(&mut self, plan: &Plan, target: &Target) {
         let (stale, small) = (self.stale(plan, target), self.grow(plan, target));
-        let cluster = &self.observed.restore.spec.cluster;
+        let cluster = self.cluster();
         let (missing, inline) = self.unprotected(plan, target);
         let spec = &self.observed.restore.spec;
         let misplaced = placement::misplaced(&placement::carriers(spec, plan, target), target);
