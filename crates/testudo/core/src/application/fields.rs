@@ -29,16 +29,25 @@ impl HoldFields {
         let noted: Value =
             serde_json::from_str(annotation(object, ORIGINAL_FIELDS)).unwrap_or_default();
         let all = self.0.iter().map(|field| {
-            let known = [current(field, object), &noted[&field.path]];
-            let original = known.into_iter().find(|value| **value != held(field));
-            (field.path.clone(), original.cloned().unwrap_or_default())
+            let now = current(field, object);
+            // One of several fields can have its held value by the owner's choice.
+            let is_own = *now != held(field) || (noted.is_null() && !self.are_set(object));
+            let original = if is_own { now } else { &noted[&field.path] };
+            (field.path.clone(), original.clone())
         });
         Value::Object(all.collect())
     }
 
     /// What a restore changes in this object of a backup.
     pub fn for_standby(&self, object: &Value) -> Vec<JsonPatch> {
-        let note = annotate(ORIGINAL_FIELDS, &self.originals(object).to_string());
+        let mut originals = self.originals(object);
+        // The source's pods run on while their operator ignores them. The standby's would never start.
+        for field in &self.0 {
+            if field.standby_only && originals[&field.path] == held(field) {
+                originals[&field.path] = Value::Null;
+            }
+        }
+        let note = annotate(ORIGINAL_FIELDS, &originals.to_string());
         let fields = self.0.iter().map(|it| patch("add", &it.path, &it.value));
         fields.chain([note]).collect()
     }

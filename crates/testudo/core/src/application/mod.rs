@@ -114,7 +114,9 @@ impl Application {
             for (workload, ready) in found.iter().zip(&mut ready) {
                 if stops(workload, pod, &owners) {
                     is_held = true;
-                    if workload.is_ignored() == Some(true) && !is_deleted(pod) {
+                    // Labels alone are no ground for a deletion.
+                    let is_owned = owners.iter().any(|it| uid(*it) == uid(&workload.object));
+                    if is_owned && workload.is_ignored() == Some(true) && !is_deleted(pod) {
                         self.ignored_pods.push(TrafficlessPod::read(pod));
                     }
                     // An operator's Job, such as one that initializes a volume, is no replica.

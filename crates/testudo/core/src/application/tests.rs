@@ -146,6 +146,11 @@ fn fields_stop_an_object_and_get_their_values_back() {
     let off = patched(&standby, standby.release(0));
     assert!(off.replicas == 0 && off.object["metadata"]["labels"]["ignore"].is_null());
 
+    // A rollback keeps what the owner had set.
+    let ignored = patched(&running, json!({"metadata": {"labels": {"ignore": "true"}}}));
+    let held = patched(&ignored, ignored.hold());
+    assert_eq!(patched(&held, held.release(1)).object, ignored.object);
+
     let never_stops = listed_as(json!({"fields": [ignore]}), Value::Null);
     assert!(matches!(never_stops, Err(Unusable::NoStoppingField(_))));
 }

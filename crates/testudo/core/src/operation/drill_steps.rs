@@ -16,6 +16,7 @@ use farshore_testudo_api::names;
 use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationStatus, DrillConfig, OperationState, StepName, reason,
 };
+use farshore_testudo_api::restore_policy::ApplyTo;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
@@ -25,13 +26,25 @@ use crate::instance::{SyncView, Syncs};
 use crate::kinds::NAMESPACE;
 use crate::sync::{follow, templates};
 
-/// The steps of a drill with a custom resource that is not held: its operator would create empty PVCs as soon as it is
-/// restored. Otherwise the resources go first, because the restored workloads decide where their PVCs bind.
+/// The steps of a drill with a custom resource that is stopped only on the standby: its operator would create empty PVCs as
+/// soon as it is restored. Otherwise the resources go first: they decide where PVCs bind, and have the pull secrets.
 pub(super) const DATA_FIRST: [StepName; 3] = [
     StepName::RestoreData,
     StepName::RestoreResource,
     StepName::ScaleUp,
 ];
+
+/// Whether a modifier rule changes a custom resource on the standby, and not in a drill.
+pub(super) fn lacks_standby_rule(seen: &super::Observed) -> bool {
+    let policy = (seen.instance.as_ref()).and_then(|it| it.spec.restore_policy.as_ref());
+    let mut rules = policy.into_iter().flat_map(|it| &it.modifier_rules);
+    rules.any(|rule| {
+        let group = rule.conditions.group_resource.split_once('.');
+        group.is_some_and(|(_, group)| group.contains('.') && !group.ends_with(".k8s.io"))
+            && rule.apply_to.contains(&ApplyTo::ResourceSync)
+            && !rule.apply_to.contains(&ApplyTo::Drill)
+    })
+}
 
 /// What only drills and clean-ups look at.
 #[derive(Clone, Debug, Default)]

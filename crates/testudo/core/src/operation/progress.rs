@@ -161,7 +161,7 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
     out.status.steps = pending(plan(kind));
     if !seen.unheld_owners.is_empty() {
         warnings::of_unheld_owners(seen, out, now);
-        if kind == OperationType::Drill {
+        if kind == OperationType::Drill && drill_steps::lacks_standby_rule(seen) {
             out.status.steps = pending(&drill_steps::DATA_FIRST);
         }
     }

@@ -121,7 +121,9 @@ async fn target(
             read_namespaces(
                 cluster,
                 &plan.namespaces,
-                !plan.volumes.is_empty() || spec.standby == Some(Part::Data),
+                !plan.volumes.is_empty()
+                    || spec.standby == Some(Part::Data)
+                    || !recreate::objects(&status).is_empty(),
                 &mut target,
             )
             .await?;

@@ -1,18 +1,48 @@
 //! Objects that leave the backup in normal operation. Their deletion is no accident, and a leftover changes nothing for
-//! the application. So they follow without `propagateDeletions`, and are never reported.
+//! the application. So they follow without `propagateDeletions`, and raise no condition.
 
-use farshore_common::object::{name, namespace, uid};
+use farshore_common::object::{controller, items, name, namespace, uid};
+use farshore_common::once::has_ended;
+use serde_json::Value;
 
 use super::Observed;
 use super::record::{Id, JOBS};
 
 /// Whether an object that has left the backup is a Job, was replaced by a later version, or was removed by its controller.
 pub(super) fn is_routine(seen: &Observed, id: &Id) -> bool {
+    id.resource == JOBS || ((has_successor(seen, id) || is_derived(seen, id)) && !is_named(seen, id))
+}
+
+/// Whether it is a custom resource that its controller would recreate. A generated Secret would get another password, and
+/// a finalizer can delete what both clusters share.
+fn is_derived(seen: &Observed, id: &Id) -> bool {
     let entry = seen.record.objects.get(id);
-    let controller = entry.and_then(|entry| entry.controller.as_deref());
-    id.resource == JOBS
-        || has_successor(seen, id)
-        || controller.is_some_and(|it| seen.contents.all().any(|(_, saved)| uid(saved) == it))
+    let owner = entry.and_then(|entry| entry.controller.as_deref());
+    let live = seen.live(id).unwrap_or(&Value::Null);
+    id.is_custom()
+        && items(&live["metadata"]["finalizers"]).next().is_none()
+        && owner.is_some_and(|it| seen.contents.all().any(|(_, saved)| uid(saved) == it))
+}
+
+/// Whether a spec in the backup still has its name. A hash does not tell which of two versions is the later one. Old
+/// ReplicaSets and Jobs that have ended do not count.
+fn is_named(seen: &Observed, id: &Id) -> bool {
+    seen.contents.all().any(|(resource, saved)| {
+        let is_history = match &*resource {
+            "replicasets.apps" | "replicationcontrollers" | "pods" => controller(saved).is_some(),
+            JOBS => has_ended(saved),
+            _ => false,
+        };
+        !is_history && namespace(saved) == id.namespace && has_text(&saved["spec"], &id.name)
+    })
+}
+
+fn has_text(value: &Value, text: &str) -> bool {
+    match value {
+        Value::Array(all) => all.iter().any(|it| has_text(it, text)),
+        Value::Object(all) => all.values().any(|it| has_text(it, text)),
+        _ => value.as_str() == Some(text),
+    }
 }
 
 fn has_successor(seen: &Observed, id: &Id) -> bool {

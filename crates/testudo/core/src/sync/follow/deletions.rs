@@ -158,7 +158,7 @@ pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
                 out.record.objects.remove(&id);
                 let uid = text(&live["metadata"]["uid"]);
                 out.steps.push((id, Step::Delete(uid.into())));
-                deleted.extend((!routine).then_some(object));
+                deleted.push(object);
                 continue;
             }
         };

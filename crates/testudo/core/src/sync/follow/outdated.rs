@@ -154,10 +154,15 @@ fn behind(
         let other = wanted
             .iter()
             .filter(|(key, value)| live.get(*key) != Some(value) && !ours.contains(*key));
-        behind.extend(other.map(|(key, _)| key.clone()));
+        for (key, _) in other {
+            // The standby never had the source's value. Recorded, it would be overwritten after a role change.
+            if !behind.contains(key) {
+                after.remove(key);
+                behind.push(key.clone());
+            }
+        }
     }
     *recorded = Some(after);
     behind.sort();
-    behind.dedup();
     (ours, behind)
 }

@@ -160,12 +160,15 @@ fn routine_deletions_follow_without_opt_in_and_are_never_named() {
         ("secrets/shop/sh.helm.release.v1.db.v9", "", false),
         ("configmaps/shop/env-5k8h2m9c7t", "", true),
         ("configmaps/shop/env-production", "", false),
+        ("configmaps/shop/env-b2b2b2b2b2", "", false),
+        ("secrets/shop/password", web, false),
         ("orders.example.com/shop/a", web, true),
         ("orders.example.com/shop/a", "deleted", false),
     ] {
         for created in [true, false] {
             let mut pair = Pair::new();
             pair.seen.deletes = false;
+            pair.add(web, "Deployment", json!({"spec": {"uses": ["env-b2b2b2b2b2"]}}));
             pair.add(helm, "Secret", json!({}));
             pair.add("configmaps/shop/env-g4b6d7f8h9", "ConfigMap", json!({}));
             pair.add(gone, "Any", json!({"spec": {"suspend": true}}));
@@ -324,6 +327,22 @@ fn what_velero_cannot_update_is_named_until_it_is_recreated() {
     }
     pair.standby.clear();
     assert!(pair.sync().differences.is_empty());
+}
+
+#[test]
+fn an_account_keeps_the_value_of_its_own_cluster_after_a_role_change() {
+    let mut pair = Pair::new();
+    for role in ["west", "east"] {
+        pair.standby = pair.source.clone();
+        let account = json!({"metadata": {"annotations": {"role": role}}});
+        pair.add("serviceaccounts/shop/app", "ServiceAccount", account);
+    }
+    for _ in 0..2 {
+        let decision = pair.sync();
+        names(&decision, OBJECTS_OUTDATED, "annotation role");
+        assert_eq!(decision.steps, []);
+        std::mem::swap(&mut pair.source, &mut pair.standby);
+    }
 }
 
 #[test]
