@@ -6,10 +6,11 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{is_deleted, name, namespace, path, uid};
+use farshore_common::object::{controller, is_deleted, name, namespace, owners, path, uid};
 use farshore_common::{Note, Seen, words};
 use farshore_testudo_api::app_restore::{AppRestore, AppRestoreStatus, RECREATED, RestorePhase, reason};
 use farshore_velero::errors;
+use serde_json::Value;
 
 use super::{Pass, Plan, Step, Target, batch, is_restored_by, skeleton};
 use crate::kinds::{self, JOB, Kind};
@@ -77,6 +78,12 @@ fn immutable(warning: &str) -> Option<(Kind, &str)> {
     (is_built_in && count(&IMMUTABLE) >= count(&FIELD_ERRORS).max(1)).then_some((kind, named))
 }
 
+/// Whether what an object owns must stay. The ReplicaSets of a Deployment and the pods of a Job would only be left over.
+fn keeps_dependents(kind: Kind, object: &Value, target: &Target) -> bool {
+    let mut of_claims = target.claims.iter().flat_map(|claim| owners(claim));
+    ![kinds::DEPLOYMENT, JOB].contains(&kind) || of_claims.any(|owner| owner.uid == uid(object))
+}
+
 impl Pass<'_> {
     /// Returns whether any of them is new. So an object that is refused again fails the restore.
     fn plan_recreation(&mut self, mut entries: Vec<String>) -> bool {
@@ -133,6 +140,8 @@ impl Pass<'_> {
     pub(super) fn delete_outdated(&mut self, plan: &Plan, target: &Target) -> Result<(), Fault> {
         let observed = self.observed;
         let mut left = Vec::from_iter(&target.outdated);
+        // Velero restores no owners, so this is a controller on the standby.
+        left.retain(|(_, object)| controller(object).is_none());
         // Velero also labels an object whose update was refused.
         left.retain(|(_, object)| is_restored_by(&observed.restore.spec, object));
         let jobs = self.earlier_jobs(plan, target);
@@ -148,7 +157,7 @@ impl Pass<'_> {
                     namespace: namespace(object).into(),
                     name: name(object).into(),
                     uid: uid(object).into(),
-                    orphan: kind.api_version == "apps/v1",
+                    orphan: keeps_dependents(*kind, object, target),
                 });
             }
         }
@@ -208,6 +217,22 @@ mod tests {
         ] {
             assert_eq!(immutable(&other), None, "{other}");
         }
+    }
+
+    #[test]
+    fn no_deletion_takes_a_pvc_along_or_the_object_of_a_controller() {
+        let owned = json!([{"uid": "1", "controller": true}]);
+        let steps = |target: &Target| {
+            let mut restore = in_phase("Pending", &["Job/shop/db"]);
+            pass(&mut restore, &Contents::default(), target)
+        };
+        let mut target = Target::default();
+        target.outdated.push((JOB, restored_by("bak-2")));
+        assert!(matches!(steps(&target)[..], [Step::DeleteOutdated { orphan: false, .. }]));
+        target.claims.push(crate::typed(json!({"metadata": {"ownerReferences": owned}})));
+        assert!(matches!(steps(&target)[..], [Step::DeleteOutdated { orphan: true, .. }]));
+        target.outdated[0].1["metadata"]["ownerReferences"] = owned;
+        assert!(matches!(steps(&target)[..], [.., Step::CreateRestore(_)]));
     }
 
     #[test]
