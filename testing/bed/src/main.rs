@@ -70,6 +70,9 @@ enum Command {
         /// Run Site Recovery's story with KubeVirt's own handler and launcher in place of the main one
         #[arg(long, group = "story")]
         libvirt: bool,
+        /// Run Site Recovery's story of drains and a retired node in place of the main one
+        #[arg(long, group = "story")]
+        maintenance: bool,
         /// Measure Ramen beside the original operator in place of the story
         #[arg(long, group = "story")]
         benchmark: bool,
@@ -157,6 +160,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
             upgrade,
             storage,
             libvirt,
+            maintenance,
             benchmark,
             keep,
             from,
@@ -167,6 +171,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
                 (upgrade, Variant::Upgrade),
                 (storage, Variant::Storage),
                 (libvirt, Variant::Libvirt),
+                (maintenance, Variant::Maintenance),
                 (benchmark, Variant::Benchmark),
             ]
             .into_iter()
@@ -217,7 +222,7 @@ async fn test(
             _ => None,
         };
         claim(build.engine).await?;
-        if !matches!(variant, Variant::Main | Variant::Benchmark) {
+        if !matches!(variant, Variant::Main | Variant::Maintenance | Variant::Benchmark) {
             layout::SINGLE_NODES.set()?;
         }
         setting.iter().try_for_each(layout::Setting::set)?;

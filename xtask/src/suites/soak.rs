@@ -130,6 +130,9 @@ pub(super) const PARTS: &[Part] = &[
         bed(shell, "site-recovery --libvirt")
     })
     .peer("FARSHORE_PEERS/virt-launcher"),
+    Part::new("bed/maintenance", "drains and a retired node", |shell| {
+        bed(shell, "site-recovery --maintenance")
+    }),
     Part::new("bed/slow", "a failover on slow clusters", |shell| {
         bed(shell, "site-recovery --slow")
     }),

@@ -19,6 +19,7 @@ pub enum Variant {
     Upgrade,
     Storage,
     Libvirt,
+    Maintenance,
     Benchmark,
 }
 
@@ -34,7 +35,8 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
             | Variant::WorstNight
             | Variant::Upgrade
             | Variant::Storage
-            | Variant::Libvirt,
+            | Variant::Libvirt
+            | Variant::Maintenance,
         ) => {
             bail!("only Site Recovery has that story")
         }

@@ -4,6 +4,7 @@ mod checks;
 mod disks;
 mod leftovers;
 mod libvirt;
+mod maintenance;
 mod manual;
 mod module;
 mod specs;
@@ -70,6 +71,10 @@ pub enum Step {
     StartDomain,
     ProtectDomain,
     DomainFailover,
+    Reapply,
+    DrainSite,
+    DrainedFailover,
+    MoveStandby,
 }
 
 pub fn steps(variant: Variant) -> &'static [Step] {
@@ -106,6 +111,7 @@ pub fn steps(variant: Variant) -> &'static [Step] {
             GuestFailback,
             UnprotectGuest,
         ],
+        Variant::Maintenance => &[Install, StartVms, Protect, Reapply, DrainSite, DrainedFailover, MoveStandby, Failback],
         Variant::Libvirt => &[StartDomain, Install, ProtectDomain, DomainFailover],
         _ => &[
             Install,
@@ -256,6 +262,10 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::StartDomain => libvirt::start().await,
         Step::ProtectDomain => libvirt::protect().await,
         Step::DomainFailover => libvirt::fail_over().await,
+        Step::Reapply => maintenance::reapply().await,
+        Step::DrainSite => maintenance::drain_site().await,
+        Step::DrainedFailover => maintenance::drained_failover().await,
+        Step::MoveStandby => maintenance::move_standby().await,
         Step::Verify => storage::verify().await,
         Step::LimitCpu => limit_cpu().await,
         Step::SlowFailover => {

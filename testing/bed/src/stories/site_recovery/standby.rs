@@ -1,5 +1,7 @@
 //! Reboots both nodes of east while they hold only standby disks: one after a drain, the other without warning.
 
+use std::ops::Range;
+
 use anyhow::ensure;
 
 use super::user::{command, reported};
@@ -18,26 +20,37 @@ const DRAINED: Node = Node {
 /// Less than the smallest disk of web01, and more than its guest writes in a quarter of an hour.
 const INCREMENTAL_KIB: u64 = 15 * 1024;
 
-pub async fn drain_and_reboot() -> anyhow::Result<()> {
-    let (api, node) = (Api::new(East, "admin").await?, DRAINED.name());
+/// Drains a node of east, and checks that it could be powered off.
+pub async fn drain(node: Node) -> anyhow::Result<()> {
+    let (api, drained) = (Api::new(East, "admin").await?, node.name());
     command(&format!(
-        "kubectl --context east drain {node} --ignore-daemonsets --delete-emptydir-data --timeout 5m"
+        "kubectl --context east drain {drained} --ignore-daemonsets --delete-emptydir-data --timeout 10m"
     ))
     .await?;
-    reported("protectionrequests/web01", "Protected", Some(false), &[]).await?;
-    checks::vms(&["web01"], West, BOTH, &[West]).await?;
-    let path = format!("{CORE}/namespaces/shop/pods?fieldSelector=spec.nodeName%3D{node}");
+    let path = format!("{CORE}/namespaces/shop/pods?fieldSelector=spec.nodeName%3D{drained}");
     let pods = api.list(&path).await?;
     let pods: Vec<_> = pods.iter().map(name).collect();
     ensure!(pods.is_empty(), "the drained node has the pods {pods:?}");
     until("the drained node to release its volumes", async || {
         let held = "ls /sys/block | grep drbd; cat /sys/block/loop*/loop/backing_file 2>/dev/null; grep /pvc- /proc/mounts; true";
-        let held = nodes::run(DRAINED, held).await?;
+        let held = nodes::run(node, held).await?;
         ensure!(held.is_empty(), "it has {held}");
         Ok(())
     })
     .await?;
-    progress("  ok  the drained node has no anchor, device or mount of the VM");
+    progress("  ok  the drained node has no anchor, device or mount of a VM");
+    Ok(())
+}
+
+pub async fn uncordon(node: Node) -> anyhow::Result<()> {
+    command(&format!("kubectl --context east uncordon {}", node.name())).await
+}
+
+pub async fn drain_and_reboot() -> anyhow::Result<()> {
+    let api = Api::new(East, "admin").await?;
+    drain(DRAINED).await?;
+    reported("protectionrequests/web01", "Protected", Some(false), &[]).await?;
+    checks::vms(&["web01"], West, BOTH, &[West]).await?;
 
     progress("  The drained node reboots, and the other node of east loses power");
     nodes::run(DRAINED, "sync").await?;
@@ -49,19 +62,24 @@ pub async fn drain_and_reboot() -> anyhow::Result<()> {
     for node in East.nodes() {
         clusters::wait_for_node(&api, node).await?;
     }
-    command(&format!("kubectl --context east uncordon {node}")).await
+    uncordon(DRAINED).await
 }
 
 /// Checks in the kernel's log, which began with the reboot, that the drained node got only what it had missed.
 pub async fn resynced_incrementally() -> anyhow::Result<()> {
-    let log = nodes::run(DRAINED, "dmesg | grep 'Began resync' || true").await?;
+    resynced(DRAINED, 1..INCREMENTAL_KIB).await
+}
+
+/// Checks the size of all resyncs in a node's kernel log.
+pub async fn resynced(node: Node, expected_kib: Range<u64>) -> anyhow::Result<()> {
+    let log = nodes::run(node, "dmesg | grep 'Began resync' || true").await?;
     let kib = resynced_kib(&log);
     ensure!(
-        (1..INCREMENTAL_KIB).contains(&kib),
+        expected_kib.contains(&kib),
         "{} has resynced {kib} KiB:\n{log}",
-        DRAINED.hostname()
+        node.hostname()
     );
-    progress(&format!("  ok  the drained node has resynced {kib} KiB"));
+    progress(&format!("  ok  {} has resynced {kib} KiB", node.hostname()));
     Ok(())
 }
 
