@@ -11,6 +11,7 @@ use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::drbd::model::Disk;
 use farshore_site_recovery_core::drbd::node::{Anchor, Observed, VolumeSeen, kernel_name};
 use farshore_site_recovery_core::drbd::options::{Options, Origin};
+use farshore_site_recovery_core::placement::handover_pod;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt;
@@ -59,7 +60,21 @@ pub(crate) struct Pod {
     uid: String,
 }
 
-pub(crate) async fn anchor(
+/// The first anchor pod, or the one that has its volumes while it is recreated.
+pub(crate) async fn first_anchor(
+    agent: &Agent,
+    resource: &DRBDResource,
+) -> Result<Option<Pod>, ReconcileError> {
+    let (namespace, name) = key(resource);
+    let first = anchor(agent, &namespace, &names::anchor_pod(&name)).await?;
+    if first.as_ref().is_some_and(|pod| pod.anchor.running) || Options::of(resource).staged {
+        return Ok(first);
+    }
+    let handover = anchor(agent, &namespace, &handover_pod(&name)).await?;
+    Ok(handover.filter(|pod| pod.anchor.running).or(first))
+}
+
+async fn anchor(
     agent: &Agent,
     namespace: &str,
     name: &str,

@@ -84,7 +84,7 @@ pub(crate) async fn observe(
     if seen.resource.metadata.deletion_timestamp.is_some() {
         return Ok(seen);
     }
-    let anchor = disks::anchor(agent, &namespace, &names::anchor_pod(&name)).await?;
+    let anchor = disks::first_anchor(agent, &seen.resource).await?;
     seen.anchor = anchor.as_ref().map(|pod| pod.anchor.clone());
 
     let secrets = agent.own::<Secret>(&namespace);

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{Asked, Change, Denial, Reviewed, Verdict, deletion};
 use crate::drbd::options::staged_disk;
-use crate::protection::disks;
+use crate::protection::{disks, volumes};
 use crate::vm::{self, Source};
 
 /// A deletion of a claim, with the DRBDResources of its namespace.
@@ -21,7 +21,7 @@ pub fn deleted(claim: &dyn Object, resources: &Seen<Vec<DRBDResource>>) -> Verdi
         return Verdict::default();
     };
     let message = format!(
-        "PersistentVolumeClaim {} is the {part} of VirtualMachine {}, which is protected by Site Recovery; delete its ProtectionRequest on the hub first, in namespace {}, or remove the disk from the VM and restart that",
+        "PersistentVolumeClaim {} is the {part} of VirtualMachine {}, which is protected by Site Recovery; delete its ProtectionRequest on the hub first, in namespace {}, or remove the disk and restart the VM",
         path(claim),
         resource.spec.vm_ref.name,
         names::zone_namespace(&resource.spec.zone)
@@ -42,8 +42,15 @@ pub fn resized(asked: &Asked<Value>) -> Verdict {
     let Some(backing) = backing.filter(|_| is_ours && size(new) > size(old)) else {
         return Verdict::default();
     };
+    let is_state = owners(old).iter().any(|owner| volumes::state_backing(owner.name) == backing);
+    let advice = match is_state {
+        true => "replicated TPM and EFI state has a fixed size".to_owned(),
+        false => format!(
+            "to enlarge the disk, raise the request of PersistentVolumeClaim {backing} on the VM's primary cluster"
+        ),
+    };
     let message = format!(
-        "PersistentVolumeClaim {} is a DRBD device of Site Recovery; to enlarge the disk, raise the request of PersistentVolumeClaim {backing} on the VM's primary cluster",
+        "PersistentVolumeClaim {} is a DRBD device of Site Recovery; {advice}",
         path(old)
     );
     let denial = Denial::forbidden("spec.resources.requests.storage", message);

@@ -10,7 +10,7 @@ use farshore_site_recovery_api::names;
 use super::fit::OUT_OF_SERVICE;
 use super::{
     Anchor, Claim, Decision, Mount, NewAnchor, NewCondition, Node, Observed, Step, VolumeClaims,
-    claims, local, origin_claim, reasons, resource_name, vm,
+    claims, handover_pod, local, origin_claim, reasons, resource_name, vm,
 };
 use crate::drbd::node::was_up_to_date;
 use crate::drbd::options::{Origin, staged_disk};
@@ -28,7 +28,11 @@ pub(super) fn all(seen: &Observed) -> impl Iterator<Item = (String, &Anchor)> {
         .added
         .iter()
         .map(|(index, a)| (added_name(seen, *index), a));
-    first.chain(added)
+    let handover = seen
+        .handover
+        .iter()
+        .map(|a| (handover_pod(&resource_name(seen)), a));
+    first.chain(added).chain(handover)
 }
 
 fn added_name(seen: &Observed, index: i32) -> String {
@@ -168,6 +172,14 @@ fn usable_by_vm<'a>(
     all
 }
 
+/// Those of them that only one pod can have.
+pub(super) fn exclusive(seen: &Observed, volume: Volume) -> Vec<String> {
+    let all = usable_by_vm(seen, volume).into_iter();
+    all.filter(|(_, claim)| claim.is_some_and(Claim::is_exclusive))
+        .map(|(name, _)| name)
+        .collect()
+}
+
 /// A PVC of a volume that the first anchor pod does not have.
 fn lacks(seen: &Observed, first: &Anchor, volume: Volume) -> Option<String> {
     // A disk that was removed and added again has new metadata.
@@ -215,7 +227,7 @@ fn held(seen: &Observed, node: &str, volume: Volume) -> Vec<String> {
 }
 
 /// An anchor pod for these volumes: data, then metadata, then origins. A read-only origin is attached where it is copied.
-fn new_anchor(seen: &Observed, name: String, node: &str, volumes: &[Volume], first: bool) -> Step {
+pub(super) fn new_anchor(seen: &Observed, name: String, node: &str, volumes: &[Volume], first: bool) -> Step {
     let (options, staged) = (seen.options(), seen.is_staged_source());
     let (mut data, mut metadata, mut origins) = (Vec::new(), Vec::new(), Vec::new());
     let mut left_out = Vec::new();
@@ -252,13 +264,11 @@ fn new_anchor(seen: &Observed, name: String, node: &str, volumes: &[Volume], fir
             _ => {}
         }
         left_out.extend(held(seen, node, (volume, claims)));
-        // A pod cannot have a ReadWriteOncePod claim of the first anchor.
-        let all = usable_by_vm(seen, (volume, claims)).into_iter();
+        // A ReadWriteOncePod claim cannot be handed over, so its pod would keep other disks attached after their removal.
+        let needs_own_pod = volumes.len() > 1 && !options.staged;
         let taken = |name: &str| seen.anchor.as_ref().is_some_and(|a| a.has(name));
-        left_out.extend(
-            all.filter(|(n, c)| taken(n) && c.is_some_and(Claim::is_exclusive))
-                .map(|(n, _)| n),
-        );
+        let all = exclusive(seen, (volume, claims)).into_iter();
+        left_out.extend(all.filter(|name| needs_own_pod || taken(name)));
     }
     let mut new = NewAnchor {
         name,
@@ -318,10 +328,10 @@ fn replace_if_useless(
             .map(|c| (&metadata, c, claims::is_owned(seen, c)));
         for (name, claim, ours) in data.into_iter().chain(metadata) {
             if claim.deleting && claim.bound && anchor.has(name) {
-                // The old replica of a disk that is added again. A strict VM would freeze without its standby.
+                // The old replica of a disk that is added again. A pod that runs is handed over instead.
                 let is_obsolete = claims::is_new(seen, volume)
                     && seen.resource.spec.role != Role::Primary
-                    && !(options.strict && anchor.runs());
+                    && !(of.is_none() && anchor.runs());
                 if !(is_obsolete || ours && seen.is_blank()) {
                     // The pod is all that keeps the data from being deleted.
                     return;
@@ -366,7 +376,7 @@ fn replace_if_useless(
         "it belongs to an earlier disk".into()
     } else if anchor.owner != seen.resource.metadata.uid {
         "it belongs to an earlier DRBDResource".into()
-    } else if ["Failed", "Succeeded"].contains(&anchor.phase.as_str()) {
+    } else if anchor.has_ended() {
         format!("it is {}", anchor.phase)
     } else if recreated {
         "one of its PVCs is being recreated".into()
@@ -392,7 +402,8 @@ fn replace_if_useless(
 /// The verdict on the anchor pods when all PVCs are well.
 pub(super) fn verdict(seen: &Observed, node: &str) -> NewCondition {
     let name = names::anchor_pod(&resource_name(seen));
-    if let Some(wrong) = not_running(seen, node, &name, seen.anchor.as_ref()) {
+    let handover = seen.handover.as_ref().filter(|pod| pod.runs());
+    if let Some(wrong) = not_running(seen, node, &name, handover.or(seen.anchor.as_ref())) {
         return wrong;
     }
     let mut waiting = Vec::new();

@@ -61,6 +61,7 @@ pub(super) fn provide(
             true => (&mut backing, &mut metadata),
             false => (&mut own, &mut own_metadata),
         };
+        decision.steps.extend(record_request(seen, volume, claims));
         let data = look_at_data(seen, volume, claims, now);
         // Data before metadata: metadata without data then always means that the data was lost.
         let go_on = !matches!(data, ClaimState::Failed(..)) || claims.metadata.is_some();
@@ -83,6 +84,17 @@ pub(super) fn provide(
         metadata.verdict("metadata"),
         complete,
     )
+}
+
+/// A read-only copy of release 0.1.0 can be enlarged once its present request is recorded.
+fn record_request(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims) -> Option<Step> {
+    let claim = claims.backing.as_ref().filter(|c| c.unrecorded && c.bound)?;
+    let options = seen.options();
+    let is_read_only = matches!(options.origin(&volume.pvc_name), Some(Origin::ReadOnly { .. }));
+    is_read_only.then(|| Step::RecordRequest {
+        name: volume.pvc_name.clone(),
+        bytes: claim.asked,
+    })
 }
 
 /// One PVC.

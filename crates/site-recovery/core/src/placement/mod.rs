@@ -8,6 +8,7 @@ mod capabilities;
 mod claims;
 mod constraints;
 mod fit;
+mod handover;
 mod liveness;
 mod node;
 mod observed;
@@ -32,12 +33,12 @@ pub use fit::{Misfit, Node, explain};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 pub use liveness::Liveness;
-pub use observed::{AgentState, Anchor, Claim, Observed, User, UserKind, VolumeClaims, Warning};
+pub use observed::{AgentState, Anchor, Claim, Observed, User, UserKind, VolumeClaims, Warning, handover_pod};
 use serde::{Deserialize, Serialize};
 
 use crate::new_condition::NewCondition;
 
-pub use sizing::{FALLBACKS, is_outgrown, is_stuck, origin_claim, sizes_to_try};
+pub use sizing::{FALLBACKS, REQUESTED_BYTES, is_outgrown, is_stuck, origin_claim, sizes_to_try};
 pub use step::{Fallback, Mount, NewAnchor, NewClaim, Step};
 pub use users::vm_of_launcher;
 
@@ -126,10 +127,15 @@ impl Decision {
 /// Decides the placement of one DRBDResource.
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let mut decision = place(seen, now);
-    // Storage may refuse to grow, and what follows a refused step is not done.
+    let handover = handover_pod(&resource_name(seen));
+    // Storage may refuse to grow, a quota may refuse one more pod, and what follows a refused step is not done.
     decision
         .steps
-        .sort_by_key(|step| matches!(step, Step::GrowClaim { .. }));
+        .sort_by_key(|step| match step {
+            Step::GrowClaim { .. } => 1,
+            Step::CreateAnchor(new) if new.name == handover => 2,
+            _ => 0,
+        });
 
     decision
 }
@@ -180,6 +186,8 @@ fn place(seen: &Observed, now: Timestamp) -> Decision {
     };
     let is_settled =
         backing.truth == Truth::True && metadata.truth == Truth::True && decision.steps.is_empty();
+    // A handover is due, or under way.
+    let is_settled = is_settled && !anchor::all(seen).any(|(_, pod)| seen.has_removed_disk(pod));
     decision.requeue = Some(if is_settled { SETTLED } else { WAITING });
     let mut verdicts = vec![
         (condition::NODE_BOUND, Some(bound)),
@@ -215,6 +223,7 @@ fn volumes(
         }
     }
     let withheld = anchor::provide(seen, node, complete, decision);
+    decision.steps.extend(handover::next(seen, node, complete));
     if seen.anchor.is_some() || (complete && withheld.is_none()) {
         status.anchor_pod = Some(names::anchor_pod(&resource_name(seen)));
     }

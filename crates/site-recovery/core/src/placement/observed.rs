@@ -67,6 +67,9 @@ pub struct Observed {
     /// The anchor pods of single volumes that were added later, by index.
     #[serde(default)]
     pub added: BTreeMap<i32, Anchor>,
+    /// The anchor pod that keeps the volumes attached while the first is recreated.
+    #[serde(default)]
+    pub handover: Option<Anchor>,
 }
 
 impl Observed {
@@ -90,6 +93,7 @@ impl Observed {
             volumes: Vec::new(),
             anchor: None,
             added: BTreeMap::new(),
+            handover: None,
         }
     }
 
@@ -124,13 +128,18 @@ impl Observed {
             .filter(move |u| u.claim == claim)
     }
 
-    /// Whether an anchor pod still attaches a disk that was removed. A pod cannot give up a volume.
+    /// Whether an anchor pod still attaches a disk that was removed.
     pub fn has_removed_disk(&self, anchor: &Anchor) -> bool {
         let name = farshore_common::meta::name(&self.resource.metadata);
         let is_unused = |index: &i32| self.resource.spec.all_volumes().all(|v| v.index != *index);
         let mut unused = (0..).take(MOST_DISKS).filter(is_unused);
         unused.any(|index| anchor.has(&names::metadata_pvc(name, index)))
     }
+}
+
+/// Name of [`Observed::handover`].
+pub fn handover_pod(resource: &str) -> String {
+    format!("{}-handover", names::anchor_pod(resource))
 }
 
 /// The PVCs of one volume.
@@ -187,6 +196,8 @@ pub struct Claim {
     pub bytes: i64,
     /// What was asked for, in bytes.
     pub asked: i64,
+    /// Whether it lacks the annotation `requested-bytes`.
+    pub unrecorded: bool,
     /// Whether its volumeMode is Block.
     pub block: bool,
     /// Whether it is bound to a volume.
@@ -244,6 +255,10 @@ impl Anchor {
     /// Whether it keeps its volumes attached.
     pub fn runs(&self) -> bool {
         self.phase == "Running" && !self.stalled && !self.deleting
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        ["Failed", "Succeeded"].contains(&self.phase.as_str())
     }
 
     /// Whether this PVC is known to be among its volumes.

@@ -28,6 +28,9 @@ const SHARED_TIMEOUT: SignedDuration = SignedDuration::from_secs(120);
 /// Annotation of a DRBDResource: JSON of the [`Fallback`] of each PVC that was recreated, by name.
 pub const FALLBACKS: &str = "siterecovery.trilio.io/claim-fallbacks";
 
+/// Annotation of a PVC: what placement has requested, which may be more than the disk needs. Only a larger request is a user's.
+pub const REQUESTED_BYTES: &str = "siterecovery.trilio.io/requested-bytes";
+
 /// Size of a file system with room for a file.
 fn with_overhead(file_bytes: i64) -> i64 {
     file_bytes.saturating_add(file_bytes / 16 + 33 * MIB - 1) / MIB * MIB

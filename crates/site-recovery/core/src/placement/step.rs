@@ -21,6 +21,8 @@ pub enum Step {
     CreateClaim(NewClaim),
     /// Asks for more bytes of a PVC.
     GrowClaim { name: String, bytes: i64 },
+    /// Writes the annotation `requested-bytes` of a PVC.
+    RecordRequest { name: String, bytes: i64 },
     /// Records how a PVC that holds no data is created next, and deletes it unless it has changed since `version`.
     ReplaceClaim {
         name: String,
@@ -32,6 +34,9 @@ pub enum Step {
     CreateAnchor(NewAnchor),
     /// Deletes the anchor pod.
     DeleteAnchor { name: String, uid: String },
+    /// Deletes an anchor pod whose volumes another one has, without waiting for the kubelet. That cannot unmount a volume
+    /// below a loop device, and a pod that stays Terminating keeps all its PVCs.
+    ForceDeleteAnchor { name: String, uid: String },
     /// Writes the annotation `bypass-acknowledged`.
     AcknowledgeResync(String),
     /// Removes placement's finalizer.

@@ -141,6 +141,9 @@ fn carry_out(seen: &Observed, decision: &Decision) -> Observed {
             }
             Step::ReplaceClaim { .. } => unreachable!("these claims bind at once"),
             Step::DeleteAnchor { .. } => after.anchor = None,
+            Step::ForceDeleteAnchor { .. } | Step::RecordRequest { .. } => {
+                unreachable!("these disks are neither removed nor copies")
+            }
             Step::AcknowledgeResync(value) => annotate(&mut after, BYPASS_ACKNOWLEDGED, value),
         }
     }
@@ -299,21 +302,96 @@ fn anchors_leave_a_node_that_is_out_of_service_unless_they_keep_a_deleted_claim(
     assert_eq!(deletions(&world), 0);
 }
 
+/// A running pod with these disks, as the spec has them now.
+fn pod_with_all_disks(world: &Observed, uid: &str) -> Anchor {
+    let name = resource_name(world);
+    let volumes = world.resource.spec.volumes.iter();
+    let claims = volumes.flat_map(|v| [v.pvc_name.clone(), names::metadata_pvc(&name, v.index)]);
+    Anchor {
+        uid: uid.into(),
+        claims: Some(claims.collect()),
+        ..all_well().anchor.unwrap()
+    }
+}
+
+/// The agent has released the first disk, which the anchor pod still has.
+fn after_a_removal() -> Observed {
+    let mut world = all_well();
+    world.anchor = Some(pod_with_all_disks(&world, "old"));
+    world.resource.spec.volumes.remove(0);
+    world.volumes.remove(0);
+    let status = world.resource.status.get_or_insert_default();
+    status.observed_generation = world.resource.metadata.generation;
+    world
+}
+
 #[test]
-fn an_anchor_with_a_removed_disk_is_replaced_only_when_it_has_stopped() {
-    for stalled in [false, true] {
-        let mut world = all_well();
-        let name = resource_name(&world);
-        let volumes = world.resource.spec.volumes.iter();
-        let claims =
-            volumes.flat_map(|v| [v.pvc_name.clone(), names::metadata_pvc(&name, v.index)]);
-        let anchor = world.anchor.as_mut().unwrap();
-        (anchor.claims, anchor.stalled) = (Some(claims.collect()), stalled);
-        world.resource.spec.volumes.remove(0);
-        world.volumes.remove(0);
-        let steps = decide(&world, now()).steps;
-        let is_replaced = steps.iter().any(|s| matches!(s, Step::DeleteAnchor { .. }));
-        assert_eq!(is_replaced, stalled);
+fn the_other_disks_stay_attached_while_a_removed_one_is_released() {
+    let steps = |world: &Observed| {
+        let decision = decide(world, now());
+        let all = decision.status.unwrap().conditions;
+        assert!(conditions::is_true(&all, condition::BACKING_READY));
+        decision.steps
+    };
+    let mut world = after_a_removal();
+    let name = resource_name(&world);
+    let rest = pod_with_all_disks(&world, "new");
+    let pending = Anchor {
+        phase: "Pending".into(),
+        ..rest.clone()
+    };
+    let create = |name: String| {
+        [Step::CreateAnchor(NewAnchor {
+            name,
+            node: "n2".into(),
+            claims: rest.claims.clone().unwrap(),
+            mounts: BTreeMap::new(),
+        })]
+    };
+    let delete = |name: String, uid: &str| [Step::ForceDeleteAnchor { name, uid: uid.into() }];
+    assert_eq!(steps(&world), create(handover_pod(&name)));
+    world.handover = Some(pending.clone());
+    assert!(steps(&world).is_empty());
+    world.handover = Some(rest.clone());
+    assert_eq!(steps(&world), delete(names::anchor_pod(&name), "old"));
+    world.anchor = None;
+    assert_eq!(steps(&world), create(names::anchor_pod(&name)));
+    world.anchor = Some(pending);
+    assert!(steps(&world).is_empty());
+    world.anchor = Some(rest.clone());
+    assert_eq!(steps(&world), delete(handover_pod(&name), "new"));
+    world.handover = None;
+    assert!(steps(&world).is_empty());
+}
+
+#[test]
+fn a_handover_needs_the_agents_report_and_a_pod_that_can_start() {
+    let mut worlds: [Observed; 4] = std::array::from_fn(|_| after_a_removal());
+    worlds[0].resource.metadata.generation = Some(4);
+    worlds[1].nodes[1].cordoned = true;
+    worlds[2].volumes[0].backing.as_mut().unwrap().deleting = true;
+    worlds[3].volumes[0].backing.as_mut().unwrap().access_modes = vec!["ReadWriteOncePod".into()];
+    for world in worlds {
+        assert_eq!(decide(&world, now()).steps, Vec::<Step>::new());
+    }
+}
+
+#[test]
+fn a_stopped_anchor_with_a_removed_disk_needs_no_handover() {
+    let mut world = after_a_removal();
+    world.anchor.as_mut().unwrap().stalled = true;
+    let steps = decide(&world, now()).steps;
+    assert!(matches!(&steps[..], [Step::DeleteAnchor { .. }]));
+}
+
+#[test]
+fn a_recreated_anchor_leaves_an_exclusive_claim_to_a_pod_of_its_own() {
+    let mut world = all_well();
+    world.anchor = None;
+    world.volumes[1].backing.as_mut().unwrap().access_modes = vec!["ReadWriteOncePod".into()];
+    for is_own in [false, true] {
+        world = carry_out(&world, &decide(&world, now()));
+        assert_eq!(world.anchor.as_ref().unwrap().has("db01-data"), is_own);
     }
 }
 

@@ -9,6 +9,7 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use super::context::{RequestContext, Which};
 use super::{Side, Step, volumes};
 use crate::drbd::options::{Origin, VolumeOptions};
+use crate::placement::REQUESTED_BYTES;
 
 const MIB: i64 = 1024 * 1024;
 /// DRBD counts in blocks of this size.
@@ -254,6 +255,19 @@ pub(super) fn with_size(
     }
 }
 
+/// What the source's claim of a disk requests, unless placement chose that size or the disk cannot be enlarged.
+pub(super) fn owners_request(ctx: &RequestContext, pvc: &str) -> Option<i64> {
+    let (claim, options) = (ctx.s.claim(pvc)?, ctx.s.options());
+    let annotations = claim.metadata.annotations.as_ref();
+    let ours = annotations.and_then(|all| all.get(REQUESTED_BYTES)?.parse::<i64>().ok());
+    let ours = match options.origin(pvc) {
+        None => ours.unwrap_or(0),
+        Some(Origin::ReadOnly { .. }) => ours?,
+        Some(Origin::State { .. }) => return None,
+    };
+    requested(claim).filter(|asked| *asked > ours)
+}
+
 /// The size that the owner asks for by expanding the source's claim, if that is more than the volume has.
 pub(super) fn expanded(ctx: &RequestContext, volume: &ProtectedVolume) -> Option<i64> {
     let claim = ctx.s.claim(&volume.pvc)?;
@@ -264,9 +278,9 @@ pub(super) fn expanded(ctx: &RequestContext, volume: &ProtectedVolume) -> Option
         .remove(&volume.pvc)
         .unwrap_or_default();
     // Storage may give more than was asked for: only who asks for more wants more.
-    let asked = requested(claim)
+    let asked = owners_request(ctx, &volume.pvc)
         .filter(|asked| *asked > options.claim_bytes.unwrap_or(volume.size_bytes))?;
-    let capacity = capacity(claim).filter(|_| options.origin.is_none())?;
+    let capacity = capacity(claim)?;
     let bytes = match mode(claim) {
         VolumeMode::Block => capacity,
         VolumeMode::Filesystem => image_bytes(asked.min(capacity)),

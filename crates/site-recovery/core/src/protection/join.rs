@@ -12,7 +12,6 @@
 //! half a copy must never take its place.
 
 use farshore_site_recovery_api::drbd::ConnectionState;
-use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde_json::Value;
@@ -89,9 +88,10 @@ pub(crate) fn decide(
     let told = |side: &Side| side.resource.present()?.status.as_ref()?.joining.clone();
     let (Some(here), Some(there)) = (told(ctx.s), told(ctx.t)) else {
         let old = ctx.t.claim(&new.pvc);
-        if ctx.t.options().strict && old.is_some_and(|c| c.metadata.deletion_timestamp.is_some()) {
+        if old.is_some_and(|c| c.metadata.deletion_timestamp.is_some()) {
             return Some(format!(
-                "the standby must disconnect to release its old replica, which in strict mode needs the annotation {ALLOW_SINGLE_SITE}=true"
+                "its old replica, PersistentVolumeClaim {} on {}, is still being deleted",
+                new.pvc, ctx.target
             ));
         }
         let obstacle = join_checks::obstacle(ctx, &new);
@@ -239,7 +239,7 @@ fn free_index(ctx: &RequestContext) -> Result<i32, String> {
     };
     let free = (0..).take(MOST_DISKS).find(is_free);
     free.ok_or_else(|| {
-        "the anchor pods still hold removed disks. Drain the VM's nodes to release them".into()
+        "the metadata PVCs of removed disks are still being deleted".into()
     })
 }
 

@@ -10,7 +10,7 @@
 
 use farshore_common::Note;
 use farshore_common::object::has_finished;
-use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde_json::Value;
@@ -165,13 +165,7 @@ fn may_leave(ctx: &RequestContext, old: &ProtectedVolume) -> bool {
 }
 
 fn has_released(side: &Side) -> bool {
-    let Some((resource, status)) = side.resource.present().zip(side.status()) else {
-        return false;
-    };
-    // An agent that cannot read its kernel reports no disks, and no role.
-    status.observed_generation == resource.metadata.generation
-        && status.joining.is_none()
-        && status.role != Some(Role::Unknown)
+    side.resource.present().is_some_and(crate::drbd::has_released_disks)
 }
 
 /// Step 4. The record goes only when nothing is left to delete.

@@ -8,7 +8,7 @@ use farshore_runtime::frame::Requests;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::{annotations, finalizers};
-use farshore_site_recovery_core::placement::{BYPASS_ACKNOWLEDGED, FALLBACKS, Fallback, Step};
+use farshore_site_recovery_core::placement::{BYPASS_ACKNOWLEDGED, FALLBACKS, Fallback, REQUESTED_BYTES, Step};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde_json::{Value, json};
@@ -69,10 +69,11 @@ async fn run(
             create(cx, resource, &claims, manifests::claims(resource, new)).await
         }
         Step::GrowClaim { name, bytes } => {
-            let size =
-                json!({"spec": {"resources": {"requests": {"storage": quantity::text(*bytes)}}}});
+            let mut size = requested(*bytes);
+            size["spec"] = json!({"resources": {"requests": {"storage": quantity::text(*bytes)}}});
             claims.merge(name, &size).await
         }
+        Step::RecordRequest { name, bytes } => claims.merge(name, &requested(*bytes)).await,
         Step::ReplaceClaim {
             name,
             uid,
@@ -103,7 +104,12 @@ async fn run(
             resources.patch(metadata, patch).await
         }
         Step::DeleteAnchor { name, uid } => pods.delete_uid(name, uid).await,
+        Step::ForceDeleteAnchor { name, uid } => pods.delete_within(name, uid, Some(0)).await,
     }
+}
+
+fn requested(bytes: i64) -> Value {
+    json!({"metadata": {"annotations": {REQUESTED_BYTES: bytes.to_string()}}})
 }
 
 /// Creates the first of these variants of an object that admission accepts. If it accepts none, the error is that of the

@@ -4,7 +4,7 @@ use farshore_common::{quantity, words};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::{annotations, components, labels};
 use farshore_site_recovery_core::placement::{
-    Mount, NewAnchor, NewClaim, SELECTED_NODE, inherited_labels, sizes_to_try,
+    Mount, NewAnchor, NewClaim, REQUESTED_BYTES, SELECTED_NODE, inherited_labels, sizes_to_try,
 };
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
@@ -50,8 +50,9 @@ pub fn claims(resource: &DRBDResource, new: &NewClaim) -> Vec<Variant> {
     if let Some(node) = &new.selected_node {
         claim["metadata"]["annotations"][SELECTED_NODE] = json!(node);
     }
-    let sized = |bytes| {
+    let sized = |bytes: i64| {
         let mut object = claim.clone();
+        object["metadata"]["annotations"][REQUESTED_BYTES] = json!(bytes.to_string());
         object["spec"]["resources"] = json!({"requests": {"storage": quantity::text(bytes)}});
         let what = format!("PVC {} with {}", new.name, words::bytes(bytes));
         Variant { object, what }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use farshore_common::quantity;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::{annotations, labels};
-use farshore_site_recovery_core::placement::{Anchor, Claim, HOSTNAME};
+use farshore_site_recovery_core::placement::{Anchor, Claim, HOSTNAME, REQUESTED_BYTES};
 use k8s_openapi::api::core::v1::{self as core, PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -29,6 +29,7 @@ pub fn claim(pvc: &PersistentVolumeClaim, resource: &DRBDResource) -> Claim {
     };
     let request = labels::PROTECTION_REQUEST_UID;
     Claim {
+        unrecorded: !pvc.annotations().contains_key(REQUESTED_BYTES),
         uid: pvc.uid().unwrap_or_default(),
         version: pvc.resource_version(),
         created_at: pvc.creation_timestamp().map(|at| at.0),

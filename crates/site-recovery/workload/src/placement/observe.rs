@@ -14,7 +14,7 @@ use farshore_site_recovery_core::drbd::options::{Options, Origin};
 use farshore_site_recovery_core::group::local::Instance;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE};
 use farshore_site_recovery_core::placement::{
-    Anchor, Binding, Claim, Node, Observed, Placed, Topology, VolumeClaims, Warning, is_outgrown,
+    Anchor, Binding, Claim, Node, Observed, Placed, Topology, VolumeClaims, Warning, handover_pod, is_outgrown,
     is_stuck, origin_claim,
 };
 use k8s_openapi::api::core::v1::{
@@ -50,6 +50,7 @@ pub async fn observe(cx: &Context, resource: DRBDResource) -> Result<Observed, R
         &names::anchor_pod(&seen.resource.name_any()),
     )
     .await?;
+    seen.handover = handover(cx, &namespace, &seen.resource).await?;
     let existing = claims(cx, &namespace, &mut seen).await?;
     bound_node(cx, &mut seen).await?;
     added_anchors(cx, &namespace, &mut seen).await?;
@@ -162,6 +163,20 @@ async fn anchor(
         anchor.message = warning.map(|w| w.message).or(anchor.message);
     }
     Ok(Some(anchor))
+}
+
+/// This pod is rare, and only this process creates it, so its absence is not worth a request.
+async fn handover(
+    cx: &Context,
+    namespace: &str,
+    resource: &DRBDResource,
+) -> Result<Option<Anchor>, ReconcileError> {
+    let name = handover_pod(&resource.name_any());
+    let pods = cx.cached().own::<Pod>(namespace);
+    if Options::of(resource).staged || pods.get(&name).await?.is_none() {
+        return Ok(None);
+    }
+    Box::pin(anchor(cx, namespace, &name)).await
 }
 
 /// The latest event that explains why an object waits. Nothing depends on there being one, so an error counts as none.

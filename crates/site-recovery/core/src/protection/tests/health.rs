@@ -71,6 +71,22 @@ fn an_added_disk_is_said_loudly_until_it_is_detached() {
 }
 
 #[test]
+fn a_claim_that_placement_made_larger_does_not_enlarge_its_disk() {
+    let mut world = World::new(observed());
+    world.settle();
+    for (ours, grows) in [(900_i64 << 30, false), (800 << 30, true)] {
+        let mut large = claim("db01-data", "Block");
+        large["metadata"]["annotations"][crate::placement::REQUESTED_BYTES] = json!(ours.to_string());
+        large["spec"]["resources"]["requests"]["storage"] = json!("900Gi");
+        large["status"]["capacity"]["storage"] = json!("900Gi");
+        let large = Seen::Present(serde_json::from_value(large).unwrap());
+        world.side(EAST).pvcs.insert("db01-data".into(), large);
+        world.settle();
+        assert_eq!(world.seen.request.volumes()[1].size_bytes == 900 << 30, grows);
+    }
+}
+
+#[test]
 fn a_grown_disk_grows_on_both_sides_while_the_vm_stays_protected() {
     let mut world = World::new(observed());
     world.settle();

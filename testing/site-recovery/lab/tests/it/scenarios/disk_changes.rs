@@ -57,6 +57,16 @@ async fn the_first_disk_is_removed_and_added_again_with_its_data() {
     set(&lab, "east", &[second]).await;
     restart(&lab, &vms[0]).await;
     protected_with(&lab, &["db01-1"]).await;
+    for cluster in ["east", "west"] {
+        let pods = lab.objects(cluster, "Pod", "shop");
+        let holds = |pod: &Value| {
+            text(&pod["metadata"]["name"]).ends_with("-handover")
+                || items(&pod["spec"]["volumes"])
+                    .any(|v| v["persistentVolumeClaim"]["claimName"] == "db01-0")
+        };
+        let released = || async { Ok((!pods.list("").await?.iter().any(holds)).then_some(())) };
+        eventually("the release of its claim", released).await.unwrap();
+    }
 
     set(&lab, "east", &[second, ("db01-0", "db01-0")]).await;
     protected_with(&lab, &["db01-1", "db01-0"]).await;
@@ -144,6 +154,35 @@ async fn an_ejected_data_volume_leaves_its_drive_and_the_last_copy_of_its_data()
     machines.patch("db01", insert).await.unwrap();
     let conflict = format!("{} on east", backing[2]);
     request_says(&lab, "db01", ("Protected", "False"), &conflict).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_copy_of_a_read_only_claim_is_enlarged_on_both_sites() {
+    for (mode, bytes) in [("Block", 1_i64 << 30), ("Filesystem", 832 << 20)] {
+        let (lab, _) = lab_with_group().await;
+        let claim = json!({
+            "apiVersion": "v1", "kind": PVC, "metadata": {"name": "iso", "namespace": "shop"},
+            "spec": {"storageClassName": "lab-block", "accessModes": ["ReadWriteOnce"], "volumeMode": mode,
+                "resources": {"requests": {"storage": "32Mi"}}},
+        });
+        user(&lab).apply("east", &claim).await.unwrap();
+        let disk = || async { Ok(user(&lab).disk("east", "shop", "iso").await.ok()) };
+        let disk = eventually("its volume", disk).await.unwrap();
+        disk.write(0, Bytes::from(vec![7; BLOCK_BYTES]));
+        let all = [("db01-0", "db01-0-drbd"), ("db01-1", "db01-1-drbd"), ("media", "iso")];
+        set(&lab, "east", &all).await;
+        let backing = protected_with(&lab, &["db01-0", "db01-1", "media"]).await;
+
+        let larger = json!({"spec": {"resources": {"requests": {"storage": "1Gi"}}}});
+        let claims = lab.objects("east", PVC, "shop");
+        claims.patch(&backing[2], larger).await.unwrap();
+        for cluster in ["east", "west"] {
+            let resources = lab.objects(cluster, "DRBDResource", "shop");
+            let has = |resource: &Value| resource["status"]["volumes"][2]["sizeBytes"] == bytes;
+            let grown = || async { Ok(resources.list("").await?.iter().any(has).then_some(())) };
+            eventually("the new size", grown).await.unwrap();
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]
