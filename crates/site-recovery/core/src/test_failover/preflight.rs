@@ -112,7 +112,7 @@ pub(super) fn ready(ctx: &TestContext, decision: &mut Decision) -> Next {
         return Next::Done;
     }
     let since = ctx.since(decision);
-    let waits = match lacks(ctx) {
+    let waits = match lacks(ctx, decision) {
         Next::Done => {
             decision.status.target_cluster = Some(ctx.target.clone());
             decision.status.test_namespace = Some(ctx.namespace.clone());
@@ -131,7 +131,7 @@ pub(super) fn ready(ctx: &TestContext, decision: &mut Decision) -> Next {
     Next::Wait(waits, vec![])
 }
 
-fn lacks(ctx: &TestContext) -> Next {
+fn lacks(ctx: &TestContext, decision: &Decision) -> Next {
     let not_yet = |why: String| Next::Wait(why, vec![]);
     let spec = &ctx.seen.test.spec;
     if spec.start_vms
@@ -172,8 +172,8 @@ fn lacks(ctx: &TestContext) -> Next {
         }
         let whole = status.disk_state == Some(DiskState::UpToDate)
             && status.connection_state == Some(ConnectionState::Connected);
-        // A hold of ours is no trouble: it ends by itself.
-        if !whole && resource.spec.held_until.is_none() {
+        // A hold of ours is no trouble: it ends by itself. Nor is the resync after it.
+        if !whole && resource.spec.held_until.is_none() && !snapshots::is_taken(ctx, &decision.status, vm) {
             let state = |s: Option<&'static str>| s.unwrap_or("not reported");
             return not_yet(format!(
                 "the disks of VM {vm} on cluster {} are {} and their connection is {}",

@@ -5,6 +5,9 @@
 //! a state that the VM never was in. So replication to all disks of a VM is held at one moment
 //! (`DRBDResource.spec.heldUntil`), the snapshots are cut, and it goes on. The VM does not wait for that; what it
 //! writes meanwhile is copied after. The hold ends by itself, whoever dies.
+//!
+//! Each hold is one attempt, and its end is in the names of its snapshots. Those of a failed attempt stay until the test
+//! is cleaned up: deleting a snapshot that is still being cut can take longer than the test.
 
 use farshore_common::conditions::whole_second;
 use farshore_common::words::{self};
@@ -25,7 +28,7 @@ use super::{Decision, Failure, Next, SNAPSHOT_LIMIT, Step, TestContext};
 const HOLD: SignedDuration = SNAPSHOT_LIMIT;
 const DEFAULT_CLASS: &str = "snapshot.storage.kubernetes.io/is-default-class";
 
-/// Name of the snapshot of a volume; what is made of it has the same.
+/// Name of what is made of the snapshot of a volume. The names of its snapshots begin with it.
 pub(super) fn name(ctx: &TestContext, resource: &DRBDResource, volume: &DRBDVolumeSpec) -> String {
     let resource = meta::name(&resource.metadata);
     format!(
@@ -34,6 +37,14 @@ pub(super) fn name(ctx: &TestContext, resource: &DRBDResource, volume: &DRBDVolu
         names::hash_of_resource(resource),
         volume.index
     )
+}
+
+/// Name of the snapshot of a volume that was cut within a hold. Release 0.1.0 appended no attempt.
+pub(super) fn taken(status: &TestFailoverStatus, vm: &VmRef, name: &str) -> Option<String> {
+    let path = format!("{}/{name}", vm.namespace);
+    let mut attempts = status.snapshots.iter().filter_map(|s| s.strip_prefix(path.as_str()));
+    let attempt = attempts.rfind(|rest| rest.is_empty() || rest.starts_with('-'))?;
+    Some(format!("{name}{attempt}"))
 }
 
 /// The VolumeSnapshotClass for volumes of a storage class: the default of its driver, else the first by name. One that
@@ -58,14 +69,11 @@ pub(super) fn are_taken(ctx: &TestContext, status: &TestFailoverStatus) -> bool 
     !status.snapshots.is_empty() && ctx.vms.iter().all(|vm| is_taken(ctx, status, vm))
 }
 
-fn is_taken(ctx: &TestContext, status: &TestFailoverStatus, vm: &VmRef) -> bool {
+/// The same for one VM.
+pub(super) fn is_taken(ctx: &TestContext, status: &TestFailoverStatus, vm: &VmRef) -> bool {
     resource(ctx, vm).is_some_and(|r| {
-        let taken = |v| {
-            status
-                .snapshots
-                .contains(&format!("{}/{}", vm.namespace, name(ctx, r, v)))
-        };
-        r.spec.volumes.iter().all(taken)
+        let mut volumes = r.spec.volumes.iter();
+        volumes.all(|v| taken(status, vm, &name(ctx, r, v)).is_some())
     })
 }
 
@@ -142,41 +150,33 @@ fn of_vm(
     let Seen::Present(made) = &ctx.seen.target.made else {
         return Err(("the objects of the test cannot be read".into(), vec![]));
     };
+    let not_held = |due: Vec<Step>| {
+        (format!("replication of VM {vm} to {} is not held yet", ctx.target), due)
+    };
+    let until = whole_second(ctx.now) + HOLD;
+    let Some(asked) = resource.spec.held_until.as_ref().filter(|t| t.0 > ctx.now) else {
+        return Err(not_held(vec![hold(resource, Some(Time(until)))]));
+    };
     let (mut names, mut found, mut missing) = (Vec::new(), Vec::<&Value>::new(), Vec::new());
     for volume in &resource.spec.volumes {
-        let name = name(ctx, resource, volume);
+        let name = format!("{}-{}", name(ctx, resource, volume), asked.0.as_second());
         match made.get(SNAPSHOT, &vm.namespace, &name) {
             Some(taken) => found.push(taken),
             None => missing.push(Step::Create(snapshot(ctx, vm, &name, volume))),
         }
         names.push(format!("{}/{name}", vm.namespace));
     }
-    let asked = resource.spec.held_until.as_ref().filter(|t| t.0 > ctx.now);
-    let held =
-        asked.is_some() && resource.status.as_ref().and_then(|s| s.held_until.as_ref()) == asked;
-    if !held && !found.is_empty() {
-        // They may have been cut at any time.
-        let drop = found
-            .iter()
-            .filter(|s| s["metadata"]["deletionTimestamp"].is_null())
-            .map(|s| delete(s))
-            .collect();
+    let held = resource.status.as_ref().and_then(|s| s.held_until.as_ref()) == Some(asked);
+    // Without the hold, they may be cut at any time.
+    if found.iter().any(|s| !held || s["metadata"]["deletionTimestamp"].is_string()) {
+        let later = until.max(asked.0 + SignedDuration::from_secs(1));
         return Err((
-            format!(
-                "the replication hold of VM {vm} expired before its snapshots were taken; retrying"
-            ),
-            drop,
+            format!("the snapshots of VM {vm} were interrupted; retrying"),
+            vec![hold(resource, Some(Time(later)))],
         ));
     }
     if !held {
-        let due = match asked {
-            Some(_) => vec![],
-            None => vec![hold(resource, Some(Time(whole_second(ctx.now) + HOLD)))],
-        };
-        return Err((
-            format!("replication of VM {vm} to {} is not held yet", ctx.target),
-            due,
-        ));
+        return Err(not_held(vec![]));
     }
     if !missing.is_empty() {
         return Err((
@@ -184,9 +184,7 @@ fn of_vm(
             missing,
         ));
     }
-    let uncut = found.iter().find(|s| {
-        s["metadata"]["deletionTimestamp"].is_string() || text(s, "/status/creationTime").is_empty()
-    });
+    let uncut = found.iter().find(|s| text(s, "/status/creationTime").is_empty());
     if let Some(uncut) = uncut {
         let error = match text(uncut, "/status/error/message") {
             "" => String::new(),

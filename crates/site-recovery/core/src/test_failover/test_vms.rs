@@ -8,6 +8,7 @@ use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::failover_request::{FailoverVmStatus, VmFailoverPhase};
 use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::test_failover::TestFailoverStatus;
 use farshore_site_recovery_api::{DRBDResource, VmRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
@@ -89,7 +90,7 @@ pub(super) fn make(ctx: &TestContext, decision: &mut Decision) -> Next {
         if made.get(VM, &ctx.namespace, &ctx.copy(of)).is_some() {
             continue;
         }
-        match disks_of(ctx, made, of, resource) {
+        match disks_of(ctx, &decision.status, made, of, resource) {
             Ok(objects) => missing.extend(steps(made, objects)),
             Err(why) => return Next::Wait(why, missing),
         }
@@ -145,6 +146,7 @@ fn steps(made: &TestObjects, wanted: Vec<Value>) -> Vec<Step> {
 /// content that names the same data, and a snapshot that is bound to it. Removing them leaves the data alone.
 fn disks_of(
     ctx: &TestContext,
+    status: &TestFailoverStatus,
     made: &TestObjects,
     of: &VmRef,
     resource: &DRBDResource,
@@ -157,8 +159,9 @@ fn disks_of(
             continue;
         }
         let name = snapshots::name(ctx, resource, volume);
-        let Some(taken) = made.get(SNAPSHOT, &of.namespace, &name) else {
-            return Err(format!("VolumeSnapshot {}/{name} is gone", of.namespace));
+        let source = snapshots::taken(status, of, &name).unwrap_or_default();
+        let Some(taken) = made.get(SNAPSHOT, &of.namespace, &source) else {
+            return Err(format!("VolumeSnapshot {}/{source} is gone", of.namespace));
         };
         let content = ctx
             .seen

@@ -448,14 +448,61 @@ fn snapshots_that_were_not_cut_within_a_hold_are_made_anew() {
     world.settle();
     let late = world.torn;
     assert!(late > 0);
+    let first = snapshot_names(&world);
     world.until(TestPhase::Running);
     assert_eq!(world.torn, late, "all that count were cut within a hold");
-    let deleted = world
-        .steps
-        .iter()
-        .filter(|s| matches!(s, Step::Delete { kind, .. } if kind == SNAPSHOT.kind))
-        .count();
-    assert_eq!(deleted, late);
+    ends_without(&mut world, &first);
+}
+
+fn snapshot_names(world: &World) -> Vec<String> {
+    let all = world.objects(SNAPSHOT).into_iter();
+    all.map(|s| text(s, "/metadata/name").to_owned()).collect()
+}
+
+/// No disk of a running test is from these snapshots, and its end leaves nothing.
+fn ends_without(world: &mut World, failed: &[String]) {
+    let objects = world.objects.values();
+    let handles = objects.filter_map(|o| o["spec"]["source"]["snapshotHandle"].as_str());
+    let good = handles.filter(|handle| !failed.iter().any(|name| handle.ends_with(name.as_str())));
+    assert_eq!(good.count(), 4);
+    world.end();
+    world.left_alone();
+}
+
+#[test]
+fn a_second_attempt_does_not_wait_for_snapshots_that_are_being_deleted() {
+    let mut world = World::new(json!({}));
+    world.cuts = false;
+    while world.objects(SNAPSHOT).is_empty() {
+        world.round(usize::MAX);
+    }
+    let first = snapshot_names(&world);
+    for object in world.objects.values_mut() {
+        object["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+    }
+    world.cuts = true;
+    world.until(TestPhase::Running);
+    world.objects.retain(|(_, _, name), _| !first.contains(name));
+    ends_without(&mut world, &first);
+}
+
+#[test]
+fn snapshots_that_an_earlier_release_has_taken_still_count() {
+    let mut world = World::new(json!({}));
+    while world.objects(SNAPSHOT).is_empty() {
+        world.round(usize::MAX);
+    }
+    let mut taken = Vec::new();
+    for mut snapshot in std::mem::take(&mut world.objects).into_values() {
+        let name = text(&snapshot, "/metadata/name").rsplit_once('-').unwrap().0.to_owned();
+        taken.push(format!("shop/{name}"));
+        snapshot["metadata"]["name"] = json!(name);
+        world.put(snapshot);
+    }
+    world.seen.test.status.as_mut().unwrap().snapshots.clone_from(&taken);
+    world.until(TestPhase::Running);
+    assert_eq!(world.status().snapshots, taken);
+    ends_without(&mut world, &[]);
 }
 
 #[test]
