@@ -63,6 +63,9 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         );
         return ctx.not_protected(decision, condition::VM_NOT_FOUND, message);
     };
+    if super::lost_ports::replace(ctx, decision) {
+        return;
+    }
     staging::create(ctx, decision, epoch);
     let volumes = decision.status.volumes.clone();
     let health = health::of(ctx, &volumes, epoch);

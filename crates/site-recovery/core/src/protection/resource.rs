@@ -295,6 +295,9 @@ fn follow_disks(ctx: &RequestContext, spec: &mut DRBDResourceSpec, which: Which,
     for volume in &status.volumes {
         match spec.volumes.iter_mut().find(|v| v.name == volume.name) {
             Some(live) if staged => {
+                if [ctx.s, ctx.t].iter().all(|side| side.resource.is_absent() || side.options().staged) {
+                    live.port = volume.port;
+                }
                 live.size_bytes = volume.size_bytes;
                 if super::volumes::is_state(volume)
                     && let Some(class) = backing::class_of(ctx, volume, which)

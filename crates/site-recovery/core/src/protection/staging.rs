@@ -103,6 +103,13 @@ pub(super) fn are_prepared(ctx: &RequestContext) -> bool {
     if is_staged(ctx.s) && crate::zone::lvms::obstacle(ctx.zone).is_some() {
         return false;
     }
+    // A check of a port that was replaced since does not count.
+    let assigned = ctx.seen.request.volumes();
+    let mut checked = ctx.resources().flat_map(|r| &r.spec.volumes);
+    let is_outdated = checked.any(|v| assigned.iter().any(|a| a.name == v.name && a.port != v.port));
+    if is_outdated && is_staged(ctx.s) && is_staged(ctx.t) {
+        return false;
+    }
     is_prepared(ctx.source, ctx.s)
         && is_prepared(ctx.target, ctx.t)
         && (!is_staged(ctx.s) || node_storage::faults(ctx, None).is_empty())

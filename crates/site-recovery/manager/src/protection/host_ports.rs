@@ -1,4 +1,4 @@
-//! The ports that pods and programs have on the nodes. No cache has all pods, so they are listed only when a disk gets a port.
+//! The ports that pods and programs have on the nodes. No cache has all pods, so they are listed only while a disk's port can change.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

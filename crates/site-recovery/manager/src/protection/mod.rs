@@ -97,8 +97,9 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
         false => cx.hub.clone(),
     };
     let (mut seen, clusters) = observe::observe(hub, request).await?;
+    let has_lost_port = Box::pin(check_ports(cx, hub, &mut seen, &clusters)).await;
     let mut ports = None;
-    if observe::may_choose_ports(hub, &seen.request) {
+    if has_lost_port || observe::may_choose_ports(hub, &seen.request) {
         ports = Some(cx.ports.lock().await);
         observe::add_others(hub, &mut seen).await?;
     }
@@ -144,6 +145,24 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
     let acted = act::act(hub, &clusters, &seen, metadata, &decision.steps).await;
     hub.record_steps(&acted);
     acted.map(|()| decision.requeue.into())
+}
+
+/// Whether a staged pair needs another port. Only then are the ports of all other VMs added.
+async fn check_ports(cx: &Protection, hub: &Hub, seen: &mut protection::Observed, clusters: &Clusters) -> bool {
+    if !protection::lost_ports::are_checked(seen) {
+        return false;
+    }
+    cx.ports.lock().await.add(hub, seen, clusters).await;
+    if protection::lost_ports::first(seen).is_none() {
+        return false;
+    }
+    for (name, side) in &mut seen.sides {
+        if let Some(cluster) = clusters.get(name) {
+            side.ports = observe::ports(cluster).await;
+        }
+    }
+    cx.ports.lock().await.add(hub, seen, clusters).await;
+    true
 }
 
 /// A replica keeps its ports, so they must be free on its next node.

@@ -469,7 +469,7 @@ async fn migrations(cluster: &ClusterClient, vm: &VmRef) -> Seen<Vec<String>> {
 }
 
 /// Ports of a cluster's DRBDResources, with the holder of each. One that the cache lacks is refused by its webhook and its agent.
-async fn ports(cluster: &ClusterClient) -> Seen<Vec<Arc<Held>>> {
+pub async fn ports(cluster: &ClusterClient) -> Seen<Vec<Arc<Held>>> {
     let all = cluster.cached().view(DRBD_RESOURCE, "").unwatched();
     let all: Seen<Vec<Arc<Binding>>> = all.shared().look_all("").await;
     all.map(|all| all.iter().flat_map(|it| &it.ports).cloned().collect())

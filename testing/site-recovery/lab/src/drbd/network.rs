@@ -18,9 +18,9 @@ impl Network for NodeKernel {
         self.shared.lock().node(&self.place).addresses.clone()
     }
 
-    /// No other program runs on a simulated node.
     fn listening(&self) -> Vec<u16> {
-        Vec::new()
+        let mut state = self.shared.lock();
+        Vec::from_iter(state.node(&self.place).ports.clone())
     }
 
     fn conflict(&self, local: SocketAddr, minor: i32) -> BoxFuture<'_, Option<Conflict>> {
