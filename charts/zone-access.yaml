@@ -163,6 +163,12 @@ rules:
   - apiGroups: ["coordination.k8s.io"]
     resources: ["leases"]
     verbs: ["get", "create", "update"]
+  - apiGroups: ["snapshot.kubevirt.io"]
+    resources: ["virtualmachinesnapshots"]
+    verbs: ["create"]
+  - apiGroups: ["cdi.kubevirt.io"]
+    resources: ["storageprofiles"]
+    verbs: ["list"]
   # OpenShift alone has these: the node agents are privileged.
   - apiGroups: ["security.openshift.io"]
     resources: ["securitycontextconstraints"]

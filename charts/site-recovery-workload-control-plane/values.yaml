@@ -46,7 +46,7 @@ webhook:
   # If empty, every user is treated as the zone manager.
   managerUsers: ""
   managerGroups: ""
-  # The webhook for the manifests of protected VMs. A zone whose credential may not create it turns it off.
+  # The webhooks for the manifests, snapshots and clones of protected VMs. A zone whose credential lacks their permissions turns them off.
   mutating: true
 # Listen address for Prometheus metrics, over HTTP; the port stays 8080. Empty turns them off.
 metrics:

@@ -63,6 +63,51 @@ webhooks:
         resources: ["persistentvolumeclaims"]
         operations: ["UPDATE"]
         scope: Namespaced
+  # Adds a protected VM's replicated disks to its snapshot. Without an answer the snapshot would succeed and lack them.
+  - name: virtualmachinesnapshotcontents.siterecovery.trilio.io
+    failurePolicy: Fail
+    {{- include "site-recovery.webhook" . | nindent 4 }}
+    matchConditions:
+      - name: vm-is-protected
+        expression: >-
+          has(object.spec.source.virtualMachine) && has(object.spec.source.virtualMachine.metadata) &&
+          has(object.spec.source.virtualMachine.metadata.labels) &&
+          'siterecovery.trilio.io/protection-request' in object.spec.source.virtualMachine.metadata.labels
+    clientConfig:
+      caBundle: {{ .Values.webhook.caBundle }}
+      service:
+        name: workload-control-plane
+        namespace: {{ .Release.Namespace }}
+        port: 443
+        path: /snapshotcontents
+    rules:
+      - apiGroups: ["snapshot.kubevirt.io"]
+        apiVersions: ["*"]
+        resources: ["virtualmachinesnapshotcontents"]
+        operations: ["CREATE"]
+        scope: Namespaced
+  # Creates the snapshot for the clone of a protected VM. KubeVirt reports a pending clone only once, unless that write fails.
+  - name: pending.virtualmachineclones.siterecovery.trilio.io
+    failurePolicy: Fail
+    timeoutSeconds: 15
+    sideEffects: NoneOnDryRun
+    admissionReviewVersions: ["v1"]
+    matchConditions:
+      - name: is-pending
+        expression: has(object.status) && !has(object.status.phase) && !has(object.status.snapshotName)
+    clientConfig:
+      caBundle: {{ .Values.webhook.caBundle }}
+      service:
+        name: workload-control-plane
+        namespace: {{ .Release.Namespace }}
+        port: 443
+        path: /pendingclones
+    rules:
+      - apiGroups: ["clone.kubevirt.io"]
+        apiVersions: ["*"]
+        resources: ["virtualmachineclones/status"]
+        operations: ["UPDATE"]
+        scope: Namespaced
   {{- if .Values.webhook.managerUsers }}
   # A GitOps tool may reach a site that returns before this process runs. The manifest would then start a second VM on
   # the backing claims, so a change of the volumes fails closed.

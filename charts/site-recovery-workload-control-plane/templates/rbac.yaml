@@ -39,6 +39,20 @@ rules:
   - apiGroups: ["storage.k8s.io"]
     resources: ["storageclasses"]
     verbs: ["list"]
+  {{- if .Values.webhook.enabled }}
+  {{- if .Values.webhook.mutating }}
+  # Snapshots and clones of protected VMs.
+  - apiGroups: ["snapshot.kubevirt.io"]
+    resources: ["virtualmachinesnapshots"]
+    verbs: ["create"]
+  - apiGroups: ["cdi.kubevirt.io"]
+    resources: ["storageprofiles"]
+    verbs: ["list"]
+  - apiGroups: ["snapshot.storage.k8s.io"]
+    resources: ["volumesnapshotclasses"]
+    verbs: ["list"]
+  {{- end }}
+  {{- end }}
   # Listed to report why a claim is Pending.
   - apiGroups: [""]
     resources: ["events"]

@@ -130,7 +130,7 @@ webhooks:
         resources: ["pods/eviction"]
         operations: ["CREATE"]
         scope: Namespaced
-  # A snapshot of a protected VM holds no disk, and a restore would replace its disks.
+  # A snapshot or clone of a protected VM needs its backing claims, and a restore would replace them.
   - name: virtualmachinesnapshots.siterecovery.trilio.io
     failurePolicy: Ignore
     timeoutSeconds: 5
@@ -154,6 +154,11 @@ webhooks:
       - apiGroups: ["snapshot.kubevirt.io"]
         apiVersions: ["*"]
         resources: ["virtualmachinesnapshots", "virtualmachinerestores"]
+        operations: ["CREATE"]
+        scope: Namespaced
+      - apiGroups: ["clone.kubevirt.io"]
+        apiVersions: ["*"]
+        resources: ["virtualmachineclones"]
         operations: ["CREATE"]
         scope: Namespaced
   # A backing claim is its owner's and carries no mark of ours. So all are asked about, with a short timeout.

@@ -6,6 +6,9 @@ farshore_common::kinds! {
     VM = "kubevirt.io/v1" "VirtualMachine" "virtualmachines";
     INSTANCE = "kubevirt.io/v1" "VirtualMachineInstance" "virtualmachineinstances";
     MIGRATION = "kubevirt.io/v1" "VirtualMachineInstanceMigration" "virtualmachineinstancemigrations";
+    VM_SNAPSHOT = "snapshot.kubevirt.io/v1beta1" "VirtualMachineSnapshot" "virtualmachinesnapshots";
+    SNAPSHOT_CLASS = "snapshot.storage.k8s.io/v1" "VolumeSnapshotClass" "volumesnapshotclasses";
+    STORAGE_PROFILE = "cdi.kubevirt.io/v1beta1" "StorageProfile" "storageprofiles";
     DRBD_RESOURCE = "siterecovery.trilio.io/v1alpha1" "DRBDResource" "drbdresources";
     POLICY = "siterecovery.trilio.io/v1alpha1" "DRBDReplicationPolicy" "drbdreplicationpolicies";
 }

@@ -1,6 +1,8 @@
 //! The admission webhooks of a workload cluster: what each verdict of `farshore_site_recovery_core::admission` depends
 //! on is read here, live, and nothing else. Only the search for a port or a claim among all DRBDResources uses the cache.
 
+mod snapshots;
+
 use std::sync::Arc;
 
 use farshore_common::{Seen, object};
@@ -11,7 +13,7 @@ use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
 use farshore_site_recovery_core::admission::{
     Asked, Change, OwnIdentities, Requester, Subjects, Verdict, claim, deletion, drbd_resource,
-    manifest, migration, snapshot, unasked, virtual_machine,
+    manifest, migration, unasked, virtual_machine,
 };
 use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::kinds::VM;
@@ -57,14 +59,18 @@ pub fn webhooks(frame: &Frame) -> Webhooks {
         }};
     }
     let manifests = with!(apply_manifest);
+    let contents = with!(snapshots::complete);
+    let clones = with!(snapshots::begin_clone);
     Webhooks::new()
+        .mutating("/snapshotcontents", move |asked: Asked<Value>, _| contents(asked))
+        .mutating("/pendingclones", move |asked: Asked<Value>, _| clones(asked))
         .mutating("/virtualmachinemanifests", move |asked: Asked<Value>, _| {
             manifests(asked)
         })
         .on("/drbdresources", with!(resource))
         .on("/virtualmachines", with!(machine))
         .on("/virtualmachineinstancemigrations", with!(migrate))
-        .on("/virtualmachinesnapshots", with!(snapshot))
+        .on("/virtualmachinesnapshots", with!(snapshots::judge))
         .on("/persistentvolumeclaims", with!(delete_claim))
         .on("/claimsizes", with!(resize_claim))
         .on("/claimusers", with!(use_claim))
@@ -233,14 +239,6 @@ async fn machine(look: &Look, asked: Asked<Value>) -> Verdict {
             stopped_group,
         },
     )
-}
-
-async fn snapshot(look: &Look, asked: Asked<Value>) -> Verdict {
-    let Some((namespace, name)) = snapshot::subject(&asked) else {
-        return Verdict::default();
-    };
-    let (vm, resource) = look.with_resource(namespace, name).await;
-    snapshot::judge(&asked, &vm, &resource)
 }
 
 async fn delete_claim(look: &Look, asked: Asked<Value>) -> Verdict {

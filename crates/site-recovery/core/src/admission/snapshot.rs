@@ -1,30 +1,40 @@
-//! KubeVirt's snapshots and restores of a protected VM. It runs from local volumes of DRBD, which no CSI driver can snapshot.
+//! KubeVirt's snapshots, clones and restores of a protected VM. No CSI driver can snapshot a frontend, so KubeVirt leaves those
+//! disks out. The primary's backing claims hold the same bytes, because DRBD's metadata is external, and take their place.
 
-use farshore_common::Seen;
-use farshore_common::object::namespace;
-use farshore_site_recovery_api::DRBDResource;
-use serde_json::Value;
+mod backing;
+
+pub use backing::{Facts, Storage};
+use backing::{Disk, Obstacle};
+use farshore_common::object::{self, items, namespace, text};
+use serde_json::{Value, json};
 
 use super::virtual_machine::Protection;
-use super::{Asked, Change, Denial, Verdict};
+use super::{Asked, Change, Denial, Reason, Reviewed, Verdict, verdict};
+use crate::drbd::options::{Options, Origin};
+use crate::kinds::VM_SNAPSHOT;
+use crate::protection::blueprint::OUR_PREFIX;
+use crate::protection::copy;
 
-/// Namespace and name of the VM that a new VirtualMachineSnapshot or VirtualMachineRestore is about.
+/// Namespace and name of the VM that a snapshot, its content, a clone or a restore is about.
 pub fn subject(asked: &Asked<Value>) -> Option<(&str, &str)> {
-    let Change::Create { new } = &asked.change else {
+    let (Change::Create { new } | Change::Update { new, .. }) = &asked.change else {
         return None;
     };
     let named = new["spec"].get("source").or(new["spec"].get("target"))?;
-    let name = named["name"].as_str().filter(|name| !name.is_empty())?;
-    (named["kind"] == "VirtualMachine").then_some((namespace(new), name))
+    let name = match named["kind"] == "VirtualMachine" {
+        true => text(&named["name"]),
+        false => object::name(&named["virtualMachine"]),
+    };
+    (!name.is_empty()).then_some((namespace(new), name))
 }
 
-/// Answers, given that VM and its DRBDResource.
-pub fn judge(asked: &Asked<Value>, vm: &Seen<Value>, resource: &Seen<DRBDResource>) -> Verdict {
+/// Answers for a new snapshot, clone or restore.
+pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
     let (Some((namespace, name)), Change::Create { new }) = (subject(asked), &asked.change) else {
         return Verdict::default();
     };
     let title = format!("VirtualMachine {namespace}/{name}");
-    let warning = match Protection::of(vm.present(), resource) {
+    let warning = match Protection::of(facts.vm.present(), &facts.resource) {
         Protection::No => return Verdict::default(),
         Protection::Unknown(why) => format!(
             "cannot check whether {title} is protected by Site Recovery ({why}); this is allowed unchecked"
@@ -33,11 +43,93 @@ pub fn judge(asked: &Asked<Value>, vm: &Seen<Value>, resource: &Seen<DRBDResourc
             let message = format!(
                 "{title} is protected by Site Recovery: a restore would replace its replicated disks. Unprotect it first, or restore to a VM of another name"
             );
-            return super::verdict(Err(Denial::forbidden("spec.target", message)), Vec::new());
+            return verdict(Err(Denial::forbidden("spec.target", message)), Vec::new());
         }
-        Protection::Yes => format!(
-            "{title} is protected by Site Recovery: the snapshot holds none of its replicated disks. Back up from inside the guest"
-        ),
+        Protection::Yes => match facts.disks() {
+            Err(why) if new["kind"] == "VirtualMachineClone" => return refuse(&why),
+            Err(why) => format!("the snapshot holds no replicated disk of {title}: {why}"),
+            Ok(_) if has_state(facts) => {
+                format!("{title} is protected by Site Recovery: the snapshot lacks its TPM and EFI state. Do not use a VirtualMachineRestore; restore its VolumeSnapshots as claims")
+            }
+            Ok(_) => return Verdict::default(),
+        },
     };
-    super::verdict(Ok(()), vec![warning])
+    verdict(Ok(()), vec![warning])
+}
+
+fn has_state(facts: &Facts) -> bool {
+    let options = facts.resource.present().map(Options::of).unwrap_or_default();
+    let mut all = options.volumes.values();
+    all.any(|volume| matches!(volume.origin, Some(Origin::State { .. })))
+}
+
+fn refuse(why: &Obstacle) -> Verdict {
+    let reason = match why {
+        Obstacle::Unknown(_) => Reason::Unavailable,
+        _ => Reason::Forbidden,
+    };
+    let message = format!("Site Recovery cannot copy the VM's replicated disks: {why}");
+    verdict(Err(Denial::new(reason, "spec.source", message)), Vec::new())
+}
+
+/// The disks for a write of KubeVirt, or the answer if there are none. KubeVirt repeats a write that is refused.
+fn disks(facts: &Facts) -> Result<Vec<Disk<'_>>, Verdict> {
+    match facts.disks() {
+        Ok(all) if !all.is_empty() => Ok(all),
+        Err(why @ Obstacle::Unknown(_)) => Err(refuse(&why)),
+        _ => Err(Verdict::default()),
+    }
+}
+
+/// The JSON patch that makes a new VirtualMachineSnapshotContent that of an ordinary VM on the backing claims.
+pub fn complete(content: &Value, facts: &Facts) -> Result<Vec<Value>, Verdict> {
+    let mut machine = content["spec"]["source"]["virtualMachine"].clone();
+    let mut backups = Vec::from_iter(items(&content["spec"]["volumeBackups"]).cloned());
+    let (disks, volumes) = (disks(facts)?, machine.pointer_mut("/spec/template/spec/volumes"));
+    for volume in volumes.and_then(Value::as_array_mut).into_iter().flatten() {
+        let claim = &volume["persistentVolumeClaim"]["claimName"];
+        let Some(disk) = disks.iter().find(|disk| *claim == disk.frontend) else {
+            continue;
+        };
+        volume["persistentVolumeClaim"]["claimName"] = json!(object::name(disk.claim));
+        backups.retain(|backup| backup["volumeName"] != volume["name"]);
+        backups.push(backup(content, text(&volume["name"]), disk.claim));
+    }
+    copy::release(&mut machine);
+    Ok(vec![
+        json!({"op": "add", "path": "/spec/source/virtualMachine", "value": machine}),
+        json!({"op": "add", "path": "/spec/volumeBackups", "value": backups}),
+    ])
+}
+
+/// A restored claim gets these labels and annotations. With ours, it would count as a replica.
+fn backup(content: &Value, volume: &str, claim: &Value) -> Value {
+    let mut metadata = json!({"name": object::name(claim), "namespace": namespace(claim)});
+    for map in ["labels", "annotations"] {
+        let mut all = claim["metadata"][map].as_object().cloned().unwrap_or_default();
+        all.retain(|key, _| !key.starts_with(OUR_PREFIX));
+        metadata[map] = Value::Object(all);
+    }
+    json!({
+        "volumeName": volume,
+        "volumeSnapshotName": format!("{}-{volume}", object::name(content)),
+        "persistentVolumeClaim": {"metadata": metadata, "spec": claim["spec"]},
+    })
+}
+
+/// The VirtualMachineSnapshot for a pending clone. KubeVirt creates none for a VM on frontends, but goes on with one that the
+/// clone's status names, and deletes it afterwards.
+pub fn for_clone(clone: &Value, facts: &Facts) -> Result<Value, Verdict> {
+    disks(facts)?;
+    if clone.is_leaving() {
+        return Err(Verdict::default());
+    }
+    let (name, uid) = (object::name(clone), object::uid(clone));
+    Ok(VM_SNAPSHOT.manifest(json!({
+        "metadata": {
+            "name": format!("tmp-snapshot-{uid}"), "namespace": namespace(clone),
+            "ownerReferences": [{"apiVersion": clone["apiVersion"], "kind": clone["kind"], "name": name, "uid": uid, "controller": true}],
+        },
+        "spec": {"source": {"apiGroup": "kubevirt.io", "kind": "VirtualMachine", "name": clone["spec"]["source"]["name"]}},
+    })))
 }

@@ -10,7 +10,7 @@ use crate::placement::HOSTNAME;
 use crate::vm;
 
 /// The beginning of our labels and annotations.
-pub(super) const OUR_PREFIX: &str = "siterecovery.trilio.io/";
+pub(crate) const OUR_PREFIX: &str = "siterecovery.trilio.io/";
 /// Annotations that describe the object on one cluster, by their beginning.
 const LOCAL_ANNOTATIONS: [&str; 9] = [
     "kubectl.kubernetes.io/",

@@ -29,6 +29,7 @@ mod join_checks;
 mod leave;
 mod lost_node;
 mod lost_site;
+pub mod lost_ports;
 mod namespace;
 mod node_storage;
 mod nodes;
@@ -90,7 +91,7 @@ use crate::needs::Need;
 pub const STANDBY_NODE_LOST: &str = "StandbyNodeLost";
 /// What every VM loses while it is protected. Admission and the CLI warn of it beforehand.
 pub const SIDE_EFFECTS: [&str; 2] = [
-    "VirtualMachineSnapshots of a protected VM hold none of its replicated disks",
+    "a VirtualMachineSnapshot cannot be restored over a protected VM, and lacks its TPM and EFI state",
     "a protected VM cannot live-migrate: adding CPU or memory and updating its virt-launcher and QEMU need a restart, and with evictionStrategy LiveMigrate the alert VMCannotBeEvicted fires",
 ];
 /// Pause while something moves; changes on either cluster are also watched.

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 /// The resource of the anchors' priority.
 pub const PRIORITY_CLASSES: &str = "priorityclasses";
-/// The resource of the webhook for the manifests of VMs.
-pub const MUTATING_WEBHOOKS: &str = "mutatingwebhookconfigurations";
+/// The resources that the sites' mutating webhooks need.
+pub const MUTATING_WEBHOOKS: [&str; 3] = ["mutatingwebhookconfigurations", "storageprofiles", "virtualmachinesnapshots"];
 
 /// One verb on one resource, in all namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -51,7 +51,7 @@ impl Permission {
             (PRIORITY_CLASSES, _, "get") => "checking a VM's PriorityClass",
             (PRIORITY_CLASSES, ..) => "the PriorityClass that protects anchor pods from preemption",
             ("controllerrevisions", ..) => "copying a VM's instance type revision",
-            (MUTATING_WEBHOOKS, ..) => "applying and copying a protected VM's manifest",
+            (resource, ..) if MUTATING_WEBHOOKS.contains(&resource) => "GitOps, snapshots and clones of protected VMs",
             ("lvmclusters", ..) => "checking that LVMS takes no protected disk",
             _ => return None,
         })

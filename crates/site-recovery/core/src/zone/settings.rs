@@ -97,7 +97,7 @@ pub fn values(observed: &Observed, cluster: &Cluster) -> Value {
             .iter()
             .all(|p| p.resource != resource)
     };
-    if !may_create(MUTATING_WEBHOOKS) {
+    if !MUTATING_WEBHOOKS.into_iter().all(may_create) {
         values["webhook"]["mutating"] = json!(false);
     }
     let class = anchor

@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use farshore_common::Seen;
-use farshore_common::kind::{Kind, kind};
 use farshore_common::object::text;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, TestFailover, VmRef};
-use farshore_site_recovery_core::kinds::VM;
+use farshore_site_recovery_core::kinds::{SNAPSHOT_CLASS, VM};
 use farshore_site_recovery_core::test_failover::objects::{
     CONTENT, KINDS, NAMESPACE, SNAPSHOT, TestObjects, selector,
 };
@@ -21,12 +20,6 @@ use serde_json::Value;
 
 use crate::hub::Hub;
 use crate::reads::{OF_REQUEST, failovers, requests};
-
-const SNAPSHOT_CLASS: Kind = kind(
-    SNAPSHOT.api_version,
-    "VolumeSnapshotClass",
-    "volumesnapshotclasses",
-);
 
 /// Also returns the test's cluster, if the zone has it.
 pub(super) async fn observe(

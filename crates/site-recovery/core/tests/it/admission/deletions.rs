@@ -2,7 +2,7 @@
 
 use farshore_common::Seen;
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_core::admission::{Verdict, claim, deletion, snapshot};
+use farshore_site_recovery_core::admission::{Verdict, claim, deletion};
 use serde_json::{Value, json};
 
 use super::could_not_read;
@@ -128,33 +128,4 @@ fn nothing_writes_below_drbd_once_the_vm_has_switched() {
     );
     let stopped = update(&machine(), |vm| vm["spec"]["runStrategy"] = json!("Halted"));
     assert_eq!(claim::taken(&stopped), None);
-}
-
-#[test]
-fn a_snapshot_is_warned_and_a_restore_refused() {
-    let judge = |kind: &str, field: &str, vm: Value| {
-        let spec = json!({field: {"kind": "VirtualMachine", "name": "db01"}});
-        let asked = create(&json!({"kind": kind, "metadata": {"namespace": "shop"}, "spec": spec}));
-        snapshot::judge(&asked, &Seen::Present(vm), &Seen::Absent)
-    };
-    let warned = judge("VirtualMachineSnapshot", "source", protected_machine());
-    assert!(
-        warned.is_allowed() && warned.warnings[0].contains("holds none of its replicated disks")
-    );
-    assert!(
-        said(&judge(
-            "VirtualMachineRestore",
-            "target",
-            protected_machine()
-        ))
-        .contains("Unprotect it first")
-    );
-    assert_eq!(
-        judge("VirtualMachineSnapshot", "source", machine()),
-        Verdict::default()
-    );
-    assert_eq!(
-        judge("VirtualMachineRestore", "target", machine()),
-        Verdict::default()
-    );
 }

@@ -2,6 +2,7 @@
 //! allowed, facts that could not be read, those who are let through and objects on their way out; and what
 //! holds for every answer.
 
+mod clones;
 mod deletions;
 mod failovers;
 mod groups;

@@ -9,6 +9,7 @@ mod agents;
 mod bad_input;
 mod blocked;
 mod check_first;
+mod clones;
 mod conflicts;
 mod contracts;
 mod deletions;

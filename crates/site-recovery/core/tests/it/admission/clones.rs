@@ -1,0 +1,95 @@
+//! KubeVirt's snapshots, clones and restores of a protected VM.
+
+use farshore_common::Seen;
+use farshore_site_recovery_core::admission::snapshot::{self, Facts, Storage};
+use farshore_site_recovery_core::admission::{Reason, Verdict};
+use serde_json::{Value, json};
+
+use super::world::*;
+
+fn facts(role: &str, disk: &str, change: fn(&mut Storage)) -> Facts {
+    let mut resource = resource(role, &[7000, 7001]);
+    let status = json!({"role": role, "roleEpoch": 3, "diskState": disk});
+    resource.status = serde_json::from_value(status).unwrap();
+    let claim = |name: &str| {
+        json!({
+            "metadata": {"name": name, "labels": {"app": "db", "siterecovery.trilio.io/zone": "metro1"}},
+            "spec": {"storageClassName": "block"}, "status": {"phase": "Bound"},
+        })
+    };
+    let mut storage = Storage {
+        claims: vec![claim("root"), claim("data")],
+        classes: vec![json!({"metadata": {"name": "block"}, "provisioner": "lvm"})],
+        profiles: Vec::new(),
+        snapshot_classes: vec![json!({"driver": "lvm"})],
+    };
+    change(&mut storage);
+    Facts { vm: Seen::Present(protected_machine()), resource: Seen::Present(resource), storage: Ok(storage) }
+}
+
+fn primary(change: fn(&mut Storage)) -> Facts {
+    facts("Primary", "UpToDate", change)
+}
+
+fn judge(kind: &str, facts: &Facts) -> Verdict {
+    let field = if kind == "Restore" { "target" } else { "source" };
+    let spec = json!({field: {"kind": "VirtualMachine", "name": "db01"}});
+    let new = json!({"kind": format!("VirtualMachine{kind}"), "metadata": {"namespace": "shop"}, "spec": spec});
+    snapshot::judge(&create(&new), facts)
+}
+
+fn complete(facts: &Facts) -> Result<Vec<Value>, Verdict> {
+    let spec = json!({"source": {"virtualMachine": protected_machine()}, "volumeBackups": [{"volumeName": "plain"}]});
+    snapshot::complete(&json!({"metadata": {"name": "c"}, "spec": spec}), facts)
+}
+
+#[test]
+fn a_snapshot_holds_an_ordinary_vm_on_the_backing_claims() {
+    let facts = primary(|_| {});
+    assert_eq!(judge("Snapshot", &facts), Verdict::default());
+    assert_eq!(judge("Clone", &facts), Verdict::default());
+    assert!(!judge("Restore", &facts).is_allowed());
+    let patch = complete(&facts).unwrap();
+    let text = json!(patch).to_string();
+    for mark in ["siterecovery", "-drbd", "hostname"] {
+        assert!(!text.contains(mark), "{text}");
+    }
+    let backups = &patch[1]["value"];
+    assert_eq!(backups[0]["volumeName"], "plain");
+    for (at, name) in [(1_usize, "root"), (2, "data")] {
+        let claim = &backups[at]["persistentVolumeClaim"]["metadata"];
+        assert_eq!(claim["name"], name);
+        assert_eq!(claim["labels"], json!({"app": "db"}));
+    }
+}
+
+#[test]
+fn disks_that_are_stale_or_have_no_snapshot_class_are_not_copied() {
+    for facts in [
+        facts("Secondary", "UpToDate", |_| {}),
+        facts("Primary", "Diskless", |_| {}),
+        primary(|s| s.claims.truncate(1)),
+        primary(|s| s.classes.clear()),
+        primary(|s| s.snapshot_classes.clear()),
+        primary(|s| s.snapshot_classes.push(json!({"driver": "lvm"}))),
+        primary(|s| s.profiles.push(json!({"metadata": {"name": "block"}, "status": {"snapshotClass": "gone"}}))),
+    ] {
+        assert_eq!(judge("Clone", &facts).refusal.unwrap().reason, Reason::Forbidden);
+        let warned = judge("Snapshot", &facts);
+        assert!(warned.is_allowed() && warned.warnings.len() == 1);
+        assert_eq!(complete(&facts), Err(Verdict::default()));
+    }
+}
+
+#[test]
+fn a_failed_read_holds_up_only_the_snapshot_of_a_protected_vm() {
+    let mut facts = primary(|_| {});
+    facts.storage = Err("timed out".into());
+    let refusal = complete(&facts).unwrap_err().refusal.unwrap();
+    assert_eq!(refusal.reason, Reason::Unavailable);
+    (facts.vm, facts.resource) = (Seen::Present(machine()), Seen::Absent);
+    for kind in ["Snapshot", "Clone", "Restore"] {
+        assert_eq!(judge(kind, &facts), Verdict::default());
+    }
+    assert_eq!(snapshot::for_clone(&json!({}), &facts), Err(Verdict::default()));
+}

@@ -1,0 +1,79 @@
+//! The webhooks for KubeVirt's snapshots, clones and restores.
+
+use farshore_common::kind::{Kind, PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS};
+use farshore_common::{Cause, Seen, object};
+use farshore_runtime::webhook::Mutation;
+use farshore_site_recovery_core::admission::snapshot::{self, Facts, Storage};
+use farshore_site_recovery_core::admission::{Asked, Change, Reason, Refusal, Verdict};
+use farshore_site_recovery_core::kinds::{SNAPSHOT_CLASS, STORAGE_PROFILE, VM_SNAPSHOT};
+use serde_json::{Value, json};
+
+use super::Look;
+
+pub(super) async fn judge(look: &Look, asked: Asked<Value>) -> Verdict {
+    let facts = facts(look, &asked).await;
+    snapshot::judge(&asked, &facts)
+}
+
+pub(super) async fn complete(look: &Look, asked: Asked<Value>) -> Mutation {
+    let Change::Create { new } = &asked.change else {
+        return Mutation::default();
+    };
+    match snapshot::complete(new, &facts(look, &asked).await) {
+        Ok(patch) => (Verdict::default(), patch),
+        Err(verdict) => (verdict, Vec::new()),
+    }
+}
+
+/// The only webhook that writes. The snapshot has a fixed name and belongs to the clone, so the request may fail or be repeated.
+pub(super) async fn begin_clone(look: &Look, asked: Asked<Value>) -> Mutation {
+    let (Change::Update { new, .. }, false) = (&asked.change, asked.dry_run) else {
+        return Mutation::default();
+    };
+    let manifest = match snapshot::for_clone(new, &facts(look, &asked).await) {
+        Ok(manifest) => manifest,
+        Err(verdict) => return (verdict, Vec::new()),
+    };
+    let snapshots = look.frame.local::<Value>(VM_SNAPSHOT, object::namespace(new));
+    if let Err(error) = snapshots.create(&manifest).await {
+        let refusal = Some(Refusal {
+            reason: Reason::Unavailable,
+            message: format!("cannot create the clone's snapshot: {error}"),
+            field: None,
+        });
+        return (Verdict { refusal, warnings: Vec::new() }, Vec::new());
+    }
+    let patch = json!({"op": "add", "path": "/status/snapshotName", "value": object::name(&manifest)});
+    (Verdict::default(), vec![patch])
+}
+
+async fn facts(look: &Look, asked: &Asked<Value>) -> Facts {
+    let mut facts = Facts { vm: Seen::Absent, resource: Seen::Absent, storage: Ok(Storage::default()) };
+    if let Some((namespace, name)) = snapshot::subject(asked) {
+        (facts.vm, facts.resource) = look.with_resource(namespace, name).await;
+        if let Some(resource) = facts.resource.present() {
+            let claims = Vec::from_iter(resource.spec.all_volumes().map(|v| v.pvc_name.clone()));
+            facts.storage = storage(look, namespace, &claims).await;
+        }
+    }
+    facts
+}
+
+async fn storage(look: &Look, namespace: &str, names: &[String]) -> Result<Storage, Cause> {
+    let of_namespace = look.frame.local::<Value>(PERSISTENT_VOLUME_CLAIM, namespace);
+    let mut claims = Vec::new();
+    for name in names {
+        claims.extend(of_namespace.look(name).await.known()?);
+    }
+    Ok(Storage {
+        claims,
+        classes: all(look, STORAGE_CLASS).await?,
+        profiles: all(look, STORAGE_PROFILE).await?,
+        snapshot_classes: all(look, SNAPSHOT_CLASS).await?,
+    })
+}
+
+async fn all(look: &Look, kind: Kind) -> Result<Vec<Value>, Cause> {
+    let found = look.frame.local::<Value>(kind, "").look_if_served("").await;
+    Ok(found.known()?.unwrap_or_default())
+}
