@@ -53,3 +53,9 @@ pub fn by_cause(found: impl IntoIterator<Item = (impl Display, String)>) -> Stri
 pub fn without_command(message: &str) -> &str {
     farshore_common::problem::split_command(message).0
 }
+
+/// How a deletion goes on without a cluster.
+pub(crate) fn if_destroyed(cluster: &str) -> String {
+    let annotation = farshore_site_recovery_api::meta::annotations::ABANDON_STANDBY;
+    format!("Only if {cluster} is destroyed, set the annotation {annotation} to \"{cluster}\"")
+}

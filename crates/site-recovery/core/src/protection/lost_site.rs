@@ -30,7 +30,7 @@ pub(super) fn advice(ctx: &RequestContext, cluster: &str) -> String {
     if cluster == ctx.source || ctx.t.vm.unknown().is_none() {
         return String::new();
     }
-    format!("Only if {cluster} is destroyed, set the annotation {ABANDON_STANDBY} to \"{cluster}\"")
+    crate::message::if_destroyed(cluster)
 }
 
 /// Why the standby cannot be abandoned: it is alive, or it may have data that the source lacks.

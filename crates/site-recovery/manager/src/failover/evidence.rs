@@ -49,6 +49,7 @@ pub fn of(seen: &Observed, before: &FailoverRequestStatus, decision: &Decision) 
     };
     // Until then it decides whether the source is out of the way, and what data is at risk.
     let has_flipped = conditions::is_true(&decision.status.conditions, ROLES_FLIPPED);
+    let never_flipped = conditions::get(&before.conditions, ROLES_FLIPPED).is_none();
     let is_planned = !unplanned::is(seen);
     let [from, to] = [before, &decision.status].map(|s| s.state.unwrap_or(S::Pending));
     match (from, to) {
@@ -56,6 +57,10 @@ pub fn of(seen: &Observed, before: &FailoverRequestStatus, decision: &Decision) 
         (S::Pending, S::Pending) | (S::Pending | S::Validating, S::Validating) => Evidence::NONE,
         (S::StoppingOnSource, S::StoppingOnSource) if steps.is_empty() && same_facts() => {
             Evidence::NONE
+        }
+        // Every role is the source's, so the target has no say, and may be the slow site that caused the rollback.
+        (_, S::RollingBack) if is_planned && !seen.any_flipped() && (from == S::RollingBack || never_flipped) => {
+            Evidence::OWN | LOCK | GROUP | SOURCE_MIRROR
         }
         // Primary carries the epoch that it answers, and the site checks the disks before it starts a VM.
         (S::PromotingTarget, S::PromotingTarget | S::StartingOnTarget)

@@ -141,6 +141,12 @@ pub(super) async fn observe(
     let source = clusters.iter().find(|c| c.name != target_name);
     if let (Some(source), Some(target)) = (source, target) {
         seen.source.cluster = source.name.clone();
+        let state = seen.request.status.as_ref().and_then(|s| s.state);
+        let restarts_source = state == Some(FailoverState::RollingBack) && !seen.any_flipped();
+        let hub = &match restarts_source && !unplanned::is(&seen) {
+            true => hub.with(|frame| frame.needing_only(&source.name)),
+            false => hub.clone(),
+        };
         // A request that waits for another's lock has no business on the clusters yet.
         if !matches!(
             lock::observed_state(&seen, hub.now()),

@@ -30,8 +30,12 @@ pub async fn run(
                 .set_finalizer(group, finalizers::GROUP_CLEANUP, wanted)
                 .await
         }
-        Step::ClearInterrupted => {
-            let patch = json!({"metadata": {"annotations": {annotations::INTERRUPTED: null}}});
+        Step::ClearInterrupted | Step::ClearAbandon => {
+            let key = match step {
+                Step::ClearAbandon => annotations::ABANDON_STANDBY,
+                _ => annotations::INTERRUPTED,
+            };
+            let patch = json!({"metadata": {"annotations": {key: null}}});
             hub.beside(&seen.group).patch(group, patch).await
         }
         Step::CreateMirror { cluster, mirror } => {

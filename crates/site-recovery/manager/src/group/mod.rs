@@ -13,7 +13,7 @@ use farshore_site_recovery_api::conditions::group::FAILOVER_IN_PROGRESS;
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::{ProtectionGroup, names};
 use farshore_site_recovery_core::failover::lock::is_held;
-use farshore_site_recovery_core::group::hub::{Step, decide};
+use farshore_site_recovery_core::group::hub::{Step, decide, start};
 use farshore_site_recovery_core::group::is_mirror;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;
@@ -48,13 +48,18 @@ async fn reconcile(hub: &Hub, group: ProtectionGroup) -> Result<Requeue, Reconci
     if is_mirror(&group) {
         return Ok(Requeue::Change);
     }
+    let hub = &match start::due_on(&group) {
+        Some(active) => hub.with(|frame| frame.needing_only(active)),
+        None => hub.clone(),
+    };
     let (seen, clusters) = observe::observe(hub, group).await?;
-    let decision = decide(&seen, hub.now());
+    let mut decision = decide(&seen, hub.now());
+    start::defer_others(&seen, &mut decision.steps);
     // The status only informs. A mirror's patch carries its resourceVersion, and one of its spec must not undo what a
     // failover has told it.
     let of_step = |step: &Step| match step {
         Step::PatchMirror { patch, .. } if patch.get("spec").is_none() => Evidence::NONE,
-        Step::PatchMirror { .. } => Evidence::OWN | observe::MIRRORS_AND_LOCK,
+        Step::PatchMirror { cluster, .. } => Evidence::OWN | observe::mirror_on(&clusters, cluster) | observe::LOCK,
         _ => Evidence::ALL,
     };
     let steps = decision.steps.iter().map(of_step);

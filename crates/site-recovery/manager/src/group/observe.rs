@@ -12,7 +12,13 @@ use kube::ResourceExt;
 use crate::hub::{Clusters, Hub};
 use crate::reads::{OF_REQUEST, failovers, groups_near, requests};
 
-pub const MIRRORS_AND_LOCK: Evidence = Evidence::numbered(0);
+pub const LOCK: Evidence = Evidence::numbered(0);
+
+/// The mirror on one of the two clusters.
+pub fn mirror_on(clusters: &Clusters, cluster: &str) -> Evidence {
+    let is_first = clusters.keys().next().is_some_and(|first| first == cluster);
+    Evidence::numbered(1 + u32::from(is_first))
+}
 
 pub async fn observe(
     hub: &Hub,
@@ -24,7 +30,7 @@ pub async fn observe(
     let mirrors = Vec::from_iter(
         clusters
             .values()
-            .map(|cluster| hub.mirrors(cluster).evidence(MIRRORS_AND_LOCK)),
+            .map(|cluster| hub.mirrors(cluster).evidence(mirror_on(&clusters, &cluster.name))),
     );
     let mirrors = join_all(mirrors.iter().map(|mirrors| mirrors.look(&name))).await;
     // If the hub's own site has lost its claim, nothing records where its mirrors are.
@@ -38,7 +44,7 @@ pub async fn observe(
         });
     let mirrors = Vec::from_iter(mirrors);
     let leases = hub.objects().wake_on(&["/spec/holderIdentity"]);
-    let leases = leases.evidence(MIRRORS_AND_LOCK);
+    let leases = leases.evidence(LOCK);
     let lease = leases.get(&names::failover_lock(&name)).await?;
     let failovers = failovers(hub, &name, lease.as_ref()).await?;
     let requests = requests(hub, &group, OF_REQUEST).await?;

@@ -9,6 +9,7 @@ mod adoption;
 mod members;
 mod mirrors;
 mod report;
+pub mod start;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -75,6 +76,8 @@ pub enum Step {
     RemoveFinalizer,
     /// Removes the mark of an interrupted failover, so that a later stop counts as the owner's.
     ClearInterrupted,
+    /// Removes an `abandon-standby` that does not apply, or a short outage during a later deletion would leave a mirror behind.
+    ClearAbandon,
     /// Creates the mirror of a cluster, and its namespace if that is absent.
     CreateMirror {
         /// Where.
@@ -151,6 +154,14 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
             {
                 hub.decision.steps.push(Step::ClearInterrupted);
             }
+            if !hub.abandoned().is_empty() {
+                hub.decision.steps.push(Step::ClearAbandon);
+                let message = format!(
+                    "Removed the annotation {}: it applies only while this group is being deleted.",
+                    annotations::ABANDON_STANDBY
+                );
+                hub.decision.notes.push(Note::normal("AbandonStandbyForgotten", message));
+            }
             hub.keep();
         }
     }
@@ -222,6 +233,11 @@ impl<'a> Hub<'a> {
         meta::namespace(&self.seen.group.metadata)
     }
 
+    /// The cluster that the user has declared destroyed, or nothing.
+    fn abandoned(&self) -> &'a str {
+        meta::annotation(&self.seen.group.metadata, annotations::ABANDON_STANDBY)
+    }
+
     /// Removes the mirrors, never a VM.
     fn clean_up(&mut self) {
         self.decision.requeue = Some(WAITING);
@@ -244,7 +260,7 @@ impl<'a> Hub<'a> {
             return self.not_ready(FAILOVER_ACTIVE, told);
         }
         const DELETING: &str = "Deleting the mirrors of the group";
-        let mut left = Vec::new();
+        let (mut left, mut abandoned) = (Vec::new(), None);
         for (cluster, mirror) in &self.seen.mirrors {
             match mirror {
                 Seen::Present(mirror) => {
@@ -257,18 +273,27 @@ impl<'a> Hub<'a> {
                         ObjectRef::new("ProtectionGroup", self.namespace(), self.name).on(cluster);
                     left.push(Problem::new(DELETING, Cause::of(mirror, "still exists")));
                 }
+                Seen::Unknown(_) if cluster == self.abandoned() => {
+                    let message = format!(
+                        "Cluster {cluster} was not cleaned up. If it returns, delete ProtectionGroup {} there.",
+                        self.name
+                    );
+                    abandoned = Some(Note::warning("StandbyAbandoned", message));
+                }
                 Seen::Unknown(why) => {
                     let zone = self
                         .seen
                         .zone
                         .as_ref()
                         .map_or("ZONE", |z| meta::name(&z.metadata));
-                    left.insert(0, access::unreachable(zone, cluster, why).problem(DELETING));
+                    let problem = access::unreachable(zone, cluster, why).problem(DELETING);
+                    left.insert(0, problem.advise(message::if_destroyed(cluster)));
                 }
                 Seen::Absent => {}
             }
         }
         let Some(problem) = left.into_iter().next() else {
+            self.decision.notes.extend(abandoned);
             return self.decision.steps.push(Step::RemoveFinalizer);
         };
         self.decision.requeue = Some(MOVING);

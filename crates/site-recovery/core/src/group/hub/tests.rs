@@ -115,7 +115,7 @@ fn after(seen: &Observed, decision: &Decision) -> Observed {
                 live.spec.rpo_objective_seconds =
                     patch["spec"]["rpoObjectiveSeconds"].as_i64().unwrap();
             }
-            Step::AddFinalizer | Step::RemoveFinalizer | Step::ClearInterrupted => {}
+            Step::AddFinalizer | Step::RemoveFinalizer | Step::ClearInterrupted | Step::ClearAbandon => {}
         }
     }
     seen
@@ -519,6 +519,34 @@ fn deletion_removes_mirrors_and_waits_for_locks_and_dark_clusters() {
 
     let seen = after(&seen, &decide(&seen, now()));
     assert_eq!(decide(&seen, now()).steps, [Step::RemoveFinalizer]);
+}
+
+#[test]
+fn a_deletion_goes_on_without_the_cluster_that_is_named_as_destroyed() {
+    for (named, ends) in [("west", true), ("east", false)] {
+        let mut seen = settle(observed());
+        let notes = seen.group.metadata.annotations.get_or_insert_default();
+        notes.insert(annotations::ABANDON_STANDBY.into(), named.into());
+        assert!(decide(&seen, now()).steps.contains(&Step::ClearAbandon));
+        seen.group.metadata.deletion_timestamp = Some(Time(now()));
+        seen.mirrors.insert("west".into(), Seen::Unknown("timed out".into()));
+        let seen = after(&seen, &decide(&seen, now()));
+        assert!(seen.mirrors["east"].is_absent());
+        let last = decide(&seen, now());
+        assert_eq!(last.steps == [Step::RemoveFinalizer], ends);
+        assert_eq!(last.notes.iter().any(|n| n.reason == "StandbyAbandoned"), ends);
+    }
+}
+
+#[test]
+fn only_a_stop_is_written_before_a_start() {
+    let step = |cluster: &str, spec: Value| Step::PatchMirror { cluster: cluster.into(), patch: json!({"spec": spec}) };
+    for (standby, kept) in [(json!({"members": []}), 1), (json!({"desiredState": "stopped"}), 2)] {
+        let all = [step("west", standby), step("east", json!({"desiredState": "running"}))];
+        let mut steps = all.to_vec();
+        start::defer_others(&observed(), &mut steps);
+        assert_eq!(steps, all[2 - kept..]);
+    }
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use farshore_lab::faults::short;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::Vm;
+use serde_json::json;
 
 use super::{instance_uid, lab_with_group, lab_with_zone, pass, user};
 
@@ -175,4 +176,32 @@ async fn no_vm_is_stopped_for_a_target_that_only_a_cache_has_ready_in_virtual_ti
     let ended = user(&lab).failover_ended("go").await.unwrap();
     assert_eq!(ended.status.unwrap().rolled_back, None);
     assert_eq!(instance_uid(&lab, "east", &vms[0]).await, before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_start_and_a_rollback_ask_nothing_of_the_standby_in_virtual_time() {
+    for rolls_back in [false, true] {
+        let (lab, vms) = lab_with_group().await;
+        let (kind, spec) = if rolls_back {
+            let mut held = user(&lab).failover_manifest("shop", "shop", "west");
+            held["metadata"]["annotations"]["farshore.io/hold-until"] = json!("2999-01-01T00:00:00Z");
+            user(&lab).apply("hub", &held).await.unwrap();
+            ("FailoverRequest", json!({"abort": true}))
+        } else {
+            let stop = json!({"spec": {"desiredState": "stopped"}});
+            user(&lab).hub("ProtectionGroup").patch("shop", stop).await.unwrap();
+            ("ProtectionGroup", json!({"desiredState": "running"}))
+        };
+        pass(43).await;
+        assert!(lab.guests.places(&vms[0].key()).is_empty());
+        let requests = record(&lab);
+        user(&lab).hub(kind).patch("shop", json!({"spec": spec})).await.unwrap();
+        user(&lab).vm_runs("east", &vms[0]).await.unwrap();
+        let all = requests.lock().unwrap().clone();
+        let start = all.iter().position(|it| it == "tsr-manager east PATCH protectiongroups");
+        for request in &all[..start.unwrap()] {
+            let is_of_group = request.ends_with("protectiongroups") || request.ends_with("drbdresources");
+            assert!(!(is_of_group && request.starts_with("tsr-manager west")), "{kind}: {all:#?}");
+        }
+    }
 }
