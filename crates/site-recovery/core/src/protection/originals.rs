@@ -20,6 +20,12 @@ pub(super) struct Originals {
     /// The node selector of the VM for a host name, if it had one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
+    /// The templates that were removed on the other site. They only show whether a manifest has changed, and are never restored.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peer_templates: Vec<Value>,
+    /// The same for the host name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer_hostname: Option<String>,
 }
 
 impl Originals {
@@ -30,6 +36,17 @@ impl Originals {
     pub fn write_to(&self, vm: &mut Value) {
         let text = serde_json::to_string(self).unwrap_or_default();
         vm::annotate(vm, annotations::ORIGINAL_VOLUMES, Some(&text));
+    }
+}
+
+/// Records on the standby what protection has taken out of the primary's manifest.
+pub(super) fn follow(standby: &mut Value, primary: &Value) {
+    let Some((old, peer)) = Originals::of(standby).zip(Originals::of(primary)) else {
+        return;
+    };
+    let new = Originals { peer_templates: peer.data_volume_templates, peer_hostname: peer.hostname, ..old.clone() };
+    if new != old {
+        new.write_to(standby);
     }
 }
 

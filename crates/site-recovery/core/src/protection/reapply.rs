@@ -47,7 +47,8 @@ pub fn warnings(old: &Value, sent: &Value, new: &Value) -> Vec<String> {
     for template in items(&sent["spec"]["dataVolumeTemplates"]) {
         let is_kept = items(&new["spec"]["dataVolumeTemplates"]).any(|kept| kept == template);
         // The record also has the API server's defaults.
-        let is_recorded = originals.data_volume_templates.iter().any(|recorded| {
+        let own = originals.data_volume_templates.iter();
+        let is_recorded = own.chain(&originals.peer_templates).any(|recorded| {
             let mut changed = Vec::new();
             missing(template, recorded, "", &mut changed);
             changed.is_empty()
@@ -59,7 +60,8 @@ pub fn warnings(old: &Value, sent: &Value, new: &Value) -> Vec<String> {
             ));
         }
     }
-    if ![hostname(new), originals.hostname.as_deref()].contains(&hostname(sent)) {
+    let recorded = originals.hostname.or(originals.peer_hostname);
+    if ![hostname(new), recorded.as_deref()].contains(&hostname(sent)) {
         warnings.push(format!(
             "spec.template.spec.nodeSelector: {HOSTNAME} stays the node of the VM's replicas. To move them, use kubectl dr node evacuate --within-site"
         ));
