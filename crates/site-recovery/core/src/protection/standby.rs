@@ -42,6 +42,7 @@ pub(crate) fn hand_over(ctx: &RequestContext) -> Option<Step> {
     let known = ctx.t.vmi.unknown().is_none() && vm::is_halted(next);
     let mut new = next.clone();
     standby_vm::follow_run_state(&mut new, last, ctx.t.vmi.present());
+    standby_vm::forget_unconfirmed(&mut new);
     let stated = vm::annotation(last, annotations::RUN_STRATEGY).is_some();
     ctx.patch_vm(ctx.source, next, &new, "give it its run strategy")
         .filter(|_| known && stated)
@@ -91,6 +92,7 @@ fn update(ctx: &RequestContext, decision: &mut Decision, epoch: i64) -> Option<N
             let mut new = standby.clone();
             standby_vm::follow_run_state(&mut new, source, model.instance);
             disk_io::follow(ctx, &mut new);
+            let new = standby_vm::record_change(source, ctx.source, standby, new);
             decision
                 .steps
                 .extend(ctx.patch_vm(ctx.target, standby, &new, "update the standby"));
@@ -133,7 +135,7 @@ fn update(ctx: &RequestContext, decision: &mut Decision, epoch: i64) -> Option<N
         return Some(NewCondition::unmet(condition::STANDBY_DIFFERS, message));
     }
     let (mut new, differs) = model.update(standby);
-    let lost = standby_vm::overwritten(&model, source, standby, &new);
+    let lost = standby_vm::overwritten(source, ctx.source, standby, &new);
     if !lost.is_empty() {
         let message = format!(
             "Overwriting {} of the standby of VM {} on {}. Edit the VM on {}.",

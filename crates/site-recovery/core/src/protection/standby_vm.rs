@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::blueprint::{Blueprint, Edit};
 use super::identity::Identity;
-use super::{disk_io, disks};
+use super::{disk_io, disks, site_values};
 use crate::run_state::{self, Guest};
 use crate::vm;
 
@@ -94,25 +94,40 @@ impl Model<'_> {
     }
 }
 
-/// The fields in which `new` overwrites an edit of the standby: one that no webhook saw, or one from its last moments as the
-/// primary. `source` is the primary as it is stored. If that has changed too, the two changes cannot be told apart.
-pub(super) fn overwritten(
-    model: &Model,
-    source: &Value,
-    standby: &Value,
-    new: &Value,
-) -> Vec<String> {
-    let records = |vm: &Value, of: &Value| {
-        vm::annotation(vm, annotations::SOURCE_HASH) == Some(&Blueprint::of(of).hash())
-    };
+/// Whether the standby has an edit of its own: one that no webhook saw, or one from its last moments as the primary.
+/// `source` is the primary as it is stored on the cluster `site`.
+fn is_edited(source: &Value, site: &str, standby: &Value) -> bool {
+    let hash = Blueprint::of(standby).hash();
+    let is_as_written = vm::annotation(standby, annotations::SOURCE_HASH) == Some(&hash)
+        || vm::annotation(standby, annotations::STANDBY_HASH)
+            .is_some_and(|it| it == hash || it == UNCONFIRMED);
+    // What a former primary has passed on is recorded on its successor.
+    let passed_on = Blueprint::of(&site_values::on(standby, site)).hash();
+    !is_as_written && vm::annotation(source, annotations::SOURCE_HASH) != Some(&passed_on)
+}
+
+/// The fields that `new` changes, if it overwrites such an edit. They include those that the primary has changed meanwhile.
+pub(super) fn overwritten(source: &Value, site: &str, standby: &Value, new: &Value) -> Vec<String> {
     let is_rewritten = vm::annotation(new, annotations::STANDBY_HASH) == Some(UNCONFIRMED);
-    let is_edited = is_rewritten
-        && !records(standby, standby)
-        && !records(source, standby)
-        && (records(standby, &model.primary) || records(source, source));
-    match is_edited {
+    match is_rewritten && is_edited(source, site, standby) {
         true => Edit::of(standby, new).fields,
         false => Vec::new(),
+    }
+}
+
+/// Records that `new`, in which only a part of the standby follows the primary, is not a user's edit.
+pub(super) fn record_change(source: &Value, site: &str, standby: &Value, mut new: Value) -> Value {
+    let changed = Blueprint::of(&new);
+    if changed != Blueprint::of(standby) && !is_edited(source, site, standby) {
+        vm::annotate(&mut new, annotations::SOURCE_HASH, Some(&changed.hash()));
+    }
+    new
+}
+
+/// For a standby that becomes the primary: its next changes are its owner's, and not those of its cluster's admission.
+pub(super) fn forget_unconfirmed(standby: &mut Value) {
+    if vm::annotation(standby, annotations::STANDBY_HASH) == Some(UNCONFIRMED) {
+        vm::annotate(standby, annotations::STANDBY_HASH, None);
     }
 }
 
@@ -182,19 +197,32 @@ mod tests {
         assert_eq!(domain(&mut standby)["cpu"], json!({"cores": 4}));
     }
 
+    const CORES: [&str; 1] = ["spec.template.spec.domain.cpu.cores"];
+
+    fn lost(model: &Model, standby: &Value) -> Vec<String> {
+        overwritten(&model.primary, "east", standby, &model.update(standby).0)
+    }
+
     #[test]
     fn only_an_edit_of_the_standby_is_reported_as_overwritten() {
-        let lost = |model: Model, standby: &Value| {
-            overwritten(&model, &model.primary, standby, &model.update(standby).0)
-        };
         let mut standby = model(2).create();
         settle(&model(2), &mut standby, |_| {});
-        assert_eq!(lost(model(4), &standby), [""; 0]);
-        domain(&mut standby)["cpu"]["cores"] = json!(1);
-        assert_eq!(
-            lost(model(2), &standby),
-            ["spec.template.spec.domain.cpu.cores"]
-        );
+        assert_eq!(lost(&model(4), &standby), [""; 0]);
+        let mut changed = standby.clone();
+        domain(&mut changed)["cpu"]["cores"] = json!(1);
+        assert_eq!(lost(&model(2), &changed), CORES);
+        assert_eq!(lost(&model(4), &changed), CORES);
+        let ours = record_change(&model(4).primary, "east", &standby, changed);
+        assert_eq!(lost(&model(4), &ours), [""; 0]);
+    }
+
+    #[test]
+    fn the_last_edit_of_a_former_primary_is_reported_although_its_successor_has_changed() {
+        let mut successor = model(2);
+        successor.primary = successor.create();
+        domain(&mut successor.primary)["cpu"]["cores"] = json!(4);
+        assert_eq!(lost(&successor, &model(2).primary), [""; 0]);
+        assert_eq!(lost(&successor, &model(3).primary), CORES);
     }
 
     #[test]
