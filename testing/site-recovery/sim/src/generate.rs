@@ -1,5 +1,7 @@
 //! Generates a schedule from a seed. Most faults are placed close to a failover, where they matter most.
 
+mod everyday;
+
 use std::time::Duration;
 
 use farshore_lab::faults::{Fault, Selector};
@@ -52,7 +54,7 @@ pub fn schedule(seed: u64) -> Schedule {
     if Rng::new(seed, "lost sites").chance(12) {
         with_a_lost_site(seed)
     } else {
-        without_a_lost_site(seed)
+        everyday::add_tasks(without_a_lost_site(seed))
     }
 }
 
@@ -65,10 +67,14 @@ fn without_a_lost_site(seed: u64) -> Schedule {
             SEEDS_PER_CHECKPOINT
         };
     let rng = &mut Rng::new(seed, "variant");
-    // A variant has a zone of one size, so that it adds one checkpoint.
+    // A variant has one group of one size, so that it adds few checkpoints.
     let variant = (!faulty && rng.chance(25)).then(|| *rng.one_of(&VARIANTS));
+    // Few zones would have both webhooks and a spare node by chance.
+    let rng = &mut Rng::new(seed, "everyday");
+    let is_equipped = rng.chance(25) && !faulty && !matches!(variant, Some(Variant::Obstructed(_)));
+    let variant = variant.or((is_equipped && rng.chance(30)).then_some(Variant::LocalStorage));
     let rng = &mut Rng::new(if faulty { checkpoint_seed } else { seed }, "world");
-    let nodes = if rng.chance(15) && variant.is_none() {
+    let nodes = if (rng.chance(15) && variant.is_none()) || is_equipped {
         2
     } else {
         1
@@ -110,7 +116,7 @@ fn without_a_lost_site(seed: u64) -> Schedule {
     let drill = drill(seed, nodes, &groups);
     // Drawn for the checkpoint, so that there are no more checkpoints than without it.
     let shape = format!("{nodes} {groups:?}");
-    let webhooks = Rng::new(checkpoint_seed, &format!("webhooks {shape}")).chance(20);
+    let webhooks = is_equipped || Rng::new(checkpoint_seed, &format!("webhooks {shape}")).chance(20);
     for group in &mut groups {
         let label = format!("offline {} {shape}", group.name);
         group.offline = Rng::new(checkpoint_seed, &label).chance(25);
@@ -193,21 +199,6 @@ fn drill(seed: u64, nodes: usize, groups: &[Group]) -> Phase {
         };
         part.events.push(Event { at_ms, what });
     }
-    let rng = &mut Rng::new(seed, "disks");
-    let group = rng.one_of(groups).name.clone();
-    let at_ms = (*rng.one_of(&failover_times) + rng.between(0, 20_000)).saturating_sub(15_000);
-    match rng.between(0, 99) {
-        0..=4 => {
-            let for_ms = rng.between(2_000, 90_000);
-            let what = EventKind::Plug { group, for_ms };
-            part.events.push(Event { at_ms, what });
-        }
-        5..=7 => {
-            let what = EventKind::Grow { group };
-            part.events.push(Event { at_ms, what });
-        }
-        _ => {}
-    }
     let rng = &mut Rng::new(seed, "replication");
     let group = rng.one_of(groups).name.clone();
     let at_ms = (*rng.one_of(&failover_times) + rng.between(0, 20_000)).saturating_sub(15_000);
@@ -238,26 +229,14 @@ fn drill(seed: u64, nodes: usize, groups: &[Group]) -> Phase {
     let cluster: String = (*rng.one_of(&SITES)).into();
     let at_ms = (*rng.one_of(&failover_times) + rng.between(0, 30_000)).saturating_sub(15_000);
     let for_ms = rng.between(2_000, 90_000);
-    match rng.between(0, 99) {
-        0..=3 => {
-            let group = rng.one_of(groups).name.clone();
-            let what = EventKind::Quota {
-                cluster,
-                group,
-                for_ms,
-            };
-            part.events.push(Event { at_ms, what });
-        }
-        4..=7 => {
-            let node = format!("{cluster}-{}", rng.between(1, nodes as u64));
-            let what = EventKind::Drain {
-                cluster,
-                node,
-                for_ms,
-            };
-            part.events.push(Event { at_ms, what });
-        }
-        _ => {}
+    if rng.chance(4) {
+        let group = rng.one_of(groups).name.clone();
+        let what = EventKind::Quota {
+            cluster,
+            group,
+            for_ms,
+        };
+        part.events.push(Event { at_ms, what });
     }
     let rng = &mut Rng::new(seed, "hooks");
     for event in &mut part.events {
@@ -321,8 +300,7 @@ pub fn with_a_lost_site(seed: u64) -> Schedule {
         what,
     }));
     events.extend(lost.chain([event]));
-    events.sort_by_key(|e| e.at_ms);
-    schedule
+    everyday::add_tasks(schedule)
 }
 
 fn hook(rng: &mut Rng) -> Hook {

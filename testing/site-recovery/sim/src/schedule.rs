@@ -38,6 +38,8 @@ pub enum Incident {
     ReplacedFrontend,
     /// The standby's node is drained.
     Drain,
+    /// Every node of both sites is drained, one after the other.
+    ClusterUpgrade,
     /// The hub loses the zone's objects, and gets them back with new UIDs and no status.
     RestoredHub,
     /// The owner stops a VM, and the group fails over.
@@ -62,6 +64,8 @@ pub enum Obstacle {
 pub enum Variant {
     /// Its claims are Filesystem ones.
     Filesystem,
+    /// No other node can attach its claims.
+    LocalStorage,
     /// Its VMs have a persistent TPM.
     PersistentState,
     /// Its VMs have the run strategy Manual.
@@ -133,6 +137,10 @@ pub struct Group {
 
 /// The prefix of the labels and annotations that the owner of the VMs uses.
 pub const OWNER_PREFIX: &str = "owner.example/";
+/// The prefix of the labels that [`Task::Edit`] adds.
+pub const EDIT_PREFIX: &str = "edit.example/";
+/// The prefix of the names that [`Task::CopyVm`] gives.
+pub const COPY_PREFIX: &str = "copy-on-";
 
 impl Group {
     /// Whether it is this variant.
@@ -171,6 +179,9 @@ impl Group {
             manifest["metadata"]["annotations"] = marks.clone();
             if manifest["kind"] == "PersistentVolumeClaim" && self.is(Variant::Filesystem) {
                 manifest["spec"]["volumeMode"] = json!("Filesystem");
+            }
+            if manifest["kind"] == "PersistentVolumeClaim" && self.is(Variant::LocalStorage) {
+                manifest["spec"]["storageClassName"] = json!("lab-local");
             }
             if manifest["kind"] == "VirtualMachine" {
                 manifest["spec"]["runStrategy"] = json!(self.run_strategy(vm));
@@ -271,7 +282,7 @@ pub enum EventKind {
         /// How long.
         for_ms: u64,
     },
-    /// A user plugs a disk into a VM of a group, and takes it out later, if it has not become one like the others by then.
+    /// A user plugs a disk into a VM of a group, and takes it out later.
     #[serde(rename_all = "camelCase")]
     Plug {
         /// Group.
@@ -317,7 +328,7 @@ pub enum EventKind {
         /// How long.
         for_ms: u64,
     },
-    /// A user drains a node, unless VMs run on its cluster, and uncordons it later.
+    /// A user drains a node, and uncordons it later.
     #[serde(rename_all = "camelCase")]
     Drain {
         /// Cluster.
@@ -326,6 +337,15 @@ pub enum EventKind {
         node: String,
         /// How long.
         for_ms: u64,
+    },
+    /// A user works on the first VM of a group, whichever role it has on that cluster.
+    Task {
+        /// Group.
+        group: String,
+        /// Cluster.
+        cluster: String,
+        /// What the user does.
+        task: Task,
     },
     /// A user makes a second zone of the same clusters.
     RivalZone,
@@ -407,6 +427,24 @@ pub enum EventKind {
         /// When at it.
         moment: CrashPoint,
     },
+}
+
+/// Everyday work on a VM.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Task {
+    /// Adds a label to its template.
+    Edit,
+    /// Applies its unchanged manifest from Git, and again when the zone is healthy.
+    #[serde(rename_all = "camelCase")]
+    Apply {
+        /// Whether it is a server-side apply, and not a merge patch.
+        server_side: bool,
+    },
+    /// Moves its replica to another node.
+    MoveReplica,
+    /// Creates a VM from its stored manifest, and deletes that when the zone is healthy.
+    CopyVm,
 }
 
 /// A Job around a failover.

@@ -4,6 +4,8 @@
 //! it let through. So the order of the steps is checked too, not only their outcome.
 
 mod check_first;
+mod edits;
+mod maintenance;
 mod model;
 mod ownership;
 mod recoverable;
@@ -78,6 +80,16 @@ struct Inner {
     moved_alone: BTreeSet<String>,
     /// Where users have given up the standby of a VM with its node: cluster, namespace.
     given_up: BTreeSet<(String, String)>,
+    /// The moves that users have asked for since the zone was at rest: cluster, request, whether of the standby.
+    moves: BTreeSet<(&'static str, String, bool)>,
+    /// When a move last discarded a standby, by namespace.
+    discarded: BTreeMap<String, Timestamp>,
+    /// Manual VMs that a drain has left off.
+    evicted: BTreeSet<String>,
+    /// Each accepted edit, and whether invariant 15 applies to it.
+    edits: BTreeMap<String, bool>,
+    /// The edits whose loss an event has announced.
+    reported_edits: BTreeSet<String>,
     /// VMs of which a user has chosen a side after a split brain.
     chosen: BTreeSet<String>,
     /// What each side has said that the other lacks: cluster, VM, bytes in words.
@@ -147,6 +159,11 @@ impl Checker {
             left_behind: BTreeSet::new(),
             moved_alone: BTreeSet::new(),
             given_up: BTreeSet::new(),
+            moves: BTreeSet::new(),
+            discarded: BTreeMap::new(),
+            evicted: BTreeSet::new(),
+            edits: BTreeMap::new(),
+            reported_edits: BTreeSet::new(),
             chosen: BTreeSet::new(),
             differed: BTreeSet::new(),
             compared: Timestamp::UNIX_EPOCH,
@@ -214,7 +231,20 @@ impl Checker {
 
     /// The zone is at rest: compares the VMs with what their owner has chosen.
     pub fn at_rest(&self) {
-        self.lock().vms_are_as_chosen();
+        let mut inner = self.lock();
+        inner.vms_are_as_chosen();
+        inner.edits_are_shared();
+        inner.moves.clear();
+    }
+
+    /// Compares a VM before and after its unchanged manifest was applied.
+    pub fn reapplied(&self, cluster: &str, before: &Value, after: &Value) {
+        self.lock().reapplied(cluster, before, after);
+    }
+
+    /// Whether a drain has left a Manual VM off, so that its owner must start it.
+    pub fn is_off_after_eviction(&self, vm: &str) -> bool {
+        self.lock().evicted.contains(vm)
     }
 
     /// Says when the hub or the manager is kept from working, in order: a failover may end later then.
@@ -410,6 +440,7 @@ impl Inner {
                 self.flips_when_stopped(before, object);
                 self.protected_when_copied(object);
                 self.note_user_choices(object);
+                self.note_move(object);
                 self.conditions_speak_of_the_spec(before, object);
                 self.split_brain_needs_a_forced_failover(before, object);
                 self.both_sides_are_reported(object);
@@ -426,8 +457,15 @@ impl Inner {
                 }
             }
             ("hub", "Lease", Some(before)) => self.one_holder(before, object, commit.deleted),
+            ("hub", "Event", _) if object["reason"] == "StandbyOverwritten" && !commit.deleted => {
+                self.note_overwrite(object);
+            }
             ("hub", ..) => {}
             (_, "DRBDResource", before) => {
+                if commit.deleted && self.is_recreated_by_move(cluster, object) {
+                    let namespace = text(object, "/metadata/namespace").to_owned();
+                    self.discarded.insert(namespace, self.clock.now());
+                }
                 self.note_preparation(object);
                 self.roles_in_order(cluster, before, object);
                 self.promoted_at_one_moment(cluster, before, object);
@@ -439,10 +477,15 @@ impl Inner {
                 self.starts_when_primary(cluster, before, object)
             }
             (_, "VirtualMachine", Some(before)) => {
+                self.edits_stay(cluster, before, object);
+                self.copies_stay(cluster, before, object);
                 self.vm_starts_when_primary(cluster, before, object);
                 self.halts_when_prepared(cluster, before, object)
             }
-            (_, "VirtualMachineInstance", _) => self.keeps_running(object, commit.deleted),
+            (_, "VirtualMachineInstance", _) => {
+                self.note_eviction(cluster, object);
+                self.keeps_running(object, commit.deleted)
+            }
             (_, "Namespace", Some(before)) => self.claim_stays(cluster, before, object),
             (_, "Node", Some(before)) => self.taints_go_with_care(cluster, before, object),
             _ => {}
@@ -467,6 +510,7 @@ impl Inner {
             || was_leaving
             || of_a_test(commit.object)
             || self.given_up.contains(&given_up)
+            || self.is_recreated_by_move(cluster, commit.object)
             || is_left(commit.object)
             || self.is_unused_metadata(cluster, commit.object)
         {
@@ -764,7 +808,8 @@ impl Inner {
             let places = self.guests.places(&vm);
             let elsewhere = places.iter().any(|c| c != target) && !self.left_behind.contains(group);
             let arrived = since(self.ran.get(&(vm.clone(), target.into())));
-            if elsewhere || !(arrived || stopped || self.off.contains(&vm)) {
+            let is_off = self.off.contains(&vm) || self.evicted.contains(&vm);
+            if elsewhere || !(arrived || stopped || is_off) {
                 let what = format!(
                     "FailoverRequest {} to {target} is Completed while {vm} runs on {}",
                     key(after),

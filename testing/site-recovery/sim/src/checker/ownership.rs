@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::model::vm_of;
 use super::{Inner, of_a_test};
-use crate::schedule::OWNER_PREFIX;
+use crate::schedule::{COPY_PREFIX, OWNER_PREFIX};
 
 const RULE: &str = "owners-choices";
 /// The maps in which the owner has keys, and the prefix of those.
@@ -37,6 +37,15 @@ impl Inner {
                 );
                 self.broken(RULE, &what);
             }
+        }
+    }
+
+    /// A copy of a protected VM is not started, stopped or changed with its original, whatever marks it has inherited.
+    pub(super) fn copies_stay(&mut self, cluster: &str, before: &Value, after: &Value) {
+        let is_copy = text(after, "/metadata/name").starts_with(COPY_PREFIX);
+        if is_copy && before["spec"] != after["spec"] {
+            let what = format!("the spec of VM {} on {cluster} changes", key(after));
+            self.broken(RULE, &what);
         }
     }
 

@@ -92,10 +92,6 @@ impl Inner {
     pub(super) fn note_user_choices(&mut self, request: &Value) {
         let notes = &request["metadata"]["annotations"];
         let namespace = text(request, "/spec/vmNamespace");
-        if notes[annotations::REPLACE_NODE].is_string() {
-            let standby = peer_of(text(request, "/spec/sourceCluster"));
-            self.given_up.insert((standby.into(), namespace.into()));
-        }
         if notes[annotations::RESOLVE_SPLIT_BRAIN].is_string() {
             let vm = format!("{namespace}/{}", text(request, "/spec/vmName"));
             self.chosen.insert(vm);
@@ -122,7 +118,9 @@ impl Inner {
             let vm = format!("{}/{}", text(said, "/vmNamespace"), text(said, "/vmName"));
             let (group, machine) = self.vms.get(&vm)?;
             let [place] = self.guests.places(&vm).try_into().ok()?;
-            if self.left_behind.contains(group) {
+            // A discarded replica lacks everything at once, but its report takes as long as any other.
+            let is_news = self.discarded.get(group).is_some_and(|at| now <= *at + spare);
+            if is_news || self.left_behind.contains(group) {
                 return None;
             }
             let disks = self.disks(&vm, machine).into_iter();

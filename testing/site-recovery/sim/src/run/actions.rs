@@ -18,12 +18,12 @@ pub(super) const KEYS: &str = "keys";
 pub(super) const KEY: &str = "of the door";
 
 /// How often a user tries to begin something. They never stop trying to end what they began.
-fn attempts(begins: bool) -> u32 {
+pub(super) fn attempts(begins: bool) -> u32 {
     if begins { 60 } else { u32::MAX }
 }
 
 /// Calls `attempt` once a second until it returns true, at most so many times.
-async fn repeat(attempts: u32, attempt: impl AsyncFn() -> bool) {
+pub(super) async fn repeat(attempts: u32, attempt: impl AsyncFn() -> bool) {
     for _ in 0..attempts {
         if attempt().await {
             return;
@@ -155,7 +155,10 @@ impl SiteRecoveryRun<'_> {
                 if self.is_manual(group) {
                     let _ = self.user.virtctl(cluster, &extra, Virtctl::Restart).await;
                 } else {
-                    let _ = instances.delete(&extra.name).await;
+                    repeat(attempts(false), async || {
+                        instances.delete(&extra.name).await.is_ok()
+                    })
+                    .await;
                 }
             }
         }
@@ -166,7 +169,7 @@ impl SiteRecoveryRun<'_> {
         groups.any(|g| g.name == group && g.is(Variant::Manual))
     }
 
-    /// Nobody but its owner starts a Manual VM that has crashed with its node.
+    /// Nobody but its owner starts a Manual VM that has crashed with its node, or whose eviction no manager saw.
     pub(super) async fn restart_crashed(&self, group: &Group) {
         for vm in group
             .machines()
@@ -185,7 +188,7 @@ impl SiteRecoveryRun<'_> {
                 let request = self.checker.object("hub", "ProtectionRequest", &request);
                 let machine = self.checker.object(cluster, "VirtualMachine", &vm.key());
                 let is_primary = request.is_none_or(|r| r["spec"]["sourceCluster"] == cluster);
-                if crashed
+                if (crashed || self.checker.is_off_after_eviction(&vm.key()))
                     && is_primary
                     && machine.is_some_and(|m| m["spec"]["runStrategy"] == "Manual")
                 {
@@ -201,18 +204,6 @@ impl SiteRecoveryRun<'_> {
             self.quota(cluster, group, on).await.is_ok()
         })
         .await;
-    }
-
-    /// Drains a node for a while, if no VM runs on its cluster.
-    pub(super) async fn drain(&self, cluster: &str, node: &str, lasts: impl Future<Output = ()>) {
-        if !self.has_guests(cluster) {
-            // What is refused or cut short stays undone.
-            let (_, ()) = tokio::join!(self.user.drain(cluster, node), lasts);
-            repeat(attempts(false), async || {
-                self.user.cordon(cluster, node, false).await.is_ok()
-            })
-            .await;
-        }
     }
 
     async fn edit_volumes(&self, cluster: &str, extra: &Vm, on: bool) -> anyhow::Result<()> {

@@ -117,6 +117,11 @@ impl SiteRecoveryRun<'_> {
                 self.refuse_pods(cluster, group, false).await;
             }
             EventKind::Drain { cluster, node, .. } => self.drain(cluster, node, lasts).await,
+            EventKind::Task {
+                group,
+                cluster,
+                task,
+            } => self.run_task(group, cluster, *task).await,
             EventKind::RivalZone => self.rival().await,
             EventKind::Taint { cluster } => self.taint(cluster, true).await,
         }

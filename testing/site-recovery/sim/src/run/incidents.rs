@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use farshore_lab::faults::{Fault, FaultKind, Selector};
 use farshore_lab::lab::namespace;
 use farshore_lab::objects::{items, name_of};
-use farshore_lab::topology::{node_names, peer_of};
+use farshore_lab::topology::{SITES, node_names, peer_of};
 use farshore_simulation::model::text;
 use farshore_site_recovery_api::names::frontend_pvc;
 use farshore_site_recovery_lab::user::{Virtctl, Vm};
@@ -131,7 +131,7 @@ impl SiteRecoveryRun<'_> {
     }
 
     /// Whether a VM of any group runs on a cluster.
-    pub(super) fn has_guests(&self, cluster: &str) -> bool {
+    fn has_guests(&self, cluster: &str) -> bool {
         let mut vms = self.checkpoint.groups.iter().flat_map(Group::machines);
         vms.any(|vm| {
             self.lab
@@ -149,7 +149,7 @@ impl SiteRecoveryRun<'_> {
         let (group, (vm, home)) = first.context("no VM is protected").map_err(failed)?;
         let standby = peer_of(&home);
         self.trace.event(&format!("{incident:?}"));
-        if incident != Incident::OwnerStops {
+        if !matches!(incident, Incident::OwnerStops | Incident::ClusterUpgrade) {
             self.checker.must_run(Some(format!("{incident:?}")));
         }
         match incident {
@@ -162,6 +162,7 @@ impl SiteRecoveryRun<'_> {
                 self.replace_frontend(&vm, standby).await.map_err(failed)?
             }
             Incident::Drain => self.drain_standby(group, &vm, standby).await?,
+            Incident::ClusterUpgrade => self.drain_every_node().await?,
             Incident::RestoredHub => self.restore_hub().await?,
             Incident::OwnerStops => self.stop_and_fail_over(group, &vm, &home).await?,
         }
@@ -241,6 +242,19 @@ impl SiteRecoveryRun<'_> {
             _ => sleep(NOTICED).await,
         }
         self.user.cordon(standby, node, false).await.map_err(failed)
+    }
+
+    async fn drain_every_node(&self) -> Result<(), Broken> {
+        self.checker.calm(false);
+        for site in SITES {
+            for node in node_names(site, self.checkpoint.nodes) {
+                let drained = self.user.drain(site, &node).await;
+                drained.map_err(|refusal| broken("drains", format!("{refusal:#}")))?;
+                sleep(NOTICED).await;
+                self.user.cordon(site, &node, false).await.map_err(failed)?;
+            }
+        }
+        Ok(())
     }
 
     /// The hub forgets the zone while none of its processes can act on that, and gets it back from manifests.

@@ -2,6 +2,7 @@
 
 mod actions;
 mod events;
+mod everyday;
 mod incidents;
 mod recovery;
 mod unprotection;
@@ -10,13 +11,15 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use farshore_lab::lab::LabOptions;
-use farshore_lab::objects::condition;
+use farshore_lab::objects::{annotation, condition};
 use farshore_runtime::CancellationToken;
 use farshore_simulation::forks::Forks;
 use farshore_simulation::model::text;
 use farshore_simulation::outcome::{Broken, Outcome};
 use farshore_simulation::simulation::lab_options;
 use farshore_simulation::trace::{Fields, Trace};
+use farshore_site_recovery_api::conditions::request::RESIZE_PENDING;
+use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::{User, Virtctl};
@@ -57,7 +60,7 @@ const FIELDS: Fields = &[
     ("ProtectionGroup", "/spec/desiredState /status/currentState /status/activeCluster"),
     ("ProtectionRequest", "/spec/sourceCluster /status/phase"),
     ("TestFailover", "/status/phase"),
-    ("DRBDResource", "/spec/role /spec/roleEpoch /status/role /status/roleEpoch /status/connectionState /status/diskState /status/message"),
+    ("DRBDResource", "/spec/nodeName /spec/role /spec/roleEpoch /status/role /status/roleEpoch /status/connectionState /status/diskState /status/message"),
     ("VirtualMachine", "/spec/runStrategy /status/printableStatus"),
     ("VirtualMachineInstance", "/status/phase /metadata/deletionTimestamp"),
 ];
@@ -126,6 +129,14 @@ fn broken(invariant: &'static str, text: impl Display) -> Broken {
     (invariant, text.to_string())
 }
 
+/// Whether a move, a resize or the removal of a disk has yet to end. A request can be Protected meanwhile.
+fn has_open_task(request: &Value) -> bool {
+    !annotation(request, REPLACE_NODE).is_empty()
+        || condition(request, "MovingNode").is_object()
+        || condition(request, RESIZE_PENDING).is_object()
+        || request["status"]["leaving"].is_object()
+}
+
 impl SiteRecoveryRun<'_> {
     /// From nothing until everything is protected.
     async fn reach_checkpoint(&self) -> Result<(), Broken> {
@@ -150,6 +161,7 @@ impl SiteRecoveryRun<'_> {
         self.run_phase(drill, begun).await;
         self.heal(drill).await;
         self.recover().await?;
+        self.finish_tasks(drill).await?;
         self.quiet().await?;
         self.checker.at_rest();
         self.checker.calm(true);
@@ -300,6 +312,7 @@ impl SiteRecoveryRun<'_> {
             let source = text(&request, "/spec/sourceCluster");
             let runs = group.run_strategy(vm) != "Halted";
             text(&request, "/status/phase") == "Protected"
+                && !has_open_task(&request)
                 && self.lab.guests.places(&vm.key()) == runs.then_some(source).as_slice()
                 && on.is_none_or(|cluster| cluster == source)
         })

@@ -10,11 +10,11 @@ use crate::checker::{Fixture, VM, request};
 const SITES: [&str; 2] = ["east", "west"];
 const OWNERS: &str = "owners-choices";
 
-fn in_shop(kind: &str, name: &str, spec: Value) -> Value {
+pub fn in_shop(kind: &str, name: &str, spec: Value) -> Value {
     json!({ "kind": kind, "metadata": { "namespace": "shop", "name": name }, "spec": spec })
 }
 
-fn machine(strategy: &str, claim: &str) -> Value {
+pub fn machine(strategy: &str, claim: &str) -> Value {
     let volumes = json!([{ "name": "shop0-0", "persistentVolumeClaim": { "claimName": claim } }]);
     let spec = json!({ "volumes": volumes, "nodeSelector": { "kubernetes.io/os": "linux" } });
     let mut machine = in_shop(
