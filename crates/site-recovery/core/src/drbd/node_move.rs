@@ -26,7 +26,7 @@ pub struct NodeMove {
     pub stage: Stage,
     /// When that stage began.
     pub since: Timestamp,
-    /// Whether this is the way back from a move that failed.
+    /// Whether this is the way back from a move that failed or was cancelled.
     #[serde(default)]
     pub rolls_back: bool,
     /// The role epoch at which the agent of the old node took the disks down as Primary and UpToDate. DRBD's metadata does not
@@ -69,6 +69,18 @@ impl NodeMove {
     /// The move that a resource records.
     pub fn of(resource: &DRBDResource) -> Option<Self> {
         serde_json::from_str(meta::entry(&resource.metadata.annotations, ANNOTATION)?).ok()
+    }
+
+    /// The way back, from this stage on.
+    pub(crate) fn reversed(&self, stage: Stage, since: Timestamp) -> Self {
+        Self {
+            from: self.to.clone(),
+            to: self.from.clone(),
+            stage,
+            since,
+            rolls_back: true,
+            ..self.clone()
+        }
     }
 }
 

@@ -3,12 +3,13 @@
 //! The annotation names the node, so that it never applies to the next one, and the role, so that a failover never turns the
 //! move of a standby into a restart. It is removed when a [`NodeMove`] has taken its place.
 
+mod cancel;
 mod plan;
 mod reattach;
 mod resync;
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::{Note, meta};
+use farshore_common::{Note, Problem, meta};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, names};
@@ -27,8 +28,10 @@ pub(super) use resync::{direct_new_standby, release_volumes};
 pub const MOVING_NODE: &str = "MovingNode";
 /// In the annotation, before the name of the primary's node.
 pub const PRIMARY: &str = "primary/";
-/// The same for the standby's. Optional if that node is lost, or the request is Protected.
+/// The same for the standby's. Optional if that node is lost or cordoned.
 pub const STANDBY: &str = "standby/";
+/// The value that cancels a move. No node's name has a capital letter.
+pub const CANCEL: &str = "Cancel";
 
 /// The annotation's value.
 pub fn requested(request: &ProtectionRequest) -> Option<&str> {
@@ -94,6 +97,10 @@ pub fn preview(seen: &Observed, now: Timestamp) -> Result<Vec<String>, String> {
             seen.request.vm()
         ));
     };
+    if value == CANCEL {
+        let back = cancel::plan(&ctx).map_err(|problem| problem.to_string())?;
+        return Ok(vec![cancel::describe(&ctx, &back)]);
+    }
     let epoch = roles::epoch_with(&seen.request, ctx.source);
     let health = health::of(&ctx, seen.request.volumes(), epoch);
     match plan::of(&ctx, value, &health, epoch) {
@@ -109,8 +116,19 @@ pub(super) fn decide(
     health: &mut Health,
     epoch: i64,
 ) {
-    let value = requested(&ctx.seen.request);
+    let mut value = requested(&ctx.seen.request);
     let running = current(ctx);
+    if value.take_if(|it| *it == CANCEL).is_some() {
+        match (cancel::plan(ctx), &running) {
+            (Ok(back), Some((holder, record))) if !record.rolls_back => {
+                let note = Note::normal("NodeMoveCancelled", cancel::describe(ctx, &back));
+                store(decision, holder, Some(&back), Some(note));
+                return report(ctx, decision, health, &back, "The move is cancelled");
+            }
+            (Ok(_), _) => decision.steps.push(Step::Forget { annotation: REPLACE_NODE }),
+            (Err(problem), _) => refuse(decision, &problem),
+        }
+    }
     if let Some((holder, record)) = &running {
         let has_just_begun = matches!(record.stage, Stage::Stopping | Stage::Discarding);
         let node = value.map(named_node);
@@ -134,15 +152,7 @@ pub(super) fn decide(
         Some(Err(Obstacle::Wait(problem))) if running.is_none() => {
             return ctx.set(decision, MOVING_NODE, Truth::False, "Waiting", problem);
         }
-        Some(Err(Obstacle::Refuse(problem))) => {
-            decision.steps.push(Step::Forget {
-                annotation: REPLACE_NODE,
-            });
-            let message = format!("Removed the annotation {REPLACE_NODE}. {problem}");
-            decision
-                .notes
-                .push(Note::normal("ReplaceNodeForgotten", message));
-        }
+        Some(Err(Obstacle::Refuse(problem))) => refuse(decision, &problem),
         _ => {}
     }
     // An unreachable side may hold the record, but that of the stage Starting is the primary's.
@@ -152,6 +162,20 @@ pub(super) fn decide(
     if running.is_none() && is_known(ctx.s) && (was_starting || is_known(ctx.t)) {
         conditions::remove(&mut decision.status.conditions, MOVING_NODE);
     }
+}
+
+/// Drops a request that comes before the end of the first sync. Earlier releases kept it until then, without effect.
+pub(super) fn forget_early(ctx: &RequestContext, decision: &mut Decision) {
+    if requested(&ctx.seen.request).is_some() {
+        let fact = format!("No replica of VM {} can move", ctx.vm);
+        refuse(decision, &Problem::new(fact, "its first sync has not ended"));
+    }
+}
+
+fn refuse(decision: &mut Decision, problem: &Problem) {
+    decision.steps.push(Step::Forget { annotation: REPLACE_NODE });
+    let message = format!("Removed the annotation {REPLACE_NODE}. {problem}");
+    decision.notes.push(Note::normal("ReplaceNodeForgotten", message));
 }
 
 fn begin(ctx: &RequestContext, decision: &mut Decision, plan: &Plan) {
@@ -185,8 +209,15 @@ fn is_overdue(ctx: &RequestContext, record: &NodeMove) -> bool {
 
 /// Whether the replica can move on from a new node that does not work.
 fn may_be_replaced(ctx: &RequestContext, record: &NodeMove) -> bool {
-    record.stage == Stage::Resyncing
-        || record.stage == Stage::Reattaching && is_overdue(ctx, record)
+    let new = Some(record.to.node.as_str());
+    let is_redirected = requested(&ctx.seen.request).map(named_node) == new
+        && health::node(ctx.side(&record.cluster)) == new;
+    match record.stage {
+        Stage::Stopping | Stage::Discarding => false,
+        Stage::Reattaching => is_redirected || is_overdue(ctx, record),
+        Stage::Starting => is_redirected,
+        Stage::Resyncing => true,
+    }
 }
 
 fn node<'a>(side: &'a Side, name: &str) -> Option<&'a Node> {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use farshore_common::{Cause, Problem, Seen, conditions, meta, words};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::resource::STRICT_MODE;
-use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 
 use super::{PRIMARY, STANDBY, claims, current, may_be_replaced, named_node, node, resync};
@@ -90,11 +90,13 @@ pub(super) fn of(
             "Choose which data to keep first",
         );
     }
-    // On a degraded request, the name alone is meant for a lost node. Earlier releases have stored it with that meaning.
+    // Earlier releases have stored the name alone for a lost node. They kept it only while the replica was disconnected.
     let phase = ctx.seen.request.status.as_ref().and_then(|it| it.phase);
-    if value == named && !side.node_lost && phase != Some(ProtectionPhase::Protected) {
+    let is_retired = phase == Some(ProtectionPhase::Protected)
+        && node(side, named).is_some_and(|it| it.cordoned);
+    if value == named && !side.node_lost && !is_retired {
         let problem = replica
-            .problem("the node is not reported lost, and the request is not Protected")
+            .problem("the node is neither reported lost, nor cordoned with its replica in sync")
             .advise("To move it anyway, name its role")
             .run(ctx.annotate_command(annotations::REPLACE_NODE, &format!("{STANDBY}{named}")));
         return Err(match health.connected {
@@ -319,7 +321,9 @@ impl<'a> Replica<'a> {
     /// Whether the node would not release the disks, and may still use them.
     fn is_silent(&self) -> bool {
         let is_ready = node(self.side, &self.from.node).is_some_and(|it| it.ready);
-        !self.is_off() && (!is_ready || health::is_agent_down(self.side))
+        // An agent that has never run there has nothing to release.
+        let is_held = meta::has_finalizer(&self.resource.metadata, finalizers::DRBD_TEARDOWN);
+        !self.is_off() && (!is_ready || is_held && health::is_agent_down(self.side))
     }
 
     /// Where the claims that stay can be attached.
@@ -389,7 +393,8 @@ impl<'a> Replica<'a> {
             stage,
             since: self.ctx.now,
             rolls_back: false,
-            up_to_date_at: None,
+            // The VM has not run since a move that is redirected recorded this.
+            up_to_date_at: NodeMove::of(self.resource).and_then(|it| it.up_to_date_at),
             retained,
         }))
     }
@@ -435,7 +440,7 @@ impl Plan {
             Stage::Discarding => vec![
                 moves("standby"),
                 full_resync(ctx),
-                "The VM cannot fail over until that has ended. The old volumes are kept until then.".into(),
+                "Until the resync has ended, the VM cannot fail over and the old volumes are kept.".into(),
             ],
             _ if record.cluster == ctx.source => vec![
                 moves("primary"),

@@ -26,7 +26,7 @@ pub(super) fn advance(
 ) -> String {
     let (side, is_primary) = (ctx.side(&record.cluster), record.cluster == ctx.source);
     if side.unknown().is_some() || side.site.is_none() {
-        return format!("Cluster {} cannot be read", record.cluster);
+        return format!("Cluster {} is unreachable", record.cluster);
     }
     let bound = health::node(side).unwrap_or_default();
     let (has_arrived, is_off) = (
@@ -77,6 +77,9 @@ pub(super) fn advance(
         ),
         Some(found) if has_arrived && found.cordoned => {
             format!("Node {bound} is cordoned. Uncordon it")
+        }
+        _ if has_arrived && !can_return && is_overdue(ctx, record) => {
+            format!("{doing} timed out. To redirect the move, replace node {bound}")
         }
         _ if is_primary || record.stage == Stage::Reattaching => doing,
         _ => "The VM keeps running".into(),
@@ -177,14 +180,7 @@ fn roll_back(
     record: &NodeMove,
     doing: &str,
 ) {
-    let back = NodeMove {
-        from: record.to.clone(),
-        to: record.from.clone(),
-        stage: Stage::Stopping,
-        since: ctx.now,
-        rolls_back: true,
-        ..record.clone()
-    };
+    let back = record.reversed(Stage::Stopping, ctx.now);
     let fault = health::fault(&record.cluster, ctx.side(&record.cluster));
     let cause = fault.map_or_else(String::new, |it| format!(": {}", it.cause));
     let message = format!(

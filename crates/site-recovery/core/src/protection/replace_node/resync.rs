@@ -40,7 +40,7 @@ pub(super) fn discard(
     record: &NodeMove,
     epoch: i64,
 ) -> String {
-    let doing = format!("Removing it from node {}", record.from.node);
+    let doing = format!("Removing the replica from node {}", record.from.node);
     if record.cluster != ctx.target {
         // A failover has made it the primary.
         enter(ctx, decision, holder, record, Stage::Resyncing);
@@ -50,7 +50,7 @@ pub(super) fn discard(
         || ctx.seen.locked_by.is_some()
         || !primary_has_the_data(ctx, epoch)
     {
-        return "That continues when both clusters are reachable, the primary is UpToDate and no failover runs".into();
+        return "The move continues when both clusters are reachable, the primary is UpToDate and no failover runs".into();
     }
     let mut steps = Vec::new();
     if ctx.t.resource.is_absent() {
@@ -95,7 +95,7 @@ pub(super) fn complete(
         finish(ctx, decision, holder, record);
     }
     match Vec::from_iter(&record.retained).as_slice() {
-        [] => "Every block is resynced".into(),
+        [] => "Resyncing".into(),
         kept => format!(
             "PersistentVolume {} is kept until the resync has ended",
             words::list(kept)

@@ -106,6 +106,8 @@ fn a_node_that_reports_and_one_that_is_not_the_standbys_are_not_given_up() {
     let (mut world, node) = settled();
     replace(&mut world, &node);
     assert!(!abandons(&world), "it reports");
+    assert_eq!(begins(&world), None);
+    site(&mut world, WEST).nodes[0].cordoned = true;
     assert_eq!(begins(&world), Some(Stage::Stopping));
     world.seen.sides.get_mut(WEST).unwrap().node_lost = true;
     replace(&mut world, "another");
@@ -151,7 +153,7 @@ fn a_copy_that_was_written_alone_is_not_given_up_with_its_node() {
 #[test]
 fn a_standby_stays_without_another_node_and_in_strict_mode() {
     let (mut world, node) = settled();
-    replace(&mut world, &node);
+    replace(&mut world, &format!("standby/{node}"));
     site(&mut world, WEST).nodes[1].cordoned = true;
     assert_eq!(begins(&world), None);
     site(&mut world, WEST).nodes[1].cordoned = false;
@@ -162,7 +164,7 @@ fn a_standby_stays_without_another_node_and_in_strict_mode() {
 #[test]
 fn a_replica_does_not_move_to_a_node_on_which_a_pod_has_its_port() {
     let (mut world, node) = settled();
-    replace(&mut world, &node);
+    replace(&mut world, &format!("standby/{node}"));
     let held = Held {
         by: "shop/proxy".into(),
         node: Some("spare".into()),
@@ -186,6 +188,39 @@ fn a_disconnected_standby_leaves_a_node_that_reports_only_if_its_role_is_named()
     world.settle();
     assert_eq!(replace_node::requested(&world.seen.request), None);
     assert_eq!(world.says("MovingNode"), None);
+}
+
+#[test]
+fn a_move_is_cancelled_while_its_old_node_can_take_the_replica_or_is_redirected() {
+    let place = |node: &str| json!({"node": node, "hostname": node, "address": "192.0.2.9"});
+    for (holder, stage, from, value, next) in [
+        (WEST, "Reattaching", "spare", "Cancel", Some(Stage::Stopping)),
+        (WEST, "Reattaching", "gone", "Cancel", None),
+        (WEST, "Reattaching", "gone", "standby/west-1", Some(Stage::Stopping)),
+        (EAST, "Discarding", "spare", "Cancel", Some(Stage::Resyncing)),
+        (EAST, "Resyncing", "spare", "Cancel", None),
+    ] {
+        let (mut world, node) = settled();
+        world.link = false;
+        world.settle();
+        let record = json!({"cluster": WEST, "from": place(from), "to": place(&node), "stage": stage, "since": world.now});
+        let Seen::Present(resource) = &mut world.side(holder).resource else {
+            panic!("no DRBDResource")
+        };
+        let notes = resource.metadata.annotations.get_or_insert_default();
+        notes.insert(ANNOTATION.into(), record.to_string());
+        replace(&mut world, value);
+        assert_eq!(begins(&world), next, "{stage} {from} {value}");
+    }
+}
+
+#[test]
+fn a_request_from_before_the_end_of_the_first_sync_is_dropped() {
+    let (mut world, node) = settled();
+    world.seen.request.status.as_mut().unwrap().phase = Some(ProtectionPhase::Syncing);
+    replace(&mut world, &node);
+    world.reconcile();
+    assert_eq!(replace_node::requested(&world.seen.request), None);
 }
 
 #[test]

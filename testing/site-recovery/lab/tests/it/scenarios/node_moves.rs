@@ -61,7 +61,7 @@ async fn volumes(lab: &SiteRecoveryLab, cluster: &str) -> Vec<String> {
 async fn both_replicas_move_with_their_claims_and_only_the_primarys_move_restarts_the_vm() {
     let (lab, vms) = lab_with_group().await;
     let instance = instance_uid(&lab, "east", &vms[0]).await;
-    for (cluster, role) in [("west", ""), ("east", "primary/")] {
+    for (cluster, role) in [("west", "standby/"), ("east", "primary/")] {
         let (old, before) = (node(&lab, cluster).await, volumes(&lab, cluster).await);
         replace(&lab, &format!("{role}{old}")).await;
         ended(&lab).await;
@@ -70,7 +70,7 @@ async fn both_replicas_move_with_their_claims_and_only_the_primarys_move_restart
         user(&lab).vm_runs("east", &vms[0]).await.unwrap();
         assert_eq!(
             instance_uid(&lab, "east", &vms[0]).await == instance,
-            role.is_empty()
+            cluster == "west"
         );
     }
     pass(5).await;
@@ -170,6 +170,23 @@ async fn a_primary_leaves_a_node_that_is_out_of_service() {
     assert_ne!(node(&lab, "east").await, old);
     user(&lab).vm_runs("east", &vms[0]).await.unwrap();
     assert_no_data_loss(&lab, "east", &vms[..1]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_move_returns_to_its_node() {
+    let (lab, vms) = lab_with_group().await;
+    let old = node(&lab, "east").await;
+    pass(5).await;
+    replace(&lab, &format!("primary/{old}")).await;
+    request_says(&lab, "db01", ("MovingNode", "True"), "").await;
+    let has_begun = |request: &Value| request["metadata"]["annotations"][REPLACE_NODE].is_null();
+    let requests = user(&lab).hub("ProtectionRequest");
+    requests.until("db01", POLL, &has_begun).await.unwrap();
+    replace(&lab, "Cancel").await;
+    ended(&lab).await;
+    assert_eq!(node(&lab, "east").await, old);
+    user(&lab).vm_runs("east", &vms[0]).await.unwrap();
+    assert_no_data_loss(&lab, "east", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
