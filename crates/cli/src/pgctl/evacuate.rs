@@ -3,6 +3,7 @@
 
 use farshore_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_api::policy_settings::PolicySettings;
+use farshore_api::protection_group::CurrentState;
 use farshore_api::protection_request::ProtectionPhase;
 use farshore_api::{DRBDReplicationPolicy, FailoverRequest, ProtectionGroup, ProtectionRequest};
 use farshore_common::{meta, words};
@@ -127,7 +128,7 @@ impl Evacuate {
             );
         }
         let standbys = self.await_sync(session).await?;
-        self.check_strict(session, &standbys).await?;
+        self.check_strict(session, &standbys, !failovers.is_empty()).await?;
         session.print(
             &json!({"node": node, "cluster": cluster, "failovers": failovers}),
             &format!(
@@ -289,20 +290,29 @@ impl Evacuate {
         session.until(limit, &again, poll).await
     }
 
-    /// In strict mode, the drain of a standby's node is refused: it would freeze the guest.
+    /// In strict mode, the drain of a standby's node is refused: it would freeze a running guest. Just after a failover,
+    /// a group's status may still show its VMs as stopped.
     async fn check_strict(
         &self,
         session: &Session,
         standbys: &[ProtectionRequest],
+        has_failed_over: bool,
     ) -> anyhow::Result<()> {
-        let (policies, settings) = futures::try_join!(
+        let (groups, policies, settings) = futures::try_join!(
+            session.list::<ProtectionGroup>(),
             session.list::<DRBDReplicationPolicy>(),
             session.list::<PolicySettings>()
         )?;
         let is_strict = |request: &&ProtectionRequest| {
             let policy = policy::governing(&policies, &session.zone, request);
             let own = policy.and_then(|it| meta::named(&settings, &it.name_any()));
+            let mut vms = groups.iter().flat_map(|it| &it.status).flat_map(|it| &it.vms);
+            let is_off = vms.any(|it| {
+                (&it.namespace, &it.name) == (&request.spec.vm_namespace, &request.spec.vm_name)
+                    && it.state == CurrentState::Stopped
+            });
             own.is_some_and(|own| own.spec.strict)
+                && (!is_off || has_failed_over)
                 && meta::annotation(&request.metadata, ALLOW_SINGLE_SITE) != "true"
         };
         let strict = Vec::from_iter(standbys.iter().filter(is_strict).map(ResourceExt::name_any));
@@ -310,7 +320,7 @@ impl Evacuate {
             return Ok(());
         }
         Err(Exit::Refused.because(format!(
-            "node {} cannot be drained yet: it holds standby disks in strict mode. To let their VMs write to one site alone, run: kubectl -n {} annotate protectionrequest {} {ALLOW_SINGLE_SITE}=true --overwrite",
+            "node {} cannot be drained yet: it holds standby disks in strict mode. Stop their VMs. Or, to let them write to one site alone, run: kubectl -n {} annotate protectionrequest {} {ALLOW_SINGLE_SITE}=true --overwrite",
             self.node,
             session.namespace,
             strict.join(" ")

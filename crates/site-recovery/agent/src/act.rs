@@ -104,6 +104,7 @@ pub(crate) async fn act(
                 );
             }
             Step::Disconnect(resource) => kernel.disconnect(resource).await?,
+            Step::ForceDisconnect(resources) => kernel.disconnect_together(resources).await?,
             Step::StandStill { resources, until } => {
                 kernel.disconnect_together(resources).await?;
                 memory.holds(&(namespace.clone(), name.clone()), until);

@@ -12,6 +12,7 @@ use std::fmt;
 use farshore_common::object::{is_deleted, items};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_group::{CurrentState, GroupVmStatus};
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use crate::vm;
@@ -21,6 +22,10 @@ const HALTED: &str = "Halted";
 const MANUAL: &str = "Manual";
 const ONCE: &str = "Once";
 const RERUN: &str = "RerunOnFailure";
+/// In the annotation, in place of a choice and before a time.
+const EVICTED: &str = "evicted:";
+/// If the instance still runs after this time, a disruption budget or another webhook has refused its eviction.
+const EVICTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(120);
 
 /// What the instance of a VM is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,8 +34,8 @@ pub enum Guest {
     Absent,
     /// It is starting or running.
     Alive,
-    /// It is shutting down, because its launcher pod was evicted or deleted.
-    Evicted,
+    /// Its launcher pod is being deleted, or has exited.
+    Terminating,
     /// It is being deleted.
     Stopping,
     /// The guest has shut itself down.
@@ -54,7 +59,7 @@ impl Guest {
             _ if deleting => Self::Stopping,
             "Succeeded" => Self::Succeeded,
             "Failed" => Self::Failed,
-            _ if pod_terminating => Self::Evicted,
+            _ if pod_terminating => Self::Terminating,
             _ => Self::Alive,
         }
     }
@@ -79,12 +84,13 @@ impl Choice {
     fn shown(machine: &Value, guest: Guest) -> Self {
         let strategy = strategy(machine);
         // A crash is not the owner's choice: the loss of a node looks the same.
-        let alive = matches!(guest, Guest::Alive | Guest::Evicted | Guest::Failed)
+        let alive = matches!(guest, Guest::Alive | Guest::Terminating | Guest::Failed)
             && !has_request(machine, "Stop");
         // The VM's status can be ahead of the instance that was read.
         let shown = machine["status"]["printableStatus"].as_str();
         let appears = guest == Guest::Absent && matches!(shown, Some("Starting" | "Running"));
-        let runs = alive || appears || has_request(machine, "Start");
+        let returns = evicted_at(machine).is_some() && needs_restart(machine);
+        let runs = alive || appears || returns || has_request(machine, "Start");
         let on = match strategy {
             _ if vm::is_halted(machine) => false,
             Some(MANUAL) => runs,
@@ -104,6 +110,9 @@ impl Choice {
     /// What the annotation remembers. A value that is not ours counts as `Always`.
     fn remembered(machine: &Value) -> Option<Self> {
         let text = vm::annotation(machine, annotations::RUN_STRATEGY)?;
+        if text.starts_with(EVICTED) {
+            return None;
+        }
         let (on, text) = text
             .strip_prefix("off:")
             .map_or((true, text), |t| (false, t));
@@ -256,14 +265,34 @@ pub fn finish_start(machine: &mut Value, guest: Guest) -> bool {
     true
 }
 
-/// Has an evicted VM started again, by the same two writes as [`give_back`]. KubeVirt would take the shutdown for the
-/// guest's own, and leave it off.
-pub fn restart_after_eviction(machine: &mut Value, guest: Guest) {
-    let stays_off = matches!(strategy(machine), Some(MANUAL | RERUN));
-    if guest == Guest::Evicted && stays_off && !has_request(machine, "Stop") {
+/// Records that a drain is about to shut the VM down, if KubeVirt would take that for the guest's own choice.
+pub fn record_eviction(machine: &mut Value, now: Timestamp) {
+    if needs_restart(machine) {
+        let text = format!("{EVICTED}{now}");
+        vm::annotate(machine, annotations::RUN_STRATEGY, Some(&text));
+    }
+}
+
+fn needs_restart(machine: &Value) -> bool {
+    matches!(strategy(machine), Some(MANUAL | RERUN)) && !has_request(machine, "Stop")
+}
+
+fn evicted_at(machine: &Value) -> Option<Timestamp> {
+    let text = vm::annotation(machine, annotations::RUN_STRATEGY)?;
+    text.strip_prefix(EVICTED)?.parse().ok()
+}
+
+/// Has a VM with that record started again, by the same two writes as [`give_back`].
+pub fn restart_after_eviction(machine: &mut Value, guest: Guest, now: Timestamp) {
+    let Some(at) = evicted_at(machine) else {
+        return;
+    };
+    if needs_restart(machine) && guest != Guest::Alive {
         let choice = Choice::shown(machine, guest);
         remember(machine, Some(&choice));
         write(machine, Some(ALWAYS), true);
+    } else if !needs_restart(machine) || now.duration_since(at) >= EVICTION_TIMEOUT {
+        remember(machine, None);
     }
 }
 

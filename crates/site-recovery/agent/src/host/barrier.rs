@@ -25,11 +25,13 @@ impl Drbd {
             .map(|n| self.record(n))
             .collect::<Result<_, _>>()?;
         self.replicating(&names).await?;
-        let first = match records.as_slice() {
-            [] => return Ok(()),
-            [_] => return self.disconnect(names[0].clone()).await,
-            [first, ..] => first,
+        let Some(first) = records.first() else {
+            return Ok(());
         };
+        // One disk needs no force, unless a Primary in strict mode refuses.
+        if names.len() == 1 && self.disconnect(names[0].clone()).await.is_ok() {
+            return Ok(());
+        }
         let table = format!("inet farshore_{}", first.local.port);
         let begun = Instant::now();
         self.runner

@@ -15,7 +15,7 @@ use farshore_common::{Seen, conditions, meta};
 use farshore_site_recovery_api::conditions::resource::{AGENT_READY, KERNEL_UNREADABLE, PREPARED};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, components, labels};
-use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, names};
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef, names};
 use k8s_openapi::api::core::v1::Pod;
 pub use primary::Drain;
 use serde_json::Value;
@@ -52,6 +52,16 @@ impl Facts {
         };
         let all = self.resources.present().into_iter().flatten();
         all.filter(|r| is_guarded(r)).filter(concerns).collect()
+    }
+
+    /// The VM that the eviction shuts down. With the strategy External, its owner's controller does that instead.
+    pub fn evicted_vm(&self) -> Option<VmRef> {
+        let name = vm_of_launcher(&self.pod.present()?.metadata)?;
+        let mut concerned = self.concerned().into_iter();
+        let resource = concerned.find(|r| r.spec.vm_ref.name == name)?;
+        let instance = self.drain.present()?.instance(resource)?;
+        let is_external = instance.eviction_strategy.as_deref() == Some("External");
+        (!instance.deleting && !is_external).then(|| resource.vm())
     }
 }
 
@@ -208,12 +218,16 @@ fn refusal(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
         obstacle
     } else if is_standby && status.role == Some(Role::Primary) {
         (wait, format!("the disks of {vm} are being demoted"))
-    } else if is_standby && options.strict {
-        let allow = annotations::ALLOW_SINGLE_SITE;
-        let why = format!(
-            "{vm} is in strict mode, so its writes would wait for the standby disks on this node. To let it write to one site, set {allow}=true on its ProtectionRequest"
+    } else if is_standby && options.holds_writes() {
+        // An evacuation would be refused for the same reason.
+        let message = format!(
+            "node {} cannot be drained: {vm} is in strict mode, and would freeze without its standby disks. Stop the VM, or allow writes on one site, which are lost if that site fails. Run: kubectl -n {} annotate protectionrequest {} {}=true",
+            node(resource),
+            names::zone_namespace(&spec.zone),
+            meta::label(&resource.metadata, labels::PROTECTION_REQUEST),
+            annotations::ALLOW_SINGLE_SITE
         );
-        (decide, why)
+        return Some(Denial::new(decide, "metadata.name", message));
     } else if deleted {
         (
             decide,
@@ -425,7 +439,6 @@ mod tests {
                 403,
                 "is protected by Site Recovery and pinned to it",
             ),
-            (vec![option("strict")], 403, "strict mode"),
             (
                 vec![("/status/conditions/1/reason", json!("VolumeTerminating"))],
                 403,
@@ -466,6 +479,15 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_strict_standby_leaves_only_while_its_vm_is_off() {
+        for (is_off, code) in [(false, Some(403)), (true, None)] {
+            let options = json!({"strict": true, "vmOff": is_off}).to_string();
+            let facts = anchor(&[("/metadata/annotations", json!({annotations::OPTIONS: options}))]);
+            assert_eq!(verdict(&facts).refusal.map(|r| r.reason.code()), code);
+        }
+    }
+
     fn launcher_pod() -> Value {
         json!({"metadata": {"annotations": {"kubevirt.io/domain": "db01.prod"}}})
     }
@@ -473,7 +495,7 @@ mod tests {
     /// A cordoned node with the VM's instance.
     fn drain(phase: &str, strategy: &str) -> Drain {
         let instance = json!({"spec": {"evictionStrategy": strategy}, "status": {"phase": phase, "nodeName": "n1"}});
-        let vm = farshore_site_recovery_api::VmRef::new("shop", "db01.prod");
+        let vm = VmRef::new("shop", "db01.prod");
         Drain {
             instances: [(vm, Instance::of(&instance))].into(),
             ..Drain::default()

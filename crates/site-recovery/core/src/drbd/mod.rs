@@ -19,6 +19,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 /// Reason of a condition of a DRBDResource: a PVC that was in use is gone.
 pub const VOLUME_LOST: &str = "VolumeLost";
 
+/// Condition of a DRBDResource, only while it is True: its disks are on their drained node for the time of a failover.
+pub(crate) const REATTACHED: &str = "Reattached";
+
 /// Whether a side was promoted at its current epoch. It is still the primary while DRBD is down there.
 pub(crate) fn is_promoted(resource: &DRBDResource) -> bool {
     let carried_out = resource.status.as_ref().and_then(|s| s.role_epoch);
@@ -29,6 +32,12 @@ pub(crate) fn is_promoted(resource: &DRBDResource) -> bool {
 pub(crate) fn is_drained(resource: &DRBDResource) -> bool {
     let mut all = resource.status.iter().flat_map(|s| &s.conditions);
     all.any(|c| c.reason == resource_condition::NODE_DRAINED)
+}
+
+/// The same, or it is back only for a failover. The node may be rebooted at any time.
+pub(crate) fn is_on_drained_node(resource: &DRBDResource) -> bool {
+    let mut all = resource.status.iter().flat_map(|s| &s.conditions);
+    all.any(|c| c.type_ == REATTACHED) || is_drained(resource)
 }
 
 /// What placement reports of a primary whose disks are released from their node. A new epoch overrules it.

@@ -19,6 +19,12 @@ pub struct Options {
     /// Writes wait while the peer is away.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub strict: bool,
+    /// On a strict standby: the VM is off, so no write would wait for this side.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub vm_off: bool,
+    /// A planned failover needs the disks, although their node is drained.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub reattach: bool,
     /// The VM has stopped for unprotection: its persistent state is copied to the plain claim.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub export_state: bool,
@@ -108,6 +114,11 @@ impl Options {
     pub fn annotation(&self) -> Option<String> {
         let text = serde_json::to_string(self).ok();
         text.filter(|_| *self != Self::default())
+    }
+
+    /// Whether the VM would freeze without this standby.
+    pub(crate) fn holds_writes(&self) -> bool {
+        self.strict && !self.vm_off
     }
 
     /// The origin of the volume on this backing claim.

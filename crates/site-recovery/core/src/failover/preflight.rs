@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use farshore_common::{Cause, Problem, Seen, conditions, meta, words};
 use farshore_site_recovery_api::conditions::{
-    failover as reason, group as group_condition, request as condition, resource::DEVICE_HELD,
+    failover as reason, group as group_condition, request as condition, resource::{DEVICE_HELD, NODE_DRAINED},
 };
 use farshore_site_recovery_api::drbd::{ConnectionState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
@@ -127,6 +127,7 @@ pub fn obstacle(seen: &FailoverContext) -> Option<Obstacle> {
         .or_else(|| behind(seen))
         .or_else(|| adopted(seen))
         .or_else(|| stoppable(seen))
+        .or_else(|| readiness::detached(seen).map(|it| Obstacle::new(NODE_DRAINED, it)))
         .or_else(|| equipped(seen))
         .or_else(|| protected(seen))
         .or_else(|| mirrored(seen))

@@ -3,7 +3,7 @@
 use farshore_common::text::shell;
 use farshore_common::{Cause, Problem, conditions, words};
 use farshore_site_recovery_api::conditions::{request, resource};
-use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, components, labels};
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, components, labels};
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, VmRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -12,7 +12,8 @@ use super::context::FailoverContext;
 use super::evidence::kept_off;
 use super::observed::{Observed, Side, Unrenewed};
 use super::unplanned;
-use crate::drbd::device_held;
+use crate::drbd::options::Options;
+use crate::drbd::{device_held, is_on_drained_node, released};
 use crate::drbd::node_report::EXPIRY;
 use crate::placement::{NODE_ELIGIBLE, reasons};
 use crate::replication::is_stale;
@@ -148,6 +149,39 @@ pub(super) fn held(seen: &FailoverContext) -> Option<Problem> {
         format!("Cannot demote the disks on {}", seen.source.cluster),
         Cause::from(causes).about(object),
     ))
+}
+
+/// Whether a planned failover has disks attached to a drained node of the source.
+pub(super) fn reattaches(seen: &Observed) -> bool {
+    let all = seen.source.resources.present();
+    !unplanned::is(seen) && all.is_some_and(|all| all.values().any(|it| is_on_drained_node(it)))
+}
+
+/// Disks that have yet to return to their drained node. Only DRBD can show that the target has every write.
+pub(super) fn detached(seen: &FailoverContext) -> Option<Problem> {
+    let (request, resource) = seen.on_source().find_map(|member| {
+        let resource = *seen.source.resource(&member.vm).present()?;
+        released(resource).filter(|_| !unplanned::is(seen))?;
+        Some((member.request?, resource))
+    })?;
+    let node = refs::node(&seen.source.cluster, resource.spec.node_name.as_deref()?);
+    let problem = Problem::new(
+        format!("The disks of VM {} are detached", resource.vm()),
+        Cause::of(node, "is drained"),
+    );
+    Some(if is_stale(resource) {
+        problem.advise("Its agent is not reporting. Bring the node back, or use an unplanned failover")
+    } else if Options::of(resource).strict {
+        problem
+            .advise("In strict mode, the VM would freeze without that node. Uncordon the node, or allow writes on one site")
+            .run(seen.hub_command(&format!(
+                "annotate protectionrequest {} {}=true",
+                farshore_common::meta::name(&request.metadata),
+                annotations::ALLOW_SINGLE_SITE
+            )))
+    } else {
+        problem.advise("They are being attached for this failover. Keep the node up")
+    })
 }
 
 fn quoted(condition: &Condition) -> String {

@@ -322,7 +322,7 @@ fn trouble(ctx: &RequestContext, health: &Health, epoch: i64) -> Option<Degradat
     if let Some(released) = s.resource.present().and_then(crate::drbd::released) {
         return Some(Degradation {
             advice: format!(
-                "The VM cannot run on {source} meanwhile. An unplanned failover starts its group on {target}"
+                "The VM cannot run on {source} meanwhile. A failover starts its group on {target}"
             ),
             ..Degradation::quoting(condition::NOT_PRIMARY, source, s, &released.message)
         });

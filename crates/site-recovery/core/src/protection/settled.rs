@@ -98,6 +98,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             .steps
             .extend(resource::changes(ctx, epoch, |which, live, options| {
                 options.strict = strict::is_in_force(ctx, &health, epoch, which, live);
+                super::drain::set_options(ctx, which, live, options);
                 options.verify = verify::run(ctx, which);
             }));
         verify::report(ctx, decision);
@@ -171,7 +172,9 @@ fn mark_again(ctx: &RequestContext, decision: &mut Decision) {
     disks::mark(&mut new, &owner, &ctx.labels());
     if ctx.s.vmi.present().is_some() {
         run_state::finish_start(&mut new, ctx.guest());
-        run_state::restart_after_eviction(&mut new, ctx.guest());
+    }
+    if ctx.s.vmi.unknown().is_none() {
+        run_state::restart_after_eviction(&mut new, ctx.guest(), ctx.now);
     }
     let purpose = match new == *machine {
         true => "set the I/O mode of its disks",

@@ -12,6 +12,7 @@ use farshore_site_recovery_api::meta::annotations;
 use super::context::{RequestContext, Which};
 use super::health::Health;
 use super::{Decision, Step, disk_io};
+use crate::drbd::is_on_drained_node;
 use crate::drbd::options::Options;
 use crate::drbd::verification::differing;
 
@@ -51,13 +52,18 @@ pub(super) fn is_in_force(
         ctx.declared(epoch) && which == Which::Target && crate::drbd::released(live).is_some();
     // Its replica is recreated, which DRBD refuses while the primary needs it.
     let bypassed = ctx.seen.request.status.as_ref().is_some_and(|s| s.bypassed);
-    let in_sync = health.in_sync && health.trouble.is_none();
+    let in_sync = stays_in_sync(ctx, health) && health.trouble.is_none();
     ctx.seen.strict
         && exemption(ctx).is_none()
         && !survivor
         && !left_behind
         && !bypassed
         && (in_sync || Options::of(live).strict)
+}
+
+/// A replica that has returned to a drained node for a failover is about to leave again.
+fn stays_in_sync(ctx: &RequestContext, health: &Health) -> bool {
+    health.in_sync && !ctx.resources().any(is_on_drained_node)
 }
 
 /// Why a write would not reach two UpToDate disks, and what ends that.
@@ -101,7 +107,7 @@ pub(super) fn report(ctx: &RequestContext, decision: &mut Decision, health: &Hea
         if reason == condition::SINGLE_SITE_ALLOWED && (used || needed) {
             reason = condition::SINGLE_SITE;
         }
-        if used && health.in_sync {
+        if used && stays_in_sync(ctx, health) {
             let annotation = annotations::ALLOW_SINGLE_SITE;
             decision.steps.push(Step::Forget { annotation });
         }

@@ -24,15 +24,33 @@ fn an_evicted_vm_is_started_again_and_keeps_its_strategy() {
         (HALTED, HALTED),
     ] {
         let mut vm = machine(own);
-        restart_after_eviction(&mut vm, Guest::Succeeded);
-        assert_eq!(vm, machine(own));
-        restart_after_eviction(&mut vm, Guest::Evicted);
-        for guest in [Guest::Evicted, Guest::Succeeded, Guest::Absent] {
+        let now = Timestamp::UNIX_EPOCH;
+        restart_after_eviction(&mut vm, Guest::Terminating, now);
+        assert_eq!(vm, machine(own), "a crash is no eviction");
+        record_eviction(&mut vm, now);
+        restart_after_eviction(&mut vm, Guest::Alive, now);
+        assert_eq!(vm["spec"]["runStrategy"], own);
+        // The shutdown itself need not be seen.
+        restart_after_eviction(&mut vm, Guest::Succeeded, now + EVICTION_TIMEOUT);
+        for guest in [Guest::Terminating, Guest::Succeeded, Guest::Absent] {
             finish_start(&mut vm, guest);
             assert_eq!(vm["spec"]["runStrategy"], meanwhile);
         }
         finish_start(&mut vm, Guest::Alive);
         assert_eq!(vm["spec"]["runStrategy"], own);
+    }
+}
+
+#[test]
+fn an_eviction_is_forgotten_if_it_does_not_happen_or_the_owner_stops_the_vm() {
+    let now = Timestamp::UNIX_EPOCH;
+    for (guest, requests) in [(Guest::Alive, json!([])), (Guest::Stopping, json!([{"action": "Stop"}]))] {
+        let mut vm = machine(MANUAL);
+        record_eviction(&mut vm, now);
+        assert!(wants_running(&vm, Guest::Absent));
+        vm["status"]["stateChangeRequests"] = requests;
+        restart_after_eviction(&mut vm, guest, now + EVICTION_TIMEOUT);
+        assert_eq!((strategy(&vm), evicted_at(&vm)), (Some(MANUAL), None));
     }
 }
 

@@ -88,7 +88,7 @@ pub(super) fn obstacle(
         || has(condition::UP, condition::DISK_IMAGE_LOST);
     Some(if must_run {
         let why = format!(
-            "{vm} has the eviction strategy LiveMigrate, and a protected VM cannot migrate. Stop the VM, or set its evictionStrategy to LiveMigrateIfPossible and restart it, so that drains shut it down. Or evacuate the node: that fails the VM's group over, or with --within-site restarts the VM on another node"
+            "{vm} has the eviction strategy LiveMigrate, and a protected VM cannot migrate. Stop the VM, restart it with evictionStrategy LiveMigrateIfPossible, or evacuate the node. An evacuation fails the group over; with --within-site, the VM restarts on another node"
         );
         (decide, why)
     } else if !is_promoted(resource) {

@@ -17,7 +17,8 @@ pub(super) fn is_gone(seen: &Observed) -> bool {
 
 /// Takes a standby down while its volumes are still there, so that its peer knows what to send later. Returns whether it does.
 pub(super) fn take_down_standby(seen: &Observed, plan: &mut Plan) -> bool {
-    let is_strict = seen.options().strict && seen.series == Series::V9;
+    let options = seen.options();
+    let is_strict = options.holds_writes() && seen.series == Series::V9;
     // The VM would freeze: in strict mode, or because its own disk is not UpToDate.
     let is_needed = |s: &ResourceState| {
         s.connection_state == ConnectionState::Connected
@@ -30,6 +31,16 @@ pub(super) fn take_down_standby(seen: &Observed, plan: &mut Plan) -> bool {
         && !seen.kernel.is_empty()
         && states.all(|s| s.role == Role::Secondary && !is_needed(s));
     if goes {
+        // A strict Primary refuses to let its peer go in order. It must keep its quorum rule, for a VM that starts meanwhile.
+        let held = seen.kernel.values().filter(|s| {
+            options.vm_off
+                && s.connection_state == ConnectionState::Connected
+                && s.peer_role == Role::Primary
+        });
+        let held = Vec::from_iter(held.map(|s| s.name.clone()));
+        if !held.is_empty() {
+            plan.steps.push(Step::ForceDisconnect(held));
+        }
         plan.steps
             .extend(seen.kernel.keys().cloned().map(Step::Down));
     }

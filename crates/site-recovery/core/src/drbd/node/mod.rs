@@ -151,6 +151,8 @@ pub enum Step {
     Secondary(String),
     /// Become Secondary although the device is open. The I/O that it holds fails.
     ForceSecondary(String),
+    /// Disconnect these resources without the consent of their peer.
+    ForceDisconnect(Vec<String>),
     /// Turn quorum off until the next `Adjust`. Suspended I/O goes on.
     LiftQuorum(String),
     /// Let no new I/O begin.

@@ -3,8 +3,10 @@
 
 use std::sync::Arc;
 
-use farshore_common::Seen;
-use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_common::{Seen, conditions};
+use farshore_site_recovery_api::conditions::{request, resource::RELEASED};
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::meta::{annotations, finalizers};
 use farshore_site_recovery_api::protection_group::{
     CurrentState, DesiredState, GroupVmStatus, ProtectionGroupStatus,
@@ -17,7 +19,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::super::hooks::{self, When};
 use super::super::{Decision, Observed, Side, Step};
 use crate::drbd::skew::{Alignment, Interruption};
+use crate::drbd::{options::Options, released};
 use crate::protection::roles;
+use crate::replication::is_stale;
 
 /// Stores a decision's status and takes its steps. What was never seen stays unseen.
 pub fn carry_out(seen: &mut Observed, decision: &Decision) {
@@ -116,6 +120,41 @@ pub fn settle(seen: &mut Observed) {
         }
     }
     look_for_hooks(seen);
+}
+
+/// The disks of drained nodes on the source are attached, and resync.
+pub(super) fn reattach(seen: &mut Observed) {
+    let (Seen::Present(sources), Seen::Present(targets)) =
+        (&mut seen.source.resources, &mut seen.target.resources)
+    else {
+        return;
+    };
+    for member in &mut seen.members {
+        let vm = member.vm();
+        let (Some(source), Some(target)) = (sources.get_mut(&vm), targets.get_mut(&vm)) else {
+            continue;
+        };
+        if released(source).is_none() || is_stale(source) || Options::of(source).strict {
+            continue;
+        }
+        let mut volumes = target.status.clone().unwrap_or_default().volumes;
+        for volume in &mut volumes {
+            volume.replication_state = ReplicationState::Established;
+            volume.peer_disk_state = DiskState::UpToDate;
+        }
+        for resource in [source, target] {
+            let status = Arc::make_mut(resource).status.get_or_insert_default();
+            conditions::remove(&mut status.conditions, RELEASED);
+            status.connection_state = Some(ConnectionState::Connected);
+            status.disk_state = Some(DiskState::UpToDate);
+            status.volumes.clone_from(&volumes);
+        }
+        let protected = member.condition(request::PROTECTED);
+        if protected.is_some_and(|it| it.reason == request::NOT_PRIMARY) {
+            let status = Arc::make_mut(member).status.get_or_insert_default();
+            status.phase = Some(ProtectionPhase::Protected);
+        }
+    }
 }
 
 /// DRBD on this side notices that the other is gone.

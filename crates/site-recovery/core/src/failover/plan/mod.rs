@@ -67,6 +67,10 @@ fn simulate(seen: &Observed, mut now: Timestamp) -> Plan {
     let mut world = seen.clone();
     // Other failovers only delay it.
     world.full_at = None;
+    if readiness::reattaches(seen) {
+        dry_run::reattach(&mut world);
+    }
+    let (missing, unknown) = data_at_risk(&world);
     let mut steps = Vec::new();
     for _ in 0..ROUNDS {
         dry_run::settle(&mut world);
@@ -95,7 +99,6 @@ fn simulate(seen: &Observed, mut now: Timestamp) -> Plan {
         status
     };
     let ends = status.state.unwrap_or(FailoverState::Pending);
-    let (missing, unknown) = data_at_risk(seen);
     let grace_warning = conditions::get(&status.conditions, reason::GRACE_PERIOD_TOO_LONG);
     Plan {
         grace_warning: grace_warning.map(|c| c.message.clone()),

@@ -5,7 +5,6 @@ use std::time::Duration;
 use farshore_common::{Cause, ObjectRef, Problem, words};
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState as State;
-use jiff::SignedDuration;
 
 use super::{Next, Stage, Wait, passed_hooks, safety_unknown};
 use crate::failover::hooks::{self, Progress, When};
@@ -17,6 +16,8 @@ use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, readiness, turn};
 
 /// How often Leases are read while a sign of life is awaited. They wake nobody.
 const LEASES_AGAIN: Duration = Duration::from_secs(1);
+/// In place of [`PREFLIGHT_LIMIT`] while volumes are attached, which alone can take that long.
+const REATTACH_LIMIT: Duration = Duration::from_secs(150);
 
 /// Looks before anything is touched. Does nothing itself.
 pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
@@ -149,7 +150,10 @@ fn wait_for_signs_of_life(stage: &Stage) -> Option<Next> {
 /// Waits for what may go away by itself, but not for long: nothing was stopped yet, and the lock
 /// keeps others waiting.
 fn wait_for_preflight(stage: &Stage, obstacle: Obstacle) -> Next {
-    let limit = SignedDuration::from_secs(PREFLIGHT_LIMIT.as_secs() as i64);
+    let limit = match readiness::reattaches(stage.seen) {
+        true => REATTACH_LIMIT,
+        false => PREFLIGHT_LIMIT,
+    };
     let mut until = stage.deadline;
     let of_disks = [reason::NOT_IN_SYNC, reason::TARGET_INCONSISTENT].contains(&obstacle.reason);
     if !of_disks || !preflight::resync_runs(stage.seen) {

@@ -101,6 +101,7 @@ pub(super) fn start(seen: &Observed, now: Timestamp) -> Plan {
         let mut off = BTreeSet::new();
         for member in &wave {
             plan.visit(seen, member, |plan, machine| {
+                run_state::restart_after_eviction(machine, member.guest(), now);
                 if run_state::wants_running(machine, member.guest()) {
                     return start_one(seen, member, machine, before, now, plan);
                 }
@@ -185,7 +186,6 @@ fn start_one(
     let (cluster, vm, guest) = (&seen.cluster, &member.vm, member.guest());
     let wait = |cause, object| not_started(seen, member, cause, object);
     run_state::finish_start(machine, guest);
-    run_state::restart_after_eviction(machine, guest);
     if let Some(instance) = &member.instance {
         let Some(mut cause) = instance.why_not_up(machine) else {
             return Ok(());

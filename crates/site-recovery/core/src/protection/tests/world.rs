@@ -115,6 +115,7 @@ pub fn observed() -> Observed {
         starting: Vec::new(),
         drbd_volumes: Vec::new(),
         locked_by: None,
+        failover: None,
         sides: BTreeMap::from([(EAST.into(), east), (WEST.into(), side())]),
         trouble: None,
         strict: false,

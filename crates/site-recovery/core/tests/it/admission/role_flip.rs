@@ -183,6 +183,7 @@ fn told(
         starting: vec![],
         drbd_volumes: vec![],
         locked_by: None,
+        failover: None,
         sides: [("east".into(), side(east)), ("west".into(), side(west))].into(),
         trouble: None,
         strict: false,

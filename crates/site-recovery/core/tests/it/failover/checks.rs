@@ -245,6 +245,24 @@ fn a_namespace_is_probed_once_for_each_size_and_once_for_the_sum() {
 }
 
 #[test]
+fn a_planned_failover_counts_on_drained_disks_but_stops_nothing_until_they_are_back() {
+    let mut world = World::new();
+    let Seen::Present(all) = &mut world.seen.source.resources else {
+        panic!("no DRBDResources")
+    };
+    let resource = Arc::make_mut(all.values_mut().next().unwrap());
+    resource.spec.role = farshore_site_recovery_api::drbd::Role::Primary;
+    let status = resource.status.as_mut().unwrap();
+    (status.role_epoch, status.connection_state) = (Some(resource.spec.role_epoch), None);
+    let all = &mut status.conditions;
+    conditions::set(all, "Released", Truth::True, "NodeDrained", "", None, world.now);
+    let plan = farshore_site_recovery_core::failover::plan::plan(&world.seen, world.now);
+    assert_eq!(plan.ends, Completed);
+    assert_eq!(world.run(), Failed);
+    assert!(!world.touched_production());
+}
+
+#[test]
 fn an_unplanned_failover_changes_no_role_towards_a_cordoned_or_drained_node() {
     let drain: Spoil = |w| fault(&mut w.seen.target, "BackingReady", "NodeDrained");
     for (spoil, forced) in [(cordon as Spoil, Completed), (drain, Failed)] {

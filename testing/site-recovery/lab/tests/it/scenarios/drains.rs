@@ -119,6 +119,15 @@ async fn change_vm(lab: &SiteRecoveryLab, spec: Value) {
     pass(5).await;
 }
 
+async fn make_strict(lab: &SiteRecoveryLab) {
+    let strict = json!({ "spec": { "strict": true } });
+    user(lab).hub("DRBDReplicationPolicy")
+        .patch("metro-default", strict)
+        .await
+        .unwrap();
+    request_says(lab, &vm().name, ("Strict", "True"), "").await;
+}
+
 async fn drain_primary(lab: &SiteRecoveryLab, cluster: &str) {
     let node = format!("{cluster}-1");
     user(lab).drain(cluster, &node).await.unwrap();
@@ -221,12 +230,7 @@ async fn a_drained_primary_returns_without_its_peer_only_if_the_hub_confirms_it(
 async fn a_strict_group_fails_over_from_a_drained_node_which_stays_empty() {
     let lab = site("Block").await;
     let (user, vm) = (user(&lab), vm());
-    let strict = json!({ "spec": { "strict": true } });
-    user.hub("DRBDReplicationPolicy")
-        .patch("metro-default", strict)
-        .await
-        .unwrap();
-    request_says(&lab, &vm.name, ("Strict", "True"), "").await;
+    make_strict(&lab).await;
     drain_primary(&lab, "east").await;
     user.fail_over_unplanned("go", "shop", "west")
         .await
@@ -236,6 +240,43 @@ async fn a_strict_group_fails_over_from_a_drained_node_which_stays_empty() {
     assert_eq!(pods, Vec::<Value>::new());
     user.cordon("east", "east-1", false).await.unwrap();
     user.protected(&vm).await.unwrap();
+    assert_no_data_loss(&lab, "west", &[vm]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_planned_failover_from_a_drained_node_resyncs_and_leaves_it_empty() {
+    let lab = site("Block").await;
+    let (user, vm) = (user(&lab), vm());
+    change_vm(&lab, json!({ "runStrategy": "Manual" })).await;
+    // The last writes are on the drained node alone.
+    lab.drbd.link(false);
+    pass(30).await;
+    drain_primary(&lab, "east").await;
+    lab.drbd.link(true);
+    user.fail_over("go", "shop", "west").await.unwrap();
+    pass(60).await;
+    assert_eq!(lab.guests.places(&vm.key()), ["west"]);
+    let pods = lab.objects("east", "Pod", "shop").list("").await.unwrap();
+    assert_eq!(pods, Vec::<Value>::new());
+    assert_no_data_loss(&lab, "west", &[vm]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_strict_standby_drains_only_while_its_vm_is_off() {
+    let lab = site("Block").await;
+    let (user, vm) = (user(&lab), vm());
+    make_strict(&lab).await;
+    let why = refusal(user.drain("west", "west-1").await);
+    assert!(why.contains("allow-single-site=true"), "{why}");
+    user.virtctl("east", &vm, Virtctl::Stop).await.unwrap();
+    pass(15).await;
+    drain_standby(&lab).await;
+    pass(30).await;
+    assert_eq!(items(&standby(&lab).await["status"]["volumes"]).count(), 0);
+    user.cordon("west", "west-1", false).await.unwrap();
+    user.protected(&vm).await.unwrap();
+    user.virtctl("east", &vm, Virtctl::Start).await.unwrap();
+    user.vm_runs("east", &vm).await.unwrap();
     assert_no_data_loss(&lab, "west", &[vm]).await;
 }
 

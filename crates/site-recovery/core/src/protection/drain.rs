@@ -1,0 +1,50 @@
+//! What a drained node needs to know from the hub: that a failover needs its disks, or that a strict VM does not.
+
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::failover_request::FailoverType;
+
+use super::context::{RequestContext, Which};
+use super::{Observed, Side, downtime, is_moving};
+use crate::drbd::options::Options;
+use crate::drbd::{is_promoted, released};
+use crate::run_state::{self, Guest};
+
+/// Whether [`Observed::failover`] must be read.
+pub fn depends_on_failover(seen: &Observed) -> bool {
+    let mut resources = seen.sides.values().filter_map(|it| it.resource.present());
+    resources.any(|it| released(it).is_some() || Options::of(it).reattach) || is_strict_vm_off(seen)
+}
+
+fn is_strict_vm_off(seen: &Observed) -> bool {
+    let source = seen.sides.get(&seen.request.spec.source_cluster);
+    seen.strict && !is_moving(&seen.request) && source.is_some_and(is_off)
+}
+
+fn is_off(side: &Side) -> bool {
+    let machine = side.vm.present().filter(|_| side.vmi.unknown().is_none());
+    machine.is_some_and(|machine| match Guest::of(side.vmi.present()) {
+        _ if downtime::is_held(machine) => false,
+        Guest::Succeeded => !run_state::wants_running(machine, Guest::Succeeded),
+        guest => run_state::is_at_rest(machine, guest),
+    })
+}
+
+/// Sets `vm_off` and `reattach` of one side, once `strict` is decided.
+pub(super) fn set_options(
+    ctx: &RequestContext,
+    which: Which,
+    live: &DRBDResource,
+    options: &mut Options,
+) {
+    // A VM that a failover has stopped is about to start.
+    options.vm_off = options.strict
+        && which == Which::Target
+        && is_strict_vm_off(ctx.seen)
+        && (options.vm_off || ctx.seen.failover.is_none());
+    let is_planned = ctx.seen.failover == Some(FailoverType::Planned);
+    options.reattach = match options.reattach {
+        // A promotion that has outlasted its failover still needs the peer.
+        true => is_planned || !ctx.s.resource.present().is_some_and(is_promoted),
+        false => is_planned && !options.strict && released(live).is_some(),
+    };
+}
