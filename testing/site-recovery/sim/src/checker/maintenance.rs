@@ -3,7 +3,7 @@
 use farshore_lab::objects::{annotation, is_deleting};
 use farshore_lab::topology::{SITES, peer_of};
 use farshore_simulation::model::{key, text};
-use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
+use farshore_site_recovery_api::meta::annotations::{REPLACE_NODE, RUN_STRATEGY};
 use farshore_site_recovery_api::names::frontend_pvc;
 use serde_json::Value;
 
@@ -41,15 +41,15 @@ impl Inner {
         })
     }
 
-    /// A Manual VM stays off if no manager saw its eviction: afterwards that looks like the guest's own shutdown.
+    /// A Manual VM stays off if no webhook recorded its eviction: afterwards that looks like the guest's own shutdown.
     pub(super) fn note_eviction(&mut self, cluster: &str, instance: &Value) {
         let vm = key(instance);
         let machine = self.model.get(cluster, "VirtualMachine", &vm);
-        let is_manual = machine.is_some_and(|it| it["spec"]["runStrategy"] == "Manual");
+        let stays_off = machine.is_some_and(|it| it["spec"]["runStrategy"] == "Manual" && annotation(it, RUN_STRATEGY).is_empty());
         let phase = text(instance, "/status/phase");
         if phase == "Running" {
             self.evicted.remove(&vm);
-        } else if phase == "Succeeded" && is_manual && !is_deleting(instance) {
+        } else if phase == "Succeeded" && stays_off && !is_deleting(instance) {
             self.evicted.insert(vm);
         }
     }

@@ -169,7 +169,7 @@ impl SiteRecoveryRun<'_> {
         groups.any(|g| g.name == group && g.is(Variant::Manual))
     }
 
-    /// Nobody but its owner starts a Manual VM that has crashed with its node, or whose eviction no manager saw.
+    /// Nobody but its owner starts a Manual VM that has crashed with its node, or whose eviction no webhook recorded.
     pub(super) async fn restart_crashed(&self, group: &Group) {
         for vm in group
             .machines()
