@@ -108,7 +108,8 @@ webhooks:
   - name: evictions.siterecovery.trilio.io
     failurePolicy: Ignore
     timeoutSeconds: 15
-    sideEffects: None
+    # It marks an evicted VM that KubeVirt would not restart.
+    sideEffects: NoneOnDryRun
     matchPolicy: Equivalent
     admissionReviewVersions: ["v1"]
     # Also in this namespace: a drain must not take the pod that answers before those that it guards.

@@ -47,6 +47,17 @@ pub(crate) fn released(resource: &DRBDResource) -> Option<&Condition> {
         .filter(|_| is_promoted(resource))
 }
 
+/// Whether the agent reports that nothing is left of the disks that the spec has lost.
+pub(crate) fn has_released_disks(resource: &DRBDResource) -> bool {
+    let is_wanted = |index: i32| resource.spec.all_volumes().any(|v| v.index == index);
+    resource.status.as_ref().is_some_and(|status| {
+        // An agent that cannot read its kernel reports no disks, and no role.
+        status.observed_generation == resource.metadata.generation
+            && status.joining.as_ref().is_none_or(|v| is_wanted(v.index))
+            && status.role != Some(Role::Unknown)
+    })
+}
+
 /// What placement says of a DRBDResource of which a volume is gone.
 pub(crate) fn volume_lost(resource: &DRBDResource) -> Option<&Condition> {
     let status = resource.status.as_ref()?;

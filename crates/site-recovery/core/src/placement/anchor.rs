@@ -12,6 +12,7 @@ use super::{
     Anchor, Claim, Decision, Mount, NewAnchor, NewCondition, Node, Observed, Step, VolumeClaims,
     claims, handover_pod, local, origin_claim, reasons, resource_name, vm,
 };
+use crate::drbd::REATTACHED;
 use crate::drbd::node::was_up_to_date;
 use crate::drbd::options::{Origin, staged_disk};
 use crate::refs;
@@ -58,6 +59,9 @@ pub(super) fn provide(
         return Some(NewCondition::unmet(reasons::ANCHOR_NOT_RUNNING, problem));
     }
     if let Some(drained) = drained(seen, node) {
+        if is_temporary(seen) {
+            delete_all(seen, decision);
+        }
         return Some(drained);
     }
     if let Some(first) = &seen.anchor {
@@ -118,6 +122,23 @@ pub(super) fn delete_all(seen: &Observed, decision: &mut Decision) {
     }
 }
 
+/// The condition `Reattached`. Nothing evicts these anchors a second time, so it records that they have to be deleted.
+pub(super) fn reattached(seen: &Observed, node: &str) -> Option<NewCondition> {
+    let cordoned = seen.nodes.iter().any(|n| n.name == node && n.cordoned);
+    let remains =
+        super::previous(seen, REATTACHED).is_some() && all(seen).any(|(_, pod)| !pod.deleting);
+    (cordoned && (remains || seen.options().reattach)).then(|| {
+        let message = format!("The disks are attached to node {node} until the failover has ended.");
+        NewCondition::met("PlannedFailover", message)
+    })
+}
+
+/// Whether the anchors leave as soon as they are not needed. They are all that keeps the data of a PVC that is being deleted.
+fn is_temporary(seen: &Observed) -> bool {
+    let mut claims = seen.volumes.iter().flat_map(VolumeClaims::iter);
+    super::previous(seen, REATTACHED).is_some() && !claims.any(|c| c.deleting)
+}
+
 /// The condition `Released`.
 pub(super) fn released(seen: &Observed, node: &str) -> Option<NewCondition> {
     let drained = drained(seen, node).filter(|_| seen.resource.spec.role == Role::Primary)?;
@@ -133,12 +154,11 @@ fn drained(seen: &Observed, node: &str) -> Option<NewCondition> {
             "primary",
             seen.vm_runs || options.export_state || !crate::drbd::is_promoted(&seen.resource),
         ),
-        // In strict mode the VM's writes wait for this side.
-        _ => ("standby", reported == Some(Role::Primary) || options.strict),
+        _ => ("standby", reported == Some(Role::Primary) || options.holds_writes()),
     };
-    let needed = in_use || (spec.initial_source && !was_up_to_date(&seen.resource));
+    let needed = in_use || options.reattach || (spec.initial_source && !was_up_to_date(&seen.resource));
     let cordoned = seen.nodes.iter().any(|n| n.name == node && n.cordoned);
-    let left = seen.anchor.as_ref().is_none_or(|first| {
+    let left = is_temporary(seen) || seen.anchor.as_ref().is_none_or(|first| {
         let stays = |index| seen.added.get(&index).is_some_and(|a| !a.deleting);
         first.deleting
             || seen

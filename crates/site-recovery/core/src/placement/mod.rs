@@ -198,6 +198,7 @@ fn place(seen: &Observed, now: Timestamp) -> Decision {
     if let Some(node) = &seen.resource.spec.node_name {
         verdicts.push((condition::AGENT_READY, liveness::verdict(seen, node)));
         verdicts.push((condition::RELEASED, anchor::released(seen, node)));
+        verdicts.push((crate::drbd::REATTACHED, anchor::reattached(seen, node)));
         verdicts.push((NODE_ELIGIBLE, node::ineligible(seen, node)));
     }
     conclude(decision, status, verdicts, now)
@@ -317,6 +318,7 @@ fn own_conditions(resource: &DRBDResource) -> Vec<Condition> {
         condition::BACKING_READY,
         condition::METADATA_READY,
         condition::RELEASED,
+        crate::drbd::REATTACHED,
     ];
     let all = resource.status.iter().flat_map(|s| &s.conditions);
     all.filter(|c| OWN.contains(&c.type_.as_str()))

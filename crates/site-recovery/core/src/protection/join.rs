@@ -102,6 +102,7 @@ pub(crate) fn decide(
         let halted = ctx.t.vm.present().filter(|standby| vm::is_halted(standby));
         if let Some(standby) = halted.filter(|_| ctx.t.vmi.is_absent()) {
             let after = disks::with_disk(standby, machine, &new);
+            let after = super::standby_vm::record_change(machine, ctx.source, standby, after);
             let purpose = "add the new disk to the standby";
             decision.patch_vm(ctx.target, standby, &after, purpose);
         }
@@ -243,14 +244,8 @@ fn free_index(ctx: &RequestContext) -> Result<i32, String> {
     })
 }
 
-/// Whether another VM with this port has come to one of the pair's nodes before that side's DRBDResource had the disk.
+/// Whether something else has taken this port on one of the pair's nodes before the disk was attached there.
 fn is_port_lost(ctx: &RequestContext, port: i32) -> bool {
-    let is_taken = |side: &Side| {
-        let mut held = side.ports.present().into_iter().flatten();
-        held.any(|held| {
-            held.port == port && held.node.is_some() && held.node.as_deref() == health::node(side)
-        })
-    };
     let lacks = |side: &Side| {
         side.resource
             .present()
@@ -258,7 +253,7 @@ fn is_port_lost(ctx: &RequestContext, port: i32) -> bool {
     };
     [ctx.s, ctx.t]
         .into_iter()
-        .any(|side| lacks(side) && is_taken(side))
+        .any(|side| (lacks(side) || lacks(ctx.t)) && super::lost_ports::is_taken(side, port))
 }
 
 /// The roles change: the disk joins at once if the standby VM has it, whose copy is whole then. Else it is left behind.

@@ -58,6 +58,7 @@ pub(super) fn decide(
     }
     if let Some(old) = removed.iter().find(|old| is_named(ctx.t, old)) {
         let after = disks::without_disk(standby, machine, &old.name);
+        let after = super::standby_vm::record_change(machine, ctx.source, standby, after);
         let purpose = "remove a disk from the standby";
         decision.patch_vm(ctx.target, standby, &after, purpose);
         return false;

@@ -21,6 +21,7 @@ mod dependencies;
 mod disk_io;
 pub mod disks;
 mod downtime;
+pub mod drain;
 mod drbd_volumes;
 pub mod health;
 mod identity;
@@ -125,6 +126,9 @@ pub struct Observed {
     pub drbd_volumes: Vec<DRBDVolume>,
     /// FailoverRequest that holds the lock of a group of this request.
     pub locked_by: Option<String>,
+    /// The type of that failover, until it has ended; read only if [`drain::depends_on_failover`].
+    #[serde(default)]
+    pub failover: Option<farshore_site_recovery_api::failover_request::FailoverType>,
     /// Both workload clusters, by name.
     pub sides: BTreeMap<String, Side>,
     /// Why a step of the last attempt failed, if one did.
@@ -418,6 +422,7 @@ fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decisio
         }
         ProtectionPhase::CreatingDRBD | ProtectionPhase::Syncing => {
             bring_up::decide(ctx, decision);
+            replace_node::forget_early(ctx, decision);
         }
         ProtectionPhase::Protected
         | ProtectionPhase::Degraded

@@ -144,15 +144,14 @@ fn follow_options(ctx: &RequestContext, options: &mut Options, which: Which, joi
     for volume in &status.volumes {
         let own = options
             .volumes
-            .get_mut(&volume.pvc)
-            .filter(|o| o.origin.is_none());
+            .get_mut(&volume.pvc);
         let before = ctx
             .s
             .options()
             .volumes
             .get(&volume.pvc)
             .and_then(|o| o.claim_bytes);
-        let asked = ctx.s.claim(&volume.pvc).and_then(backing::requested);
+        let asked = backing::owners_request(ctx, &volume.pvc);
         let asked = asked.filter(|asked| before.is_some_and(|before| *asked > before));
         // Only once the volume has its new size: until then the difference is what shows the expansion.
         let followed = asked.filter(|asked| backing::image_bytes(*asked) <= volume.size_bytes);

@@ -59,6 +59,7 @@ impl Model<'_> {
         let identity = Identity::of(&self.primary, self.instance, Some(vm));
         Blueprint::of(&self.primary).write_to(vm, self.node, &identity);
         disks::complete_originals(vm, self.replicated);
+        super::originals::follow(vm, &self.primary);
         disk_io::copy_record(vm, &self.primary);
         disks::mark(vm, &self.owner, &self.marks);
         follow_run_state(vm, &self.primary, self.instance);
@@ -81,6 +82,7 @@ impl Model<'_> {
         }
         let identity = Identity::of(&self.primary, self.instance, Some(standby));
         found.write_to(&mut new, self.node, &identity);
+        super::originals::follow(&mut new, &self.primary);
         disk_io::copy_record(&mut new, &self.primary);
         let differs = (wanted != found).then(|| found.hash());
         vm::annotate(&mut new, annotations::STANDBY_HASH, differs.as_deref());
@@ -185,6 +187,30 @@ mod tests {
             Some("true")
         );
         assert_eq!(note("kubevirt.io/latest-observed-api-version"), None);
+    }
+
+    #[test]
+    fn the_second_site_warns_only_of_a_manifest_that_has_changed() {
+        let manifest = |value: &str| {
+            json!({"metadata": {"name": "db01"}, "spec": {
+                "runStrategy": "Always",
+                "dataVolumeTemplates": [{"metadata": {"name": "root"}, "spec": {"size": value}}],
+                "template": {"spec": {
+                    "nodeSelector": {"kubernetes.io/hostname": value},
+                    "volumes": [{"name": "root", "dataVolume": {"name": "root"}}],
+                }},
+            }})
+        };
+        let replicated = [crate::protection::volumes::protected("root", "root", 1, 7000)];
+        let mut primary = manifest("old");
+        disks::swap(&mut primary, &replicated, "old");
+        let mut standby = Model { primary, replicated: &replicated, ..model(2) }.create();
+        for (value, expected) in [("old", 0), ("new", 2)] {
+            let warnings = crate::protection::reapply::warnings(&standby, &manifest(value), &standby);
+            assert_eq!(warnings.len(), expected, "{warnings:?}");
+        }
+        disks::restore(&mut standby);
+        assert!(!standby["spec"].to_string().contains("old"));
     }
 
     #[test]

@@ -26,7 +26,7 @@ use super::{Decision, Failure, Next, SNAPSHOT_LIMIT, Step, TestContext};
 /// Longest time that replication is held for one attempt. A shorter one would not shorten the pause: the hold is
 /// released once the snapshots are cut, and an attempt that expires begins again.
 const HOLD: SignedDuration = SNAPSHOT_LIMIT;
-const DEFAULT_CLASS: &str = "snapshot.storage.kubernetes.io/is-default-class";
+pub(crate) const DEFAULT_CLASS: &str = "snapshot.storage.kubernetes.io/is-default-class";
 
 /// Name of what is made of the snapshot of a volume. The names of its snapshots begin with it.
 pub(super) fn name(ctx: &TestContext, resource: &DRBDResource, volume: &DRBDVolumeSpec) -> String {

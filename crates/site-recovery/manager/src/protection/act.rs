@@ -12,6 +12,7 @@ use farshore_site_recovery_api::meta::{finalizers, labels};
 use farshore_site_recovery_api::{DRBDResource, DRBDVolume, names};
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::needs::Need;
+use farshore_site_recovery_core::placement::handover_pod;
 use farshore_site_recovery_core::protection::{Observed, Side, Step};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
@@ -316,7 +317,7 @@ impl Actor<'_> {
             .spec
             .all_volumes()
             .map(|v| names::added_anchor_pod(&self.resource, v.index));
-        for anchor in added.chain([names::anchor_pod(&self.resource)]) {
+        for anchor in added.chain([handover_pod(&self.resource), names::anchor_pod(&self.resource)]) {
             // No kubelet is there to confirm it.
             pods.delete_now(&anchor).await?;
         }

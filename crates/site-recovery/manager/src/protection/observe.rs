@@ -17,7 +17,7 @@ use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{
-    DRBDResource, DRBDVolume, GROUP, ProtectionGroup, ProtectionRequest, VmRef, names,
+    DRBDResource, DRBDVolume, FailoverRequest, GROUP, ProtectionGroup, ProtectionRequest, VmRef, names,
 };
 use farshore_site_recovery_core::group;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, MIGRATION, VM};
@@ -172,7 +172,7 @@ pub async fn observe(
     let policies = hub.objects().wake_on(&["/spec"]).list("").await?;
     let drbd_volumes = drbd_volumes(hub, &request).await?;
     let locked_by = if needs.deleting {
-        locked_by(hub, &request).await?
+        lock_holder(hub, &request).await?.and_then(|it| it.metadata.name)
     } else {
         None
     };
@@ -202,6 +202,7 @@ pub async fn observe(
         starting: Vec::new(),
         drbd_volumes,
         locked_by,
+        failover: None,
         sides: BTreeMap::new(),
         trouble: hub.failed_steps().map(Into::into),
     };
@@ -214,6 +215,15 @@ pub async fn observe(
     }
     let clusters = hub.clusters(seen.zone.as_ref()).await;
     seen.sides = Box::pin(sides(hub, &seen, &needs, &clusters)).await;
+    if protection::drain::depends_on_failover(&seen) {
+        let holder = Box::pin(lock_holder(hub, &seen.request)).await?;
+        // Its end wakes this request, which the release of its lock does not.
+        let running = holder.filter(|it| {
+            let state = it.status.as_ref().and_then(|s| s.state);
+            state.is_none_or(|state| !state.is_terminal(it.spec.queue))
+        });
+        seen.failover = running.map(|it| it.spec.failover_type);
+    }
     let mut reachable = clusters.clone();
     reachable.retain(|name, _| seen.sides[name].vm.unknown().is_none());
     let gone = seen.sides.values().any(|s| s.resource.is_absent());
@@ -241,7 +251,8 @@ pub async fn observe(
         dry_runs::swap(hub, &mut seen, &reachable).await;
     }
     if (needs.settled || needs.changing_roles) && protection::replace_node::is_due(&seen) {
-        seen.locked_by = Box::pin(self::locked_by(hub, &seen.request)).await?;
+        let holder = Box::pin(lock_holder(hub, &seen.request)).await?;
+        seen.locked_by = holder.and_then(|it| it.metadata.name);
         if let Some((side, client)) = seen.sides.get_mut(&source).zip(reachable.get(&source)) {
             side.mirrored = mirrored(hub, client, &seen.request.vm()).await;
         }
@@ -297,10 +308,10 @@ fn worth_looking(seen: &Observed) -> bool {
 }
 
 /// The FailoverRequest that holds a group of this request.
-async fn locked_by(
+async fn lock_holder(
     hub: &Hub,
     request: &ProtectionRequest,
-) -> Result<Option<String>, ReconcileError> {
+) -> Result<Option<FailoverRequest>, ReconcileError> {
     for found in reads::groups_of(hub, request).await? {
         let name = found.name_any();
         let lease = hub
@@ -311,7 +322,7 @@ async fn locked_by(
         let failovers = reads::failovers(hub, &name, lease.as_ref()).await?;
         let held = group::hub::locked_by(lease.as_ref(), &failovers, hub.now());
         if held.is_some() {
-            return Ok(held);
+            return Ok(failovers.into_iter().find(|it| it.metadata.name == held));
         }
     }
     Ok(None)
