@@ -7,6 +7,7 @@ use farshore_api::protection_group::CurrentState;
 use farshore_api::protection_request::ProtectionPhase;
 use farshore_api::{DRBDReplicationPolicy, FailoverRequest, ProtectionGroup, ProtectionRequest};
 use farshore_common::{meta, words};
+use farshore_site_recovery_core::protection::drain::is_standby_drained;
 use farshore_site_recovery_core::protection::policy;
 use farshore_site_recovery_core::protection::replace_node::{MOVING_NODE, requested};
 use farshore_workloads::board::is_in;
@@ -129,10 +130,14 @@ impl Evacuate {
         }
         let standbys = self.await_sync(session).await?;
         self.check_strict(session, &standbys, !failovers.is_empty()).await?;
+        let replicas = match standbys.iter().any(is_standby_drained) {
+            true => "resync when it is uncordoned",
+            false => "are in sync",
+        };
         session.print(
             &json!({"node": node, "cluster": cluster, "failovers": failovers}),
             &format!(
-                "Node {node} runs no protected VM, and its replicas are in sync. You can drain it now. Run: kubectl --context {cluster} drain {node} --ignore-daemonsets --delete-emptydir-data"
+                "Node {node} runs no protected VM, and its replicas {replicas}. You can drain it now. Run: kubectl --context {cluster} drain {node} --ignore-daemonsets --delete-emptydir-data"
             ),
         )
     }
@@ -265,7 +270,7 @@ impl Evacuate {
         Ok(names)
     }
 
-    /// Waits until all disks on the node are standby disks that are in sync, and returns their requests.
+    /// Waits until all disks on the node are standby disks that are in sync or drained, and returns their requests.
     async fn await_sync(&self, session: &Session) -> anyhow::Result<Vec<ProtectionRequest>> {
         let again = format!("node evacuate {} --cluster {}", self.node, self.cluster);
         let poll = async || {
@@ -278,7 +283,7 @@ impl Evacuate {
             let in_sync = |request: &ProtectionRequest| {
                 let observed = request.status.as_ref().and_then(|s| s.observed_generation);
                 observed == request.metadata.generation
-                    && protect::phase(request) == ProtectionPhase::Protected
+                    && (protect::phase(request) == ProtectionPhase::Protected || is_standby_drained(request))
             };
             let behind = here.iter().filter(|r| !in_sync(r));
             Ok(Progress {
@@ -312,6 +317,7 @@ impl Evacuate {
                     && it.state == CurrentState::Stopped
             });
             own.is_some_and(|own| own.spec.strict)
+                && !is_standby_drained(request)
                 && (!is_off || has_failed_over)
                 && meta::annotation(&request.metadata, ALLOW_SINGLE_SITE) != "true"
         };

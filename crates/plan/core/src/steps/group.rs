@@ -4,7 +4,7 @@ use farshore_common::hold::HELD;
 use farshore_common::{Seen, conditions, meta};
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef};
 use farshore_plan_api::run::{Action, DataLoss, Task};
-use farshore_site_recovery_api::conditions::{failover, group, test};
+use farshore_site_recovery_api::conditions::{failover, group, resource, test};
 use farshore_site_recovery_api::failover_request::{FailoverState, plan};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
@@ -50,9 +50,16 @@ pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
             ("Replication", CheckResult::Warning, message)
         }
     };
+    // A planned failover attaches the disks of a drained node, so its dry run decides.
+    let is_drained = conditions::get(&status.conditions, group::MEMBERS_PROTECTED)
+        .is_some_and(|it| it.reason == resource::NODE_DRAINED);
+    let not_ready = match is_drained && scope.mode.is_planned() {
+        true => CheckResult::Warning,
+        false => CheckResult::Failed,
+    };
     let mut findings = vec![
         scope.sites(&key, &clusters),
-        condition(&key, &status.conditions, group::READY, CheckResult::Failed),
+        condition(&key, &status.conditions, group::READY, not_ready),
         condition(
             &key,
             &status.conditions,

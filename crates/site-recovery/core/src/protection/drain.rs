@@ -1,13 +1,42 @@
 //! What a drained node needs to know from the hub: that a failover needs its disks, or that a strict VM does not.
+//! The hub reports such a node in turn.
 
-use farshore_site_recovery_api::DRBDResource;
+use farshore_common::conditions::{self, Truth};
+use farshore_site_recovery_api::conditions::resource::NODE_DRAINED;
+use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
 use farshore_site_recovery_api::failover_request::FailoverType;
 
 use super::context::{RequestContext, Which};
-use super::{Observed, Side, downtime, is_moving};
+use super::{Decision, Observed, Side, downtime, health, is_moving};
 use crate::drbd::options::Options;
-use crate::drbd::{is_promoted, released};
+use crate::drbd::{is_drained, is_promoted, released};
 use crate::run_state::{self, Guest};
+
+const PRIMARY_DRAINED: &str = "PrimaryNodeDrained";
+const STANDBY_DRAINED: &str = "StandbyNodeDrained";
+
+/// Whether the standby's disks have left their cordoned node.
+pub fn is_standby_drained(request: &ProtectionRequest) -> bool {
+    request.condition(STANDBY_DRAINED).is_some()
+}
+
+/// Whether only the primary's have. A planned failover attaches those again.
+pub(crate) fn is_only_primary_drained(request: &ProtectionRequest) -> bool {
+    request.condition(PRIMARY_DRAINED).is_some() && !is_standby_drained(request)
+}
+
+/// Keeps those two conditions. Each exists only while it is known to be true.
+pub(super) fn report(ctx: &RequestContext, decision: &mut Decision) {
+    for (type_, side) in [(PRIMARY_DRAINED, ctx.s), (STANDBY_DRAINED, ctx.t)] {
+        match health::node(side).filter(|_| side.resource.present().is_some_and(is_drained)) {
+            Some(node) => {
+                let message = format!("Node {node} is drained.");
+                ctx.set(decision, type_, Truth::True, NODE_DRAINED, message);
+            }
+            None => conditions::remove(&mut decision.status.conditions, type_),
+        }
+    }
+}
 
 /// Whether [`Observed::failover`] must be read.
 pub fn depends_on_failover(seen: &Observed) -> bool {

@@ -141,6 +141,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         decision.requeue = Some(MOVING);
     }
     report::skew(ctx, decision, flips);
+    super::drain::report(ctx, decision);
     if !flips {
         super::node_storage::report(ctx, decision);
         strict::report(ctx, decision, &health);

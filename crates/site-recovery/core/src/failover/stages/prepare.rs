@@ -16,8 +16,8 @@ use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, readiness, turn};
 
 /// How often Leases are read while a sign of life is awaited. They wake nobody.
 const LEASES_AGAIN: Duration = Duration::from_secs(1);
-/// In place of [`PREFLIGHT_LIMIT`] while volumes are attached, which alone can take that long.
-const REATTACH_LIMIT: Duration = Duration::from_secs(150);
+/// Attaching volumes alone can outlast [`PREFLIGHT_LIMIT`]. It gets half of the failover's timeout, and at most this.
+const REATTACH_LIMIT: Duration = Duration::from_secs(300);
 
 /// Looks before anything is touched. Does nothing itself.
 pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
@@ -150,8 +150,9 @@ fn wait_for_signs_of_life(stage: &Stage) -> Option<Next> {
 /// Waits for what may go away by itself, but not for long: nothing was stopped yet, and the lock
 /// keeps others waiting.
 fn wait_for_preflight(stage: &Stage, obstacle: Obstacle) -> Next {
+    let half = stage.deadline.duration_since(stage.since).unsigned_abs() / 2;
     let limit = match readiness::reattaches(stage.seen) {
-        true => REATTACH_LIMIT,
+        true => half.clamp(PREFLIGHT_LIMIT, REATTACH_LIMIT),
         false => PREFLIGHT_LIMIT,
     };
     let mut until = stage.deadline;

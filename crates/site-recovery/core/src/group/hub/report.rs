@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::words::{self};
 use farshore_common::{Seen, meta};
-use farshore_site_recovery_api::conditions::{group as condition, request};
+use farshore_site_recovery_api::conditions::{group as condition, request, resource};
 use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState};
 use farshore_site_recovery_api::protection_group::{CurrentState, GroupClusterStatus};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
@@ -15,7 +15,7 @@ use super::members::Member;
 use super::{Hub, SETTLED, Step, WAITING};
 use crate::message;
 use crate::new_condition::NewCondition;
-use crate::protection::STANDBY_NODE_LOST;
+use crate::protection::{STANDBY_NODE_LOST, drain};
 
 impl Hub<'_> {
     pub(super) fn report(&mut self, active: Option<&str>) {
@@ -292,6 +292,7 @@ impl Hub<'_> {
             );
             return NewCondition::unmet("MemberNotFound", message);
         }
+        let mut are_drained = true;
         let behind = Vec::from_iter(members.iter().filter_map(|m| {
             let of = m.request?;
             let phase = of.status.as_ref().and_then(|s| s.phase);
@@ -301,6 +302,7 @@ impl Hub<'_> {
             if phase == Some(ProtectionPhase::Protected) && doubt.is_none() {
                 return None;
             }
+            are_drained &= drain::is_only_primary_drained(of) && of.condition(request::NODE_LOST).is_none();
             let phase = phase.map_or("new", ProtectionPhase::as_str);
             let why = doubt.filter(|c| c.reason != phase);
             let why = why.map_or(String::new(), |c| format!(", {}", c.reason));
@@ -314,6 +316,7 @@ impl Hub<'_> {
             "Not every member is Protected: {}. Run: kubectl -n {namespace} get protectionrequests",
             message::by_cause(behind)
         );
-        NewCondition::unmet("NotProtected", message)
+        let reason = if are_drained { resource::NODE_DRAINED } else { "NotProtected" };
+        NewCondition::unmet(reason, message)
     }
 }

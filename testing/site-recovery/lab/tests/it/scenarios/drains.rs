@@ -253,6 +253,8 @@ async fn a_planned_failover_from_a_drained_node_resyncs_and_leaves_it_empty() {
     pass(30).await;
     drain_primary(&lab, "east").await;
     lab.drbd.link(true);
+    let group = user.hub("ProtectionGroup").get("shop").await.unwrap();
+    assert_eq!(condition(&group, "MembersProtected")["reason"], "NodeDrained");
     user.fail_over("go", "shop", "west").await.unwrap();
     pass(60).await;
     assert_eq!(lab.guests.places(&vm.key()), ["west"]);
