@@ -4,9 +4,10 @@ use std::ops::Range;
 
 use anyhow::ensure;
 
-use super::user::{command, output, show};
+use super::user::{command, output, reported, show};
 use super::{BOTH, checks, disks, protected_on, standby};
 use crate::layout::Cluster::{East, West};
+use crate::layout::Node;
 use crate::nodes;
 use crate::shell::{progress, until};
 
@@ -28,7 +29,7 @@ pub async fn reapply() -> anyhow::Result<()> {
 pub async fn drain_site() -> anyhow::Result<()> {
     forget_resyncs().await?;
     for node in East.nodes() {
-        standby::drain(node).await?;
+        drain(node).await?;
         standby::uncordon(node).await?;
     }
     protected_on(East).await?;
@@ -37,8 +38,11 @@ pub async fn drain_site() -> anyhow::Result<()> {
 
 pub async fn drained_failover() -> anyhow::Result<()> {
     forget_resyncs().await?;
-    standby::drain(East.first_node()).await?;
-    command("pgctl failover shop --to west --yes --wait").await?;
+    drain(East.first_node()).await?;
+    // Emulated nodes are slow to attach volumes.
+    command("pgctl failover shop --to west --budget 15m --timeout 20m --yes --wait").await?;
+    standby::emptied(East.first_node()).await?;
+    reported("protectionrequests/web01", "StandbyNodeDrained", Some(true), &[]).await?;
     standby::uncordon(East.first_node()).await?;
     protected_on(West).await?;
     resynced(INCREMENTAL_KIB).await
@@ -77,6 +81,16 @@ pub async fn move_standby() -> anyhow::Result<()> {
     progress("  ok  the old node has no device or volume of the replica");
     checks::same_instances(&before)?;
     checks::no_restarts(BOTH).await
+}
+
+/// The workload manager may have been evicted too, and checks no eviction until it is back. In an upgrade, the node's
+/// reboot gives it that time.
+async fn drain(node: Node) -> anyhow::Result<()> {
+    standby::drain(node).await?;
+    command(
+        "kubectl --context east -n trilio-site-recovery-system rollout status deployment/workload-control-plane --timeout 10m",
+    )
+    .await
 }
 
 /// West's only node takes part in every resync, so its kernel's log has them all.

@@ -22,16 +22,27 @@ const INCREMENTAL_KIB: u64 = 15 * 1024;
 
 /// Drains a node of east, and checks that it could be powered off.
 pub async fn drain(node: Node) -> anyhow::Result<()> {
-    let (api, drained) = (Api::new(East, "admin").await?, node.name());
+    let drained = node.name();
     command(&format!(
         "kubectl --context east drain {drained} --ignore-daemonsets --delete-emptydir-data --timeout 10m"
     ))
     .await?;
-    let path = format!("{CORE}/namespaces/shop/pods?fieldSelector=spec.nodeName%3D{drained}");
-    let pods = api.list(&path).await?;
+    no_pods(node).await?;
+    emptied(node).await
+}
+
+async fn no_pods(node: Node) -> anyhow::Result<()> {
+    let path = format!("{CORE}/namespaces/shop/pods?fieldSelector=spec.nodeName%3D{}", node.name());
+    let pods = Api::new(East, "admin").await?.list(&path).await?;
     let pods: Vec<_> = pods.iter().map(name).collect();
     ensure!(pods.is_empty(), "the drained node has the pods {pods:?}");
+    Ok(())
+}
+
+/// Waits until nothing of a VM is left on a node of east.
+pub async fn emptied(node: Node) -> anyhow::Result<()> {
     until("the drained node to release its volumes", async || {
+        no_pods(node).await?;
         let held = "ls /sys/block | grep drbd; cat /sys/block/loop*/loop/backing_file 2>/dev/null; grep /pvc- /proc/mounts; true";
         let held = nodes::run(node, held).await?;
         ensure!(held.is_empty(), "it has {held}");
