@@ -165,7 +165,7 @@ rules:
     verbs: ["get", "create", "update"]
   - apiGroups: ["snapshot.kubevirt.io"]
     resources: ["virtualmachinesnapshots"]
-    verbs: ["create"]
+    verbs: ["get", "create"]
   - apiGroups: ["cdi.kubevirt.io"]
     resources: ["storageprofiles"]
     verbs: ["list"]

@@ -44,7 +44,7 @@ rules:
   # Snapshots and clones of protected VMs.
   - apiGroups: ["snapshot.kubevirt.io"]
     resources: ["virtualmachinesnapshots"]
-    verbs: ["create"]
+    verbs: ["get", "create"]
   - apiGroups: ["cdi.kubevirt.io"]
     resources: ["storageprofiles"]
     verbs: ["list"]

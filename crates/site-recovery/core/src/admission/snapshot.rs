@@ -5,6 +5,7 @@ mod backing;
 
 pub use backing::{Facts, Storage};
 use backing::{Disk, Obstacle};
+use farshore_common::{CauseKind, Seen};
 use farshore_common::object::{self, items, namespace, text};
 use serde_json::{Value, json};
 
@@ -13,7 +14,7 @@ use super::{Asked, Change, Denial, Reason, Reviewed, Verdict, verdict};
 use crate::drbd::options::{Options, Origin};
 use crate::kinds::VM_SNAPSHOT;
 use crate::protection::blueprint::OUR_PREFIX;
-use crate::protection::copy;
+use crate::protection::{STATE_LABEL, copy};
 
 /// Namespace and name of the VM that a snapshot, its content, a clone or a restore is about.
 pub fn subject(asked: &Asked<Value>) -> Option<(&str, &str)> {
@@ -49,12 +50,30 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
             Err(why) if new["kind"] == "VirtualMachineClone" => return refuse(&why),
             Err(why) => format!("the snapshot holds no replicated disk of {title}: {why}"),
             Ok(_) if has_state(facts) => {
-                format!("{title} is protected by Site Recovery: the snapshot lacks its TPM and EFI state. Do not use a VirtualMachineRestore; restore its VolumeSnapshots as claims")
+                format!("{title} is protected by Site Recovery: the snapshot lacks its TPM and EFI state. A VirtualMachineRestore is refused; restore its VolumeSnapshots as claims")
             }
             Ok(_) => return Verdict::default(),
         },
     };
     verdict(Ok(()), vec![warning])
+}
+
+/// Answers for a restore from this snapshot. If that lacks the VM's state, KubeVirt takes the label off the present state's claim,
+/// and waits for ever for a restored one. The VM is no longer protected by then.
+pub fn judge_restore(snapshot: &Seen<Value>) -> Verdict {
+    let found = snapshot.present().unwrap_or(&Value::Null);
+    let mut excluded = items(&found["status"]["snapshotVolumes"]["excludedVolumes"]);
+    if excluded.any(|volume| text(volume).starts_with(STATE_LABEL)) {
+        let message = format!(
+            "VirtualMachineSnapshot {} lacks TPM and EFI state: a restore would detach the VM's own state and never finish. Create claims from its VolumeSnapshots instead",
+            object::path(found)
+        );
+        return verdict(Err(Denial::forbidden("spec.virtualMachineSnapshotName", message)), Vec::new());
+    }
+    // The zone reports a missing permission.
+    let unknown = snapshot.unknown().filter(|why| why.kind != CauseKind::Forbidden);
+    let warning = unknown.map(|why| format!("cannot check whether the snapshot lacks TPM and EFI state ({why})"));
+    verdict(Ok(()), Vec::from_iter(warning))
 }
 
 fn has_state(facts: &Facts) -> bool {

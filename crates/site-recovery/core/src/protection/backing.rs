@@ -255,9 +255,9 @@ pub(super) fn with_size(
     }
 }
 
-/// What the source's claim of a disk requests, unless placement chose that size or the disk cannot be enlarged.
-pub(super) fn owners_request(ctx: &RequestContext, pvc: &str) -> Option<i64> {
-    let (claim, options) = (ctx.s.claim(pvc)?, ctx.s.options());
+/// What a side's claim of a disk requests, unless placement chose that size or the disk cannot be enlarged.
+pub(super) fn owners_request(side: &Side, pvc: &str) -> Option<i64> {
+    let (claim, options) = (side.claim(pvc)?, side.options());
     let annotations = claim.metadata.annotations.as_ref();
     let ours = annotations.and_then(|all| all.get(REQUESTED_BYTES)?.parse::<i64>().ok());
     let ours = match options.origin(pvc) {
@@ -268,17 +268,16 @@ pub(super) fn owners_request(ctx: &RequestContext, pvc: &str) -> Option<i64> {
     requested(claim).filter(|asked| *asked > ours)
 }
 
-/// The size that the owner asks for by expanding the source's claim, if that is more than the volume has.
-pub(super) fn expanded(ctx: &RequestContext, volume: &ProtectedVolume) -> Option<i64> {
-    let claim = ctx.s.claim(&volume.pvc)?;
-    let options = ctx
-        .s
+/// The size that the owner asks for by expanding a side's claim, if that is more than the volume has.
+pub(super) fn expanded(side: &Side, volume: &ProtectedVolume) -> Option<i64> {
+    let claim = side.claim(&volume.pvc)?;
+    let options = side
         .options()
         .volumes
         .remove(&volume.pvc)
         .unwrap_or_default();
     // Storage may give more than was asked for: only who asks for more wants more.
-    let asked = owners_request(ctx, &volume.pvc)
+    let asked = owners_request(side, &volume.pvc)
         .filter(|asked| *asked > options.claim_bytes.unwrap_or(volume.size_bytes))?;
     let capacity = capacity(claim)?;
     let bytes = match mode(claim) {

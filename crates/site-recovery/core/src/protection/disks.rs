@@ -37,6 +37,7 @@ fn unmark(vm: &mut Value) {
         annotations::PROTECTED_BY,
         annotations::SOURCE_HASH,
         annotations::STANDBY_HASH,
+        annotations::OVERWRITTEN,
         annotations::CREATED_BY,
     ] {
         vm::annotate(vm, key, None);

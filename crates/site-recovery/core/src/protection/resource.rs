@@ -151,7 +151,7 @@ fn follow_options(ctx: &RequestContext, options: &mut Options, which: Which, joi
             .volumes
             .get(&volume.pvc)
             .and_then(|o| o.claim_bytes);
-        let asked = backing::owners_request(ctx, &volume.pvc);
+        let asked = backing::owners_request(ctx.s, &volume.pvc);
         let asked = asked.filter(|asked| before.is_some_and(|before| *asked > before));
         // Only once the volume has its new size: until then the difference is what shows the expansion.
         let followed = asked.filter(|asked| backing::image_bytes(*asked) <= volume.size_bytes);

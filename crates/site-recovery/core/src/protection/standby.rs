@@ -36,11 +36,14 @@ pub(super) fn model<'a>(
     })
 }
 
-/// Passes the owner's last choice of a run state to the VM that is about to run. Its other side has stopped by now.
+/// Passes the owner's last choice of a run state, and in a planned failover the last edits, to the VM that is about to run. Its other side has stopped by now.
 pub(crate) fn hand_over(ctx: &RequestContext) -> Option<Step> {
     let (next, last) = (ctx.s.vm.present()?, ctx.t.vm.present()?);
     let known = ctx.t.vmi.unknown().is_none() && vm::is_halted(next);
-    let mut new = next.clone();
+    let request = &ctx.seen.request;
+    let is_planned = !roles::declared(request, roles::epoch_with(request, ctx.source));
+    let edited = standby_vm::with_last_edits(last, ctx.target, next, ctx.source);
+    let mut new = edited.filter(|_| is_planned).unwrap_or_else(|| next.clone());
     standby_vm::follow_run_state(&mut new, last, ctx.t.vmi.present());
     standby_vm::forget_unconfirmed(&mut new);
     let stated = vm::annotation(last, annotations::RUN_STRATEGY).is_some();
@@ -137,6 +140,9 @@ fn update(ctx: &RequestContext, decision: &mut Decision, epoch: i64) -> Option<N
     let (mut new, differs) = model.update(standby);
     let lost = standby_vm::overwritten(source, ctx.source, standby, &new);
     if !lost.is_empty() {
+        // Part of the same write, because an event can be lost.
+        let record = format!("{} {}", ctx.now, lost.join(", "));
+        vm::annotate(&mut new, annotations::OVERWRITTEN, Some(&record));
         let message = format!(
             "Overwriting {} of the standby of VM {} on {}. Edit the VM on {}.",
             words::list(&lost),

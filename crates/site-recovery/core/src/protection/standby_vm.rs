@@ -6,14 +6,32 @@ use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde_json::{Value, json};
 
-use super::blueprint::{Blueprint, Edit};
+use super::blueprint::{Blueprint, Edit, MATCHERS};
 use super::identity::Identity;
-use super::{disk_io, disks, site_values};
+use super::{disk_io, disks, site_values, volumes};
+use crate::placement::HOSTNAME;
 use crate::run_state::{self, Guest};
-use crate::vm;
+use crate::{needs, vm};
 
 /// In the annotation `standby-hash`: the standby was just written, and whatever it is next seen to be, its cluster made of that.
+/// With `:<generation>`, that holds only up to this generation.
 const UNCONFIRMED: &str = "unconfirmed";
+
+fn generation(machine: &Value) -> i64 {
+    machine["metadata"]["generation"].as_i64().unwrap_or(0)
+}
+
+/// The last generation that our unconfirmed write accounts for.
+fn unconfirmed(standby: &Value) -> Option<i64> {
+    let rest = vm::annotation(standby, annotations::STANDBY_HASH)?.strip_prefix(UNCONFIRMED)?;
+    Some(rest.trim_start_matches(':').parse().unwrap_or(i64::MAX))
+}
+
+/// Whether the standby, whose blueprint has this hash, is what its cluster made of our last write.
+fn is_admitted(standby: &Value, hash: &str) -> bool {
+    vm::annotation(standby, annotations::STANDBY_HASH) == Some(hash)
+        || unconfirmed(standby).is_some_and(|last| generation(standby) <= last)
+}
 
 /// What a standby is made from.
 pub(super) struct Model<'a> {
@@ -43,7 +61,7 @@ impl Model<'_> {
         });
         self.write_to(&mut vm);
         vm::annotate(&mut vm, annotations::CREATED_BY, Some(&self.owner));
-        vm::annotate(&mut vm, annotations::STANDBY_HASH, Some(UNCONFIRMED));
+        vm::annotate(&mut vm, annotations::STANDBY_HASH, Some(&format!("{UNCONFIRMED}:1")));
         vm
     }
 
@@ -73,11 +91,17 @@ impl Model<'_> {
         let (wanted, found) = (Blueprint::of(&self.primary), Blueprint::of(standby));
         let mut new = standby.clone();
         let recorded = vm::annotation(standby, annotations::STANDBY_HASH);
-        let accepted = vm::annotation(standby, annotations::SOURCE_HASH) == Some(&wanted.hash())
-            && (recorded == Some(UNCONFIRMED) || recorded == Some(&found.hash()));
+        let is_written = vm::annotation(standby, annotations::SOURCE_HASH) == Some(&wanted.hash());
+        let accepted = is_written && is_admitted(standby, &found.hash());
         if wanted != found && !accepted {
             self.write_to(&mut new);
-            vm::annotate(&mut new, annotations::STANDBY_HASH, Some(UNCONFIRMED));
+            let next = generation(standby) + i64::from(new["spec"] != standby["spec"]);
+            // A controller of that cluster may add its defaults after each write, so this is repeated only once.
+            let mark = match is_written && unconfirmed(standby).is_some() {
+                true => UNCONFIRMED.to_owned(),
+                false => format!("{UNCONFIRMED}:{next}"),
+            };
+            vm::annotate(&mut new, annotations::STANDBY_HASH, Some(&mark));
             return (new, Vec::new());
         }
         let identity = Identity::of(&self.primary, self.instance, Some(standby));
@@ -101,8 +125,7 @@ impl Model<'_> {
 fn is_edited(source: &Value, site: &str, standby: &Value) -> bool {
     let hash = Blueprint::of(standby).hash();
     let is_as_written = vm::annotation(standby, annotations::SOURCE_HASH) == Some(&hash)
-        || vm::annotation(standby, annotations::STANDBY_HASH)
-            .is_some_and(|it| it == hash || it == UNCONFIRMED);
+        || is_admitted(standby, &hash);
     // What a former primary has passed on is recorded on its successor.
     let passed_on = Blueprint::of(&site_values::on(standby, site)).hash();
     !is_as_written && vm::annotation(source, annotations::SOURCE_HASH) != Some(&passed_on)
@@ -110,7 +133,7 @@ fn is_edited(source: &Value, site: &str, standby: &Value) -> bool {
 
 /// The fields that `new` changes, if it overwrites such an edit. They include those that the primary has changed meanwhile.
 pub(super) fn overwritten(source: &Value, site: &str, standby: &Value, new: &Value) -> Vec<String> {
-    let is_rewritten = vm::annotation(new, annotations::STANDBY_HASH) == Some(UNCONFIRMED);
+    let is_rewritten = unconfirmed(new).is_some();
     match is_rewritten && is_edited(source, site, standby) {
         true => Edit::of(standby, new).fields,
         false => Vec::new(),
@@ -126,9 +149,27 @@ pub(super) fn record_change(source: &Value, site: &str, standby: &Value, mut new
     new
 }
 
+/// The standby `next` on the cluster `to`, with the edits that the primary `last` on `from` has not passed on yet. None if there
+/// are none, or if they need disks or objects that the failover has not checked.
+pub(super) fn with_last_edits(last: &Value, from: &str, next: &Value, to: &str) -> Option<Value> {
+    if !is_edited(next, to, last) || is_edited(last, from, next) {
+        return None;
+    }
+    site_values::check(last, from, to).ok()?;
+    let node = next["spec"]["template"]["spec"]["nodeSelector"][HOSTNAME].as_str()?;
+    let (mut new, identity) = (next.clone(), Identity::of(last, None, Some(next)));
+    Blueprint::of(&site_values::on(last, to)).write_to(&mut new, node, &identity);
+    disk_io::copy_record(&mut new, last);
+    let is_checked = vm::volumes(&new) == vm::volumes(next)
+        && volumes::has_persistent_state(&new) == volumes::has_persistent_state(next)
+        && needs::of(&new) == needs::of(next)
+        && MATCHERS.into_iter().all(|it| new["spec"][it] == next["spec"][it]);
+    is_checked.then_some(new)
+}
+
 /// For a standby that becomes the primary: its next changes are its owner's, and not those of its cluster's admission.
 pub(super) fn forget_unconfirmed(standby: &mut Value) {
-    if vm::annotation(standby, annotations::STANDBY_HASH) == Some(UNCONFIRMED) {
+    if unconfirmed(standby).is_some() {
         vm::annotate(standby, annotations::STANDBY_HASH, None);
     }
 }
@@ -201,7 +242,7 @@ mod tests {
                 }},
             }})
         };
-        let replicated = [crate::protection::volumes::protected("root", "root", 1, 7000)];
+        let replicated = [volumes::protected("root", "root", 1, 7000)];
         let mut primary = manifest("old");
         disks::swap(&mut primary, &replicated, "old");
         let mut standby = Model { primary, replicated: &replicated, ..model(2) }.create();
@@ -249,6 +290,19 @@ mod tests {
         domain(&mut successor.primary)["cpu"]["cores"] = json!(4);
         assert_eq!(lost(&successor, &model(2).primary), [""; 0]);
         assert_eq!(lost(&successor, &model(3).primary), CORES);
+    }
+
+    #[test]
+    fn a_change_right_after_our_write_is_an_edit_unless_it_returns() {
+        let model = model(2);
+        let mut standby = model.create();
+        for (generation, expected) in [(2, CORES.to_vec()), (4, Vec::new())] {
+            standby["metadata"]["generation"] = json!(generation);
+            domain(&mut standby)["cpu"]["cores"] = json!(1);
+            assert_eq!(lost(&model, &standby), expected);
+            standby = model.update(&standby).0;
+        }
+        assert_eq!(model.update(&standby).1, CORES);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use farshore_site_recovery_api::names;
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::protection::volumes::{self, Fate, Planned};
 use farshore_site_recovery_core::protection::{ClaimUser, Observed, STATE_LABEL, Side};
-use farshore_site_recovery_core::protection::{removed_originals, replace_node};
+use farshore_site_recovery_core::protection::{is_moving, removed_originals, replace_node, roles};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
@@ -69,7 +69,7 @@ pub async fn all(seen: &mut Observed, clusters: &Clusters, validating: bool) {
 }
 
 /// Reads the claims of the persistent state and the originals of removed copies on both sides, and with `sizes` the source's
-/// disks, which may have been expanded.
+/// disks, which may have been expanded. So may those of a former primary.
 pub async fn in_use(seen: &mut Observed, clusters: &Clusters, sizes: bool) {
     let (name, status) = (
         seen.request.spec.vm_name.clone(),
@@ -84,7 +84,9 @@ pub async fn in_use(seen: &mut Observed, clusters: &Clusters, sizes: bool) {
     let (mut on_both, source) = (state_claims(seen), seen.request.spec.source_cluster.clone());
     on_both.extend(removed_originals(seen));
     let disks: BTreeSet<String> = seen.request.all_volumes().map(|v| v.pvc.clone()).collect();
-    let wanted = |cluster: &str| match sizes && cluster == source {
+    let epoch = seen.request.status.as_ref().and_then(|s| s.role_epoch);
+    let has_failed_over = epoch > Some(roles::FIRST_EPOCH) && !is_moving(&seen.request);
+    let wanted = |cluster: &str| match sizes && (cluster == source || has_failed_over) {
         true => &on_both | &disks,
         false => on_both.clone(),
     };

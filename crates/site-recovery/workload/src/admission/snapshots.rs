@@ -12,7 +12,17 @@ use super::Look;
 
 pub(super) async fn judge(look: &Look, asked: Asked<Value>) -> Verdict {
     let facts = facts(look, &asked).await;
-    snapshot::judge(&asked, &facts)
+    let mut verdict = snapshot::judge(&asked, &facts);
+    if let Change::Create { new } = &asked.change
+        && let Some(name) = new["spec"]["virtualMachineSnapshotName"].as_str()
+        && verdict.is_allowed()
+    {
+        let snapshots = look.frame.local::<Value>(VM_SNAPSHOT, object::namespace(new));
+        let restore = snapshot::judge_restore(&snapshots.look(name).await);
+        verdict.refusal = restore.refusal;
+        verdict.warnings.extend(restore.warnings);
+    }
+    verdict
 }
 
 pub(super) async fn complete(look: &Look, asked: Asked<Value>) -> Mutation {
@@ -25,7 +35,7 @@ pub(super) async fn complete(look: &Look, asked: Asked<Value>) -> Mutation {
     }
 }
 
-/// The only webhook that writes. The snapshot has a fixed name and belongs to the clone, so the request may fail or be repeated.
+/// The snapshot has a fixed name and belongs to the clone, so the request may fail or be repeated.
 pub(super) async fn begin_clone(look: &Look, asked: Asked<Value>) -> Mutation {
     let (Change::Update { new, .. }, false) = (&asked.change, asked.dry_run) else {
         return Mutation::default();

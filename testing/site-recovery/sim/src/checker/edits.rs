@@ -6,9 +6,8 @@ use std::collections::BTreeSet;
 
 use farshore_lab::objects::annotation;
 use farshore_lab::topology::SITES;
-use farshore_simulation::model::{key, text};
-use farshore_site_recovery_api::meta::annotations::STANDBY_HASH;
-use jiff::SignedDuration;
+use farshore_simulation::model::key;
+use farshore_site_recovery_api::meta::annotations::OVERWRITTEN;
 use serde_json::Value;
 
 use super::Inner;
@@ -16,8 +15,6 @@ use super::model::vm_of;
 use crate::schedule::EDIT_PREFIX;
 
 const RULE: &str = "edits";
-/// How long after a fault a request that it has caught may still fail.
-const REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
 /// The edits that a VM has.
 fn edits(machine: &Value) -> BTreeSet<String> {
@@ -38,40 +35,20 @@ impl Inner {
         east.symmetric_difference(&west).cloned().collect()
     }
 
-    /// The event comes before the write that it reports.
-    pub(super) fn note_overwrite(&mut self, event: &Value) {
-        let request = format!(
-            "{}/{}",
-            text(event, "/involvedObject/namespace"),
-            text(event, "/involvedObject/name")
-        );
-        let request = self.model.get("hub", "ProtectionRequest", &request);
-        let unshared = request.map(|it| self.unshared_edits(it));
-        self.reported_edits.extend(unshared.unwrap_or_default());
-    }
-
-    /// An edit leaves a VM only after a warning.
+    /// An edit leaves a VM only in a write that records its loss.
     pub(super) fn edits_stay(&mut self, cluster: &str, before: &Value, after: &Value) {
         let (vm, had, has) = (key(after), edits(before), edits(after));
         if had == has || !self.vms.contains_key(&vm) {
             return;
         }
-        // Until the manager has read its own write back, it takes an edit for the work of that cluster's admission.
-        let is_unconfirmed = annotation(before, STANDBY_HASH) == "unconfirmed";
         let is_discarded = self.unprotecting && !self.is_users(cluster, "VirtualMachine", &vm);
         for edit in has.difference(&had) {
-            let is_binding = !is_unconfirmed && !is_discarded;
-            self.edits.entry(edit.clone()).or_insert(is_binding);
+            self.edits.entry(edit.clone()).or_insert(!is_discarded);
         }
-        // An event is sent once, so an outage can lose it. A crash cannot.
-        let now = self.clock.now();
-        let mut outages = self.hindered.iter().filter(|(from, to)| from < to);
-        if outages.any(|(from, to)| *from <= now && now <= *to + REQUEST_TIMEOUT) {
-            return;
-        }
+        let is_recorded = !["", annotation(before, OVERWRITTEN)].contains(&annotation(after, OVERWRITTEN));
         let mut lost = had.difference(&has);
-        if let Some(edit) = lost.find(|it| self.is_binding(it) && !self.reported_edits.contains(*it)) {
-            let what = format!("VM {vm} on {cluster} loses the edit {edit} without a warning");
+        if let Some(edit) = lost.find(|it| !is_recorded && self.is_binding(it)) {
+            let what = format!("VM {vm} on {cluster} loses the edit {edit} without a record");
             self.broken(RULE, &what);
         }
     }

@@ -88,8 +88,6 @@ struct Inner {
     evicted: BTreeSet<String>,
     /// Each accepted edit, and whether invariant 15 applies to it.
     edits: BTreeMap<String, bool>,
-    /// The edits whose loss an event has announced.
-    reported_edits: BTreeSet<String>,
     /// VMs of which a user has chosen a side after a split brain.
     chosen: BTreeSet<String>,
     /// What each side has said that the other lacks: cluster, VM, bytes in words.
@@ -163,7 +161,6 @@ impl Checker {
             discarded: BTreeMap::new(),
             evicted: BTreeSet::new(),
             edits: BTreeMap::new(),
-            reported_edits: BTreeSet::new(),
             chosen: BTreeSet::new(),
             differed: BTreeSet::new(),
             compared: Timestamp::UNIX_EPOCH,
@@ -457,9 +454,6 @@ impl Inner {
                 }
             }
             ("hub", "Lease", Some(before)) => self.one_holder(before, object, commit.deleted),
-            ("hub", "Event", _) if object["reason"] == "StandbyOverwritten" && !commit.deleted => {
-                self.note_overwrite(object);
-            }
             ("hub", ..) => {}
             (_, "DRBDResource", before) => {
                 if commit.deleted && self.is_recreated_by_move(cluster, object) {

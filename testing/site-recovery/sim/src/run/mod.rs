@@ -133,7 +133,7 @@ fn broken(invariant: &'static str, text: impl Display) -> Broken {
 fn has_open_task(request: &Value) -> bool {
     !annotation(request, REPLACE_NODE).is_empty()
         || condition(request, "MovingNode").is_object()
-        || condition(request, RESIZE_PENDING).is_object()
+        || condition(request, RESIZE_PENDING)["reason"] == "Enlarging"
         || request["status"]["leaving"].is_object()
 }
 

@@ -1,6 +1,6 @@
 //! Invariant 15, copies and moves: the checker reports a forged run that violates each rule, and accepts its correct twin.
 
-use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
+use farshore_site_recovery_api::meta::annotations::{OVERWRITTEN, REPLACE_NODE};
 use farshore_site_recovery_sim::schedule::{COPY_PREFIX, EDIT_PREFIX};
 use serde_json::{Value, json};
 
@@ -26,24 +26,14 @@ fn protected() -> Fixture {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_edit_that_is_undone_without_its_own_warning_is_reported() {
-    let event = |reason: &str, about: &str| {
-        let event = json!({ "kind": "Event", "reason": reason, "involvedObject": { "namespace": "dr-metro", "name": about } });
-        ("hub", event)
-    };
-    let edit = || ("west", edited());
-    for (steps, violated) in [
-        ([edit(), event("StandbyOverwritten", "shop0")], vec![]),
-        ([event("StandbyOverwritten", "shop0"), edit()], vec!["edits"]),
-        ([edit(), event("StandbyOverwritten", "bank0")], vec!["edits"]),
-        ([edit(), event("Protected", "shop0")], vec!["edits"]),
-    ] {
+async fn an_edit_that_is_undone_without_its_own_record_is_reported() {
+    for (record, violated) in [("new", vec![]), ("old", vec!["edits"]), ("", vec!["edits"])] {
         let mut fixture = protected();
-        for (cluster, object) in &steps {
-            fixture.put(cluster, object.clone());
+        for (mut vm, record) in [(edited(), "old"), (plain(), record)] {
+            vm["metadata"]["annotations"][OVERWRITTEN] = json!(record);
+            fixture.put("west", vm);
         }
-        fixture.put("west", plain());
-        assert_eq!(fixture.violated(), violated, "{steps:?}");
+        assert_eq!(fixture.violated(), violated, "{record}");
     }
 }
 

@@ -3,13 +3,13 @@
 use farshore_common::Seen;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd::Role;
-use farshore_site_recovery_api::meta::annotations::FORCE_PRIMARY;
+use farshore_site_recovery_api::meta::annotations::{FORCE_PRIMARY, OVERWRITTEN};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use kube::ResourceExt;
 use serde_json::json;
 
 use super::bring_up::story;
-use super::world::{EAST, WEST, World, observed, stop_both};
+use super::world::{EAST, WEST, World, claim, observed, stop_both};
 use crate::protection::role_change::{Next, RoleChange};
 use crate::protection::{Step, decide};
 
@@ -278,4 +278,39 @@ fn a_flip_is_carried_out_although_the_request_is_being_deleted() {
     world.seen.locked_by = None;
     world.settle();
     assert!(world.gone, "it goes once the failover has ended");
+}
+
+#[test]
+fn a_last_edit_is_carried_over_unless_it_needs_an_unchecked_object() {
+    for (field, is_carried) in [("hostname", true), ("priorityClassName", false)] {
+        let mut world = World::new(observed());
+        world.settle();
+        stop_both(&mut world);
+        let Seen::Present(machine) = &mut world.side(EAST).vm else {
+            panic!("no VM")
+        };
+        machine["spec"]["template"]["spec"][field] = json!("new");
+        world.seen.request.spec.source_cluster = WEST.into();
+        world.settle();
+        let [east, west] = [EAST, WEST].map(|site| world.seen.sides[site].vm.present().unwrap());
+        for machine in [east, west] {
+            assert_eq!(machine["spec"]["template"]["spec"][field] == "new", is_carried);
+        }
+        assert_eq!(crate::vm::annotation(east, OVERWRITTEN).is_none(), is_carried);
+    }
+}
+
+#[test]
+fn a_claim_that_was_enlarged_too_late_is_reported_until_the_primary_follows() {
+    let mut world = flipped();
+    let mut grown = claim("db01-data", "Block");
+    grown["spec"]["resources"]["requests"]["storage"] = json!("3Gi");
+    grown["status"]["capacity"]["storage"] = json!("3Gi");
+    for (site, expected) in [(EAST, Some("EnlargedOnStandby")), (WEST, None)] {
+        let grown = Seen::Present(serde_json::from_value(grown.clone()).unwrap());
+        world.side(site).pvcs.insert("db01-data".into(), grown);
+        world.settle();
+        let reason = world.says("ResizePending").map(|it| it.1);
+        assert_eq!(reason.as_deref(), expected);
+    }
 }

@@ -93,3 +93,13 @@ fn a_failed_read_holds_up_only_the_snapshot_of_a_protected_vm() {
     }
     assert_eq!(snapshot::for_clone(&json!({}), &facts), Err(Verdict::default()));
 }
+
+#[test]
+fn a_snapshot_that_lacks_the_tpm_state_is_not_restored() {
+    for (excluded, is_allowed) in [("cloudinit", true), ("persistent-state-for-db01", false)] {
+        let found = json!({"status": {"snapshotVolumes": {"excludedVolumes": [excluded]}}});
+        assert_eq!(snapshot::judge_restore(&Seen::Present(found)).is_allowed(), is_allowed);
+    }
+    let unchecked = snapshot::judge_restore(&Seen::Unknown("timed out".into()));
+    assert!(unchecked.is_allowed() && unchecked.warnings.len() == 1);
+}
