@@ -52,8 +52,6 @@ pub mod annotations {
     pub const SOURCE_HASH: &str = "siterecovery.trilio.io/source-hash";
     /// On a standby VirtualMachine that its cluster's admission has changed: hash of what it made of it.
     pub const STANDBY_HASH: &str = "siterecovery.trilio.io/standby-hash";
-    /// On a VM: when an edit of it as the standby was last overwritten, and the fields.
-    pub const OVERWRITTEN: &str = "siterecovery.trilio.io/overwritten";
     /// On a VirtualMachine: JSON of the firmware UUID and MAC addresses that were added to it from the other side's instance.
     pub const PINNED_IDENTITY: &str = "siterecovery.trilio.io/pinned-identity";
     /// On a VirtualMachine: JSON of the disks that got `io: threads` for strict mode, and of the entries added for that.

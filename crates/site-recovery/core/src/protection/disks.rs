@@ -23,6 +23,9 @@ pub fn unprotected_volumes(vm: &Value) -> Vec<vm::Volume> {
     vm::volumes_of(&originals::volumes(vm))
 }
 
+/// On a VM: when an edit of it as the standby was last overwritten, and the fields.
+pub(super) const OVERWRITTEN: &str = "siterecovery.trilio.io/overwritten";
+
 /// Marks a VM as protected by `owner` (`<zone>/<request>`).
 pub fn mark(vm: &mut Value, owner: &str, marks: &BTreeMap<String, String>) {
     vm::annotate(vm, annotations::PROTECTED_BY, Some(owner));
@@ -37,7 +40,7 @@ fn unmark(vm: &mut Value) {
         annotations::PROTECTED_BY,
         annotations::SOURCE_HASH,
         annotations::STANDBY_HASH,
-        annotations::OVERWRITTEN,
+        OVERWRITTEN,
         annotations::CREATED_BY,
     ] {
         vm::annotate(vm, key, None);

@@ -142,7 +142,7 @@ fn update(ctx: &RequestContext, decision: &mut Decision, epoch: i64) -> Option<N
     if !lost.is_empty() {
         // Part of the same write, because an event can be lost.
         let record = format!("{} {}", ctx.now, lost.join(", "));
-        vm::annotate(&mut new, annotations::OVERWRITTEN, Some(&record));
+        vm::annotate(&mut new, disks::OVERWRITTEN, Some(&record));
         let message = format!(
             "Overwriting {} of the standby of VM {} on {}. Edit the VM on {}.",
             words::list(&lost),

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use farshore_lab::objects::annotation;
 use farshore_lab::topology::SITES;
 use farshore_simulation::model::key;
-use farshore_site_recovery_api::meta::annotations::OVERWRITTEN;
 use serde_json::Value;
 
 use super::Inner;
@@ -15,6 +14,7 @@ use super::model::vm_of;
 use crate::schedule::EDIT_PREFIX;
 
 const RULE: &str = "edits";
+const OVERWRITTEN: &str = "siterecovery.trilio.io/overwritten";
 
 /// The edits that a VM has.
 fn edits(machine: &Value) -> BTreeSet<String> {

@@ -1,6 +1,6 @@
 //! Invariant 15, copies and moves: the checker reports a forged run that violates each rule, and accepts its correct twin.
 
-use farshore_site_recovery_api::meta::annotations::{OVERWRITTEN, REPLACE_NODE};
+use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
 use farshore_site_recovery_sim::schedule::{COPY_PREFIX, EDIT_PREFIX};
 use serde_json::{Value, json};
 
@@ -30,7 +30,7 @@ async fn an_edit_that_is_undone_without_its_own_record_is_reported() {
     for (record, violated) in [("new", vec![]), ("old", vec!["edits"]), ("", vec!["edits"])] {
         let mut fixture = protected();
         for (mut vm, record) in [(edited(), "old"), (plain(), record)] {
-            vm["metadata"]["annotations"][OVERWRITTEN] = json!(record);
+            vm["metadata"]["annotations"]["siterecovery.trilio.io/overwritten"] = json!(record);
             fixture.put("west", vm);
         }
         assert_eq!(fixture.violated(), violated, "{record}");

@@ -3,13 +3,14 @@
 use farshore_common::Seen;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd::Role;
-use farshore_site_recovery_api::meta::annotations::{FORCE_PRIMARY, OVERWRITTEN};
+use farshore_site_recovery_api::meta::annotations::FORCE_PRIMARY;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use kube::ResourceExt;
 use serde_json::json;
 
 use super::bring_up::story;
 use super::world::{EAST, WEST, World, claim, observed, stop_both};
+use crate::protection::disks::OVERWRITTEN;
 use crate::protection::role_change::{Next, RoleChange};
 use crate::protection::{Step, decide};
 
