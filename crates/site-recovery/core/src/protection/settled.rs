@@ -318,7 +318,7 @@ fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
         if ctx.s.claim(&volume.pvc).is_none() {
             return;
         }
-        let wanted = backing::expanded(ctx, volume).unwrap_or(volume.size_bytes);
+        let wanted = backing::expanded(ctx.s, volume).unwrap_or(volume.size_bytes);
         if health.trouble.is_none() {
             volume.size_bytes = wanted;
         }
@@ -340,7 +340,7 @@ fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
     }
     let type_ = condition::RESIZE_PENDING;
     if waits.is_empty() {
-        return conditions::remove(&mut decision.status.conditions, type_);
+        return report_enlarged_standby(ctx, decision, health);
     }
     let told = Problem::new(
         "A disk is being resized",
@@ -351,6 +351,26 @@ fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
         ctx.target
     ));
     ctx.wait(decision, (type_, Truth::True, "Enlarging"), told);
+}
+
+/// A claim that was enlarged too shortly before a failover is now the standby's, which the disk does not follow.
+fn report_enlarged_standby(ctx: &RequestContext, decision: &mut Decision, health: &Health) {
+    let type_ = condition::RESIZE_PENDING;
+    let larger = health.volumes.iter().find_map(|volume| {
+        backing::expanded(ctx.t, volume)?;
+        Some((&volume.pvc, backing::owners_request(ctx.t, &volume.pvc)?))
+    });
+    let Some((pvc, bytes)) = larger else {
+        return conditions::remove(&mut decision.status.conditions, type_);
+    };
+    let message = format!(
+        "PersistentVolumeClaim {}/{pvc} was enlarged only on {}, which is the standby. To enlarge the disk, raise its request on {} to {}.",
+        ctx.vm.namespace,
+        ctx.target,
+        ctx.source,
+        farshore_common::quantity::text(bytes)
+    );
+    ctx.set(decision, type_, Truth::True, "EnlargedOnStandby", message);
 }
 
 /// Says that the VM runs on both clusters: after an unplanned failover, on a site that was cut off and not lost.
