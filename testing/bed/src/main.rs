@@ -222,7 +222,10 @@ async fn test(
             _ => None,
         };
         claim(build.engine).await?;
-        if !matches!(variant, Variant::Main | Variant::Maintenance | Variant::Benchmark) {
+        if !matches!(
+            variant,
+            Variant::Main | Variant::Maintenance | Variant::Benchmark
+        ) {
             layout::SINGLE_NODES.set()?;
         }
         setting.iter().try_for_each(layout::Setting::set)?;

@@ -129,7 +129,8 @@ impl Evacuate {
             );
         }
         let standbys = self.await_sync(session).await?;
-        self.check_strict(session, &standbys, !failovers.is_empty()).await?;
+        self.check_strict(session, &standbys, !failovers.is_empty())
+            .await?;
         let replicas = match standbys.iter().any(is_standby_drained) {
             true => "resync when it is uncordoned",
             false => "are in sync",
@@ -283,7 +284,8 @@ impl Evacuate {
             let in_sync = |request: &ProtectionRequest| {
                 let observed = request.status.as_ref().and_then(|s| s.observed_generation);
                 observed == request.metadata.generation
-                    && (protect::phase(request) == ProtectionPhase::Protected || is_standby_drained(request))
+                    && (protect::phase(request) == ProtectionPhase::Protected
+                        || is_standby_drained(request))
             };
             let behind = here.iter().filter(|r| !in_sync(r));
             Ok(Progress {
@@ -311,7 +313,10 @@ impl Evacuate {
         let is_strict = |request: &&ProtectionRequest| {
             let policy = policy::governing(&policies, &session.zone, request);
             let own = policy.and_then(|it| meta::named(&settings, &it.name_any()));
-            let mut vms = groups.iter().flat_map(|it| &it.status).flat_map(|it| &it.vms);
+            let mut vms = groups
+                .iter()
+                .flat_map(|it| &it.status)
+                .flat_map(|it| &it.vms);
             let is_off = vms.any(|it| {
                 (&it.namespace, &it.name) == (&request.spec.vm_namespace, &request.spec.vm_name)
                     && it.state == CurrentState::Stopped

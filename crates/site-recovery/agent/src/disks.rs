@@ -74,11 +74,7 @@ pub(crate) async fn first_anchor(
     Ok(handover.filter(|pod| pod.anchor.running).or(first))
 }
 
-async fn anchor(
-    agent: &Agent,
-    namespace: &str,
-    name: &str,
-) -> Result<Option<Pod>, ReconcileError> {
+async fn anchor(agent: &Agent, namespace: &str, name: &str) -> Result<Option<Pod>, ReconcileError> {
     let pods = agent.local::<Value>(POD, namespace);
     let pod = agent.recent.of(pods).get(name).await?;
     Ok(pod.map(|pod| {

@@ -62,8 +62,12 @@ pub fn webhooks(frame: &Frame) -> Webhooks {
     let contents = with!(snapshots::complete);
     let clones = with!(snapshots::begin_clone);
     Webhooks::new()
-        .mutating("/snapshotcontents", move |asked: Asked<Value>, _| contents(asked))
-        .mutating("/pendingclones", move |asked: Asked<Value>, _| clones(asked))
+        .mutating("/snapshotcontents", move |asked: Asked<Value>, _| {
+            contents(asked)
+        })
+        .mutating("/pendingclones", move |asked: Asked<Value>, _| {
+            clones(asked)
+        })
         .mutating("/virtualmachinemanifests", move |asked: Asked<Value>, _| {
             manifests(asked)
         })

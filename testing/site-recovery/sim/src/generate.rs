@@ -116,7 +116,8 @@ fn without_a_lost_site(seed: u64) -> Schedule {
     let drill = drill(seed, nodes, &groups);
     // Drawn for the checkpoint, so that there are no more checkpoints than without it.
     let shape = format!("{nodes} {groups:?}");
-    let webhooks = is_equipped || Rng::new(checkpoint_seed, &format!("webhooks {shape}")).chance(20);
+    let webhooks =
+        is_equipped || Rng::new(checkpoint_seed, &format!("webhooks {shape}")).chance(20);
     for group in &mut groups {
         let label = format!("offline {} {shape}", group.name);
         group.offline = Rng::new(checkpoint_seed, &label).chance(25);

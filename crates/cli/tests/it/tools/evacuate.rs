@@ -94,7 +94,10 @@ fn a_vm_is_planned_protected_and_evacuated_from_its_node() {
     t.does(&format!("kubectl --context east cordon {node}"));
     t.does("kubectl --context east -n shop delete pods --all --wait=false");
     t.does("kubectl -n dr-metro wait --for=condition=StandbyNodeDrained pr/db01 --timeout=120s");
-    says(&t.does(&format!("{evacuate} --timeout 1m")), &["uncordoned"]);
+    says(
+        &t.does(&format!("{evacuate} --timeout 1m")),
+        &["uncordoned"],
+    );
     assert_eq!(
         t.does("kubectl -n dr-metro get fr -o name").lines().count(),
         1

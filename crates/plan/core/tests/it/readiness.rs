@@ -421,10 +421,16 @@ fn no_copy_is_written_through_a_wrong_secret() {
 
 #[test]
 fn a_group_on_a_drained_node_can_fail_over() {
-    for (reason, result) in [("NodeDrained", CheckResult::Warning), ("NotProtected", CheckResult::Failed)] {
+    for (reason, result) in [
+        ("NodeDrained", CheckResult::Warning),
+        ("NotProtected", CheckResult::Failed),
+    ] {
         let mut world = World::new(one(db()));
         let all = ["Ready", "MembersProtected"].map(|type_| condition(type_, "False", reason));
-        world.put("hub ProtectionGroup dr/db", json!({ "status": { "conditions": all } }));
+        world.put(
+            "hub ProtectionGroup dr/db",
+            json!({ "status": { "conditions": all } }),
+        );
         let checks = decide(&world).status.checks;
         let ready = checks.iter().find(|check| check.name == "Ready");
         assert_eq!(ready.unwrap().result, result);

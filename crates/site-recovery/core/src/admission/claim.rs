@@ -42,7 +42,9 @@ pub fn resized(asked: &Asked<Value>) -> Verdict {
     let Some(backing) = backing.filter(|_| is_ours && size(new) > size(old)) else {
         return Verdict::default();
     };
-    let is_state = owners(old).iter().any(|owner| volumes::state_backing(owner.name) == backing);
+    let is_state = owners(old)
+        .iter()
+        .any(|owner| volumes::state_backing(owner.name) == backing);
     let advice = match is_state {
         true => "replicated TPM and EFI state has a fixed size".to_owned(),
         false => format!(

@@ -483,7 +483,10 @@ mod tests {
     fn a_strict_standby_leaves_only_while_its_vm_is_off() {
         for (is_off, code) in [(false, Some(403)), (true, None)] {
             let options = json!({"strict": true, "vmOff": is_off}).to_string();
-            let facts = anchor(&[("/metadata/annotations", json!({annotations::OPTIONS: options}))]);
+            let facts = anchor(&[(
+                "/metadata/annotations",
+                json!({annotations::OPTIONS: options}),
+            )]);
             assert_eq!(verdict(&facts).refusal.map(|r| r.reason.code()), code);
         }
     }

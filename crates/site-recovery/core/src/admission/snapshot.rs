@@ -3,10 +3,10 @@
 
 mod backing;
 
-pub use backing::{Facts, Storage};
 use backing::{Disk, Obstacle};
-use farshore_common::{CauseKind, Seen};
+pub use backing::{Facts, Storage};
 use farshore_common::object::{self, items, namespace, text};
+use farshore_common::{CauseKind, Seen};
 use serde_json::{Value, json};
 
 use super::virtual_machine::Protection;
@@ -50,7 +50,9 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
             Err(why) if new["kind"] == "VirtualMachineClone" => return refuse(&why),
             Err(why) => format!("the snapshot holds no replicated disk of {title}: {why}"),
             Ok(_) if has_state(facts) => {
-                format!("{title} is protected by Site Recovery: the snapshot lacks its TPM and EFI state. A VirtualMachineRestore is refused; restore its VolumeSnapshots as claims")
+                format!(
+                    "{title} is protected by Site Recovery: the snapshot lacks its TPM and EFI state. A VirtualMachineRestore is refused; restore its VolumeSnapshots as claims"
+                )
             }
             Ok(_) => return Verdict::default(),
         },
@@ -68,16 +70,29 @@ pub fn judge_restore(snapshot: &Seen<Value>) -> Verdict {
             "VirtualMachineSnapshot {} lacks TPM and EFI state: a restore would detach the VM's own state and never finish. Create claims from its VolumeSnapshots instead",
             object::path(found)
         );
-        return verdict(Err(Denial::forbidden("spec.virtualMachineSnapshotName", message)), Vec::new());
+        return verdict(
+            Err(Denial::forbidden(
+                "spec.virtualMachineSnapshotName",
+                message,
+            )),
+            Vec::new(),
+        );
     }
     // The zone reports a missing permission.
-    let unknown = snapshot.unknown().filter(|why| why.kind != CauseKind::Forbidden);
-    let warning = unknown.map(|why| format!("cannot check whether the snapshot lacks TPM and EFI state ({why})"));
+    let unknown = snapshot
+        .unknown()
+        .filter(|why| why.kind != CauseKind::Forbidden);
+    let warning = unknown
+        .map(|why| format!("cannot check whether the snapshot lacks TPM and EFI state ({why})"));
     verdict(Ok(()), Vec::from_iter(warning))
 }
 
 fn has_state(facts: &Facts) -> bool {
-    let options = facts.resource.present().map(Options::of).unwrap_or_default();
+    let options = facts
+        .resource
+        .present()
+        .map(Options::of)
+        .unwrap_or_default();
     let mut all = options.volumes.values();
     all.any(|volume| matches!(volume.origin, Some(Origin::State { .. })))
 }
@@ -104,7 +119,10 @@ fn disks(facts: &Facts) -> Result<Vec<Disk<'_>>, Verdict> {
 pub fn complete(content: &Value, facts: &Facts) -> Result<Vec<Value>, Verdict> {
     let mut machine = content["spec"]["source"]["virtualMachine"].clone();
     let mut backups = Vec::from_iter(items(&content["spec"]["volumeBackups"]).cloned());
-    let (disks, volumes) = (disks(facts)?, machine.pointer_mut("/spec/template/spec/volumes"));
+    let (disks, volumes) = (
+        disks(facts)?,
+        machine.pointer_mut("/spec/template/spec/volumes"),
+    );
     for volume in volumes.and_then(Value::as_array_mut).into_iter().flatten() {
         let claim = &volume["persistentVolumeClaim"]["claimName"];
         let Some(disk) = disks.iter().find(|disk| *claim == disk.frontend) else {
@@ -125,7 +143,10 @@ pub fn complete(content: &Value, facts: &Facts) -> Result<Vec<Value>, Verdict> {
 fn backup(content: &Value, volume: &str, claim: &Value) -> Value {
     let mut metadata = json!({"name": object::name(claim), "namespace": namespace(claim)});
     for map in ["labels", "annotations"] {
-        let mut all = claim["metadata"][map].as_object().cloned().unwrap_or_default();
+        let mut all = claim["metadata"][map]
+            .as_object()
+            .cloned()
+            .unwrap_or_default();
         all.retain(|key, _| !key.starts_with(OUR_PREFIX));
         metadata[map] = Value::Object(all);
     }

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use farshore_common::{Cause, Problem, Seen, conditions, meta, words};
 use farshore_site_recovery_api::conditions::{
-    failover as reason, group as group_condition, request as condition, resource::{DEVICE_HELD, NODE_DRAINED},
+    failover as reason, group as group_condition, request as condition,
+    resource::{DEVICE_HELD, NODE_DRAINED},
 };
 use farshore_site_recovery_api::drbd::{ConnectionState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;

@@ -12,9 +12,9 @@ use super::context::FailoverContext;
 use super::evidence::kept_off;
 use super::observed::{Observed, Side, Unrenewed};
 use super::unplanned;
+use crate::drbd::node_report::EXPIRY;
 use crate::drbd::options::Options;
 use crate::drbd::{device_held, is_on_drained_node, released};
-use crate::drbd::node_report::EXPIRY;
 use crate::placement::{NODE_ELIGIBLE, reasons};
 use crate::replication::is_stale;
 use crate::{message, refs};
@@ -170,7 +170,8 @@ pub(super) fn detached(seen: &FailoverContext) -> Option<Problem> {
         Cause::of(node, "is drained"),
     );
     Some(if is_stale(resource) {
-        problem.advise("Its agent is not reporting. Bring the node back, or use an unplanned failover")
+        problem
+            .advise("Its agent is not reporting. Bring the node back, or use an unplanned failover")
     } else if Options::of(resource).strict {
         problem
             .advise("In strict mode, the VM would freeze without that node. Uncordon the node, or allow writes on one site")

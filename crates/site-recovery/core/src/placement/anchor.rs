@@ -128,7 +128,8 @@ pub(super) fn reattached(seen: &Observed, node: &str) -> Option<NewCondition> {
     let remains =
         super::previous(seen, REATTACHED).is_some() && all(seen).any(|(_, pod)| !pod.deleting);
     (cordoned && (remains || seen.options().reattach)).then(|| {
-        let message = format!("The disks are attached to node {node} until the failover has ended.");
+        let message =
+            format!("The disks are attached to node {node} until the failover has ended.");
         NewCondition::met("PlannedFailover", message)
     })
 }
@@ -154,17 +155,22 @@ fn drained(seen: &Observed, node: &str) -> Option<NewCondition> {
             "primary",
             seen.vm_runs || options.export_state || !crate::drbd::is_promoted(&seen.resource),
         ),
-        _ => ("standby", reported == Some(Role::Primary) || options.holds_writes()),
+        _ => (
+            "standby",
+            reported == Some(Role::Primary) || options.holds_writes(),
+        ),
     };
-    let needed = in_use || options.reattach || (spec.initial_source && !was_up_to_date(&seen.resource));
+    let needed =
+        in_use || options.reattach || (spec.initial_source && !was_up_to_date(&seen.resource));
     let cordoned = seen.nodes.iter().any(|n| n.name == node && n.cordoned);
-    let left = is_temporary(seen) || seen.anchor.as_ref().is_none_or(|first| {
-        let stays = |index| seen.added.get(&index).is_some_and(|a| !a.deleting);
-        first.deleting
-            || seen
-                .covered()
-                .any(|v| lacks(seen, first, v).is_some() && !stays(v.0.index))
-    });
+    let left = is_temporary(seen)
+        || seen.anchor.as_ref().is_none_or(|first| {
+            let stays = |index| seen.added.get(&index).is_some_and(|a| !a.deleting);
+            first.deleting
+                || seen
+                    .covered()
+                    .any(|v| lacks(seen, first, v).is_some() && !stays(v.0.index))
+        });
     if needed || !cordoned || !left {
         return None;
     }
@@ -247,7 +253,13 @@ fn held(seen: &Observed, node: &str, volume: Volume) -> Vec<String> {
 }
 
 /// An anchor pod for these volumes: data, then metadata, then origins. A read-only origin is attached where it is copied.
-pub(super) fn new_anchor(seen: &Observed, name: String, node: &str, volumes: &[Volume], first: bool) -> Step {
+pub(super) fn new_anchor(
+    seen: &Observed,
+    name: String,
+    node: &str,
+    volumes: &[Volume],
+    first: bool,
+) -> Step {
     let (options, staged) = (seen.options(), seen.is_staged_source());
     let (mut data, mut metadata, mut origins) = (Vec::new(), Vec::new(), Vec::new());
     let mut left_out = Vec::new();

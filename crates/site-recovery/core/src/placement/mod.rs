@@ -33,7 +33,9 @@ pub use fit::{Misfit, Node, explain};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 pub use liveness::Liveness;
-pub use observed::{AgentState, Anchor, Claim, Observed, User, UserKind, VolumeClaims, Warning, handover_pod};
+pub use observed::{
+    AgentState, Anchor, Claim, Observed, User, UserKind, VolumeClaims, Warning, handover_pod,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::new_condition::NewCondition;
@@ -129,13 +131,11 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let mut decision = place(seen, now);
     let handover = handover_pod(&resource_name(seen));
     // Storage may refuse to grow, a quota may refuse one more pod, and what follows a refused step is not done.
-    decision
-        .steps
-        .sort_by_key(|step| match step {
-            Step::GrowClaim { .. } => 1,
-            Step::CreateAnchor(new) if new.name == handover => 2,
-            _ => 0,
-        });
+    decision.steps.sort_by_key(|step| match step {
+        Step::GrowClaim { .. } => 1,
+        Step::CreateAnchor(new) if new.name == handover => 2,
+        _ => 0,
+    });
 
     decision
 }

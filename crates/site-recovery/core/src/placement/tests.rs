@@ -348,7 +348,12 @@ fn the_other_disks_stay_attached_while_a_removed_one_is_released() {
             mounts: BTreeMap::new(),
         })]
     };
-    let delete = |name: String, uid: &str| [Step::ForceDeleteAnchor { name, uid: uid.into() }];
+    let delete = |name: String, uid: &str| {
+        [Step::ForceDeleteAnchor {
+            name,
+            uid: uid.into(),
+        }]
+    };
     assert_eq!(steps(&world), create(handover_pod(&name)));
     world.handover = Some(pending.clone());
     assert!(steps(&world).is_empty());

@@ -3,8 +3,8 @@
 
 use farshore_common::conditions::{self, Truth};
 use farshore_site_recovery_api::conditions::resource::NODE_DRAINED;
-use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
 use farshore_site_recovery_api::failover_request::FailoverType;
+use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
 
 use super::context::{RequestContext, Which};
 use super::{Decision, Observed, Side, downtime, health, is_moving};

@@ -239,9 +239,7 @@ fn free_index(ctx: &RequestContext) -> Result<i32, String> {
                 .all(|side| side.claim(&metadata).is_none())
     };
     let free = (0..).take(MOST_DISKS).find(is_free);
-    free.ok_or_else(|| {
-        "the metadata PVCs of removed disks are still being deleted".into()
-    })
+    free.ok_or_else(|| "the metadata PVCs of removed disks are still being deleted".into())
 }
 
 /// Whether something else has taken this port on one of the pair's nodes before the disk was attached there.

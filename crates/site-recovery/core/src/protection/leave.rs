@@ -166,7 +166,9 @@ fn may_leave(ctx: &RequestContext, old: &ProtectedVolume) -> bool {
 }
 
 fn has_released(side: &Side) -> bool {
-    side.resource.present().is_some_and(crate::drbd::has_released_disks)
+    side.resource
+        .present()
+        .is_some_and(crate::drbd::has_released_disks)
 }
 
 /// Step 4. The record goes only when nothing is left to delete.

@@ -16,13 +16,18 @@ fn is_staged(seen: &Observed) -> bool {
 
 /// Whether a port can still change, so that the decision needs those of the nodes' pods and programs.
 pub fn are_checked(seen: &Observed) -> bool {
-    let joining = seen.request.status.as_ref().and_then(|s| s.joining.as_ref());
+    let joining = seen
+        .request
+        .status
+        .as_ref()
+        .and_then(|s| s.joining.as_ref());
     // An added disk that has passed its checks may wait weeks for a restart.
     let is_checking = |side: &Side| {
         let disk = joining.and_then(|new| node_storage::disk(side, &new.pvc));
         disk.is_some_and(|disk| disk.not_ready.is_some())
     };
-    seen.sides.values().all(|side| side.unknown().is_none()) && (is_staged(seen) || seen.sides.values().any(is_checking))
+    seen.sides.values().all(|side| side.unknown().is_none())
+        && (is_staged(seen) || seen.sides.values().any(is_checking))
 }
 
 /// Whether something else has this port on the side's node.
@@ -31,7 +36,9 @@ pub(super) fn is_taken(side: &Side, port: i32) -> bool {
         return false;
     };
     let mut held = side.ports.present().into_iter().flatten();
-    held.any(|it| it.port == port && it.node.as_deref() == Some(node) && it.by != meta::path(&own.metadata))
+    held.any(|it| {
+        it.port == port && it.node.as_deref() == Some(node) && it.by != meta::path(&own.metadata)
+    })
 }
 
 /// The first port that a staged pair has lost.
@@ -52,7 +59,8 @@ pub(super) fn replace(ctx: &RequestContext, decision: &mut Decision) -> bool {
     for volume in decision.status.volumes.iter_mut().filter(|v| v.port == old) {
         volume.port = new;
     }
-    let message = format!("TCP port {old} is in use on a node of the VM. Its disk gets port {new}.");
+    let message =
+        format!("TCP port {old} is in use on a node of the VM. Its disk gets port {new}.");
     decision.notes.push(Note::normal("PortChanged", message));
     true
 }

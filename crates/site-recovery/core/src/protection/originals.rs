@@ -44,7 +44,11 @@ pub(super) fn follow(standby: &mut Value, primary: &Value) {
     let Some((old, peer)) = Originals::of(standby).zip(Originals::of(primary)) else {
         return;
     };
-    let new = Originals { peer_templates: peer.data_volume_templates, peer_hostname: peer.hostname, ..old.clone() };
+    let new = Originals {
+        peer_templates: peer.data_volume_templates,
+        peer_hostname: peer.hostname,
+        ..old.clone()
+    };
     if new != old {
         new.write_to(standby);
     }

@@ -142,9 +142,7 @@ fn follow_options(ctx: &RequestContext, options: &mut Options, which: Which, joi
         add_options(ctx, options, new, which);
     }
     for volume in &status.volumes {
-        let own = options
-            .volumes
-            .get_mut(&volume.pvc);
+        let own = options.volumes.get_mut(&volume.pvc);
         let before = ctx
             .s
             .options()
@@ -294,7 +292,10 @@ fn follow_disks(ctx: &RequestContext, spec: &mut DRBDResourceSpec, which: Which,
     for volume in &status.volumes {
         match spec.volumes.iter_mut().find(|v| v.name == volume.name) {
             Some(live) if staged => {
-                if [ctx.s, ctx.t].iter().all(|side| side.resource.is_absent() || side.options().staged) {
+                if [ctx.s, ctx.t]
+                    .iter()
+                    .all(|side| side.resource.is_absent() || side.options().staged)
+                {
                     live.port = volume.port;
                 }
                 live.size_bytes = volume.size_bytes;

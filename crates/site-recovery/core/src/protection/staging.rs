@@ -106,7 +106,11 @@ pub(super) fn are_prepared(ctx: &RequestContext) -> bool {
     // A check of a port that was replaced since does not count.
     let assigned = ctx.seen.request.volumes();
     let mut checked = ctx.resources().flat_map(|r| &r.spec.volumes);
-    let is_outdated = checked.any(|v| assigned.iter().any(|a| a.name == v.name && a.port != v.port));
+    let is_outdated = checked.any(|v| {
+        assigned
+            .iter()
+            .any(|a| a.name == v.name && a.port != v.port)
+    });
     if is_outdated && is_staged(ctx.s) && is_staged(ctx.t) {
         return false;
     }

@@ -43,7 +43,9 @@ pub(crate) fn hand_over(ctx: &RequestContext) -> Option<Step> {
     let request = &ctx.seen.request;
     let is_planned = !roles::declared(request, roles::epoch_with(request, ctx.source));
     let edited = standby_vm::with_last_edits(last, ctx.target, next, ctx.source);
-    let mut new = edited.filter(|_| is_planned).unwrap_or_else(|| next.clone());
+    let mut new = edited
+        .filter(|_| is_planned)
+        .unwrap_or_else(|| next.clone());
     standby_vm::follow_run_state(&mut new, last, ctx.t.vmi.present());
     standby_vm::forget_unconfirmed(&mut new);
     let stated = vm::annotation(last, annotations::RUN_STRATEGY).is_some();

@@ -61,7 +61,11 @@ impl Model<'_> {
         });
         self.write_to(&mut vm);
         vm::annotate(&mut vm, annotations::CREATED_BY, Some(&self.owner));
-        vm::annotate(&mut vm, annotations::STANDBY_HASH, Some(&format!("{UNCONFIRMED}:1")));
+        vm::annotate(
+            &mut vm,
+            annotations::STANDBY_HASH,
+            Some(&format!("{UNCONFIRMED}:1")),
+        );
         vm
     }
 
@@ -163,7 +167,9 @@ pub(super) fn with_last_edits(last: &Value, from: &str, next: &Value, to: &str) 
     let is_checked = vm::volumes(&new) == vm::volumes(next)
         && volumes::has_persistent_state(&new) == volumes::has_persistent_state(next)
         && needs::of(&new) == needs::of(next)
-        && MATCHERS.into_iter().all(|it| new["spec"][it] == next["spec"][it]);
+        && MATCHERS
+            .into_iter()
+            .all(|it| new["spec"][it] == next["spec"][it]);
     is_checked.then_some(new)
 }
 
@@ -245,9 +251,15 @@ mod tests {
         let replicated = [volumes::protected("root", "root", 1, 7000)];
         let mut primary = manifest("old");
         disks::swap(&mut primary, &replicated, "old");
-        let mut standby = Model { primary, replicated: &replicated, ..model(2) }.create();
+        let mut standby = Model {
+            primary,
+            replicated: &replicated,
+            ..model(2)
+        }
+        .create();
         for (value, expected) in [("old", 0), ("new", 2)] {
-            let warnings = crate::protection::reapply::warnings(&standby, &manifest(value), &standby);
+            let warnings =
+                crate::protection::reapply::warnings(&standby, &manifest(value), &standby);
             assert_eq!(warnings.len(), expected, "{warnings:?}");
         }
         disks::restore(&mut standby);

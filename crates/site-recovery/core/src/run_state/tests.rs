@@ -44,7 +44,10 @@ fn an_evicted_vm_is_started_again_and_keeps_its_strategy() {
 #[test]
 fn an_eviction_is_forgotten_if_it_does_not_happen_or_the_owner_stops_the_vm() {
     let now = Timestamp::UNIX_EPOCH;
-    for (guest, requests) in [(Guest::Alive, json!([])), (Guest::Stopping, json!([{"action": "Stop"}]))] {
+    for (guest, requests) in [
+        (Guest::Alive, json!([])),
+        (Guest::Stopping, json!([{"action": "Stop"}])),
+    ] {
         let mut vm = machine(MANUAL);
         record_eviction(&mut vm, now);
         assert!(wants_running(&vm, Guest::Absent));

@@ -173,7 +173,10 @@ fn lacks(ctx: &TestContext, decision: &Decision) -> Next {
         let whole = status.disk_state == Some(DiskState::UpToDate)
             && status.connection_state == Some(ConnectionState::Connected);
         // A hold of ours is no trouble: it ends by itself. Nor is the resync after it.
-        if !whole && resource.spec.held_until.is_none() && !snapshots::is_taken(ctx, &decision.status, vm) {
+        if !whole
+            && resource.spec.held_until.is_none()
+            && !snapshots::is_taken(ctx, &decision.status, vm)
+        {
             let state = |s: Option<&'static str>| s.unwrap_or("not reported");
             return not_yet(format!(
                 "the disks of VM {vm} on cluster {} are {} and their connection is {}",

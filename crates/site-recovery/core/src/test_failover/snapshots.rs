@@ -42,7 +42,10 @@ pub(super) fn name(ctx: &TestContext, resource: &DRBDResource, volume: &DRBDVolu
 /// Name of the snapshot of a volume that was cut within a hold. Release 0.1.0 appended no attempt.
 pub(super) fn taken(status: &TestFailoverStatus, vm: &VmRef, name: &str) -> Option<String> {
     let path = format!("{}/{name}", vm.namespace);
-    let mut attempts = status.snapshots.iter().filter_map(|s| s.strip_prefix(path.as_str()));
+    let mut attempts = status
+        .snapshots
+        .iter()
+        .filter_map(|s| s.strip_prefix(path.as_str()));
     let attempt = attempts.rfind(|rest| rest.is_empty() || rest.starts_with('-'))?;
     Some(format!("{name}{attempt}"))
 }
@@ -151,7 +154,10 @@ fn of_vm(
         return Err(("the objects of the test cannot be read".into(), vec![]));
     };
     let not_held = |due: Vec<Step>| {
-        (format!("replication of VM {vm} to {} is not held yet", ctx.target), due)
+        (
+            format!("replication of VM {vm} to {} is not held yet", ctx.target),
+            due,
+        )
     };
     let until = whole_second(ctx.now) + HOLD;
     let Some(asked) = resource.spec.held_until.as_ref().filter(|t| t.0 > ctx.now) else {
@@ -168,7 +174,10 @@ fn of_vm(
     }
     let held = resource.status.as_ref().and_then(|s| s.held_until.as_ref()) == Some(asked);
     // Without the hold, they may be cut at any time.
-    if found.iter().any(|s| !held || s["metadata"]["deletionTimestamp"].is_string()) {
+    if found
+        .iter()
+        .any(|s| !held || s["metadata"]["deletionTimestamp"].is_string())
+    {
         let later = until.max(asked.0 + SignedDuration::from_secs(1));
         return Err((
             format!("the snapshots of VM {vm} were interrupted; retrying"),
@@ -184,7 +193,9 @@ fn of_vm(
             missing,
         ));
     }
-    let uncut = found.iter().find(|s| text(s, "/status/creationTime").is_empty());
+    let uncut = found
+        .iter()
+        .find(|s| text(s, "/status/creationTime").is_empty());
     if let Some(uncut) = uncut {
         let error = match text(uncut, "/status/error/message") {
             "" => String::new(),

@@ -9,7 +9,11 @@ use serde_json::Value;
 /// The resource of the anchors' priority.
 pub const PRIORITY_CLASSES: &str = "priorityclasses";
 /// The resources that the sites' mutating webhooks need.
-pub const MUTATING_WEBHOOKS: [&str; 3] = ["mutatingwebhookconfigurations", "storageprofiles", "virtualmachinesnapshots"];
+pub const MUTATING_WEBHOOKS: [&str; 3] = [
+    "mutatingwebhookconfigurations",
+    "storageprofiles",
+    "virtualmachinesnapshots",
+];
 
 /// One verb on one resource, in all namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -51,7 +55,9 @@ impl Permission {
             (PRIORITY_CLASSES, _, "get") => "checking a VM's PriorityClass",
             (PRIORITY_CLASSES, ..) => "the PriorityClass that protects anchor pods from preemption",
             ("controllerrevisions", ..) => "copying a VM's instance type revision",
-            (resource, ..) if MUTATING_WEBHOOKS.contains(&resource) => "GitOps, snapshots and clones of protected VMs",
+            (resource, ..) if MUTATING_WEBHOOKS.contains(&resource) => {
+                "GitOps, snapshots and clones of protected VMs"
+            }
             ("lvmclusters", ..) => "checking that LVMS takes no protected disk",
             _ => return None,
         })

@@ -482,7 +482,9 @@ fn a_second_attempt_does_not_wait_for_snapshots_that_are_being_deleted() {
     }
     world.cuts = true;
     world.until(TestPhase::Running);
-    world.objects.retain(|(_, _, name), _| !first.contains(name));
+    world
+        .objects
+        .retain(|(_, _, name), _| !first.contains(name));
     ends_without(&mut world, &first);
 }
 
@@ -494,12 +496,23 @@ fn snapshots_that_an_earlier_release_has_taken_still_count() {
     }
     let mut taken = Vec::new();
     for mut snapshot in std::mem::take(&mut world.objects).into_values() {
-        let name = text(&snapshot, "/metadata/name").rsplit_once('-').unwrap().0.to_owned();
+        let name = text(&snapshot, "/metadata/name")
+            .rsplit_once('-')
+            .unwrap()
+            .0
+            .to_owned();
         taken.push(format!("shop/{name}"));
         snapshot["metadata"]["name"] = json!(name);
         world.put(snapshot);
     }
-    world.seen.test.status.as_mut().unwrap().snapshots.clone_from(&taken);
+    world
+        .seen
+        .test
+        .status
+        .as_mut()
+        .unwrap()
+        .snapshots
+        .clone_from(&taken);
     world.until(TestPhase::Running);
     assert_eq!(world.status().snapshots, taken);
     ends_without(&mut world, &[]);

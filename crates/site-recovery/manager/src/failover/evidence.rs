@@ -59,7 +59,9 @@ pub fn of(seen: &Observed, before: &FailoverRequestStatus, decision: &Decision) 
             Evidence::NONE
         }
         // Every role is the source's, so the target has no say, and may be the slow site that caused the rollback.
-        (_, S::RollingBack) if is_planned && !seen.any_flipped() && (from == S::RollingBack || never_flipped) => {
+        (_, S::RollingBack)
+            if is_planned && !seen.any_flipped() && (from == S::RollingBack || never_flipped) =>
+        {
             Evidence::OWN | LOCK | GROUP | SOURCE_MIRROR
         }
         // Primary carries the epoch that it answers, and the site checks the disks before it starts a VM.

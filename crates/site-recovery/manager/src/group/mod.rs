@@ -59,7 +59,9 @@ async fn reconcile(hub: &Hub, group: ProtectionGroup) -> Result<Requeue, Reconci
     // failover has told it.
     let of_step = |step: &Step| match step {
         Step::PatchMirror { patch, .. } if patch.get("spec").is_none() => Evidence::NONE,
-        Step::PatchMirror { cluster, .. } => Evidence::OWN | observe::mirror_on(&clusters, cluster) | observe::LOCK,
+        Step::PatchMirror { cluster, .. } => {
+            Evidence::OWN | observe::mirror_on(&clusters, cluster) | observe::LOCK
+        }
         _ => Evidence::ALL,
     };
     let steps = decision.steps.iter().map(of_step);

@@ -27,11 +27,10 @@ pub async fn observe(
     let name = group.name_any();
     let zone = hub.read_zone().await?;
     let clusters = hub.clusters(zone.as_ref()).await;
-    let mirrors = Vec::from_iter(
-        clusters
-            .values()
-            .map(|cluster| hub.mirrors(cluster).evidence(mirror_on(&clusters, &cluster.name))),
-    );
+    let mirrors = Vec::from_iter(clusters.values().map(|cluster| {
+        hub.mirrors(cluster)
+            .evidence(mirror_on(&clusters, &cluster.name))
+    }));
     let mirrors = join_all(mirrors.iter().map(|mirrors| mirrors.look(&name))).await;
     // If the hub's own site has lost its claim, nothing records where its mirrors are.
     let mirrors = mirrors

@@ -317,7 +317,10 @@ impl Actor<'_> {
             .spec
             .all_volumes()
             .map(|v| names::added_anchor_pod(&self.resource, v.index));
-        for anchor in added.chain([handover_pod(&self.resource), names::anchor_pod(&self.resource)]) {
+        for anchor in added.chain([
+            handover_pod(&self.resource),
+            names::anchor_pod(&self.resource),
+        ]) {
             // No kubelet is there to confirm it.
             pods.delete_now(&anchor).await?;
         }

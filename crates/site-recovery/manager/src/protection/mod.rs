@@ -148,7 +148,12 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
 }
 
 /// Whether a staged pair needs another port. Only then are the ports of all other VMs added.
-async fn check_ports(cx: &Protection, hub: &Hub, seen: &mut protection::Observed, clusters: &Clusters) -> bool {
+async fn check_ports(
+    cx: &Protection,
+    hub: &Hub,
+    seen: &mut protection::Observed,
+    clusters: &Clusters,
+) -> bool {
     if !protection::lost_ports::are_checked(seen) {
         return false;
     }

@@ -17,7 +17,8 @@ use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{
-    DRBDResource, DRBDVolume, FailoverRequest, GROUP, ProtectionGroup, ProtectionRequest, VmRef, names,
+    DRBDResource, DRBDVolume, FailoverRequest, GROUP, ProtectionGroup, ProtectionRequest, VmRef,
+    names,
 };
 use farshore_site_recovery_core::group;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, MIGRATION, VM};
@@ -172,7 +173,9 @@ pub async fn observe(
     let policies = hub.objects().wake_on(&["/spec"]).list("").await?;
     let drbd_volumes = drbd_volumes(hub, &request).await?;
     let locked_by = if needs.deleting {
-        lock_holder(hub, &request).await?.and_then(|it| it.metadata.name)
+        lock_holder(hub, &request)
+            .await?
+            .and_then(|it| it.metadata.name)
     } else {
         None
     };

@@ -17,7 +17,9 @@ pub(super) async fn judge(look: &Look, asked: Asked<Value>) -> Verdict {
         && let Some(name) = new["spec"]["virtualMachineSnapshotName"].as_str()
         && verdict.is_allowed()
     {
-        let snapshots = look.frame.local::<Value>(VM_SNAPSHOT, object::namespace(new));
+        let snapshots = look
+            .frame
+            .local::<Value>(VM_SNAPSHOT, object::namespace(new));
         let restore = snapshot::judge_restore(&snapshots.look(name).await);
         verdict.refusal = restore.refusal;
         verdict.warnings.extend(restore.warnings);
@@ -44,21 +46,34 @@ pub(super) async fn begin_clone(look: &Look, asked: Asked<Value>) -> Mutation {
         Ok(manifest) => manifest,
         Err(verdict) => return (verdict, Vec::new()),
     };
-    let snapshots = look.frame.local::<Value>(VM_SNAPSHOT, object::namespace(new));
+    let snapshots = look
+        .frame
+        .local::<Value>(VM_SNAPSHOT, object::namespace(new));
     if let Err(error) = snapshots.create(&manifest).await {
         let refusal = Some(Refusal {
             reason: Reason::Unavailable,
             message: format!("cannot create the clone's snapshot: {error}"),
             field: None,
         });
-        return (Verdict { refusal, warnings: Vec::new() }, Vec::new());
+        return (
+            Verdict {
+                refusal,
+                warnings: Vec::new(),
+            },
+            Vec::new(),
+        );
     }
-    let patch = json!({"op": "add", "path": "/status/snapshotName", "value": object::name(&manifest)});
+    let patch =
+        json!({"op": "add", "path": "/status/snapshotName", "value": object::name(&manifest)});
     (Verdict::default(), vec![patch])
 }
 
 async fn facts(look: &Look, asked: &Asked<Value>) -> Facts {
-    let mut facts = Facts { vm: Seen::Absent, resource: Seen::Absent, storage: Ok(Storage::default()) };
+    let mut facts = Facts {
+        vm: Seen::Absent,
+        resource: Seen::Absent,
+        storage: Ok(Storage::default()),
+    };
     if let Some((namespace, name)) = snapshot::subject(asked) {
         (facts.vm, facts.resource) = look.with_resource(namespace, name).await;
         if let Some(resource) = facts.resource.present() {
@@ -70,7 +85,9 @@ async fn facts(look: &Look, asked: &Asked<Value>) -> Facts {
 }
 
 async fn storage(look: &Look, namespace: &str, names: &[String]) -> Result<Storage, Cause> {
-    let of_namespace = look.frame.local::<Value>(PERSISTENT_VOLUME_CLAIM, namespace);
+    let of_namespace = look
+        .frame
+        .local::<Value>(PERSISTENT_VOLUME_CLAIM, namespace);
     let mut claims = Vec::new();
     for name in names {
         claims.extend(of_namespace.look(name).await.known()?);

@@ -8,7 +8,9 @@ use farshore_runtime::frame::Requests;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::{annotations, finalizers};
-use farshore_site_recovery_core::placement::{BYPASS_ACKNOWLEDGED, FALLBACKS, Fallback, REQUESTED_BYTES, Step};
+use farshore_site_recovery_core::placement::{
+    BYPASS_ACKNOWLEDGED, FALLBACKS, Fallback, REQUESTED_BYTES, Step,
+};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde_json::{Value, json};

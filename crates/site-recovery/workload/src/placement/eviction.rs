@@ -17,8 +17,8 @@ use farshore_site_recovery_core::admission::{Asked, Change, Reason, Refusal, Ver
 use farshore_site_recovery_core::group::local::Instance;
 use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::kinds::{INSTANCE, VM};
-use farshore_site_recovery_core::{run_state, vm};
 use farshore_site_recovery_core::placement::Node;
+use farshore_site_recovery_core::{run_state, vm};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::{self as core, Pod};
 use serde_json::Value;
@@ -65,13 +65,17 @@ pub async fn evict(frame: &Frame, asked: Asked<Value>) -> Verdict {
         }
     }
     let mut verdict = judge(&asked, &facts);
-    let evicted = facts.evicted_vm().filter(|_| verdict.is_allowed() && !dry_run);
+    let evicted = facts
+        .evicted_vm()
+        .filter(|_| verdict.is_allowed() && !dry_run);
     if let Some(evicted) = evicted
         && let Err(error) = record(frame, &evicted).await
     {
         verdict.refusal = Some(Refusal {
             reason: Reason::TooManyRequests,
-            message: format!("cannot record that VirtualMachine {evicted} restarts after the drain: {error}"),
+            message: format!(
+                "cannot record that VirtualMachine {evicted} restarts after the drain: {error}"
+            ),
             field: None,
         });
     }

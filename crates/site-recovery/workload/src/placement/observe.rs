@@ -14,8 +14,8 @@ use farshore_site_recovery_core::drbd::options::{Options, Origin};
 use farshore_site_recovery_core::group::local::Instance;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE};
 use farshore_site_recovery_core::placement::{
-    Anchor, Binding, Claim, Node, Observed, Placed, Topology, VolumeClaims, Warning, handover_pod, is_outgrown,
-    is_stuck, origin_claim,
+    Anchor, Binding, Claim, Node, Observed, Placed, Topology, VolumeClaims, Warning, handover_pod,
+    is_outgrown, is_stuck, origin_claim,
 };
 use k8s_openapi::api::core::v1::{
     self as core, Event, PersistentVolume, PersistentVolumeClaim, Pod,

@@ -42,7 +42,13 @@ pub async fn drained_failover() -> anyhow::Result<()> {
     // Emulated nodes are slow to attach volumes.
     command("pgctl failover shop --to west --budget 15m --timeout 20m --yes --wait").await?;
     standby::emptied(East.first_node()).await?;
-    reported("protectionrequests/web01", "StandbyNodeDrained", Some(true), &[]).await?;
+    reported(
+        "protectionrequests/web01",
+        "StandbyNodeDrained",
+        Some(true),
+        &[],
+    )
+    .await?;
     standby::uncordon(East.first_node()).await?;
     protected_on(West).await?;
     resynced(INCREMENTAL_KIB).await
@@ -58,21 +64,27 @@ pub async fn move_standby() -> anyhow::Result<()> {
     forget_resyncs().await?;
 
     // These are the owner's claims, which are recreated only with this consent.
-    let uid =
-        output("kubectl -n dr-metro get protectionrequest web01 -o jsonpath={.metadata.uid}").await?;
+    let uid = output("kubectl -n dr-metro get protectionrequest web01 -o jsonpath={.metadata.uid}")
+        .await?;
     command(&format!(
         "kubectl --context east -n shop label --overwrite pvc web01-root web01-data \
          siterecovery.trilio.io/protection-request-uid={uid}"
     ))
     .await?;
-    let evacuate = format!("kubectl dr node evacuate {} --cluster east --within-site", old.name());
+    let evacuate = format!(
+        "kubectl dr node evacuate {} --cluster east --within-site",
+        old.name()
+    );
     show(&format!("{evacuate} --dry-run")).await?;
     command(&format!("{evacuate} --yes --timeout 30m")).await?;
 
     protected_on(West).await?;
     resynced(WEB01_KIB).await?;
     until("the old volumes to be deleted", async || {
-        let left = format!("ls /sys/block | grep drbd; ls {} 2>/dev/null; true", devices.join(" "));
+        let left = format!(
+            "ls /sys/block | grep drbd; ls {} 2>/dev/null; true",
+            devices.join(" ")
+        );
         let left = nodes::run(old, &left).await?;
         ensure!(left.is_empty(), "{} has {left}", old.hostname());
         Ok(())

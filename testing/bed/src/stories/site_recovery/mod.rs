@@ -111,7 +111,16 @@ pub fn steps(variant: Variant) -> &'static [Step] {
             GuestFailback,
             UnprotectGuest,
         ],
-        Variant::Maintenance => &[Install, StartVms, Protect, Reapply, DrainSite, DrainedFailover, MoveStandby, Failback],
+        Variant::Maintenance => &[
+            Install,
+            StartVms,
+            Protect,
+            Reapply,
+            DrainSite,
+            DrainedFailover,
+            MoveStandby,
+            Failback,
+        ],
         Variant::Libvirt => &[StartDomain, Install, ProtectDomain, DomainFailover],
         _ => &[
             Install,

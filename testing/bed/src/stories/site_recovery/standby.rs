@@ -32,7 +32,10 @@ pub async fn drain(node: Node) -> anyhow::Result<()> {
 }
 
 async fn no_pods(node: Node) -> anyhow::Result<()> {
-    let path = format!("{CORE}/namespaces/shop/pods?fieldSelector=spec.nodeName%3D{}", node.name());
+    let path = format!(
+        "{CORE}/namespaces/shop/pods?fieldSelector=spec.nodeName%3D{}",
+        node.name()
+    );
     let pods = Api::new(East, "admin").await?.list(&path).await?;
     let pods: Vec<_> = pods.iter().map(name).collect();
     ensure!(pods.is_empty(), "the drained node has the pods {pods:?}");

@@ -45,7 +45,8 @@ impl Inner {
         for edit in has.difference(&had) {
             self.edits.entry(edit.clone()).or_insert(!is_discarded);
         }
-        let is_recorded = !["", annotation(before, OVERWRITTEN)].contains(&annotation(after, OVERWRITTEN));
+        let is_recorded =
+            !["", annotation(before, OVERWRITTEN)].contains(&annotation(after, OVERWRITTEN));
         let mut lost = had.difference(&has);
         if let Some(edit) = lost.find(|it| !is_recorded && self.is_binding(it)) {
             let what = format!("VM {vm} on {cluster} loses the edit {edit} without a record");

@@ -45,7 +45,9 @@ impl Inner {
     pub(super) fn note_eviction(&mut self, cluster: &str, instance: &Value) {
         let vm = key(instance);
         let machine = self.model.get(cluster, "VirtualMachine", &vm);
-        let stays_off = machine.is_some_and(|it| it["spec"]["runStrategy"] == "Manual" && annotation(it, RUN_STRATEGY).is_empty());
+        let stays_off = machine.is_some_and(|it| {
+            it["spec"]["runStrategy"] == "Manual" && annotation(it, RUN_STRATEGY).is_empty()
+        });
         let phase = text(instance, "/status/phase");
         if phase == "Running" {
             self.evicted.remove(&vm);

@@ -75,13 +75,20 @@ impl SiteRecoveryRun<'_> {
     }
 
     async fn add_label(&self, cluster: &str, vm: &Vm, label: &str) -> Result<()> {
-        let edit = json!({ "spec": { "template": { "metadata": { "labels": { label: "set" } } } } });
+        let edit =
+            json!({ "spec": { "template": { "metadata": { "labels": { label: "set" } } } } });
         let machines = self.lab.objects(cluster, "VirtualMachine", &vm.namespace);
         machines.patch(&vm.name, edit).await?;
         Ok(())
     }
 
-    async fn reapply(&self, cluster: &str, group: &Group, vm: &Vm, server_side: bool) -> Result<()> {
+    async fn reapply(
+        &self,
+        cluster: &str,
+        group: &Group,
+        vm: &Vm,
+        server_side: bool,
+    ) -> Result<()> {
         let machines = self.lab.objects(cluster, "VirtualMachine", &vm.namespace);
         let before = machines.get(&vm.name).await?;
         let mut manifest = group.manifests(vm).pop().unwrap_or_default();
@@ -124,7 +131,8 @@ impl SiteRecoveryRun<'_> {
             "spec": original["spec"],
         });
         let spec = &mut copy["spec"]["template"]["spec"];
-        spec["volumes"] = json!([{ "name": "root", "containerDisk": { "image": "example/root:1" } }]);
+        spec["volumes"] =
+            json!([{ "name": "root", "containerDisk": { "image": "example/root:1" } }]);
         spec["domain"]["devices"] = json!({});
         machines.create(copy).await?;
         Ok(())

@@ -91,7 +91,10 @@ impl Facts {
         let mut disks = Vec::new();
         for volume in resource.spec.all_volumes() {
             let frontend = names::frontend_pvc(&volume.pvc_name);
-            if volumes.iter().any(|v| matches!(&v.source, Source::Claim(claim) if *claim == frontend)) {
+            if volumes
+                .iter()
+                .any(|v| matches!(&v.source, Source::Claim(claim) if *claim == frontend))
+            {
                 let claim = storage.claim(&volume.pvc_name)?;
                 disks.push(Disk { frontend, claim });
             }
@@ -107,7 +110,9 @@ impl Storage {
         let class = text(&claim["spec"]["storageClassName"]);
         match self.has_snapshot_class(class) {
             true => Ok(claim),
-            false => Err(Obstacle::NoSnapshotClass { class: class.into() }),
+            false => Err(Obstacle::NoSnapshotClass {
+                class: class.into(),
+            }),
         }
     }
 
@@ -116,12 +121,20 @@ impl Storage {
         let Some(driver) = named(&self.classes, class).map(|class| &class["provisioner"]) else {
             return false;
         };
-        let chosen = named(&self.profiles, class).map_or("", |it| text(&it["status"]["snapshotClass"]));
+        let chosen =
+            named(&self.profiles, class).map_or("", |it| text(&it["status"]["snapshotClass"]));
         if !chosen.is_empty() {
             return named(&self.snapshot_classes, chosen).is_some();
         }
-        let all = Vec::from_iter(self.snapshot_classes.iter().filter(|it| it["driver"] == *driver));
-        all.len() == 1 || all.iter().any(|it| it["metadata"]["annotations"][DEFAULT_CLASS].is_string())
+        let all = Vec::from_iter(
+            self.snapshot_classes
+                .iter()
+                .filter(|it| it["driver"] == *driver),
+        );
+        all.len() == 1
+            || all
+                .iter()
+                .any(|it| it["metadata"]["annotations"][DEFAULT_CLASS].is_string())
     }
 }
 

@@ -437,7 +437,10 @@ fn frontends(seen: &Observed, all_up: bool) -> Finding {
     };
     let is_replaced = |v: &&&DRBDVolumeSpec| known(seen, v).is_some_and(|v| v.frontend_replaced);
     // No VM uses a staged frontend, which leads to the old device after a change of its port.
-    let replaced = lacking.iter().find(is_replaced).filter(|_| !seen.options().staged);
+    let replaced = lacking
+        .iter()
+        .find(is_replaced)
+        .filter(|_| !seen.options().staged);
     match (replaced, lacking.first()) {
         (Some(volume), _) => problem(
             condition::FRONTEND_REPLACED,

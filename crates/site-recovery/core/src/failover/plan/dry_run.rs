@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use farshore_common::{Seen, conditions};
 use farshore_site_recovery_api::conditions::{request, resource::RELEASED};
-use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::meta::{annotations, finalizers};
 use farshore_site_recovery_api::protection_group::{
     CurrentState, DesiredState, GroupVmStatus, ProtectionGroupStatus,
 };
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{VmRef, names};
 use k8s_openapi::api::batch::v1::{Job, JobCondition, JobStatus};
 use k8s_openapi::api::coordination::v1::Lease;

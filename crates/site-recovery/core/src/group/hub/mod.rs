@@ -160,7 +160,9 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
                     "Removed the annotation {}: it applies only while this group is being deleted.",
                     annotations::ABANDON_STANDBY
                 );
-                hub.decision.notes.push(Note::normal("AbandonStandbyForgotten", message));
+                hub.decision
+                    .notes
+                    .push(Note::normal("AbandonStandbyForgotten", message));
             }
             hub.keep();
         }

@@ -302,7 +302,8 @@ impl Hub<'_> {
             if phase == Some(ProtectionPhase::Protected) && doubt.is_none() {
                 return None;
             }
-            are_drained &= drain::is_only_primary_drained(of) && of.condition(request::NODE_LOST).is_none();
+            are_drained &=
+                drain::is_only_primary_drained(of) && of.condition(request::NODE_LOST).is_none();
             let phase = phase.map_or("new", ProtectionPhase::as_str);
             let why = doubt.filter(|c| c.reason != phase);
             let why = why.map_or(String::new(), |c| format!(", {}", c.reason));
@@ -316,7 +317,11 @@ impl Hub<'_> {
             "Not every member is Protected: {}. Run: kubectl -n {namespace} get protectionrequests",
             message::by_cause(behind)
         );
-        let reason = if are_drained { resource::NODE_DRAINED } else { "NotProtected" };
+        let reason = if are_drained {
+            resource::NODE_DRAINED
+        } else {
+            "NotProtected"
+        };
         NewCondition::unmet(reason, message)
     }
 }

@@ -115,7 +115,10 @@ fn after(seen: &Observed, decision: &Decision) -> Observed {
                 live.spec.rpo_objective_seconds =
                     patch["spec"]["rpoObjectiveSeconds"].as_i64().unwrap();
             }
-            Step::AddFinalizer | Step::RemoveFinalizer | Step::ClearInterrupted | Step::ClearAbandon => {}
+            Step::AddFinalizer
+            | Step::RemoveFinalizer
+            | Step::ClearInterrupted
+            | Step::ClearAbandon => {}
         }
     }
     seen
@@ -529,20 +532,33 @@ fn a_deletion_goes_on_without_the_cluster_that_is_named_as_destroyed() {
         notes.insert(annotations::ABANDON_STANDBY.into(), named.into());
         assert!(decide(&seen, now()).steps.contains(&Step::ClearAbandon));
         seen.group.metadata.deletion_timestamp = Some(Time(now()));
-        seen.mirrors.insert("west".into(), Seen::Unknown("timed out".into()));
+        seen.mirrors
+            .insert("west".into(), Seen::Unknown("timed out".into()));
         let seen = after(&seen, &decide(&seen, now()));
         assert!(seen.mirrors["east"].is_absent());
         let last = decide(&seen, now());
         assert_eq!(last.steps == [Step::RemoveFinalizer], ends);
-        assert_eq!(last.notes.iter().any(|n| n.reason == "StandbyAbandoned"), ends);
+        assert_eq!(
+            last.notes.iter().any(|n| n.reason == "StandbyAbandoned"),
+            ends
+        );
     }
 }
 
 #[test]
 fn only_a_stop_is_written_before_a_start() {
-    let step = |cluster: &str, spec: Value| Step::PatchMirror { cluster: cluster.into(), patch: json!({"spec": spec}) };
-    for (standby, kept) in [(json!({"members": []}), 1), (json!({"desiredState": "stopped"}), 2)] {
-        let all = [step("west", standby), step("east", json!({"desiredState": "running"}))];
+    let step = |cluster: &str, spec: Value| Step::PatchMirror {
+        cluster: cluster.into(),
+        patch: json!({"spec": spec}),
+    };
+    for (standby, kept) in [
+        (json!({"members": []}), 1),
+        (json!({"desiredState": "stopped"}), 2),
+    ] {
+        let all = [
+            step("west", standby),
+            step("east", json!({"desiredState": "running"})),
+        ];
         let mut steps = all.to_vec();
         start::defer_others(&observed(), &mut steps);
         assert_eq!(steps, all[2 - kept..]);

@@ -20,17 +20,26 @@ pub(super) fn plan(ctx: &RequestContext) -> Result<NodeMove, Problem> {
     if let Some(cause) = side.unknown() {
         return Err(ctx.unreachable(fact, &record.cluster, cause));
     }
-    let is_intact = side.resource.present().is_some_and(|it| it.metadata.deletion_timestamp.is_none());
+    let is_intact = side
+        .resource
+        .present()
+        .is_some_and(|it| it.metadata.deletion_timestamp.is_none());
     let cause = match record.stage {
         // That stage gives the volumes their reclaim policy back.
         Stage::Discarding if is_intact => return Ok(record.reversed(Stage::Resyncing, ctx.now)),
-        Stage::Discarding | Stage::Resyncing => format!("the replica on node {old} is already discarded"),
+        Stage::Discarding | Stage::Resyncing => {
+            format!("the replica on node {old} is already discarded")
+        }
         _ if node(side, old).is_some_and(|it| it.ready) => {
             return Ok(record.reversed(Stage::Stopping, ctx.now));
         }
         _ => format!("node {old} is not Ready"),
     };
-    let role = if record.cluster == ctx.source { PRIMARY } else { STANDBY };
+    let role = if record.cluster == ctx.source {
+        PRIMARY
+    } else {
+        STANDBY
+    };
     Err(Problem::new(fact, cause)
         .advise("You can redirect the move to another node")
         .run(ctx.annotate_command(REPLACE_NODE, &format!("{role}{}", record.to.node))))
@@ -38,5 +47,8 @@ pub(super) fn plan(ctx: &RequestContext) -> Result<NodeMove, Problem> {
 
 /// What that record does.
 pub(super) fn describe(ctx: &RequestContext, back: &NodeMove) -> String {
-    format!("The move is cancelled. The replica of VM {} returns to node {}.", ctx.vm, back.to.node)
+    format!(
+        "The move is cancelled. The replica of VM {} returns to node {}.",
+        ctx.vm, back.to.node
+    )
 }

@@ -125,7 +125,9 @@ pub(super) fn decide(
                 store(decision, holder, Some(&back), Some(note));
                 return report(ctx, decision, health, &back, "The move is cancelled");
             }
-            (Ok(_), _) => decision.steps.push(Step::Forget { annotation: REPLACE_NODE }),
+            (Ok(_), _) => decision.steps.push(Step::Forget {
+                annotation: REPLACE_NODE,
+            }),
             (Err(problem), _) => refuse(decision, &problem),
         }
     }
@@ -168,14 +170,21 @@ pub(super) fn decide(
 pub(super) fn forget_early(ctx: &RequestContext, decision: &mut Decision) {
     if requested(&ctx.seen.request).is_some() {
         let fact = format!("No replica of VM {} can move", ctx.vm);
-        refuse(decision, &Problem::new(fact, "its first sync has not ended"));
+        refuse(
+            decision,
+            &Problem::new(fact, "its first sync has not ended"),
+        );
     }
 }
 
 fn refuse(decision: &mut Decision, problem: &Problem) {
-    decision.steps.push(Step::Forget { annotation: REPLACE_NODE });
+    decision.steps.push(Step::Forget {
+        annotation: REPLACE_NODE,
+    });
     let message = format!("Removed the annotation {REPLACE_NODE}. {problem}");
-    decision.notes.push(Note::normal("ReplaceNodeForgotten", message));
+    decision
+        .notes
+        .push(Note::normal("ReplaceNodeForgotten", message));
 }
 
 fn begin(ctx: &RequestContext, decision: &mut Decision, plan: &Plan) {

@@ -295,9 +295,15 @@ fn a_last_edit_is_carried_over_unless_it_needs_an_unchecked_object() {
         world.settle();
         let [east, west] = [EAST, WEST].map(|site| world.seen.sides[site].vm.present().unwrap());
         for machine in [east, west] {
-            assert_eq!(machine["spec"]["template"]["spec"][field] == "new", is_carried);
+            assert_eq!(
+                machine["spec"]["template"]["spec"][field] == "new",
+                is_carried
+            );
         }
-        assert_eq!(crate::vm::annotation(east, OVERWRITTEN).is_none(), is_carried);
+        assert_eq!(
+            crate::vm::annotation(east, OVERWRITTEN).is_none(),
+            is_carried
+        );
     }
 }
 

@@ -76,13 +76,17 @@ fn a_claim_that_placement_made_larger_does_not_enlarge_its_disk() {
     world.settle();
     for (ours, grows) in [(900_i64 << 30, false), (800 << 30, true)] {
         let mut large = claim("db01-data", "Block");
-        large["metadata"]["annotations"][crate::placement::REQUESTED_BYTES] = json!(ours.to_string());
+        large["metadata"]["annotations"][crate::placement::REQUESTED_BYTES] =
+            json!(ours.to_string());
         large["spec"]["resources"]["requests"]["storage"] = json!("900Gi");
         large["status"]["capacity"]["storage"] = json!("900Gi");
         let large = Seen::Present(serde_json::from_value(large).unwrap());
         world.side(EAST).pvcs.insert("db01-data".into(), large);
         world.settle();
-        assert_eq!(world.seen.request.volumes()[1].size_bytes == 900 << 30, grows);
+        assert_eq!(
+            world.seen.request.volumes()[1].size_bytes == 900 << 30,
+            grows
+        );
     }
 }
 

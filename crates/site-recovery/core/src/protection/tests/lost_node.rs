@@ -194,10 +194,28 @@ fn a_disconnected_standby_leaves_a_node_that_reports_only_if_its_role_is_named()
 fn a_move_is_cancelled_while_its_old_node_can_take_the_replica_or_is_redirected() {
     let place = |node: &str| json!({"node": node, "hostname": node, "address": "192.0.2.9"});
     for (holder, stage, from, value, next) in [
-        (WEST, "Reattaching", "spare", "Cancel", Some(Stage::Stopping)),
+        (
+            WEST,
+            "Reattaching",
+            "spare",
+            "Cancel",
+            Some(Stage::Stopping),
+        ),
         (WEST, "Reattaching", "gone", "Cancel", None),
-        (WEST, "Reattaching", "gone", "standby/west-1", Some(Stage::Stopping)),
-        (EAST, "Discarding", "spare", "Cancel", Some(Stage::Resyncing)),
+        (
+            WEST,
+            "Reattaching",
+            "gone",
+            "standby/west-1",
+            Some(Stage::Stopping),
+        ),
+        (
+            EAST,
+            "Discarding",
+            "spare",
+            "Cancel",
+            Some(Stage::Resyncing),
+        ),
         (EAST, "Resyncing", "spare", "Cancel", None),
     ] {
         let (mut world, node) = settled();

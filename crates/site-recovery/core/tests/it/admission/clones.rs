@@ -24,7 +24,11 @@ fn facts(role: &str, disk: &str, change: fn(&mut Storage)) -> Facts {
         snapshot_classes: vec![json!({"driver": "lvm"})],
     };
     change(&mut storage);
-    Facts { vm: Seen::Present(protected_machine()), resource: Seen::Present(resource), storage: Ok(storage) }
+    Facts {
+        vm: Seen::Present(protected_machine()),
+        resource: Seen::Present(resource),
+        storage: Ok(storage),
+    }
 }
 
 fn primary(change: fn(&mut Storage)) -> Facts {
@@ -32,7 +36,11 @@ fn primary(change: fn(&mut Storage)) -> Facts {
 }
 
 fn judge(kind: &str, facts: &Facts) -> Verdict {
-    let field = if kind == "Restore" { "target" } else { "source" };
+    let field = if kind == "Restore" {
+        "target"
+    } else {
+        "source"
+    };
     let spec = json!({field: {"kind": "VirtualMachine", "name": "db01"}});
     let new = json!({"kind": format!("VirtualMachine{kind}"), "metadata": {"namespace": "shop"}, "spec": spec});
     snapshot::judge(&create(&new), facts)
@@ -72,9 +80,15 @@ fn disks_that_are_stale_or_have_no_snapshot_class_are_not_copied() {
         primary(|s| s.classes.clear()),
         primary(|s| s.snapshot_classes.clear()),
         primary(|s| s.snapshot_classes.push(json!({"driver": "lvm"}))),
-        primary(|s| s.profiles.push(json!({"metadata": {"name": "block"}, "status": {"snapshotClass": "gone"}}))),
+        primary(|s| {
+            s.profiles
+                .push(json!({"metadata": {"name": "block"}, "status": {"snapshotClass": "gone"}}))
+        }),
     ] {
-        assert_eq!(judge("Clone", &facts).refusal.unwrap().reason, Reason::Forbidden);
+        assert_eq!(
+            judge("Clone", &facts).refusal.unwrap().reason,
+            Reason::Forbidden
+        );
         let warned = judge("Snapshot", &facts);
         assert!(warned.is_allowed() && warned.warnings.len() == 1);
         assert_eq!(complete(&facts), Err(Verdict::default()));
@@ -91,14 +105,20 @@ fn a_failed_read_holds_up_only_the_snapshot_of_a_protected_vm() {
     for kind in ["Snapshot", "Clone", "Restore"] {
         assert_eq!(judge(kind, &facts), Verdict::default());
     }
-    assert_eq!(snapshot::for_clone(&json!({}), &facts), Err(Verdict::default()));
+    assert_eq!(
+        snapshot::for_clone(&json!({}), &facts),
+        Err(Verdict::default())
+    );
 }
 
 #[test]
 fn a_snapshot_that_lacks_the_tpm_state_is_not_restored() {
     for (excluded, is_allowed) in [("cloudinit", true), ("persistent-state-for-db01", false)] {
         let found = json!({"status": {"snapshotVolumes": {"excludedVolumes": [excluded]}}});
-        assert_eq!(snapshot::judge_restore(&Seen::Present(found)).is_allowed(), is_allowed);
+        assert_eq!(
+            snapshot::judge_restore(&Seen::Present(found)).is_allowed(),
+            is_allowed
+        );
     }
     let unchecked = snapshot::judge_restore(&Seen::Unknown("timed out".into()));
     assert!(unchecked.is_allowed() && unchecked.warnings.len() == 1);

@@ -255,7 +255,15 @@ fn a_planned_failover_counts_on_drained_disks_but_stops_nothing_until_they_are_b
     let status = resource.status.as_mut().unwrap();
     (status.role_epoch, status.connection_state) = (Some(resource.spec.role_epoch), None);
     let all = &mut status.conditions;
-    conditions::set(all, "Released", Truth::True, "NodeDrained", "", None, world.now);
+    conditions::set(
+        all,
+        "Released",
+        Truth::True,
+        "NodeDrained",
+        "",
+        None,
+        world.now,
+    );
     let plan = farshore_site_recovery_core::failover::plan::plan(&world.seen, world.now);
     assert_eq!(plan.ends, Completed);
     assert_eq!(world.run(), Failed);

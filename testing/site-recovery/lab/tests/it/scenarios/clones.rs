@@ -26,7 +26,11 @@ async fn serve(lab: &SiteRecoveryLab, group: &str, kind: &str) -> Api<DynamicObj
     });
     let client = lab.cluster("east").admin.clone();
     let crds = GroupVersionKind::gvk("apiextensions.k8s.io", "v1", "CustomResourceDefinition");
-    create(&Api::all_with(client.clone(), &ApiResource::from_gvk(&crds)), crd).await;
+    create(
+        &Api::all_with(client.clone(), &ApiResource::from_gvk(&crds)),
+        crd,
+    )
+    .await;
     pass(2).await;
     Api::namespaced_with(client, "shop", &resource)
 }
@@ -36,18 +40,35 @@ async fn a_pending_clone_gets_a_snapshot_of_the_backing_claims() {
     let (lab, _) = lab_with_group().await;
     let clones = serve(&lab, "clone.kubevirt.io", "VirtualMachineClone").await;
     let snapshots = serve(&lab, "snapshot.kubevirt.io", "VirtualMachineSnapshot").await;
-    let contents = serve(&lab, "snapshot.kubevirt.io", "VirtualMachineSnapshotContent").await;
-    let spec = json!({"source": {"apiGroup": "kubevirt.io", "kind": "VirtualMachine", "name": "db01"}});
+    let contents = serve(
+        &lab,
+        "snapshot.kubevirt.io",
+        "VirtualMachineSnapshotContent",
+    )
+    .await;
+    let spec =
+        json!({"source": {"apiGroup": "kubevirt.io", "kind": "VirtualMachine", "name": "db01"}});
     let clone = json!({"apiVersion": "clone.kubevirt.io/v1beta1", "kind": "VirtualMachineClone", "metadata": {"name": "copy"}, "spec": spec});
     create(&clones, clone).await;
-    let pending = Patch::Merge(json!({"status": {"conditions": [{"type": "Progressing", "status": "False", "reason": "Pending"}]}}));
-    let clone = plain(&clones.patch_status("copy", &PatchParams::default(), &pending).await.unwrap());
+    let pending = Patch::Merge(
+        json!({"status": {"conditions": [{"type": "Progressing", "status": "False", "reason": "Pending"}]}}),
+    );
+    let clone = plain(
+        &clones
+            .patch_status("copy", &PatchParams::default(), &pending)
+            .await
+            .unwrap(),
+    );
     let name = clone["status"]["snapshotName"].as_str().unwrap();
     let snapshot = plain(&snapshots.get(name).await.unwrap());
     assert_eq!(snapshot["spec"], spec);
     assert_eq!(snapshot["metadata"]["ownerReferences"][0]["name"], "copy");
 
-    let machine = lab.objects("east", "VirtualMachine", "shop").get("db01").await.unwrap();
+    let machine = lab
+        .objects("east", "VirtualMachine", "shop")
+        .get("db01")
+        .await
+        .unwrap();
     let content = json!({
         "apiVersion": "snapshot.kubevirt.io/v1beta1", "kind": "VirtualMachineSnapshotContent",
         "metadata": {"name": "content"}, "spec": {"source": {"virtualMachine": machine}},

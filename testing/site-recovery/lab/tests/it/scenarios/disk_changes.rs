@@ -65,7 +65,9 @@ async fn the_first_disk_is_removed_and_added_again_with_its_data() {
                     .any(|v| v["persistentVolumeClaim"]["claimName"] == "db01-0")
         };
         let released = || async { Ok((!pods.list("").await?.iter().any(holds)).then_some(())) };
-        eventually("the release of its claim", released).await.unwrap();
+        eventually("the release of its claim", released)
+            .await
+            .unwrap();
     }
 
     set(&lab, "east", &[second, ("db01-0", "db01-0")]).await;
@@ -169,7 +171,11 @@ async fn the_copy_of_a_read_only_claim_is_enlarged_on_both_sites() {
         let disk = || async { Ok(user(&lab).disk("east", "shop", "iso").await.ok()) };
         let disk = eventually("its volume", disk).await.unwrap();
         disk.write(0, Bytes::from(vec![7; BLOCK_BYTES]));
-        let all = [("db01-0", "db01-0-drbd"), ("db01-1", "db01-1-drbd"), ("media", "iso")];
+        let all = [
+            ("db01-0", "db01-0-drbd"),
+            ("db01-1", "db01-1-drbd"),
+            ("media", "iso"),
+        ];
         set(&lab, "east", &all).await;
         let backing = protected_with(&lab, &["db01-0", "db01-1", "media"]).await;
 

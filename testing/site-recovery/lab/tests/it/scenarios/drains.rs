@@ -121,7 +121,8 @@ async fn change_vm(lab: &SiteRecoveryLab, spec: Value) {
 
 async fn make_strict(lab: &SiteRecoveryLab) {
     let strict = json!({ "spec": { "strict": true } });
-    user(lab).hub("DRBDReplicationPolicy")
+    user(lab)
+        .hub("DRBDReplicationPolicy")
         .patch("metro-default", strict)
         .await
         .unwrap();
@@ -254,7 +255,10 @@ async fn a_planned_failover_from_a_drained_node_resyncs_and_leaves_it_empty() {
     drain_primary(&lab, "east").await;
     lab.drbd.link(true);
     let group = user.hub("ProtectionGroup").get("shop").await.unwrap();
-    assert_eq!(condition(&group, "MembersProtected")["reason"], "NodeDrained");
+    assert_eq!(
+        condition(&group, "MembersProtected")["reason"],
+        "NodeDrained"
+    );
     user.fail_over("go", "shop", "west").await.unwrap();
     pass(60).await;
     assert_eq!(lab.guests.places(&vm.key()), ["west"]);

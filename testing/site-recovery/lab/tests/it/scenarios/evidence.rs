@@ -184,24 +184,39 @@ async fn a_start_and_a_rollback_ask_nothing_of_the_standby_in_virtual_time() {
         let (lab, vms) = lab_with_group().await;
         let (kind, spec) = if rolls_back {
             let mut held = user(&lab).failover_manifest("shop", "shop", "west");
-            held["metadata"]["annotations"]["farshore.io/hold-until"] = json!("2999-01-01T00:00:00Z");
+            held["metadata"]["annotations"]["farshore.io/hold-until"] =
+                json!("2999-01-01T00:00:00Z");
             user(&lab).apply("hub", &held).await.unwrap();
             ("FailoverRequest", json!({"abort": true}))
         } else {
             let stop = json!({"spec": {"desiredState": "stopped"}});
-            user(&lab).hub("ProtectionGroup").patch("shop", stop).await.unwrap();
+            user(&lab)
+                .hub("ProtectionGroup")
+                .patch("shop", stop)
+                .await
+                .unwrap();
             ("ProtectionGroup", json!({"desiredState": "running"}))
         };
         pass(43).await;
         assert!(lab.guests.places(&vms[0].key()).is_empty());
         let requests = record(&lab);
-        user(&lab).hub(kind).patch("shop", json!({"spec": spec})).await.unwrap();
+        user(&lab)
+            .hub(kind)
+            .patch("shop", json!({"spec": spec}))
+            .await
+            .unwrap();
         user(&lab).vm_runs("east", &vms[0]).await.unwrap();
         let all = requests.lock().unwrap().clone();
-        let start = all.iter().position(|it| it == "tsr-manager east PATCH protectiongroups");
+        let start = all
+            .iter()
+            .position(|it| it == "tsr-manager east PATCH protectiongroups");
         for request in &all[..start.unwrap()] {
-            let is_of_group = request.ends_with("protectiongroups") || request.ends_with("drbdresources");
-            assert!(!(is_of_group && request.starts_with("tsr-manager west")), "{kind}: {all:#?}");
+            let is_of_group =
+                request.ends_with("protectiongroups") || request.ends_with("drbdresources");
+            assert!(
+                !(is_of_group && request.starts_with("tsr-manager west")),
+                "{kind}: {all:#?}"
+            );
         }
     }
 }

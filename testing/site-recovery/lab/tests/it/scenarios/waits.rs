@@ -105,14 +105,24 @@ async fn a_disk_gets_no_port_that_a_pod_has_on_a_node() {
 async fn a_port_that_is_taken_after_the_last_look_is_replaced() {
     let lab = lab_with_zone().await;
     let vms = ["db01", "db02"].map(|name| Vm::new("shop", name, 1, 32));
-    user(&lab).protect("east", &vms[..1], "Online").await.unwrap();
+    user(&lab)
+        .protect("east", &vms[..1], "Online")
+        .await
+        .unwrap();
     for node in lab.objects("west", "Node", "").list("").await.unwrap() {
         let node = node["metadata"]["name"].as_str().unwrap();
         lab.drbd.occupy_port("west", node, 7001, true);
     }
-    user(&lab).protect("east", &vms[1..], "Online").await.unwrap();
+    user(&lab)
+        .protect("east", &vms[1..], "Online")
+        .await
+        .unwrap();
     assert_eq!(port(&lab, "db02", 0).await, 7002);
-    let events = lab.objects("hub", "Event", "dr-metro").list("").await.unwrap();
+    let events = lab
+        .objects("hub", "Event", "dr-metro")
+        .list("")
+        .await
+        .unwrap();
     assert!(events.iter().any(|event| event["reason"] == "PortChanged"));
     assert_no_data_loss(&lab, "east", &vms).await;
 }
