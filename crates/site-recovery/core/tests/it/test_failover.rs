@@ -409,7 +409,15 @@ fn a_copy_knows_nothing_of_protection_nor_of_other_networks() {
 fn whatever_interrupts_it_a_test_ends_as_one_that_was_left_alone() {
     let mut whole = World::new(json!({}));
     whole.until(TestPhase::Running);
-    let wanted: Vec<String> = whole.objects.keys().map(|k| format!("{k:?}")).collect();
+    // The name of a snapshot ends in the time of its attempt.
+    let names = |world: &World| {
+        Vec::from_iter(world.objects.keys().map(|(kind, namespace, name)| {
+            let timed = name.rsplit_once('-').filter(|(_, time)| time.len() == 10);
+            let name = timed.map_or(name.as_str(), |(name, _)| name);
+            format!("{kind} {namespace}/{name}")
+        }))
+    };
+    let wanted = names(&whole);
     let writes = whole.steps.len();
     assert!(writes > 20, "{writes}");
     for at in 0..writes {
@@ -419,15 +427,7 @@ fn whatever_interrupts_it_a_test_ends_as_one_that_was_left_alone() {
             world.round(left);
         }
         world.until(TestPhase::Running);
-        assert_eq!(
-            world
-                .objects
-                .keys()
-                .map(|k| format!("{k:?}"))
-                .collect::<Vec<_>>(),
-            wanted,
-            "after write {at}"
-        );
+        assert_eq!(names(&world), wanted, "after write {at}");
         assert_eq!(world.torn, 0, "after write {at}");
         world.end();
         world.left_alone();
