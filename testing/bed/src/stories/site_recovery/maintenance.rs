@@ -75,7 +75,7 @@ pub async fn move_standby() -> anyhow::Result<()> {
         "kubectl dr node evacuate {} --cluster east --within-site",
         old.name()
     );
-    show(&format!("{evacuate} --dry-run")).await?;
+    show(&format!("{evacuate} --dry-run 2>&1")).await?;
     command(&format!("{evacuate} --yes --timeout 30m")).await?;
 
     protected_on(West).await?;

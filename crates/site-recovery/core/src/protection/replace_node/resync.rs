@@ -97,7 +97,7 @@ pub(super) fn complete(
     match Vec::from_iter(&record.retained).as_slice() {
         [] => "Resyncing".into(),
         kept => format!(
-            "PersistentVolume {} is kept until the resync has ended",
+            "Its old PersistentVolumes ({}) are kept until the resync has ended",
             words::list(kept)
         ),
     }
