@@ -108,7 +108,8 @@ webhooks:
   - name: evictions.siterecovery.trilio.io
     failurePolicy: Ignore
     timeoutSeconds: 15
-    sideEffects: None
+    # It marks an evicted VM that KubeVirt would not restart.
+    sideEffects: NoneOnDryRun
     matchPolicy: Equivalent
     admissionReviewVersions: ["v1"]
     # Also in this namespace: a drain must not take the pod that answers before those that it guards.
@@ -130,7 +131,7 @@ webhooks:
         resources: ["pods/eviction"]
         operations: ["CREATE"]
         scope: Namespaced
-  # A snapshot of a protected VM holds no disk, and a restore would replace its disks.
+  # A snapshot or clone of a protected VM needs its backing claims, and a restore would replace them.
   - name: virtualmachinesnapshots.siterecovery.trilio.io
     failurePolicy: Ignore
     timeoutSeconds: 5
@@ -154,6 +155,11 @@ webhooks:
       - apiGroups: ["snapshot.kubevirt.io"]
         apiVersions: ["*"]
         resources: ["virtualmachinesnapshots", "virtualmachinerestores"]
+        operations: ["CREATE"]
+        scope: Namespaced
+      - apiGroups: ["clone.kubevirt.io"]
+        apiVersions: ["*"]
+        resources: ["virtualmachineclones"]
         operations: ["CREATE"]
         scope: Namespaced
   # A backing claim is its owner's and carries no mark of ours. So all are asked about, with a short timeout.

@@ -12,7 +12,6 @@
 //! half a copy must never take its place.
 
 use farshore_site_recovery_api::drbd::ConnectionState;
-use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde_json::Value;
@@ -89,9 +88,10 @@ pub(crate) fn decide(
     let told = |side: &Side| side.resource.present()?.status.as_ref()?.joining.clone();
     let (Some(here), Some(there)) = (told(ctx.s), told(ctx.t)) else {
         let old = ctx.t.claim(&new.pvc);
-        if ctx.t.options().strict && old.is_some_and(|c| c.metadata.deletion_timestamp.is_some()) {
+        if old.is_some_and(|c| c.metadata.deletion_timestamp.is_some()) {
             return Some(format!(
-                "the standby must disconnect to release its old replica, which in strict mode needs the annotation {ALLOW_SINGLE_SITE}=true"
+                "its old replica, PersistentVolumeClaim {} on {}, is still being deleted",
+                new.pvc, ctx.target
             ));
         }
         let obstacle = join_checks::obstacle(ctx, &new);
@@ -102,6 +102,7 @@ pub(crate) fn decide(
         let halted = ctx.t.vm.present().filter(|standby| vm::is_halted(standby));
         if let Some(standby) = halted.filter(|_| ctx.t.vmi.is_absent()) {
             let after = disks::with_disk(standby, machine, &new);
+            let after = super::standby_vm::record_change(machine, ctx.source, standby, after);
             let purpose = "add the new disk to the standby";
             decision.patch_vm(ctx.target, standby, &after, purpose);
         }
@@ -238,19 +239,11 @@ fn free_index(ctx: &RequestContext) -> Result<i32, String> {
                 .all(|side| side.claim(&metadata).is_none())
     };
     let free = (0..).take(MOST_DISKS).find(is_free);
-    free.ok_or_else(|| {
-        "the anchor pods still hold removed disks. Drain the VM's nodes to release them".into()
-    })
+    free.ok_or_else(|| "the metadata PVCs of removed disks are still being deleted".into())
 }
 
-/// Whether another VM with this port has come to one of the pair's nodes before that side's DRBDResource had the disk.
+/// Whether something else has taken this port on one of the pair's nodes before the disk was attached there.
 fn is_port_lost(ctx: &RequestContext, port: i32) -> bool {
-    let is_taken = |side: &Side| {
-        let mut held = side.ports.present().into_iter().flatten();
-        held.any(|held| {
-            held.port == port && held.node.is_some() && held.node.as_deref() == health::node(side)
-        })
-    };
     let lacks = |side: &Side| {
         side.resource
             .present()
@@ -258,7 +251,7 @@ fn is_port_lost(ctx: &RequestContext, port: i32) -> bool {
     };
     [ctx.s, ctx.t]
         .into_iter()
-        .any(|side| lacks(side) && is_taken(side))
+        .any(|side| (lacks(side) || lacks(ctx.t)) && super::lost_ports::is_taken(side, port))
 }
 
 /// The roles change: the disk joins at once if the standby VM has it, whose copy is whole then. Else it is left behind.

@@ -21,6 +21,7 @@ mod dependencies;
 mod disk_io;
 pub mod disks;
 mod downtime;
+pub mod drain;
 mod drbd_volumes;
 pub mod health;
 mod identity;
@@ -28,6 +29,7 @@ mod join;
 mod join_checks;
 mod leave;
 mod lost_node;
+pub mod lost_ports;
 mod lost_site;
 mod namespace;
 mod node_storage;
@@ -90,7 +92,7 @@ use crate::needs::Need;
 pub const STANDBY_NODE_LOST: &str = "StandbyNodeLost";
 /// What every VM loses while it is protected. Admission and the CLI warn of it beforehand.
 pub const SIDE_EFFECTS: [&str; 2] = [
-    "VirtualMachineSnapshots of a protected VM hold none of its replicated disks",
+    "a VirtualMachineSnapshot cannot be restored over a protected VM, and lacks its TPM and EFI state",
     "a protected VM cannot live-migrate: adding CPU or memory and updating its virt-launcher and QEMU need a restart, and with evictionStrategy LiveMigrate the alert VMCannotBeEvicted fires",
 ];
 /// Pause while something moves; changes on either cluster are also watched.
@@ -124,6 +126,9 @@ pub struct Observed {
     pub drbd_volumes: Vec<DRBDVolume>,
     /// FailoverRequest that holds the lock of a group of this request.
     pub locked_by: Option<String>,
+    /// The type of that failover, until it has ended; read only if [`drain::depends_on_failover`].
+    #[serde(default)]
+    pub failover: Option<farshore_site_recovery_api::failover_request::FailoverType>,
     /// Both workload clusters, by name.
     pub sides: BTreeMap<String, Side>,
     /// Why a step of the last attempt failed, if one did.
@@ -417,6 +422,7 @@ fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decisio
         }
         ProtectionPhase::CreatingDRBD | ProtectionPhase::Syncing => {
             bring_up::decide(ctx, decision);
+            replace_node::forget_early(ctx, decision);
         }
         ProtectionPhase::Protected
         | ProtectionPhase::Degraded

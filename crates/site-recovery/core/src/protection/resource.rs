@@ -142,17 +142,14 @@ fn follow_options(ctx: &RequestContext, options: &mut Options, which: Which, joi
         add_options(ctx, options, new, which);
     }
     for volume in &status.volumes {
-        let own = options
-            .volumes
-            .get_mut(&volume.pvc)
-            .filter(|o| o.origin.is_none());
+        let own = options.volumes.get_mut(&volume.pvc);
         let before = ctx
             .s
             .options()
             .volumes
             .get(&volume.pvc)
             .and_then(|o| o.claim_bytes);
-        let asked = ctx.s.claim(&volume.pvc).and_then(backing::requested);
+        let asked = backing::owners_request(ctx.s, &volume.pvc);
         let asked = asked.filter(|asked| before.is_some_and(|before| *asked > before));
         // Only once the volume has its new size: until then the difference is what shows the expansion.
         let followed = asked.filter(|asked| backing::image_bytes(*asked) <= volume.size_bytes);
@@ -295,6 +292,12 @@ fn follow_disks(ctx: &RequestContext, spec: &mut DRBDResourceSpec, which: Which,
     for volume in &status.volumes {
         match spec.volumes.iter_mut().find(|v| v.name == volume.name) {
             Some(live) if staged => {
+                if [ctx.s, ctx.t]
+                    .iter()
+                    .all(|side| side.resource.is_absent() || side.options().staged)
+                {
+                    live.port = volume.port;
+                }
                 live.size_bytes = volume.size_bytes;
                 if super::volumes::is_state(volume)
                     && let Some(class) = backing::class_of(ctx, volume, which)

@@ -98,6 +98,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             .steps
             .extend(resource::changes(ctx, epoch, |which, live, options| {
                 options.strict = strict::is_in_force(ctx, &health, epoch, which, live);
+                super::drain::set_options(ctx, which, live, options);
                 options.verify = verify::run(ctx, which);
             }));
         verify::report(ctx, decision);
@@ -140,6 +141,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         decision.requeue = Some(MOVING);
     }
     report::skew(ctx, decision, flips);
+    super::drain::report(ctx, decision);
     if !flips {
         super::node_storage::report(ctx, decision);
         strict::report(ctx, decision, &health);
@@ -171,7 +173,9 @@ fn mark_again(ctx: &RequestContext, decision: &mut Decision) {
     disks::mark(&mut new, &owner, &ctx.labels());
     if ctx.s.vmi.present().is_some() {
         run_state::finish_start(&mut new, ctx.guest());
-        run_state::restart_after_eviction(&mut new, ctx.guest());
+    }
+    if ctx.s.vmi.unknown().is_none() {
+        run_state::restart_after_eviction(&mut new, ctx.guest(), ctx.now);
     }
     let purpose = match new == *machine {
         true => "set the I/O mode of its disks",
@@ -314,7 +318,7 @@ fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
         if ctx.s.claim(&volume.pvc).is_none() {
             return;
         }
-        let wanted = backing::expanded(ctx, volume).unwrap_or(volume.size_bytes);
+        let wanted = backing::expanded(ctx.s, volume).unwrap_or(volume.size_bytes);
         if health.trouble.is_none() {
             volume.size_bytes = wanted;
         }
@@ -336,7 +340,7 @@ fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
     }
     let type_ = condition::RESIZE_PENDING;
     if waits.is_empty() {
-        return conditions::remove(&mut decision.status.conditions, type_);
+        return report_enlarged_standby(ctx, decision, health);
     }
     let told = Problem::new(
         "A disk is being resized",
@@ -347,6 +351,26 @@ fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
         ctx.target
     ));
     ctx.wait(decision, (type_, Truth::True, "Enlarging"), told);
+}
+
+/// A claim that was enlarged too shortly before a failover is now the standby's, which the disk does not follow.
+fn report_enlarged_standby(ctx: &RequestContext, decision: &mut Decision, health: &Health) {
+    let type_ = condition::RESIZE_PENDING;
+    let larger = health.volumes.iter().find_map(|volume| {
+        backing::expanded(ctx.t, volume)?;
+        Some((&volume.pvc, backing::owners_request(ctx.t, &volume.pvc)?))
+    });
+    let Some((pvc, bytes)) = larger else {
+        return conditions::remove(&mut decision.status.conditions, type_);
+    };
+    let message = format!(
+        "PersistentVolumeClaim {}/{pvc} was enlarged only on {}, which is the standby. To enlarge the disk, raise its request on {} to {}.",
+        ctx.vm.namespace,
+        ctx.target,
+        ctx.source,
+        farshore_common::quantity::text(bytes)
+    );
+    ctx.set(decision, type_, Truth::True, "EnlargedOnStandby", message);
 }
 
 /// Says that the VM runs on both clusters: after an unplanned failover, on a site that was cut off and not lost.

@@ -6,14 +6,32 @@ use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde_json::{Value, json};
 
-use super::blueprint::{Blueprint, Edit};
+use super::blueprint::{Blueprint, Edit, MATCHERS};
 use super::identity::Identity;
-use super::{disk_io, disks};
+use super::{disk_io, disks, site_values, volumes};
+use crate::placement::HOSTNAME;
 use crate::run_state::{self, Guest};
-use crate::vm;
+use crate::{needs, vm};
 
 /// In the annotation `standby-hash`: the standby was just written, and whatever it is next seen to be, its cluster made of that.
+/// With `:<generation>`, that holds only up to this generation.
 const UNCONFIRMED: &str = "unconfirmed";
+
+fn generation(machine: &Value) -> i64 {
+    machine["metadata"]["generation"].as_i64().unwrap_or(0)
+}
+
+/// The last generation that our unconfirmed write accounts for.
+fn unconfirmed(standby: &Value) -> Option<i64> {
+    let rest = vm::annotation(standby, annotations::STANDBY_HASH)?.strip_prefix(UNCONFIRMED)?;
+    Some(rest.trim_start_matches(':').parse().unwrap_or(i64::MAX))
+}
+
+/// Whether the standby, whose blueprint has this hash, is what its cluster made of our last write.
+fn is_admitted(standby: &Value, hash: &str) -> bool {
+    vm::annotation(standby, annotations::STANDBY_HASH) == Some(hash)
+        || unconfirmed(standby).is_some_and(|last| generation(standby) <= last)
+}
 
 /// What a standby is made from.
 pub(super) struct Model<'a> {
@@ -43,7 +61,11 @@ impl Model<'_> {
         });
         self.write_to(&mut vm);
         vm::annotate(&mut vm, annotations::CREATED_BY, Some(&self.owner));
-        vm::annotate(&mut vm, annotations::STANDBY_HASH, Some(UNCONFIRMED));
+        vm::annotate(
+            &mut vm,
+            annotations::STANDBY_HASH,
+            Some(&format!("{UNCONFIRMED}:1")),
+        );
         vm
     }
 
@@ -59,6 +81,7 @@ impl Model<'_> {
         let identity = Identity::of(&self.primary, self.instance, Some(vm));
         Blueprint::of(&self.primary).write_to(vm, self.node, &identity);
         disks::complete_originals(vm, self.replicated);
+        super::originals::follow(vm, &self.primary);
         disk_io::copy_record(vm, &self.primary);
         disks::mark(vm, &self.owner, &self.marks);
         follow_run_state(vm, &self.primary, self.instance);
@@ -72,15 +95,22 @@ impl Model<'_> {
         let (wanted, found) = (Blueprint::of(&self.primary), Blueprint::of(standby));
         let mut new = standby.clone();
         let recorded = vm::annotation(standby, annotations::STANDBY_HASH);
-        let accepted = vm::annotation(standby, annotations::SOURCE_HASH) == Some(&wanted.hash())
-            && (recorded == Some(UNCONFIRMED) || recorded == Some(&found.hash()));
+        let is_written = vm::annotation(standby, annotations::SOURCE_HASH) == Some(&wanted.hash());
+        let accepted = is_written && is_admitted(standby, &found.hash());
         if wanted != found && !accepted {
             self.write_to(&mut new);
-            vm::annotate(&mut new, annotations::STANDBY_HASH, Some(UNCONFIRMED));
+            let next = generation(standby) + i64::from(new["spec"] != standby["spec"]);
+            // A controller of that cluster may add its defaults after each write, so this is repeated only once.
+            let mark = match is_written && unconfirmed(standby).is_some() {
+                true => UNCONFIRMED.to_owned(),
+                false => format!("{UNCONFIRMED}:{next}"),
+            };
+            vm::annotate(&mut new, annotations::STANDBY_HASH, Some(&mark));
             return (new, Vec::new());
         }
         let identity = Identity::of(&self.primary, self.instance, Some(standby));
         found.write_to(&mut new, self.node, &identity);
+        super::originals::follow(&mut new, &self.primary);
         disk_io::copy_record(&mut new, &self.primary);
         let differs = (wanted != found).then(|| found.hash());
         vm::annotate(&mut new, annotations::STANDBY_HASH, differs.as_deref());
@@ -94,25 +124,59 @@ impl Model<'_> {
     }
 }
 
-/// The fields in which `new` overwrites an edit of the standby: one that no webhook saw, or one from its last moments as the
-/// primary. `source` is the primary as it is stored. If that has changed too, the two changes cannot be told apart.
-pub(super) fn overwritten(
-    model: &Model,
-    source: &Value,
-    standby: &Value,
-    new: &Value,
-) -> Vec<String> {
-    let records = |vm: &Value, of: &Value| {
-        vm::annotation(vm, annotations::SOURCE_HASH) == Some(&Blueprint::of(of).hash())
-    };
-    let is_rewritten = vm::annotation(new, annotations::STANDBY_HASH) == Some(UNCONFIRMED);
-    let is_edited = is_rewritten
-        && !records(standby, standby)
-        && !records(source, standby)
-        && (records(standby, &model.primary) || records(source, source));
-    match is_edited {
+/// Whether the standby has an edit of its own: one that no webhook saw, or one from its last moments as the primary.
+/// `source` is the primary as it is stored on the cluster `site`.
+fn is_edited(source: &Value, site: &str, standby: &Value) -> bool {
+    let hash = Blueprint::of(standby).hash();
+    let is_as_written = vm::annotation(standby, annotations::SOURCE_HASH) == Some(&hash)
+        || is_admitted(standby, &hash);
+    // What a former primary has passed on is recorded on its successor.
+    let passed_on = Blueprint::of(&site_values::on(standby, site)).hash();
+    !is_as_written && vm::annotation(source, annotations::SOURCE_HASH) != Some(&passed_on)
+}
+
+/// The fields that `new` changes, if it overwrites such an edit. They include those that the primary has changed meanwhile.
+pub(super) fn overwritten(source: &Value, site: &str, standby: &Value, new: &Value) -> Vec<String> {
+    let is_rewritten = unconfirmed(new).is_some();
+    match is_rewritten && is_edited(source, site, standby) {
         true => Edit::of(standby, new).fields,
         false => Vec::new(),
+    }
+}
+
+/// Records that `new`, in which only a part of the standby follows the primary, is not a user's edit.
+pub(super) fn record_change(source: &Value, site: &str, standby: &Value, mut new: Value) -> Value {
+    let changed = Blueprint::of(&new);
+    if changed != Blueprint::of(standby) && !is_edited(source, site, standby) {
+        vm::annotate(&mut new, annotations::SOURCE_HASH, Some(&changed.hash()));
+    }
+    new
+}
+
+/// The standby `next` on the cluster `to`, with the edits that the primary `last` on `from` has not passed on yet. None if there
+/// are none, or if they need disks or objects that the failover has not checked.
+pub(super) fn with_last_edits(last: &Value, from: &str, next: &Value, to: &str) -> Option<Value> {
+    if !is_edited(next, to, last) || is_edited(last, from, next) {
+        return None;
+    }
+    site_values::check(last, from, to).ok()?;
+    let node = next["spec"]["template"]["spec"]["nodeSelector"][HOSTNAME].as_str()?;
+    let (mut new, identity) = (next.clone(), Identity::of(last, None, Some(next)));
+    Blueprint::of(&site_values::on(last, to)).write_to(&mut new, node, &identity);
+    disk_io::copy_record(&mut new, last);
+    let is_checked = vm::volumes(&new) == vm::volumes(next)
+        && volumes::has_persistent_state(&new) == volumes::has_persistent_state(next)
+        && needs::of(&new) == needs::of(next)
+        && MATCHERS
+            .into_iter()
+            .all(|it| new["spec"][it] == next["spec"][it]);
+    is_checked.then_some(new)
+}
+
+/// For a standby that becomes the primary: its next changes are its owner's, and not those of its cluster's admission.
+pub(super) fn forget_unconfirmed(standby: &mut Value) {
+    if unconfirmed(standby).is_some() {
+        vm::annotate(standby, annotations::STANDBY_HASH, None);
     }
 }
 
@@ -173,6 +237,36 @@ mod tests {
     }
 
     #[test]
+    fn the_second_site_warns_only_of_a_manifest_that_has_changed() {
+        let manifest = |value: &str| {
+            json!({"metadata": {"name": "db01"}, "spec": {
+                "runStrategy": "Always",
+                "dataVolumeTemplates": [{"metadata": {"name": "root"}, "spec": {"size": value}}],
+                "template": {"spec": {
+                    "nodeSelector": {"kubernetes.io/hostname": value},
+                    "volumes": [{"name": "root", "dataVolume": {"name": "root"}}],
+                }},
+            }})
+        };
+        let replicated = [volumes::protected("root", "root", 1, 7000)];
+        let mut primary = manifest("old");
+        disks::swap(&mut primary, &replicated, "old");
+        let mut standby = Model {
+            primary,
+            replicated: &replicated,
+            ..model(2)
+        }
+        .create();
+        for (value, expected) in [("old", 0), ("new", 2)] {
+            let warnings =
+                crate::protection::reapply::warnings(&standby, &manifest(value), &standby);
+            assert_eq!(warnings.len(), expected, "{warnings:?}");
+        }
+        disks::restore(&mut standby);
+        assert!(!standby["spec"].to_string().contains("old"));
+    }
+
+    #[test]
     fn a_change_of_either_vm_is_noticed() {
         let mut standby = model(2).create();
         assert_eq!(settle(&model(4), &mut standby, |_| {}), [""; 0]);
@@ -182,19 +276,45 @@ mod tests {
         assert_eq!(domain(&mut standby)["cpu"], json!({"cores": 4}));
     }
 
+    const CORES: [&str; 1] = ["spec.template.spec.domain.cpu.cores"];
+
+    fn lost(model: &Model, standby: &Value) -> Vec<String> {
+        overwritten(&model.primary, "east", standby, &model.update(standby).0)
+    }
+
     #[test]
     fn only_an_edit_of_the_standby_is_reported_as_overwritten() {
-        let lost = |model: Model, standby: &Value| {
-            overwritten(&model, &model.primary, standby, &model.update(standby).0)
-        };
         let mut standby = model(2).create();
         settle(&model(2), &mut standby, |_| {});
-        assert_eq!(lost(model(4), &standby), [""; 0]);
-        domain(&mut standby)["cpu"]["cores"] = json!(1);
-        assert_eq!(
-            lost(model(2), &standby),
-            ["spec.template.spec.domain.cpu.cores"]
-        );
+        assert_eq!(lost(&model(4), &standby), [""; 0]);
+        let mut changed = standby.clone();
+        domain(&mut changed)["cpu"]["cores"] = json!(1);
+        assert_eq!(lost(&model(2), &changed), CORES);
+        assert_eq!(lost(&model(4), &changed), CORES);
+        let ours = record_change(&model(4).primary, "east", &standby, changed);
+        assert_eq!(lost(&model(4), &ours), [""; 0]);
+    }
+
+    #[test]
+    fn the_last_edit_of_a_former_primary_is_reported_although_its_successor_has_changed() {
+        let mut successor = model(2);
+        successor.primary = successor.create();
+        domain(&mut successor.primary)["cpu"]["cores"] = json!(4);
+        assert_eq!(lost(&successor, &model(2).primary), [""; 0]);
+        assert_eq!(lost(&successor, &model(3).primary), CORES);
+    }
+
+    #[test]
+    fn a_change_right_after_our_write_is_an_edit_unless_it_returns() {
+        let model = model(2);
+        let mut standby = model.create();
+        for (generation, expected) in [(2, CORES.to_vec()), (4, Vec::new())] {
+            standby["metadata"]["generation"] = json!(generation);
+            domain(&mut standby)["cpu"]["cores"] = json!(1);
+            assert_eq!(lost(&model, &standby), expected);
+            standby = model.update(&standby).0;
+        }
+        assert_eq!(model.update(&standby).1, CORES);
     }
 
     #[test]
