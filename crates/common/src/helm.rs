@@ -46,7 +46,8 @@ impl Releases {
         let home = namespace(object);
         if matches!(text(&object["kind"]), "Secret" | "ConfigMap") {
             if label(object, "owner") == "helm" && label(object, "status") != "superseded" {
-                self.recorded.insert(format!("{home}/{}", label(object, "name")));
+                self.recorded
+                    .insert(format!("{home}/{}", label(object, "name")));
             }
             return;
         }

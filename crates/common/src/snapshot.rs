@@ -20,6 +20,12 @@ pub fn retains(class: &Value) -> bool {
 /// The VolumeSnapshotClass for a driver: its default, else the first by name. One that [`retains`] comes last.
 pub fn class<'a>(all: impl IntoIterator<Item = &'a Value>, driver: &str) -> Option<&'a str> {
     let fit = all.into_iter().filter(|it| it["driver"] == driver);
-    let ranked = fit.map(|it| (annotation(it, DEFAULT_CLASS) != "true", retains(it), name(it)));
+    let ranked = fit.map(|it| {
+        (
+            annotation(it, DEFAULT_CLASS) != "true",
+            retains(it),
+            name(it),
+        )
+    });
     ranked.min().map(|(.., name)| name)
 }

@@ -21,7 +21,9 @@ pub async fn lacks(cluster: &ClusterClient, object: &Reference) -> Result<bool, 
 /// A name becomes part of a URL, and Kubernetes does not validate every reference.
 fn is_plain(name: &str) -> bool {
     name.starts_with(char::is_alphanumeric)
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || ":._-".contains(c))
+        && name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || ":._-".contains(c))
 }
 
 /// Those of these that the cluster does not serve.

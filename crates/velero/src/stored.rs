@@ -52,7 +52,9 @@ pub fn each_file(
 pub fn resource_at(path: &str) -> Option<&str> {
     let parts = Vec::from_iter(path.strip_suffix(".json")?.split('/'));
     match parts[..] {
-        ["resources", resource, "namespaces", _, _] | ["resources", resource, "cluster", _] => Some(resource),
+        ["resources", resource, "namespaces", _, _] | ["resources", resource, "cluster", _] => {
+            Some(resource)
+        }
         _ => None,
     }
 }

@@ -13,7 +13,9 @@ pub use workload::Workload;
 use crate::object::text;
 
 /// A version of a custom resource.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Api {
     /// Its API group.
     pub group: String,

@@ -13,7 +13,11 @@ const MOST_LINES: usize = 30;
 pub fn lacks(source: &str, target: &str, object: &Reference, users: &str) -> Problem {
     let fact = format!("Cluster {target} lacks {object}");
     let problem = Problem::new(fact, format!("it is needed by {users}"));
-    let list = format!("kubectl --context {} get {}", shell(target), object.kind.plural);
+    let list = format!(
+        "kubectl --context {} get {}",
+        shell(target),
+        object.kind.plural
+    );
     // A copy of one of these would not work.
     match object.kind {
         STORAGE_CLASS | INGRESS_CLASS => problem.run(list),
@@ -44,7 +48,11 @@ pub fn unserved(target: &str, api: &Api) -> Problem {
     let fact = format!("Cluster {target} does not serve {resource} in version {version}");
     Problem::new(fact, "the application has such objects")
         .advise("Install the CRD there with this version, or exclude the resource")
-        .run(format!("kubectl --context {} get crd {}", shell(target), shell(&resource)))
+        .run(format!(
+            "kubectl --context {} get crd {}",
+            shell(target),
+            shell(&resource)
+        ))
 }
 
 /// A backup has the objects of the release `namespace/name`, but not Helm's records.

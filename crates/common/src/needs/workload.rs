@@ -143,7 +143,11 @@ impl Workload {
             }
         }
         for (claim, need) in self.claims(existing) {
-            all.add(Reference::new(STORAGE_CLASS, "", claim.class()), need.min(most), &user);
+            all.add(
+                Reference::new(STORAGE_CLASS, "", claim.class()),
+                need.min(most),
+                &user,
+            );
         }
     }
 

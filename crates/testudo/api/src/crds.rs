@@ -23,7 +23,11 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         super::StorageRepository::crd(),
         super::DisasterConfig::crd(),
         super::DisasterPolicy::crd(),
-        with_fields::<HoldSettingsSpec>(with_fields::<InstanceSettingsSpec>(with_fields::<SnapshotSettingsSpec>(super::DisasterInstance::crd()))),
+        with_fields::<HoldSettingsSpec>(with_fields::<InstanceSettingsSpec>(with_fields::<
+            SnapshotSettingsSpec,
+        >(
+            super::DisasterInstance::crd(),
+        ))),
         super::DataSync::crd(),
         super::ResourceSync::crd(),
         with_fields::<WithTemplate<BackupTemplateFields>>(super::AppBackup::crd()),

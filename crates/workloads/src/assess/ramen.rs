@@ -214,6 +214,12 @@ pub fn steps(drpc: &DRPlacementControl, asked: Request) -> Vec<String> {
             start,
             "Remove it from the old site once that is reachable.".into(),
         ],
-        Action::Relocate => vec![format!("Stop it, and send its last writes. {}", removal_notice(drpc)), start],
+        Action::Relocate => vec![
+            format!(
+                "Stop it, and send its last writes. {}",
+                removal_notice(drpc)
+            ),
+            start,
+        ],
     }
 }

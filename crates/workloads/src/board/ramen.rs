@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, PROTECTED, RECOVERABLE, STALLED, VALIDATED};
+use farshore_api::ramen::conditions::{
+    AVAILABLE, PEER_READY, PROTECTED, RECOVERABLE, STALLED, VALIDATED,
+};
 use farshore_api::ramen::drpc::{Phase, Progression};
 use farshore_api::ramen::meta::UNSCHEDULED;
 use farshore_api::ramen::{DRCluster, DRPlacementControl, DRPolicy};

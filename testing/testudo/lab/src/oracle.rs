@@ -132,7 +132,9 @@ impl Oracle {
             && let Some(contents) = self.snapshot(&volume["status"]["snapshotID"])
         {
             // A clone is named `snapshot-<instance>-<time>-<claim>`.
-            let original = claim.strip_prefix("snapshot-").and_then(|it| it.splitn(3, '-').nth(2));
+            let original = claim
+                .strip_prefix("snapshot-")
+                .and_then(|it| it.splitn(3, '-').nth(2));
             let claim = original.unwrap_or(claim);
             let backup = text(&metadata["labels"]["velero.io/backup-name"]);
             let claim = (

@@ -167,7 +167,8 @@ pub(super) fn check(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
     own?;
     // Until a deleted member has released its PVCs, the source expects its pods to stop with the group.
     let is_placed = (pass.status.primary.as_ref()).is_some_and(|it| it.stage == Stage::Placed);
-    let deleted = (o.peers.iter()).filter(|it| it.deleted && is_placed && action == Action::Relocate);
+    let deleted =
+        (o.peers.iter()).filter(|it| it.deleted && is_placed && action == Action::Relocate);
     let unready: Vec<&Peer> = voters(o).chain(deleted).filter(|it| !it.ready).collect();
     // Once it is stopped, going on is the shorter way.
     if unready.is_empty() || (begun && action == Action::Relocate && pass.last_placed() != target) {

@@ -127,11 +127,18 @@ fn needs(o: &Observed, site: &Site, want: &DesiredState) -> Vec<(&'static str, S
     let sent = |key: &str| site.vrg().map_or("", |vrg| annotation(&vrg.metadata, key));
     let home = o.site(&want.primary);
     let needs = match home.filter(|it| it.name != site.name && it.view.present().is_some()) {
-        Some(home) => home.needs.as_ref().map(|it| json!(it).to_string()).unwrap_or_default(),
+        Some(home) => home
+            .needs
+            .as_ref()
+            .map(|it| json!(it).to_string())
+            .unwrap_or_default(),
         None => sent(annotations::NEEDS).to_owned(),
     };
     let ignored = annotation(&o.drpc.metadata, annotations::IGNORE_NEEDS);
-    let mut all = vec![(annotations::NEEDS, needs), (annotations::IGNORE_NEEDS, ignored.to_owned())];
+    let mut all = vec![
+        (annotations::NEEDS, needs),
+        (annotations::IGNORE_NEEDS, ignored.to_owned()),
+    ];
     all.retain(|(key, value)| !(value.is_empty() && sent(key).is_empty()));
     all
 }

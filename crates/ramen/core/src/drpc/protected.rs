@@ -220,7 +220,10 @@ fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict 
     }
     let has_pvcs = !status.protected_pvcs.is_empty();
     if !has_pvcs && !pass.o.protects_kube_objects() {
-        if let Some(said) = home.condition(RECOVERABLE).filter(|it| it.reason == "PartlyProtected") {
+        if let Some(said) = home
+            .condition(RECOVERABLE)
+            .filter(|it| it.reason == "PartlyProtected")
+        {
             return (Truth::False, NO_PVCS, said.message.clone());
         }
         let elsewhere = match vrg.spec.protected_namespaces[..] {

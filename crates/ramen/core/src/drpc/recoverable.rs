@@ -16,37 +16,49 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
     if home.status().is_none() {
         return;
     }
-    let is_unchecked = standby.status().is_some() && home.needs.is_some() && home.needs != standby.needs;
+    let is_unchecked =
+        standby.status().is_some() && home.needs.is_some() && home.needs != standby.needs;
     match findings(home, standby) {
         Some((worst, lines)) if worst.status == "False" => {
             pass.report.set(RECOVERABLE, false, &worst.reason, lines);
         }
-        Some((worst, lines)) => pass.report.set(RECOVERABLE, Truth::Unknown, &worst.reason, lines),
+        Some((worst, lines)) => pass
+            .report
+            .set(RECOVERABLE, Truth::Unknown, &worst.reason, lines),
         None if is_unchecked => {
             let cause = Cause::of(standby.object(), "has not reported on them");
             let problem = Problem::new("The application's needs are not checked yet", cause)
                 .advise("If this lasts, upgrade that cluster's operator and CRDs");
-            pass.report.set(RECOVERABLE, Truth::Unknown, CHECKING, problem);
+            pass.report
+                .set(RECOVERABLE, Truth::Unknown, CHECKING, problem);
         }
         None => pass.report.remove(RECOVERABLE),
     }
 }
 
 pub(super) fn is_checking(drpc: &DRPlacementControl) -> bool {
-    drpc.condition(RECOVERABLE).is_some_and(|it| it.reason == CHECKING)
+    drpc.condition(RECOVERABLE)
+        .is_some_and(|it| it.reason == CHECKING)
 }
 
 /// A suspicion or a failed check is no gap: the relocation may well work.
 pub(super) fn gap(home: &Site, standby: &Site) -> Option<Problem> {
     let (_, lines) = findings(home, standby).filter(|(worst, _)| worst.status == "False")?;
     let (text, command) = split_command(&lines);
-    let fact = format!("The application is not fully recoverable on {}", standby.name);
+    let fact = format!(
+        "The application is not fully recoverable on {}",
+        standby.name
+    );
     Some(Problem::new(fact, text).run(command.unwrap_or_default()))
 }
 
 /// The graver of the VRGs' conditions, and the messages of both.
 fn findings<'a>(home: &'a Site, standby: &'a Site) -> Option<(&'a Condition, String)> {
-    let mut all = Vec::from_iter([home, standby].into_iter().filter_map(|it| it.condition(RECOVERABLE)));
+    let mut all = Vec::from_iter(
+        [home, standby]
+            .into_iter()
+            .filter_map(|it| it.condition(RECOVERABLE)),
+    );
     all.sort_by_key(|it| it.status != "False");
     let lines = Vec::from_iter(all.iter().map(|it| it.message.as_str()));
     Some((*all.first()?, lines.join("\n")))

@@ -5,8 +5,8 @@ use farshore_common::hold::{self, Hold};
 use farshore_common::words::list;
 use farshore_common::{Note, Problem};
 use farshore_ramen_api::conditions::{
-    CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, FINAL_SYNC_PREPARED, KUBE_OBJECTS_PROTECTED,
-    NO_CLUSTER_DATA_CONFLICT, PEER_READY,
+    CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, FINAL_SYNC_PREPARED,
+    KUBE_OBJECTS_PROTECTED, NO_CLUSTER_DATA_CONFLICT, PEER_READY,
 };
 use farshore_ramen_api::drpc::{Phase, Primary, Progression, Stage};
 use farshore_ramen_api::vrg::Role;
@@ -23,7 +23,11 @@ const CANCEL: &str = "To cancel, remove spec.action";
 const BY_GITOPS: &str = "The application and its PVCs must be gone from the source, and the storage must send the last writes. Delete any PVC that GitOps leaves behind";
 const BY_HAND: &str = "Remove the application and its PVCs from the source cluster";
 /// What the source reports of its preparation.
-const PREPARED: [&str; 3] = [FINAL_SYNC_PREPARED, KUBE_OBJECTS_PROTECTED, CLUSTER_DATA_PROTECTED];
+const PREPARED: [&str; 3] = [
+    FINAL_SYNC_PREPARED,
+    KUBE_OBJECTS_PROTECTED,
+    CLUSTER_DATA_PROTECTED,
+];
 const NOT_STARTED: &str = "The relocation cannot start";
 
 pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {

@@ -24,7 +24,9 @@ pub(super) type Captures = Mutex<BTreeMap<String, (Capture, Arc<Captured>)>>;
 pub(super) async fn observe(cx: &Context, o: &mut Observed) -> Result<(), Cause> {
     for namespace in o.partly_protected() {
         let pods = cx.frame.cached().local::<Pod>(POD, &namespace);
-        o.needs.pods.extend(pods.wake_on(&["/spec/volumes"]).list("").await?);
+        o.needs
+            .pods
+            .extend(pods.wake_on(&["/spec/volumes"]).list("").await?);
     }
     o.needs.captured = captured(cx, o).await?;
     if let Some(needs) = o.asked_needs() {

@@ -70,25 +70,33 @@ pub fn plan(spec: &AppRestoreSpec, mut contents: Contents) -> Result<Plan, Fault
 /// Adds to a restore what a backup from snapshots needs.
 pub fn adapt(spec: &mut AppRestoreSpec, plan: &Plan) {
     let pods = plan.contents.of(POD);
-    if spec.standby != Some(Part::Data) || !pods.iter().any(|pod| is_pod_of(pod, &spec.backup_source)) {
+    if spec.standby != Some(Part::Data)
+        || !pods.iter().any(|pod| is_pod_of(pod, &spec.backup_source))
+    {
         return;
     }
     // Velero knows of no files for these PVs, so it would restore a retained one as it is, with the source's storage.
     if (plan.contents.of(CLAIM).iter()).any(|claim| is_retained(claim, spec, plan)) {
         spec.template.include_cluster_resources = Some(false);
         // First, so that a user's rule can still name a PV of the standby.
-        spec.resource_modifier_rules.insert(0, volume_name_cleanup(&[]));
+        spec.resource_modifier_rules
+            .insert(0, volume_name_cleanup(&[]));
     }
     // Restore hooks would find the volumes of these pods empty.
     let marker = format!("/metadata/labels/{}", REPLACED.replace('/', "~1"));
     let gates = json!([{"name": REPLACED}]).to_string();
     for pod in pods {
         if is_replaced(pod, spec, plan) {
-            let patches = vec![patch("add", &marker, "true"), patch("add", "/spec/schedulingGates", &gates)];
-            spec.resource_modifier_rules.push(only_for(pod, rule("pods", patches)));
+            let patches = vec![
+                patch("add", &marker, "true"),
+                patch("add", "/spec/schedulingGates", &gates),
+            ];
+            spec.resource_modifier_rules
+                .push(only_for(pod, rule("pods", patches)));
         }
     }
-    let hooks = (spec.template.hooks.as_mut()).and_then(|it| it.get_mut("resources")?.as_array_mut());
+    let hooks =
+        (spec.template.hooks.as_mut()).and_then(|it| it.get_mut("resources")?.as_array_mut());
     for hook in hooks.into_iter().flatten().filter(|hook| hook.is_object()) {
         if let Ok(selector) = Option::<LabelSelector>::deserialize(&hook["labelSelector"]) {
             let mut selector = selector.unwrap_or_default();
@@ -99,8 +107,16 @@ pub fn adapt(spec: &mut AppRestoreSpec, plan: &Plan) {
 }
 
 fn is_retained(claim: &Value, spec: &AppRestoreSpec, plan: &Plan) -> bool {
-    let planned = entry(&plan.volumes, mapped(&spec.template, namespace(claim)), name(claim));
-    let volume = find(plan.contents.of(PERSISTENT_VOLUME), "", text(&claim["spec"]["volumeName"]));
+    let planned = entry(
+        &plan.volumes,
+        mapped(&spec.template, namespace(claim)),
+        name(claim),
+    );
+    let volume = find(
+        plan.contents.of(PERSISTENT_VOLUME),
+        "",
+        text(&claim["spec"]["volumeName"]),
+    );
     planned.is_some_and(|it| it.state != VolumeState::Excluded)
         && volume.is_some_and(|it| it["spec"]["persistentVolumeReclaimPolicy"] != "Delete")
 }

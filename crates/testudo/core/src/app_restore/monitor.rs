@@ -240,7 +240,10 @@ impl Pass<'_> {
                 self.cluster()
             );
             if let Some(ignored) = verify::ignored_files(&verified, target) {
-                self.out.status.differences.insert(FILES_IGNORED.into(), ignored);
+                self.out
+                    .status
+                    .differences
+                    .insert(FILES_IGNORED.into(), ignored);
             }
             if messages.is_some() {
                 self.note_warnings(velero, warnings);

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use farshore_common::object::{controller, is_deleted, name, namespace, owners, path, uid};
 use farshore_common::{Note, Seen, words};
-use farshore_testudo_api::app_restore::{AppRestore, AppRestoreStatus, RECREATED, RestorePhase, reason};
+use farshore_testudo_api::app_restore::{
+    AppRestore, AppRestoreStatus, RECREATED, RestorePhase, reason,
+};
 use farshore_velero::errors;
 use serde_json::Value;
 
@@ -89,7 +91,11 @@ impl Pass<'_> {
     fn plan_recreation(&mut self, mut entries: Vec<String>) -> bool {
         let differences = &mut self.out.status.differences;
         let why = "An immutable field has changed.";
-        entries.retain(|entry| differences.insert(format!("{RECREATED}{entry}"), why.into()).is_none());
+        entries.retain(|entry| {
+            differences
+                .insert(format!("{RECREATED}{entry}"), why.into())
+                .is_none()
+        });
         if entries.is_empty() {
             return false;
         }
@@ -228,9 +234,17 @@ mod tests {
         };
         let mut target = Target::default();
         target.outdated.push((JOB, restored_by("bak-2")));
-        assert!(matches!(steps(&target)[..], [Step::DeleteOutdated { orphan: false, .. }]));
-        target.claims.push(crate::typed(json!({"metadata": {"ownerReferences": owned}})));
-        assert!(matches!(steps(&target)[..], [Step::DeleteOutdated { orphan: true, .. }]));
+        assert!(matches!(
+            steps(&target)[..],
+            [Step::DeleteOutdated { orphan: false, .. }]
+        ));
+        target.claims.push(crate::typed(
+            json!({"metadata": {"ownerReferences": owned}}),
+        ));
+        assert!(matches!(
+            steps(&target)[..],
+            [Step::DeleteOutdated { orphan: true, .. }]
+        ));
         target.outdated[0].1["metadata"]["ownerReferences"] = owned;
         assert!(matches!(steps(&target)[..], [.., Step::CreateRestore(_)]));
     }
@@ -270,7 +284,10 @@ mod tests {
         assert_eq!(early.phase(), RestorePhase::Cancelled);
 
         let steps = pass(&mut late, &contents, &target);
-        assert!(matches!(steps[..], [Step::DeleteOutdated { orphan: true, .. }]));
+        assert!(matches!(
+            steps[..],
+            [Step::DeleteOutdated { orphan: true, .. }]
+        ));
         late.spec.action = from_value(withdraw).unwrap();
         let steps = pass(&mut late, &contents, &Target::default());
         assert!(matches!(steps[..], [.., Step::CreateRestore(_)]));
@@ -282,7 +299,11 @@ mod tests {
             objects: [("jobs", vec![restored_by("")])].into(),
             ..Contents::default()
         };
-        for (source, backup, deleted) in [("1", "bak-1", false), ("0", "bak-1", true), ("0", "other-1", false)] {
+        for (source, backup, deleted) in [
+            ("1", "bak-1", false),
+            ("0", "bak-1", true),
+            ("0", "other-1", false),
+        ] {
             let mut live = restored_by(backup);
             live["metadata"]["annotations"][SOURCE_UID] = source.into();
             live["spec"]["suspend"] = true.into();

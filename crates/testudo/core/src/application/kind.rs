@@ -170,8 +170,7 @@ impl ListedKind {
             .filter(|_| spec["scope"] == "Namespaced")
             .ok_or_else(|| Unusable::NotDefined(entry.resource.clone()))?;
         let scale = &version["subresources"]["scale"];
-        let replicas = (entry.replicas_path.as_deref())
-            .or(scale["specReplicasPath"].as_str());
+        let replicas = (entry.replicas_path.as_deref()).or(scale["specReplicasPath"].as_str());
         if fields.is_empty() && replicas.is_none() {
             return Err(Unusable::NoScale(entry.resource.clone()));
         }
@@ -231,9 +230,10 @@ impl Unusable {
     pub fn resource(&self) -> String {
         match self {
             Self::Forbidden(kind) => group_resource(kind.api()),
-            Self::DefinitionForbidden(name) | Self::NotDefined(name) | Self::NoScale(name) | Self::NoStoppingField(name) => {
-                name.clone()
-            }
+            Self::DefinitionForbidden(name)
+            | Self::NotDefined(name)
+            | Self::NoScale(name)
+            | Self::NoStoppingField(name) => name.clone(),
         }
     }
 
@@ -260,10 +260,12 @@ impl Unusable {
                 "it has no namespaced custom resource of this name. Install the CRD, or correct spec.holdKinds. Run: {kubectl} api-resources --namespaced"
             ),
             Self::NoScale(_) => {
-                "they have no scale subresource. Set replicasPath or fields in spec.holdKinds.".into()
+                "they have no scale subresource. Set replicasPath or fields in spec.holdKinds."
+                    .into()
             }
             Self::NoStoppingField(_) => {
-                "all of spec.holdKinds[].fields are standbyOnly. Add one that stops running pods.".into()
+                "all of spec.holdKinds[].fields are standbyOnly. Add one that stops running pods."
+                    .into()
             }
         };
         format!("Cannot stop or start {resource} on cluster {cluster}: {why}")

@@ -138,7 +138,10 @@ fn fields_stop_an_object_and_get_their_values_back() {
     let held = patched(&running, running.hold());
     assert_eq!((running.replicas, held.replicas), (1, 0));
     assert_eq!(held.object["spec"], json!({"size": 3, "paused": true}));
-    assert_eq!(held.object["metadata"]["annotations"]["a.test/sleep"], "true");
+    assert_eq!(
+        held.object["metadata"]["annotations"]["a.test/sleep"],
+        "true"
+    );
     assert!(held.object["metadata"]["labels"]["ignore"].is_null());
 
     let standby = patched(&held, json!({"metadata": {"labels": {"ignore": "true"}}}));
@@ -147,7 +150,10 @@ fn fields_stop_an_object_and_get_their_values_back() {
     assert!(off.replicas == 0 && off.object["metadata"]["labels"]["ignore"].is_null());
 
     // A rollback keeps what the owner had set.
-    let ignored = patched(&running, json!({"metadata": {"labels": {"ignore": "true"}}}));
+    let ignored = patched(
+        &running,
+        json!({"metadata": {"labels": {"ignore": "true"}}}),
+    );
     let held = patched(&ignored, ignored.hold());
     assert_eq!(patched(&held, held.release(1)).object, ignored.object);
 

@@ -1,12 +1,10 @@
 //! One workload: what it asks for, and the patches that stop and release it.
 
-use farshore_common::object::{
-    annotation, controller, items, name, text, volumes_of,
-};
+use farshore_common::object::{annotation, controller, items, name, text, volumes_of};
+pub use farshore_common::once::has_ended;
 use farshore_testudo_api::meta::annotations::{
     LAST_SCHEDULE_TIME, ORIGINAL_FIELDS, ORIGINAL_REPLICAS, ORIGINAL_WHEN_SCALED,
 };
-pub use farshore_common::once::has_ended;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};

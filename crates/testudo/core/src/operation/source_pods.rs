@@ -7,8 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::object::{
-    Object, find, has_finished, label, matches, name, namespace,
-    path, text,
+    Object, find, has_finished, label, matches, name, namespace, path, text,
 };
 use farshore_common::projection::Claim;
 use farshore_common::{meta, quantity};

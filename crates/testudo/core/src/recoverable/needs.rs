@@ -316,7 +316,10 @@ pub(super) fn judge(seen: &Observed, standby: &Standby, report: &mut Report) {
         // Without a selector, the source has no records either, or you have excluded them.
         if seen.instance.spec.label_selector.is_some() {
             for release in &backup.unrecorded {
-                report.add(Severity::LeftOut, problems::unrecorded(seen.source, release));
+                report.add(
+                    Severity::LeftOut,
+                    problems::unrecorded(seen.source, release),
+                );
             }
         }
         for (service, ports) in backup.missing(&standby.services) {

@@ -36,7 +36,9 @@ impl Objects {
             launch.add_references(&self.claims, &mut all);
         }
         self.ingresses.iter().for_each(|it| all.add_ingress(it));
-        self.role_bindings.iter().for_each(|it| all.add_role_binding(it));
+        self.role_bindings
+            .iter()
+            .for_each(|it| all.add_role_binding(it));
         all
     }
 }

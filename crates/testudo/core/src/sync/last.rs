@@ -39,7 +39,10 @@ pub(crate) fn is_source_pod(pod: &Pod, instance: &str) -> bool {
 
 /// Whether only a source pod has mounted this PVC. Runs without those are expected to find it without a pod.
 pub(crate) fn was_idle(volume: &Volume) -> bool {
-    volume.pod.as_ref().is_some_and(|pod| pod.starts_with(IDLE) || pod.starts_with(IDLE_CLONE))
+    volume
+        .pod
+        .as_ref()
+        .is_some_and(|pod| pod.starts_with(IDLE) || pod.starts_with(IDLE_CLONE))
 }
 
 /// The key under which a source pod has the value of one of the application's labels.

@@ -23,7 +23,10 @@ const MOST_GONE: usize = 100;
 impl Pass<'_> {
     /// Ends a run whose AppRestore has ended.
     pub(super) fn restored(&mut self, mut run: Run, restore: &AppRestoreStatus) {
-        for type_ in condition::differences().chain(NOTICES).chain([FILES_IGNORED]) {
+        for type_ in condition::differences()
+            .chain(NOTICES)
+            .chain([FILES_IGNORED])
+        {
             let found = restore.differences.get(type_).cloned();
             // One that failed may not have looked.
             if found.is_some() || restore.status == Some(RestorePhase::Succeeded) {
@@ -106,7 +109,8 @@ impl Pass<'_> {
             v.state != VolumeState::NotMounted
                 || nothing_copied
                 || entry(before, &v.namespace, &v.pvc).is_some_and(|was| {
-                    was.state != VolumeState::NotMounted && (from_snapshots || !super::last::was_idle(was))
+                    was.state != VolumeState::NotMounted
+                        && (from_snapshots || !super::last::was_idle(was))
                 })
         };
         let missed: Vec<&Volume> = skipped.into_iter().filter(is_missed).collect();

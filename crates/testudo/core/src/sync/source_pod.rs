@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use farshore_common::hub;
-use farshore_common::object::{WithJson, is_deleted, is_owned_by, items, label, name, namespace, phase, text};
+use farshore_common::object::{
+    WithJson, is_deleted, is_owned_by, items, label, name, namespace, phase, text,
+};
 use farshore_common::projection::{Claim, Pod};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
@@ -20,7 +22,10 @@ pub(crate) const EXCLUDED: &str = "velero.io/exclude-from-backup";
 
 /// Whether a PVC has lasting data that a backup may take.
 pub(crate) fn holds_data(claim: &Claim) -> bool {
-    phase(claim) == "Bound" && !is_deleted(claim) && !is_owned_by(claim, "Pod") && label(claim, EXCLUDED) != "true"
+    phase(claim) == "Bound"
+        && !is_deleted(claim)
+        && !is_owned_by(claim, "Pod")
+        && label(claim, EXCLUDED) != "true"
 }
 
 /// The names of a pod's volumes and of their PVCs.
@@ -42,7 +47,11 @@ pub(crate) fn manifest(
     let (volumes, mounts, excluded) = volumes(original, taken);
     let mut spec = placement(&original["spec"]);
     spec["volumes"] = volumes.into();
-    spec["containers"] = json!([container(config, &original["spec"]["containers"][0], mounts)]);
+    spec["containers"] = json!([container(
+        config,
+        &original["spec"]["containers"][0],
+        mounts
+    )]);
     spec["securityContext"] = security(&original["spec"]);
     spec["automountServiceAccountToken"] = false.into();
     // `sleep` as the first process ignores SIGTERM.
@@ -86,8 +95,12 @@ pub(crate) fn for_unused(claim: &Claim, pods: &[WithJson<Pod>], workloads: &[Val
     let others = (pods.map(WithJson::json)).chain(workloads.filter_map(pod_template).cloned());
     let other = others.min_by_key(is_non_root).unwrap_or_default();
     let from = &other["spec"];
-    let mut spec = only(from, &["serviceAccountName", "imagePullSecrets", "tolerations"]);
-    spec["volumes"] = json!([{"name": "data", "persistentVolumeClaim": {"claimName": name(claim)}}]);
+    let mut spec = only(
+        from,
+        &["serviceAccountName", "imagePullSecrets", "tolerations"],
+    );
+    spec["volumes"] =
+        json!([{"name": "data", "persistentVolumeClaim": {"claimName": name(claim)}}]);
     spec["containers"] = json!([{"name": "trafficless"}]);
     if is_non_root(&other) {
         // The kubelet would give the files to that pod's group.

@@ -182,7 +182,8 @@ impl<'a> Pass<'a> {
             .and_then(|backup| backup.spec.action.as_ref());
         // Snapshots are named after it too, and those of a run that failed before its backup may still be terminating.
         let previous = (observed.sync.status.history.last()).filter(|_| observed.from_snapshots);
-        let taken = (last.map(|action| action.request_at.0)).max(previous.map(|run| run.backup_time.0));
+        let taken =
+            (last.map(|action| action.request_at.0)).max(previous.map(|run| run.backup_time.0));
         let free = taken.and_then(|at| at.checked_add(Duration::from_secs(1)).ok());
         Run {
             trigger,

@@ -33,7 +33,10 @@ fn record_name(instance: &DisasterInstance) -> String {
 }
 
 /// The recorded [`SourceNeeds::unheld_owners`].
-pub(crate) async fn unheld_owners(cx: &Context, instance: &DisasterInstance) -> Result<Vec<String>> {
+pub(crate) async fn unheld_owners(
+    cx: &Context,
+    instance: &DisasterInstance,
+) -> Result<Vec<String>> {
     let stored = cx.record::<Needs>(&record_name(instance), "needs").await?;
     let source = stored.and_then(|needs| needs.source);
     Ok(source.unwrap_or_default().unheld_owners)

@@ -97,7 +97,8 @@ impl Reader {
         };
         if let Some(selector) = &instance.spec.label_selector {
             all.ingresses.retain(|it| matches(selector, &it.metadata));
-            all.role_bindings.retain(|it| matches(selector, &it.metadata));
+            all.role_bindings
+                .retain(|it| matches(selector, &it.metadata));
         }
         Ok(all)
     }

@@ -48,7 +48,10 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
         observed.config = config.map(|config| config.spec);
     }
     if observed.sync.part == Part::Data {
-        let settings = cx.hub::<SnapshotSettings>().get(&observed.sync.instance).await?;
+        let settings = cx
+            .hub::<SnapshotSettings>()
+            .get(&observed.sync.instance)
+            .await?;
         observed.from_snapshots = settings.is_some_and(|it| it.spec.sync_from_snapshots);
     }
     if let Some(run) = &observed.sync.status.run {

@@ -54,13 +54,22 @@ async fn read(cx: &Context, remote: &ClusterClient, instance: &DisasterInstance)
         pods: contents.pods,
         claims: contents.claims,
         volumes: Vec::new(),
-        snapshots: remote.view::<Snapshot>(SNAPSHOT, "").list_if_served(&own).await?,
+        snapshots: remote
+            .view::<Snapshot>(SNAPSHOT, "")
+            .list_if_served(&own)
+            .await?,
         storage_classes: remote.json(kinds::STORAGE_CLASS, "").list("").await?,
         snapshot_classes: remote.json(SNAPSHOT_CLASS, "").list_if_served("").await?,
     };
-    let bound: BTreeSet<String> = (source.protected(instance).iter()).map(|it| it.spec.volume_name.clone()).collect();
-    let needed = |it: Value| (bound.contains(name(&it)) || it["spec"]["claimRef"].is_null()).then_some(it);
-    source.volumes = remote.json(kinds::PERSISTENT_VOLUME, "").filter_map("", needed).await?;
+    let bound: BTreeSet<String> = (source.protected(instance).iter())
+        .map(|it| it.spec.volume_name.clone())
+        .collect();
+    let needed =
+        |it: Value| (bound.contains(name(&it)) || it["spec"]["claimRef"].is_null()).then_some(it);
+    source.volumes = remote
+        .json(kinds::PERSISTENT_VOLUME, "")
+        .filter_map("", needed)
+        .await?;
     Ok(source)
 }
 
@@ -73,7 +82,10 @@ async fn record(cx: &Context, sync: &mut AnySync, clusters: &BTreeSet<String>) -
 
 /// Deletes what no run needs, and updates the sync's metadata and conditions. Returns the events, and when to look again if
 /// anything is left.
-pub(super) async fn delete_unused(cx: &Context, sync: &mut AnySync) -> Result<(Vec<Note>, Option<Duration>)> {
+pub(super) async fn delete_unused(
+    cx: &Context,
+    sync: &mut AnySync,
+) -> Result<(Vec<Note>, Option<Duration>)> {
     let before = sync.snapshot_clusters();
     let (mut clusters, mut again, mut left, mut in_use) = (before.clone(), None, None, false);
     for cluster in &before {

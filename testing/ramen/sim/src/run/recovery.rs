@@ -134,7 +134,9 @@ impl RamenRun {
         }
         // None can join the group while that is being relocated.
         for n in self.protected() {
-            if self.look("hub", DRPC, n, |drpc| message(drpc, "Available").contains(CANNOT_JOIN)) {
+            if self.look("hub", DRPC, n, |drpc| {
+                message(drpc, "Available").contains(CANNOT_JOIN)
+            }) {
                 self.disable(n).await?;
             }
         }

@@ -45,7 +45,12 @@ fn each_gap_makes_protected_false_and_holds_a_relocation() {
     type Fault = fn(&mut DrpcEnv);
     let faults: [(Fault, &str); 10] = [
         (
-            |env| env.reports("west", [RECOVERABLE, "False", "StandbyIncomplete", "no CRD"]),
+            |env| {
+                env.reports(
+                    "west",
+                    [RECOVERABLE, "False", "StandbyIncomplete", "no CRD"],
+                )
+            },
             "no CRD",
         ),
         (

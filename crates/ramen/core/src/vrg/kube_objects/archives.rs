@@ -17,7 +17,12 @@ fn groups(workflow: &Workflow) -> impl Iterator<Item = &Group> {
 impl Observed {
     /// The last capture of a running primary, if this cluster has made it under the present spec.
     pub fn capture_to_check(&self) -> Option<&Capture> {
-        let made_by = &self.added.kube_object_protection.as_ref()?.progress.captured_plan;
+        let made_by = &self
+            .added
+            .kube_object_protection
+            .as_ref()?
+            .progress
+            .captured_plan;
         let is_current = *made_by == self.plan_digest(self.valid_plan()?);
         last_capture(&self.added).filter(|_| is_current && self.is_home() && !self.is_deleted())
     }
@@ -42,7 +47,8 @@ impl Observed {
     /// Whether its captures take only the objects of some labels or kinds.
     pub(in crate::vrg) fn filters_captures(&self) -> bool {
         let filters = |it: &Group| it.selector.is_some() || !it.included.is_empty();
-        self.valid_plan().is_some_and(|plan| groups(&plan.backup).all(filters))
+        self.valid_plan()
+            .is_some_and(|plan| groups(&plan.backup).all(filters))
     }
 
     fn valid_plan(&self) -> Option<&Plan> {

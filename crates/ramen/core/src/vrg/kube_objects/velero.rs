@@ -424,7 +424,12 @@ pub(super) fn warnings(o: &Observed, restore: &Value, group: &Group) -> Option<S
     };
     let mut all = errors::warnings(results, &group.namespaces);
     // These differ between any two clusters.
-    let expected = ["kube-root-ca.crt", "openshift-service-ca.crt", "Pod \"", "Pod:"];
+    let expected = [
+        "kube-root-ca.crt",
+        "openshift-service-ca.crt",
+        "Pod \"",
+        "Pod:",
+    ];
     all.retain(|warning| !expected.iter().any(|object| warning.contains(object)));
     (!all.is_empty()).then(|| format!("{subject} reports: {}", errors::quote_all(&all)))
 }

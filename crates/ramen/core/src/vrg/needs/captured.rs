@@ -39,7 +39,8 @@ impl Captured {
     /// Takes an object of a resource such as `deployments.apps`.
     pub fn add(&mut self, resource: &str, object: &Value) {
         let (version, kind) = (text(&object["apiVersion"]), text(&object["kind"]));
-        self.objects.insert(ObjectRef::new(kind, namespace(object), name(object)));
+        self.objects
+            .insert(ObjectRef::new(kind, namespace(object), name(object)));
         self.releases.add(object);
         if let Some((plural, group)) = resource.split_once('.')
             && group.contains('.')
@@ -89,7 +90,8 @@ impl Captured {
     /// The cluster-scoped objects that it names and does not contain.
     pub fn of_cluster(&self) -> Vec<Reference> {
         let all = self.outside().0.into_keys();
-        all.filter(|it| super::OF_CLUSTER.contains(&it.kind)).collect()
+        all.filter(|it| super::OF_CLUSTER.contains(&it.kind))
+            .collect()
     }
 
     /// Drops a reference that is dangling on the primary too, unless a pod could not start without it.
@@ -98,12 +100,14 @@ impl Captured {
     }
 
     fn has(&self, kind: &str, namespace: &str, name: &str) -> bool {
-        self.objects.contains(&ObjectRef::new(kind, namespace, name))
+        self.objects
+            .contains(&ObjectRef::new(kind, namespace, name))
     }
 }
 
 /// A workload stands for the ReplicaSets, Jobs and pods that it controls.
 fn starts_by_itself(object: &Value) -> bool {
-    let is_derived = controller(object).is_some_and(|it| WORKLOAD_VERSIONS.contains(&it.api_version));
+    let is_derived =
+        controller(object).is_some_and(|it| WORKLOAD_VERSIONS.contains(&it.api_version));
     !(is_derived || has_finished(object) || once::must_not_repeat(object))
 }

@@ -60,12 +60,19 @@ struct Finding {
 
 impl Finding {
     fn warning(problem: Problem) -> Self {
-        Self { problem, is_certain: false }
+        Self {
+            problem,
+            is_certain: false,
+        }
     }
 
     fn of_need(need: &str, problem: Problem, is_certain: bool) -> Self {
-        let advice = format!("To go without it, add \"{need}\" to the DRPC's annotation {IGNORE_NEEDS}");
-        Self { problem: problem.advise(advice), is_certain }
+        let advice =
+            format!("To go without it, add \"{need}\" to the DRPC's annotation {IGNORE_NEEDS}");
+        Self {
+            problem: problem.advise(advice),
+            is_certain,
+        }
     }
 }
 
@@ -85,7 +92,9 @@ impl Observed {
     /// What the hub asks a secondary to check its cluster for.
     pub fn asked_needs(&self) -> Option<Needs> {
         let asked = annotation(&self.vrg.metadata, NEEDS);
-        serde_json::from_str(asked).ok().filter(|_| self.is_standby())
+        serde_json::from_str(asked)
+            .ok()
+            .filter(|_| self.is_standby())
     }
 
     fn leaves_out(&self, claim: &Pvc) -> bool {
@@ -117,7 +126,10 @@ pub(super) fn run(pass: &mut Pass) {
         if all.is_empty() {
             reason = "CheckFailed";
         }
-        all.push(Finding::warning(Problem::new("Cannot check what the application needs", why.clone())));
+        all.push(Finding::warning(Problem::new(
+            "Cannot check what the application needs",
+            why.clone(),
+        )));
     }
     // No watch reports that these are fixed.
     if o.needs.error.is_some() || (o.is_standby() && !all.is_empty()) {
@@ -147,19 +159,27 @@ fn of_cluster(o: &Observed, captured: &Captured) -> Option<Needs> {
         }
     }
     let apis = captured.apis().filter(|api| !o.ignores(&api.resource()));
-    let needs = Needs { apis: apis.cloned().collect(), objects };
+    let needs = Needs {
+        apis: apis.cloned().collect(),
+        objects,
+    };
     (needs != Needs::default()).then_some(needs)
 }
 
 fn lacking(o: &Observed) -> Vec<Finding> {
-    let [source, target] = [PRIMARY_CLUSTER, DESTINATION].map(|key| annotation(&o.vrg.metadata, key));
+    let [source, target] =
+        [PRIMARY_CLUSTER, DESTINATION].map(|key| annotation(&o.vrg.metadata, key));
     // A Recipe may install it in a hook, skip it or tolerate the error.
     let restores_all = o.recipe_ref().is_none();
     // GitOps deploys after the restore, and may bring a class along.
     let is_discovered = !o.vrg.spec.protected_namespaces.is_empty();
     let mut all = Vec::new();
     for api in &o.needs.unserved {
-        all.push(Finding::of_need(&api.resource(), problems::unserved(target, api), restores_all));
+        all.push(Finding::of_need(
+            &api.resource(),
+            problems::unserved(target, api),
+            restores_all,
+        ));
     }
     for object in o.asked_needs().unwrap_or_default().objects {
         if let Some(absent) = reference(&object).filter(|it| o.needs.absent.contains(it)) {
@@ -175,11 +195,14 @@ fn lacking(o: &Observed) -> Vec<Finding> {
 fn terminating(o: &Observed) -> Option<Problem> {
     let members = Vec::from_iter(o.members());
     let first = *members.first()?;
-    members.iter().all(|it| is_deleted(it) && !o.holds(it)).then(|| {
-        let fact = format!("PVC {} is not protected", words::list_by(&members, path));
-        Problem::new(fact, "it is being deleted")
-            .run(o.kubectl(&format!("-n {} describe pvc", shell(namespace(first)))))
-    })
+    members
+        .iter()
+        .all(|it| is_deleted(it) && !o.holds(it))
+        .then(|| {
+            let fact = format!("PVC {} is not protected", words::list_by(&members, path));
+            Problem::new(fact, "it is being deleted")
+                .run(o.kubectl(&format!("-n {} describe pvc", shell(namespace(first)))))
+        })
 }
 
 fn left_out(o: &Observed) -> Vec<Finding> {
@@ -196,24 +219,42 @@ fn left_out(o: &Observed) -> Vec<Finding> {
     for (it, (need, users)) in named.0 {
         let (counts, advice) = if it.kind == PERSISTENT_VOLUME_CLAIM {
             let claim = find(&o.claims, &it.namespace, &it.name);
-            (claim.is_some_and(|claim| o.leaves_out(claim)), "Give it the labels that select PVCs")
+            (
+                claim.is_some_and(|claim| o.leaves_out(claim)),
+                "Give it the labels that select PVCs",
+            )
         } else {
             // What a complete capture lacks, the primary lacks too.
             let matters = is_filtered || need == Need::Start;
-            (matters && !it.namespace.is_empty(), "Check that it exists, and that kubeObjectSelector or the Recipe includes it")
+            (
+                matters && !it.namespace.is_empty(),
+                "Check that it exists, and that kubeObjectSelector or the Recipe includes it",
+            )
         };
         if counts {
             let cause = format!("it is needed by {}", words::list(&Vec::from_iter(users)));
-            let list = format!("-n {} get {} --show-labels", shell(&it.namespace), it.kind.plural);
+            let list = format!(
+                "-n {} get {} --show-labels",
+                shell(&it.namespace),
+                it.kind.plural
+            );
             let problem = Problem::new(format!("{it} is not protected"), cause);
             // The standby may have its own copy of anything but written data.
-            report(it.to_string(), problem.advise(advice).run(o.kubectl(&list)), written.contains(&it));
+            report(
+                it.to_string(),
+                problem.advise(advice).run(o.kubectl(&list)),
+                written.contains(&it),
+            );
         }
     }
     if let Some(captured) = captured.filter(|_| is_filtered) {
         let here = annotation(&o.vrg.metadata, DESTINATION);
         for release in captured.releases.unrecorded() {
-            report(format!("Helm release {release}"), problems::unrecorded(here, &release), false);
+            report(
+                format!("Helm release {release}"),
+                problems::unrecorded(here, &release),
+                false,
+            );
         }
     }
     all

@@ -23,19 +23,37 @@ fn a_capture_needs_what_it_would_start_with_and_does_not_contain() {
     let routed = json!({"spec": {"ingressClassName": "nginx"}});
     let mut captured = Captured::default();
     for (resource, object) in [
-        ("statefulsets.apps", object("apps/v1", "StatefulSet", "db", set)),
-        ("deployments.apps", object("apps/v1", "Deployment", "web", using("inside"))),
-        ("replicasets.apps", object("apps/v1", "ReplicaSet", "web-1", old)),
+        (
+            "statefulsets.apps",
+            object("apps/v1", "StatefulSet", "db", set),
+        ),
+        (
+            "deployments.apps",
+            object("apps/v1", "Deployment", "web", using("inside")),
+        ),
+        (
+            "replicasets.apps",
+            object("apps/v1", "ReplicaSet", "web-1", old),
+        ),
         ("jobs.batch", object("batch/v1", "Job", "migrate", done)),
         ("secrets", object("v1", "Secret", "inside", json!({}))),
-        ("ingresses.networking.k8s.io", object("networking.k8s.io/v1", "Ingress", "web", routed)),
-        ("monitors.example.com", object("example.com/v2", "Monitor", "web", json!({}))),
+        (
+            "ingresses.networking.k8s.io",
+            object("networking.k8s.io/v1", "Ingress", "web", routed),
+        ),
+        (
+            "monitors.example.com",
+            object("example.com/v2", "Monitor", "web", json!({})),
+        ),
     ] {
         captured.add(resource, &object);
     }
     let names = Vec::from_iter(captured.outside().0.into_keys().map(|it| it.name));
     assert_eq!(names, ["nginx", "data-db-0", "outside"]);
-    assert_eq!(Vec::from_iter(captured.apis().map(Api::resource)), ["monitors.example.com"]);
+    assert_eq!(
+        Vec::from_iter(captured.apis().map(Api::resource)),
+        ["monitors.example.com"]
+    );
     let class = captured.of_cluster().remove(0);
     captured.note_absent(&class);
     assert!(captured.of_cluster().is_empty());
@@ -47,21 +65,36 @@ fn a_pvc_is_named_if_it_is_mounted_beside_a_selected_one_or_all_are_terminating(
     let vrg = json!({"metadata": {"namespace": "shop", "name": "shop"}, "spec": spec});
     let mut o = Observed::new(typed(vrg), "ramen-system", Default::default());
     let claim = |name: &str, metadata: Value| -> Pvc {
-        typed(object("v1", "PersistentVolumeClaim", name, json!({"metadata": metadata})))
+        typed(object(
+            "v1",
+            "PersistentVolumeClaim",
+            name,
+            json!({"metadata": metadata}),
+        ))
     };
     let pod = |claims: [&str; 2]| -> Pod {
         let volumes = claims.map(|name| json!({"persistentVolumeClaim": {"claimName": name}}));
-        typed(object("v1", "Pod", "p", json!({"spec": {"volumes": volumes}})))
+        typed(object(
+            "v1",
+            "Pod",
+            "p",
+            json!({"spec": {"volumes": volumes}}),
+        ))
     };
     o.claims = vec![
         claim("data", json!({"labels": {"app": "shop"}})),
         claim("uploads", json!({})),
-        claim("of-sibling", json!({"finalizers": [finalizers::PVC], "labels": {"app": "other"}})),
+        claim(
+            "of-sibling",
+            json!({"finalizers": [finalizers::PVC], "labels": {"app": "other"}}),
+        ),
     ];
     o.needs.pods = vec![pod(["data", "of-sibling"]), pod(["of-sibling", "uploads"])];
     assert!(left_out(&o).is_empty() && terminating(&o).is_none());
     o.needs.pods.push(pod(["data", "uploads"]));
-    assert!(matches!(&left_out(&o)[..], [one] if one.is_certain && one.problem.fact.contains("shop/uploads")));
+    assert!(
+        matches!(&left_out(&o)[..], [one] if one.is_certain && one.problem.fact.contains("shop/uploads"))
+    );
     o.needs.pods[2].spec.restart_policy = "Never".into();
     assert!(matches!(&left_out(&o)[..], [one] if !one.is_certain));
 

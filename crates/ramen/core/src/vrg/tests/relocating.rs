@@ -15,7 +15,11 @@ fn stateful_set() -> relocation::StatefulSet {
 
 #[test]
 fn the_pvcs_of_a_stateful_set_are_marked_before_it_is_stopped() {
-    for (name, marks) in [("data-db-7", true), ("data-db-x", false), ("data-db-2-0", false)] {
+    for (name, marks) in [
+        ("data-db-7", true),
+        ("data-db-x", false),
+        ("data-db-2-0", false),
+    ] {
         let mut o = member(Role::Primary, None);
         o.vrg.spec.prepare_for_final_sync = true;
         o.stateful_sets = Some(vec![stateful_set()]);
@@ -43,13 +47,21 @@ fn a_pvc_is_deleted_only_where_that_is_safe() {
     assert!(deletes(|_| {}));
     let obstacles: [fn(&mut Observed); 8] = [
         |o| o.vrg.spec.s3_profiles = vec![NO_S3.into()],
-        |o| edit(&mut o.claims[0], |it| it["metadata"]["finalizers"] = json!([finalizers::VOLSYNC_PVC])),
+        |o| {
+            edit(&mut o.claims[0], |it| {
+                it["metadata"]["finalizers"] = json!([finalizers::VOLSYNC_PVC])
+            })
+        },
         |o| o.stateful_sets = None,
         |o| o.stateful_sets = Some(vec![stateful_set()]),
         |o| o.pods.push(pod(&["data-db-0"])),
         |o| o.vrg.spec.action = Some(Action::Failover),
         |o| o.volumes[0]["spec"]["persistentVolumeReclaimPolicy"] = json!("Delete"),
-        |o| edit(&mut o.claims[0], |it| it["metadata"]["annotations"] = json!({})),
+        |o| {
+            edit(&mut o.claims[0], |it| {
+                it["metadata"]["annotations"] = json!({})
+            })
+        },
     ];
     assert_eq!(obstacles.map(deletes), [false; 8]);
 }
@@ -57,7 +69,9 @@ fn a_pvc_is_deleted_only_where_that_is_safe() {
 #[test]
 fn a_pod_that_stops_with_a_member_is_no_bystander() {
     let mut claims = member(Role::Primary, None).claims;
-    claims.push(typed(json!({"metadata": {"namespace": "ns", "name": "cache"}})));
+    claims.push(typed(
+        json!({"metadata": {"namespace": "ns", "name": "cache"}}),
+    ));
     let count = |used: &[&str]| relocation::bystanders(GROUP, &claims, &[pod(used)]).len();
     assert_eq!(count(&["cache"]), 1);
     assert_eq!(count(&["cache", "data"]), 0);

@@ -10,7 +10,8 @@ use super::record::{Id, JOBS};
 
 /// Whether an object that has left the backup is a Job, was replaced by a later version, or was removed by its controller.
 pub(super) fn is_routine(seen: &Observed, id: &Id) -> bool {
-    id.resource == JOBS || ((has_successor(seen, id) || is_derived(seen, id)) && !is_named(seen, id))
+    id.resource == JOBS
+        || ((has_successor(seen, id) || is_derived(seen, id)) && !is_named(seen, id))
 }
 
 /// Whether it is a custom resource that its controller would recreate. A generated Secret would get another password, and
@@ -61,7 +62,9 @@ fn succeeds(new: &str, old: &str) -> bool {
 
 /// The release and the revision in the name of one of Helm's records.
 fn helm_revision(name: &str) -> Option<(&str, u64)> {
-    let (release, revision) = name.strip_prefix("sh.helm.release.v1.")?.rsplit_once(".v")?;
+    let (release, revision) = name
+        .strip_prefix("sh.helm.release.v1.")?
+        .rsplit_once(".v")?;
     Some((release, revision.parse().ok()?))
 }
 

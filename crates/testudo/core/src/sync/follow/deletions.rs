@@ -104,7 +104,9 @@ fn objection(seen: &Observed, emptied: &BTreeSet<&str>, id: &Id) -> Option<&'sta
 
 pub(super) fn deletable(seen: &Observed) -> Vec<Id> {
     let (mut all, emptied) = (stale(seen), emptied(seen));
-    all.retain(|id| (seen.deletes || is_routine(seen, id)) && objection(seen, &emptied, id).is_none());
+    all.retain(|id| {
+        (seen.deletes || is_routine(seen, id)) && objection(seen, &emptied, id).is_none()
+    });
     all
 }
 

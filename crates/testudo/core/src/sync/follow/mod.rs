@@ -110,7 +110,8 @@ impl Observed {
 
     /// Whether anything could be deleted.
     pub fn may_delete(&self) -> bool {
-        self.deletes || (self.record.gone(&self.contents).iter()).any(|id| churn::is_routine(self, id))
+        self.deletes
+            || (self.record.gone(&self.contents).iter()).any(|id| churn::is_routine(self, id))
     }
 
     /// The objects that are deleted on the standby if the source has none of their names.

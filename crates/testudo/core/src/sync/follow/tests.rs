@@ -168,7 +168,11 @@ fn routine_deletions_follow_without_opt_in_and_are_never_named() {
         for created in [true, false] {
             let mut pair = Pair::new();
             pair.seen.deletes = false;
-            pair.add(web, "Deployment", json!({"spec": {"uses": ["env-b2b2b2b2b2"]}}));
+            pair.add(
+                web,
+                "Deployment",
+                json!({"spec": {"uses": ["env-b2b2b2b2b2"]}}),
+            );
             pair.add(helm, "Secret", json!({}));
             pair.add("configmaps/shop/env-g4b6d7f8h9", "ConfigMap", json!({}));
             pair.add(gone, "Any", json!({"spec": {"suspend": true}}));
@@ -183,7 +187,11 @@ fn routine_deletions_follow_without_opt_in_and_are_never_named() {
             pair.source.remove(&id(gone));
             let decision = pair.sync();
             assert_eq!(decision.differences.is_empty(), routine, "{gone}");
-            assert_eq!(decision.steps.len(), usize::from(routine && created), "{gone}");
+            assert_eq!(
+                decision.steps.len(),
+                usize::from(routine && created),
+                "{gone}"
+            );
         }
     }
 }
@@ -312,7 +320,10 @@ fn what_velero_cannot_update_is_named_until_it_is_recreated() {
     pair.restore();
     let app = id("serviceaccounts/shop/app");
     let patch = json!({"metadata": {"annotations": {"role": "new"}, "resourceVersion": null}, "imagePullSecrets": []});
-    assert_eq!(decide(&pair.seen).steps, [(app.clone(), Step::Patch(patch))]);
+    assert_eq!(
+        decide(&pair.seen).steps,
+        [(app.clone(), Step::Patch(patch))]
+    );
     let forbidden = Cause::new(CauseKind::Forbidden, "403");
     pair.seen.refused.insert(app, forbidden);
     for _ in 0..2 {

@@ -30,16 +30,29 @@ impl AnySync {
 
     /// Whether a backup may still read the clones on a cluster.
     pub fn uses_snapshots_on(&self, cluster: &str) -> bool {
-        let backs_up = self.status.run.as_ref().filter(|run| run.restore_name.is_none());
-        self.metadata.deletion_timestamp.is_none() && backs_up.is_some_and(|run| run.source_cluster == cluster)
+        let backs_up = self
+            .status
+            .run
+            .as_ref()
+            .filter(|run| run.restore_name.is_none());
+        self.metadata.deletion_timestamp.is_none()
+            && backs_up.is_some_and(|run| run.source_cluster == cluster)
     }
 
     /// Sets or removes the condition `SnapshotsLeft`. Returns the events.
     pub fn report_snapshots(&mut self, left: Option<(&str, Cause)>, now: Timestamp) -> Vec<Note> {
         let message = left.map(|(cluster, why)| {
-            Problem::new(format!("Snapshots and clones are left on cluster {cluster}"), why).to_string()
+            Problem::new(
+                format!("Snapshots and clones are left on cluster {cluster}"),
+                why,
+            )
+            .to_string()
         });
-        let mut report = Report::new(&mut self.status.conditions, &self.metadata, meta::time(now).0);
+        let mut report = Report::new(
+            &mut self.status.conditions,
+            &self.metadata,
+            meta::time(now).0,
+        );
         report.warn(SNAPSHOTS_LEFT, message);
         report.notes
     }
@@ -58,7 +71,10 @@ fn foreign_volume(clone: &Value) -> Option<&str> {
 
 /// What to delete now. A snapshot that is deleted before its pending clone stays until its controller's next resync.
 pub fn deletions(left: &[(Kind, Value)]) -> Vec<&(Kind, Value)> {
-    let has_clone = |of: &Value| left.iter().any(|(kind, it)| *kind == CLAIM && path(it) == path(of));
+    let has_clone = |of: &Value| {
+        left.iter()
+            .any(|(kind, it)| *kind == CLAIM && path(it) == path(of))
+    };
     (left.iter())
         .filter(|(kind, it)| !(is_deleted(it) || (*kind == SNAPSHOT && has_clone(it))))
         .filter(|(_, it)| foreign_volume(it).is_none())

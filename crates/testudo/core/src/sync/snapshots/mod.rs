@@ -45,7 +45,8 @@ impl Pass<'_> {
     /// Whether a run needs clones, and has not requested its backup yet.
     pub(super) fn awaits_clones(&self, run: &Run) -> bool {
         let action = (self.observed.backup.as_ref()).and_then(|it| it.spec.action.as_ref());
-        self.observed.takes_snapshots(run) && action.is_none_or(|it| it.request_at < run.backup_time)
+        self.observed.takes_snapshots(run)
+            && action.is_none_or(|it| it.request_at < run.backup_time)
     }
 
     /// Returns whether the pods of all clones run.
@@ -74,7 +75,8 @@ impl Pass<'_> {
         }
         self.out.create.clear();
         // The object is about to be deleted. Its events stay.
-        let events = (awaited.object.as_ref()).map(|it| words::kubectl(cluster, &it.namespace, "get events"));
+        let events = (awaited.object.as_ref())
+            .map(|it| words::kubectl(cluster, &it.namespace, "get events"));
         let problem = Problem::new(fact, awaited)
             .advise("The timeout is backup.unknownMaxWait of the OperatorRuntimeConfig")
             .run(events.unwrap_or_default());
@@ -90,7 +92,10 @@ impl Pass<'_> {
             check_binding(clone)?;
         }
         let selection = source.select(instance, &run.source_cluster)?;
-        let manifests = Manifests { sync: &self.observed.sync, run };
+        let manifests = Manifests {
+            sync: &self.observed.sync,
+            run,
+        };
         let cause = |kind: &str, it: &dyn Object, state: &str| {
             let object = ObjectRef::new(kind, namespace(it), name(it));
             Cause::of(object.on(&run.source_cluster), state)
@@ -126,9 +131,14 @@ impl Pass<'_> {
             }
         }
         for (original, taken) in selection.assign(&mounted) {
-            missing.push((POD, manifests.pod(original, &taken, &source.affinities(original, &taken))));
+            missing.push((
+                POD,
+                manifests.pod(original, &taken, &source.affinities(original, &taken)),
+            ));
         }
-        let first = missing.first().map(|(kind, it)| cause(kind.kind, it, "does not exist"));
+        let first = missing
+            .first()
+            .map(|(kind, it)| cause(kind.kind, it, "does not exist"));
         self.out.create = missing;
         Ok(awaited.or(first))
     }

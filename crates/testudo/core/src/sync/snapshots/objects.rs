@@ -93,7 +93,11 @@ impl Manifests<'_> {
     }
 
     fn name(&self, prefix: &str, claim: &str) -> String {
-        format!("{prefix}{:x}-{}", self.run.backup_time.0.as_second(), names::label(claim))
+        format!(
+            "{prefix}{:x}-{}",
+            self.run.backup_time.0.as_second(),
+            names::label(claim)
+        )
     }
 
     fn clone_name(&self, claim: &str) -> String {
@@ -123,14 +127,27 @@ impl Manifests<'_> {
     }
 
     /// The pod that mounts the clones of an original's PVCs, on a node that has all of these `affinities`.
-    pub fn pod(&self, original: &Value, taken: &Taken, affinities: &[Vec<NodeSelectorTerm>]) -> Value {
+    pub fn pod(
+        &self,
+        original: &Value,
+        taken: &Taken,
+        affinities: &[Vec<NodeSelectorTerm>],
+    ) -> Value {
         let mut copied = taken.clone();
         copied.retain(|volume, _| !excludes(original, volume));
         let cloned = Vec::from_iter(copied.values().map(|claim| self.clone_name(claim)));
         let volumes = Vec::from_iter(copied.keys().copied());
-        let mounted: Taken = volumes.iter().copied().zip(cloned.iter().map(String::as_str)).collect();
+        let mounted: Taken = volumes
+            .iter()
+            .copied()
+            .zip(cloned.iter().map(String::as_str))
+            .collect();
         // A template has no name.
-        let start = if name(original).is_empty() { last::IDLE_CLONE } else { "snapshot-" };
+        let start = if name(original).is_empty() {
+            last::IDLE_CLONE
+        } else {
+            "snapshot-"
+        };
         let own = self.name(start, copied.values().next().copied().unwrap_or_default());
         let (instance, config) = (&self.sync.instance, self.sync.trafficless.as_ref());
         let on_standby = source_pod::manifest(original, taken, &own, instance, config);
@@ -157,7 +174,9 @@ fn both(first: &Value, second: Value) -> Value {
     let mut all = Vec::new();
     for one in items(first) {
         for other in items(&second) {
-            let joined = |field: &str| Value::from_iter(items(&one[field]).chain(items(&other[field])).cloned());
+            let joined = |field: &str| {
+                Value::from_iter(items(&one[field]).chain(items(&other[field])).cloned())
+            };
             all.push(json!({"matchExpressions": joined("matchExpressions"), "matchFields": joined("matchFields")}));
         }
     }

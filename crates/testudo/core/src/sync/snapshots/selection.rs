@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use farshore_common::object::{
-    Object, WithJson, annotation, find, has_finished, label, name, namespace,
-    path, text, volumes_of,
+    Object, WithJson, annotation, find, has_finished, label, name, namespace, path, text,
+    volumes_of,
 };
 use farshore_common::projection::{Claim, Pod};
 use farshore_common::text::shell;
@@ -61,17 +61,22 @@ impl Source {
             ..Inventory::default()
         };
         let selected: BTreeSet<_> = inventory.selected(instance).into_iter().map(path).collect();
-        let is_protected = |claim: &&Claim| {
-            selected.contains(&path(claim)) && source_pod::holds_data(claim)
-        };
+        let is_protected =
+            |claim: &&Claim| selected.contains(&path(claim)) && source_pod::holds_data(claim);
         self.claims.iter().filter(is_protected).collect()
     }
 
     /// Refuses before any snapshot is taken.
-    pub(super) fn select(&self, instance: &DisasterInstance, cluster: &str) -> Result<Selection<'_>, Fault> {
+    pub(super) fn select(
+        &self,
+        instance: &DisasterInstance,
+        cluster: &str,
+    ) -> Result<Selection<'_>, Fault> {
         let is_own = |it: &dyn Object| selects(instance, it) && label(it, EXCLUDED) != "true";
         let running: Vec<Value> = (self.pods.iter())
-            .filter(|pod| is_own(pod) && !has_finished(pod) && label(pod, labels::TRAFFICLESS) != "true")
+            .filter(|pod| {
+                is_own(pod) && !has_finished(pod) && label(pod, labels::TRAFFICLESS) != "true"
+            })
             .map(WithJson::json)
             .collect();
         check_hooks(instance, &running)?;
@@ -80,8 +85,10 @@ impl Source {
             // For each use of the PVC, whether it is excluded.
             let uses = |pods: &[Value]| -> Vec<bool> {
                 let near = pods.iter().filter(|pod| namespace(pod) == namespace(claim));
-                near.flat_map(|pod| volumes_of(pod, name(claim)).map(move |volume| excludes(pod, volume)))
-                    .collect()
+                near.flat_map(|pod| {
+                    volumes_of(pod, name(claim)).map(move |volume| excludes(pod, volume))
+                })
+                .collect()
             };
             let mut excluded = uses(&running);
             if excluded.is_empty() {
@@ -99,13 +106,23 @@ impl Source {
             }
             match self.snapshot_class(claim) {
                 Ok(class) => selection.copied.push((claim, class)),
-                Err(why) => refused.push(format!("PVC {} of StorageClass {:?} ({why})", path(claim), claim.class())),
+                Err(why) => refused.push(format!(
+                    "PVC {} of StorageClass {:?} ({why})",
+                    path(claim),
+                    claim.class()
+                )),
             }
         }
         if !refused.is_empty() {
-            let problem = Problem::new(format!("Cluster {cluster} cannot sync these PVCs from snapshots"), words::list(&refused))
-                .advise("Fix the cause, exclude the PVC, or turn spec.syncFromSnapshots off")
-                .run(format!("kubectl --context {} get storageclass,volumesnapshotclass", shell(cluster)));
+            let problem = Problem::new(
+                format!("Cluster {cluster} cannot sync these PVCs from snapshots"),
+                words::list(&refused),
+            )
+            .advise("Fix the cause, exclude the PVC, or turn spec.syncFromSnapshots off")
+            .run(format!(
+                "kubectl --context {} get storageclass,volumesnapshotclass",
+                shell(cluster)
+            ));
             return Err(Fault::new(SNAPSHOTS_NOT_SUPPORTED, problem.to_string()));
         }
         selection.originals = [running, idle].concat();
@@ -125,14 +142,22 @@ impl Source {
             let spec = &volume["spec"];
             spec["claimRef"].is_null()
                 && spec["storageClassName"] == claim.class()
-                && quantity::bytes(text(&spec["capacity"]["storage"])) >= quantity::bytes(claim.capacity())
+                && quantity::bytes(text(&spec["capacity"]["storage"]))
+                    >= quantity::bytes(claim.capacity())
         };
         if let Some(spare) = self.volumes.iter().find(would_bind) {
-            return Err(format!("its clone could bind PV {}, which no claimRef reserves", name(spare)));
+            return Err(format!(
+                "its clone could bind PV {}, which no claimRef reserves",
+                name(spare)
+            ));
         }
-        let deleting = self.snapshot_classes.iter().filter(|it| !snapshot::retains(it));
-        snapshot::class(deleting, driver)
-            .ok_or_else(|| format!("driver {driver} has no VolumeSnapshotClass with deletionPolicy Delete"))
+        let deleting = self
+            .snapshot_classes
+            .iter()
+            .filter(|it| !snapshot::retains(it));
+        snapshot::class(deleting, driver).ok_or_else(|| {
+            format!("driver {driver} has no VolumeSnapshotClass with deletionPolicy Delete")
+        })
     }
 
     /// Where the clones of these PVCs must bind. The scheduler does not know that a local snapshot stays on its node.

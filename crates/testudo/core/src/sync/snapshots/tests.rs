@@ -14,29 +14,41 @@ use crate::sync::source_pod::claims_of;
 use crate::typed;
 
 fn instance() -> DisasterInstance {
-    DisasterInstance::new("shop", typed(json!({"config": "c", "namespaces": ["shop"]})))
+    DisasterInstance::new(
+        "shop",
+        typed(json!({"config": "c", "namespaces": ["shop"]})),
+    )
 }
 
 /// Two pods that share the PVCs `data` and `cache`.
 fn source(annotations: Value) -> Source {
     let names = ["data", "cache"];
     let volumes = names.map(|it| json!({"name": it, "persistentVolumeClaim": {"claimName": it}}));
-    let pods = ["a", "b"].map(|it| json!({
-        "metadata": {"namespace": "shop", "name": it, "annotations": annotations},
-        "spec": {"containers": [{"name": "db"}], "volumes": volumes},
-    }));
-    let claims = names.map(|it| json!({
-        "metadata": {"namespace": "shop", "name": it},
-        "spec": {"storageClassName": "lvm", "volumeName": "pv"}, "status": {"phase": "Bound"},
-    }));
-    let term = json!({"matchExpressions": [{"key": "node", "operator": "In", "values": ["east-2"]}]});
+    let pods = ["a", "b"].map(|it| {
+        json!({
+            "metadata": {"namespace": "shop", "name": it, "annotations": annotations},
+            "spec": {"containers": [{"name": "db"}], "volumes": volumes},
+        })
+    });
+    let claims = names.map(|it| {
+        json!({
+            "metadata": {"namespace": "shop", "name": it},
+            "spec": {"storageClassName": "lvm", "volumeName": "pv"}, "status": {"phase": "Bound"},
+        })
+    });
+    let term =
+        json!({"matchExpressions": [{"key": "node", "operator": "In", "values": ["east-2"]}]});
     let volume = json!({"csi": {"driver": "lvm"}, "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}});
     Source {
         pods: serde_json::from_str(&json!(pods).to_string()).unwrap(),
         claims: typed(claims),
         volumes: vec![json!({"metadata": {"name": "pv"}, "spec": volume})],
-        storage_classes: vec![json!({"metadata": {"name": "lvm"}, "volumeBindingMode": "WaitForFirstConsumer"})],
-        snapshot_classes: vec![json!({"metadata": {"name": "lvm"}, "driver": "lvm", "deletionPolicy": "Delete"})],
+        storage_classes: vec![
+            json!({"metadata": {"name": "lvm"}, "volumeBindingMode": "WaitForFirstConsumer"}),
+        ],
+        snapshot_classes: vec![
+            json!({"metadata": {"name": "lvm"}, "driver": "lvm", "deletionPolicy": "Delete"}),
+        ],
         ..Source::default()
     }
 }
@@ -54,7 +66,10 @@ fn one_pod_mounts_only_clones_on_the_source_and_only_the_applications_pvcs_on_th
     }));
     let sync = DataSync::new("shop", typed(json!({"instance": "shop"}))).into();
     let (original, taken) = &assigned[0];
-    let manifests = Manifests { sync: &sync, run: &run };
+    let manifests = Manifests {
+        sync: &sync,
+        run: &run,
+    };
     let pod = manifests.pod(original, taken, &source.affinities(original, taken));
     let clone = prefix("shop") + "0-data";
     assert_eq!(Vec::from_iter(claims_of(&pod)), [("data", clone.as_str())]);
@@ -74,7 +89,10 @@ fn what_cannot_be_copied_or_cleaned_up_is_refused() {
         |it| it.snapshot_classes[0]["deletionPolicy"] = json!("Retain"),
         |it| it.snapshot_classes[0]["driver"] = json!("other"),
         |it| it.storage_classes.clear(),
-        |it| it.volumes.push(json!({"metadata": {"name": "spare"}, "spec": {"storageClassName": "lvm"}})),
+        |it| {
+            it.volumes
+                .push(json!({"metadata": {"name": "spare"}, "spec": {"storageClassName": "lvm"}}))
+        },
         |it| it.volumes[0]["spec"]["csi"] = Value::Null,
         |it| it.claims[0].spec.volume_mode = "Block".into(),
         |it| *it = source(json!({"pre.hook.backup.velero.io/command": "dump"})),
@@ -91,11 +109,17 @@ fn what_cannot_be_copied_or_cleaned_up_is_refused() {
 fn an_existing_pv_that_a_clone_has_bound_is_neither_copied_nor_deleted() {
     let clone = json!({"name": prefix("shop") + "0-data", "uid": "12345678-9"});
     for (name, is_own) in [("pvc-12345678-9", true), ("spare", false)] {
-        let left = [(CLAIM, json!({"metadata": clone, "spec": {"volumeName": name}}))];
+        let left = [(
+            CLAIM,
+            json!({"metadata": clone, "spec": {"volumeName": name}}),
+        )];
         let claim = typed(&left[0].1);
         assert_eq!(check_binding(&claim).is_ok(), is_own);
         assert_eq!(clean_up::deletions(&left).len(), usize::from(is_own));
-        assert_eq!(clean_up::stuck(&left, "east", Timestamp::UNIX_EPOCH).is_none(), is_own);
+        assert_eq!(
+            clean_up::stuck(&left, "east", Timestamp::UNIX_EPOCH).is_none(),
+            is_own
+        );
         let volume = json!({"metadata": {"name": name}, "spec": {"persistentVolumeReclaimPolicy": "Retain", "claimRef": clone}});
         assert_eq!(clean_up::is_retained_clone(&volume, "shop"), is_own);
         assert!(!clean_up::is_retained_clone(&volume, "other"));
@@ -104,8 +128,12 @@ fn an_existing_pv_that_a_clone_has_bound_is_neither_copied_nor_deleted() {
 
 #[test]
 fn the_label_alone_makes_no_pvc_a_clone() {
-    let claims = [prefix("shop") + "0-data", "rescued".to_owned()].map(|name| json!({"metadata": {"name": name}}));
-    assert_eq!(claims.map(|it| clean_up::is_own(CLAIM, &it, "shop")), [true, false]);
+    let claims = [prefix("shop") + "0-data", "rescued".to_owned()]
+        .map(|name| json!({"metadata": {"name": name}}));
+    assert_eq!(
+        claims.map(|it| clean_up::is_own(CLAIM, &it, "shop")),
+        [true, false]
+    );
 }
 
 #[test]

@@ -156,7 +156,8 @@ async fn a_restore_updates_leftovers_names_what_else_differs_and_repeats_no_job(
     }
     let jobs = user.objects("east", "Job", "shop");
     for (end, code) in [("succeeded", "0"), ("failed", "1")] {
-        let pod = json!({"restartPolicy": "Never", "containers": [{"name": "main", "image": "busybox"}]});
+        let pod =
+            json!({"restartPolicy": "Never", "containers": [{"name": "main", "image": "busybox"}]});
         let job = json!({
             "metadata": {"name": end, "labels": {"team": "shop"}, "annotations": {"lab.farshore.io/exit-code": code}},
             "spec": {"backoffLimit": 0, "template": {"spec": pod}},

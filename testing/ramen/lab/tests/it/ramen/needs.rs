@@ -27,7 +27,8 @@ value: 1000
 ";
 
 #[tokio::test(start_paused = true)]
-async fn what_is_left_out_or_lacking_is_named_and_holds_a_relocation_in_virtual_time() -> Result<()> {
+async fn what_is_left_out_or_lacking_is_named_and_holds_a_relocation_in_virtual_time() -> Result<()>
+{
     let user = registered_with(Options {
         transport: Transport::Ocm,
         velero: true,
@@ -55,7 +56,12 @@ async fn what_is_left_out_or_lacking_is_named_and_holds_a_relocation_in_virtual_
     hub[2]["spec"]["kubeObjectProtection"] = json!({"kubeObjectSelector": {"matchLabels": labels}});
     user.apply_each("hub", &hub).await?;
 
-    let named = ["shop/uploads", "ConfigMap shop/settings", "monitors.example.com", "PriorityClass gold"];
+    let named = [
+        "shop/uploads",
+        "ConfigMap shop/settings",
+        "monitors.example.com",
+        "PriorityClass gold",
+    ];
     user.hears(&app, "Protected", "False", &named).await?;
     for (site, reason) in [("east", "PartlyProtected"), ("west", "StandbyIncomplete")] {
         assert_eq!(said(&user.vrg(site, &app).await?, "Recoverable")[1], reason);
@@ -63,12 +69,19 @@ async fn what_is_left_out_or_lacking_is_named_and_holds_a_relocation_in_virtual_
     user.ask(&app, "Relocate", "west").await?;
     let drpc = user.hears(&app, "Available", "False", &named).await?;
     assert_eq!(drpc["status"]["primary"]["stage"], "Placed");
-    user.change(&app, json!({"action": null, "preferredCluster": "east"})).await?;
+    user.change(&app, json!({"action": null, "preferredCluster": "east"}))
+        .await?;
 
     user.apply_all("west", OF_CLUSTER).await?;
-    user.annotate(&app, "ramendr.openshift.io/ignore-needs", "PersistentVolumeClaim shop/uploads").await?;
+    user.annotate(
+        &app,
+        "ramendr.openshift.io/ignore-needs",
+        "PersistentVolumeClaim shop/uploads",
+    )
+    .await?;
     user.hears(&app, "Protected", "True", &[]).await?;
     // West may have a ConfigMap of its own.
-    user.hears(&app, "Recoverable", "Unknown", &named[1..2]).await?;
+    user.hears(&app, "Recoverable", "Unknown", &named[1..2])
+        .await?;
     Ok(())
 }

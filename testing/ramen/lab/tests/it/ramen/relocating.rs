@@ -15,7 +15,8 @@ async fn the_pvc_of_a_stateful_set_is_deleted_once_that_is_removed() -> Result<(
     // Its PVC `data-db-0` is also the first of this StatefulSet.
     let apps = [App::of("data-db", VOLUME)];
     let (app, labels) = (&apps[0], json!({"app": "db"}));
-    let claim = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
+    let claim =
+        json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
     let spec = json!({
         "replicas": 0, "serviceName": "db", "selector": {"matchLabels": labels},
         "template": {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "db", "image": "busybox"}]}},

@@ -20,7 +20,10 @@ async fn a_failover_follows_a_recreated_stateful_set_and_keeps_the_pvcs_that_it_
     let set = west("StatefulSet").get("db").await?;
     let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": set["metadata"]["uid"]});
     let claim = west("PersistentVolumeClaim")
-        .patch("data-db-0", json!({"metadata": {"ownerReferences": [owner]}}))
+        .patch(
+            "data-db-0",
+            json!({"metadata": {"ownerReferences": [owner]}}),
+        )
         .await?;
 
     east("StatefulSet").delete("db").await?;
@@ -34,7 +37,10 @@ async fn a_failover_follows_a_recreated_stateful_set_and_keeps_the_pvcs_that_it_
 
     assert_eq!(user.places("shop"), ["west"]);
     let set = west("StatefulSet").get("db").await?;
-    assert_eq!(set["spec"]["volumeClaimTemplates"][0]["spec"]["resources"], larger);
+    assert_eq!(
+        set["spec"]["volumeClaimTemplates"][0]["spec"]["resources"],
+        larger
+    );
     has(
         &west("PersistentVolumeClaim").get("data-db-0").await?["metadata"],
         json!({"uid": claim["metadata"]["uid"], "deletionTimestamp": null}),
@@ -47,8 +53,15 @@ async fn jobs_come_and_go_unreported_and_a_cron_job_resumes_after_its_last_run()
     let user = lab().await?;
     let pod = |image: &str| json!({"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": image}]}});
     let batch = |kind: &str, name: &str, spec: Value| json!({"apiVersion": "batch/v1", "kind": kind, "metadata": {"name": name}, "spec": spec});
-    let job = |name: &str, image: &str| batch("Job", name, json!({"suspend": true, "template": pod(image)}));
-    let schedule = json!({"schedule": "0 0 29 2 *", "jobTemplate": {"spec": {"template": pod("v1")}}});
+    let job = |name: &str, image: &str| {
+        batch(
+            "Job",
+            name,
+            json!({"suspend": true, "template": pod(image)}),
+        )
+    };
+    let schedule =
+        json!({"schedule": "0 0 29 2 *", "jobTemplate": {"spec": {"template": pod("v1")}}});
     let app = (App::new("shop").deployment("web"))
         .with(job("import", "v1"))
         .with(job("migrate", "v1"))
@@ -58,7 +71,8 @@ async fn jobs_come_and_go_unreported_and_a_cron_job_resumes_after_its_last_run()
     let west = |kind| user.objects("west", kind, "shop");
     for name in ["import", "migrate"] {
         east("Job").delete(name).await?;
-        user.until_object(east("Job"), name, &Value::is_null).await?;
+        user.until_object(east("Job"), name, &Value::is_null)
+            .await?;
     }
     east("Job").create(job("migrate", "v2")).await?;
     let last_run = format!("{:.0}", user.lab.clock.now());
@@ -70,10 +84,16 @@ async fn jobs_come_and_go_unreported_and_a_cron_job_resumes_after_its_last_run()
         .operate("shop", "failover", json!({"lossless": true}))
         .await?;
     let operation = json!({"status": status});
-    assert_eq!(text(&condition(&operation, "StandbyDiffers")["message"]), "");
+    assert_eq!(
+        text(&condition(&operation, "StandbyDiffers")["message"]),
+        ""
+    );
     assert!(west("Job").get("import").await?.is_null());
     let migrate = west("Job").get("migrate").await?;
-    assert_eq!(migrate["spec"]["template"]["spec"]["containers"][0]["image"], "v2");
+    assert_eq!(
+        migrate["spec"]["template"]["spec"]["containers"][0]["image"],
+        "v2"
+    );
     has(
         &west("CronJob").get("invoices").await?,
         json!({"spec": {"suspend": false}, "status": {"lastScheduleTime": last_run}}),

@@ -130,6 +130,9 @@ async fn a_database_that_a_rule_stops_gets_its_data_first_in_a_drill_and_is_name
         .await?;
     assert!(text(&status["message"]).contains("Database shop/pg"));
     let operation = json!({"status": status});
-    assert_eq!(condition(&operation, "WorkloadsNotStarted")["status"], "True");
+    assert_eq!(
+        condition(&operation, "WorkloadsNotStarted")["status"],
+        "True"
+    );
     Ok(())
 }

@@ -100,10 +100,22 @@ async fn helms_records_follow_a_selected_release_or_are_named() -> Result<()> {
         web["annotations"] = json!({"meta.helm.sh/release-name": "orders", "meta.helm.sh/release-namespace": namespace});
         for release in ["orders", "other"] {
             let fields = json!({"metadata": {"labels": {"owner": "helm", "name": release, "status": "deployed"}}});
-            app = app.with(object("v1", "Secret", &format!("sh.helm.release.v1.{release}.v1"), fields));
+            app = app.with(object(
+                "v1",
+                "Secret",
+                &format!("sh.helm.release.v1.{release}.v1"),
+                fields,
+            ));
         }
-        user.protect(&app, json!({"labelSelector": {"matchLabels": {key: "orders"}}})).await?;
-        let records = user.objects("west", "Secret", namespace).list("owner=helm").await?;
+        user.protect(
+            &app,
+            json!({"labelSelector": {"matchLabels": {key: "orders"}}}),
+        )
+        .await?;
+        let records = user
+            .objects("west", "Secret", namespace)
+            .list("owner=helm")
+            .await?;
         assert_eq!(records.len(), copied);
         assert_eq!(recoverable(&user, namespace).await?["reason"], reason);
     }

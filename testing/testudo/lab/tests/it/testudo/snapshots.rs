@@ -46,7 +46,11 @@ async fn stuck_with_clone(user: &User) -> Result<()> {
     let trigger = json!({"trigger": {"manual": "2030-01-01T00:00:00Z"}});
     user.change("DataSync", SYNC, trigger).await?;
     until("the pod of a clone", async || {
-        Ok(!user.objects("east", "Pod", "shop").list(OWN).await?.is_empty())
+        Ok(!user
+            .objects("east", "Pod", "shop")
+            .list(OWN)
+            .await?
+            .is_empty())
     })
     .await
 }
@@ -56,7 +60,9 @@ async fn local_retained_and_unused_volumes_arrive_as_they_were_at_their_snapshot
     let user = lab_with_snapshots().await?;
     for cluster in ["east", "west"] {
         let class = json!({"metadata": {"name": "kept"}, "provisioner": PROVISIONER, "reclaimPolicy": "Retain"});
-        user.objects(cluster, "StorageClass", "").create(class).await?;
+        user.objects(cluster, "StorageClass", "")
+            .create(class)
+            .await?;
     }
     let mut app = App::new("shop").deployment("web").claim("archive");
     app.manifest("PersistentVolumeClaim", "archive")["spec"]["storageClassName"] = json!("kept");
@@ -64,18 +70,28 @@ async fn local_retained_and_unused_volumes_arrive_as_they_were_at_their_snapshot
     local["spec"]["storageClassName"] = json!("lab-local");
     // The scheduler would choose the first node for the clone.
     let nodes = user.objects("east", "Node", "");
-    nodes.patch("east-1", json!({"spec": {"unschedulable": true}})).await?;
+    nodes
+        .patch("east-1", json!({"spec": {"unschedulable": true}}))
+        .await?;
     user.protect(&app, on()).await?;
     nothing_is_left(&user, 2).await?;
-    for volume in user.objects("east", "PersistentVolume", "").list("").await? {
-        let on_west = user.objects("west", "PersistentVolume", "").get(name_of(&volume)).await?;
+    for volume in user
+        .objects("east", "PersistentVolume", "")
+        .list("")
+        .await?
+    {
+        let on_west = user
+            .objects("west", "PersistentVolume", "")
+            .get(name_of(&volume))
+            .await?;
         assert!(on_west.is_null(), "{on_west}");
     }
 
     user.writing(false);
     let write = |path: &str| -> Result<()> {
         for claim in ["archive", "web"] {
-            user.volume("east", "shop", claim)?.write(path, "x", user.clock.now());
+            user.volume("east", "shop", claim)?
+                .write(path, "x", user.clock.now());
         }
         Ok(())
     };
@@ -87,13 +103,23 @@ async fn local_retained_and_unused_volumes_arrive_as_they_were_at_their_snapshot
     user.in_state("DataSync", SYNC, "Ready").await?;
     assert_eq!(user.files("west", "shop"), at_snapshot);
 
-    let drill = json!({"instanceName": "shop", "namespaceMapping": {"shop": "copy"}, "confirmed": true});
+    let drill =
+        json!({"instanceName": "shop", "namespaceMapping": {"shop": "copy"}, "confirmed": true});
     user.create("DisasterDrill", "friday", drill).await?;
-    user.in_state("DisasterDrill", "friday", "Completed").await?;
-    assert_eq!(user.files("west", "copy")["archive"], at_snapshot["archive"]);
+    user.in_state("DisasterDrill", "friday", "Completed")
+        .await?;
+    assert_eq!(
+        user.files("west", "copy")["archive"],
+        at_snapshot["archive"]
+    );
 
-    let status = user.operate("shop", "failover", json!({"lossless": true})).await?;
-    assert_eq!(condition(&json!({"status": status}), "Lossless")["status"], "True");
+    let status = user
+        .operate("shop", "failover", json!({"lossless": true}))
+        .await?;
+    assert_eq!(
+        condition(&json!({"status": status}), "Lossless")["status"],
+        "True"
+    );
     nothing_is_left(&user, 2).await
 }
 
@@ -114,7 +140,8 @@ async fn nothing_is_left_after_crashes_a_timeout_or_unprotecting_in_virtual_time
     let user = lab_with_snapshots().await?;
     let mut spec = on();
     spec["labelSelector"] = json!({"matchLabels": {"app": "web"}});
-    user.protect(&App::new("shop").deployment("web"), spec).await?;
+    user.protect(&App::new("shop").deployment("web"), spec)
+        .await?;
     user.testudo.kill_at_each_write(true);
     assert_eq!(user.sync("DataSync", SYNC).await?["state"], "Ready");
     nothing_is_left(&user, 1).await?;
@@ -140,10 +167,13 @@ async fn the_snapshots_of_a_lost_source_are_reported_and_deleted_when_it_returns
     nothing_is_left(&user, 2).await?;
     stuck_with_clone(&user).await?;
     user.fault("east down").await?;
-    user.operate("shop", "failover", json!({"force": true})).await?;
-    let reported = |status: &Value| items(&status["conditions"]).any(|c| c["type"] == "SnapshotsLeft");
+    user.operate("shop", "failover", json!({"force": true}))
+        .await?;
+    let reported =
+        |status: &Value| items(&status["conditions"]).any(|c| c["type"] == "SnapshotsLeft");
     user.until("DataSync", SYNC, reported).await?;
     user.fault("east up").await?;
-    user.until("DataSync", SYNC, |status| !reported(status)).await?;
+    user.until("DataSync", SYNC, |status| !reported(status))
+        .await?;
     nothing_is_left(&user, 2).await
 }
