@@ -10,7 +10,8 @@ crate::kinds! {
     SNAPSHOT_CLASS = "snapshot.storage.k8s.io/v1" "VolumeSnapshotClass" "volumesnapshotclasses";
 }
 
-const DEFAULT_CLASS: &str = "snapshot.storage.kubernetes.io/is-default-class";
+/// The annotation of a driver's default VolumeSnapshotClass.
+pub const DEFAULT_CLASS: &str = "snapshot.storage.kubernetes.io/is-default-class";
 
 /// Whether a VolumeSnapshotClass keeps the data of deleted snapshots, as those for backups often do.
 pub fn retains(class: &Value) -> bool {

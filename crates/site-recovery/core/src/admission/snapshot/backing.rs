@@ -3,6 +3,7 @@
 use std::fmt;
 
 use farshore_common::object::{name, phase, text};
+use farshore_common::snapshot::DEFAULT_CLASS;
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_site_recovery_api::drbd::{DiskState, Role};
 use farshore_site_recovery_api::{DRBDResource, names};
@@ -10,7 +11,6 @@ use serde_json::Value;
 
 use crate::drbd::{is_promoted, volume_lost};
 use crate::protection::disks::unprotected_volumes;
-use crate::test_failover::snapshots::DEFAULT_CLASS;
 use crate::vm::{self, Source};
 
 /// What the answers depend on.
