@@ -44,7 +44,8 @@ rules:
   - apiGroups: [""]
     resources: ["persistentvolumeclaims"]
     verbs: ["list", "patch"]
-  # Only for spec.syncFromSnapshots: snapshots and their clones. A clone's PV is patched if its class would retain it.
+  # For spec.syncFromSnapshots: snapshots and their clones. A clone's PV is patched if its class would retain it.
+  # A restore of a recovery point also deletes the PVCs that were created after it.
   - apiGroups: ["snapshot.storage.k8s.io"]
     resources: ["volumesnapshots"]
     verbs: ["list", "create", "delete"]
@@ -90,6 +91,10 @@ rules:
   - apiGroups: [""]
     resources: ["serviceaccounts"]
     verbs: ["patch"]
+  # Isolates the drill of a recovery point.
+  - apiGroups: ["networking.k8s.io"]
+    resources: ["networkpolicies"]
+    verbs: ["create"]
   # What could start a stopped workload again.
   - apiGroups: ["autoscaling"]
     resources: ["horizontalpodautoscalers"]

@@ -26,6 +26,7 @@ pub mod names;
 pub mod operation;
 pub mod operation_settings;
 mod operation_type;
+pub mod points;
 pub mod policy;
 mod reference;
 pub mod restore_policy;

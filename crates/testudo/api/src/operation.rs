@@ -46,6 +46,7 @@ use super::restore_policy::RestorePolicy;
 ))]
 pub struct DisasterOperationSpec {
     /// The operation to run.
+    #[serde(deserialize_with = "crate::operation_type::read")]
     pub operation_type: OperationType,
     /// The instance, in the same namespace.
     #[schemars(length(min = 1, max = 253))]
@@ -339,6 +340,13 @@ pub struct DisasterOperationStatus {
     /// `Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `Lossless`, `VolumesLeftBehind`, `MixedRecoveryPoints`, `WorkloadsNotStarted` and `StandbyDiffers`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
+}
+
+impl DisasterOperationStatus {
+    /// Whether it has the steps of a drill or of a restore.
+    pub fn restores_backups(&self) -> bool {
+        self.steps.iter().any(|step| step.name == StepName::RestoreData)
+    }
 }
 
 /// The switch in the spec of a failover: a planned one is lossless, and an unplanned one forced.

@@ -18,6 +18,8 @@ pub mod condition {
     pub const VOLUMES_SKIPPED: &str = "VolumesSkipped";
     /// Names the PVCs that may hold files which the backup does not have.
     pub const STALE_FILES: &str = "StaleFiles";
+    /// Names the objects from after a restored recovery point that could not be deleted.
+    pub const LATER_OBJECTS: &str = "LaterObjects";
     /// A restore wrote to the standby's volumes and did not succeed.
     pub const STANDBY_TORN: &str = "StandbyTorn";
     /// Velero warned while it restored resources, as it does when it cannot update one.
@@ -293,9 +295,14 @@ impl SyncStatus {
         self.torn.iter().find(|run| run.target_cluster == cluster)
     }
 
+    /// Whether the standby holds a recovery point instead of the latest backup.
+    pub fn has_gone_back(&self) -> bool {
+        self.last_success.as_ref().is_some_and(Run::is_of_point)
+    }
+
     /// The conditions that report how the standby differs from the source.
     pub fn differences(&self) -> impl Iterator<Item = &Condition> {
-        let types = || condition::differences().chain([condition::STALE_FILES]);
+        let types = || condition::differences().chain([condition::STALE_FILES, condition::LATER_OBJECTS]);
         (self.conditions.iter()).filter(move |c| types().any(|type_| c.type_ == type_))
     }
 }
@@ -365,6 +372,35 @@ pub struct Run {
 }
 
 impl Run {
+    /// A run that starts at this time, and has no repository and no backup yet.
+    pub fn new(trigger: Cause, source: &str, target: &str, start: Time) -> Self {
+        Self {
+            trigger,
+            manual: None,
+            source_cluster: source.into(),
+            target_cluster: target.into(),
+            storage_repository: String::new(),
+            start_time: start.clone(),
+            backup_time: start,
+            completion_time: None,
+            duration: None,
+            backup_name: None,
+            restore_name: None,
+            backup_resource_count: None,
+            restore_resource_count: None,
+            backup_hook_status: None,
+            restore_hook_status: None,
+            bytes: None,
+            status: None,
+            reason: None,
+        }
+    }
+
+    /// Whether it restores a recovery point: it takes no backup, and answers an operation.
+    pub fn is_of_point(&self) -> bool {
+        self.trigger == Cause::Repair && self.manual.is_some()
+    }
+
     /// Whether it synced to this cluster, and did not start before `since`.
     pub fn is_for(&self, cluster: &str, since: Option<&Time>) -> bool {
         self.target_cluster == cluster && Some(&self.start_time) >= since

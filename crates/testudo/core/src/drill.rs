@@ -19,6 +19,7 @@ use farshore_testudo_api::names;
 use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationSpec, DrillConfig, OperationState, OperationType,
 };
+use farshore_testudo_api::points::POINT;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
@@ -33,6 +34,8 @@ const UNREACHABLE_AFTER: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 pub struct Observed {
     pub drill: DisasterDrill,
+    /// Its `spec.point`.
+    pub point: Option<String>,
     /// While it [`validates`]: its instances, or a sentence that says which is missing.
     pub members: Result<Vec<(DisasterInstance, Syncs)>, String>,
     /// Meanwhile too: all namespaces of each member's [`target`].
@@ -44,8 +47,8 @@ pub struct Observed {
 /// A write beside the status.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    /// Creates an operation, owned by the drill.
-    Create(Box<DisasterOperation>),
+    /// Creates an operation, owned by the drill, with this `spec.point`.
+    Create(Box<DisasterOperation>, Option<String>),
     /// Deletes an operation that still runs.
     Abort(String),
     /// Sets `spec.confirmed` and `spec.cleanup` to false, for another run.
@@ -128,11 +131,13 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     out
 }
 
-fn config(drill: &DisasterDrill) -> DrillConfig {
+fn config(seen: &Observed) -> DrillConfig {
+    let drill = &seen.drill;
     DrillConfig {
         target_cluster: named_target(drill).map(Into::into),
         namespace_mapping: drill.spec.namespace_mapping.clone(),
-        skip_validation: drill.spec.skip_validation,
+        // Points are tried when the application is damaged, which may fail its syncs.
+        skip_validation: drill.spec.skip_validation || seen.point.is_some(),
         restore_policy: drill.spec.restore_policy.clone(),
         velero_hooks: drill.spec.velero_hooks.clone(),
     }
@@ -159,6 +164,10 @@ impl Decision {
         let since = self.status.start_time.get_or_insert(time(now)).0;
         self.status.state = Some(state(drill));
         self.status.observed_restart = annotation(drill, RESTART_TIMESTAMP).map(Into::into);
+        if annotation(drill, POINT).is_some_and(|it| Some(it) != seen.point.as_deref()) {
+            let why = format!("spec.point differs from the annotation {POINT}. If the API server has dropped the field, apply the CRDs of this release. Then create the drill again.");
+            return self.fail(reason::VALIDATION_FAILED, why, now);
+        }
         let members = match &seen.members {
             Ok(members) => members,
             Err(why) => return self.fail(reason::VALIDATION_FAILED, why.clone(), now),
@@ -176,7 +185,7 @@ impl Decision {
                 .map_or(&[][..], Vec::as_slice);
             drill_steps::validation_error(
                 instance,
-                &config(drill),
+                &config(seen),
                 &names::label(name(&drill.metadata)),
                 cluster,
                 namespaces,
@@ -241,7 +250,7 @@ impl Decision {
             self.status.operation_name = Some(names::drill_operation(name, now));
             self.enter(
                 DrillState::Executing,
-                "Restoring the latest backups.".into(),
+                "Restoring the backups.".into(),
             );
         } else {
             self.status.ready_time = Some(time(now));
@@ -250,8 +259,8 @@ impl Decision {
     }
 
     /// The name was put into status first, so that an operator that dies makes no second operation.
-    fn create(&mut self, drill: &DisasterDrill, kind: OperationType) {
-        let mut config = config(drill);
+    fn create(&mut self, seen: &Observed, kind: OperationType) {
+        let (drill, mut config) = (&seen.drill, config(seen));
         // The clean-up looks only there, whatever becomes of the roles.
         if let [cluster] = self.status.clusters.as_slice() {
             config.target_cluster = Some(cluster.clone());
@@ -269,13 +278,14 @@ impl Decision {
         );
         operation.metadata.labels =
             Some(drill_steps::labelled(&names::label(name(&drill.metadata))));
-        self.action = Some(Action::Create(Box::new(operation)));
+        let point = seen.point.clone().filter(|_| kind == OperationType::Drill);
+        self.action = Some(Action::Create(Box::new(operation), point));
     }
 
     fn execute(&mut self, seen: &Observed, now: Timestamp) {
         let Some(operation) = &seen.operation else {
             if self.status.steps.is_empty() && self.status.group_progress.is_none() {
-                return self.create(&seen.drill, OperationType::Drill);
+                return self.create(seen, OperationType::Drill);
             }
             return self.fail(
                 reason::OPERATION_NOT_FOUND,
@@ -336,7 +346,7 @@ impl Decision {
 
     fn clean_up(&mut self, seen: &Observed, now: Timestamp) {
         let Some(operation) = &seen.operation else {
-            return self.create(&seen.drill, OperationType::DrillCleanup);
+            return self.create(seen, OperationType::DrillCleanup);
         };
         let Some(message) = operation
             .status

@@ -193,13 +193,15 @@ fn manifest(object: &Value) -> Value {
 }
 
 fn roles(status: &Value) -> Value {
-    const KEPT: [&str; 6] = [
+    const KEPT: [&str; 8] = [
         "primaryCluster",
         "secondaryCluster",
         "standbyLock",
         "standbyUnlockTime",
         "scopeHash",
         "scopeChangeTime",
+        "recoveryPoints",
+        "recoveryPointsSince",
     ];
     let mut kept = only(status, |key| KEPT.contains(&key));
     if let Some(overlap) = items(&status["conditions"]).find(|c| c["type"] == OVERLAP) {

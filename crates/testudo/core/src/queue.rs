@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use farshore_common::conditions;
 use farshore_common::meta::name;
+use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::instance::{
     CurrentOperation, DisasterInstance, DisasterInstanceStatus, FsmState, StandbyLock,
 };
@@ -37,16 +38,16 @@ pub(super) fn trigger(operation: &DisasterOperation) -> Option<String> {
         json!(status.retry_count),
         json!(status.auto_cancel_triggered),
     ];
-    attempt.extend(is_in_last_sync(operation).then(|| json!(StepName::Sync)));
+    attempt.extend(is_failover_in(operation, StepName::Sync).then(|| json!(StepName::Sync)));
     let hash = Sha256::digest(json!(attempt).to_string());
     let fraction = u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]) % 1_000_000_000;
     Some((status.start_time.as_ref()?.0 + Duration::new(0, fraction)).to_string())
 }
 
-fn is_in_last_sync(operation: &DisasterOperation) -> bool {
+fn is_failover_in(operation: &DisasterOperation, wanted: StepName) -> bool {
     let mut steps = operation.status.iter().flat_map(|status| &status.steps);
     operation.spec.operation_type == Failover
-        && steps.any(|step| step.name == StepName::Sync && step.state == StepState::Running)
+        && steps.any(|step| step.name == wanted && step.state == StepState::Running)
 }
 
 /// The one trigger that a sync may answer while the standby is locked: that of a lossless failover which has stopped the
@@ -54,7 +55,17 @@ fn is_in_last_sync(operation: &DisasterOperation) -> bool {
 pub fn last_sync_trigger(holder: &DisasterOperation) -> Option<String> {
     let result = conditions::get(&holder.status.as_ref()?.conditions, condition::LOSSLESS);
     let is_open = result.is_none_or(|result| result.status == "Unknown");
-    trigger(holder).filter(|_| is_open && is_in_last_sync(holder))
+    trigger(holder).filter(|_| is_open && is_failover_in(holder, StepName::Sync))
+}
+
+/// The mark of the run that restores one part of a point, while a restore waits for it.
+pub(super) fn point_trigger(holder: &DisasterOperation, part: Part) -> Option<String> {
+    let step = match part {
+        Part::Data => StepName::RestoreData,
+        Part::Resources => StepName::RestoreResource,
+    };
+    let attempt = trigger(holder).filter(|_| is_failover_in(holder, step))?;
+    Some(format!("restore-{attempt}"))
 }
 
 /// Whether it is a drill that waits for a person's word.

@@ -13,21 +13,28 @@ use farshore_testudo_core::instance::Syncs;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
+use crate::extended::Extended;
+use crate::points::{self, WithPoint};
 use crate::{Context, Requeue, Result, application, instance};
 
-pub(crate) async fn reconcile(cx: &Context, mut drill: DisasterDrill) -> Result<Requeue> {
+pub(crate) async fn reconcile(cx: &Context, read: WithPoint<DisasterDrill>) -> Result<Requeue> {
+    let Extended(mut drill, request) = read;
     cx.add_finalizer(&mut drill, finalizers::COMMON).await?;
-    let seen = Box::pin(observe(cx, drill)).await?;
+    let seen = Box::pin(observe(cx, drill, request.spec.point)).await?;
     let decision = decide(&seen, cx.now());
     let mut drill = seen.drill;
     cx.write_status(&mut drill, &decision.status).await?;
     cx.publish(&drill, &decision.notes).await;
     let operations = cx.hub::<DisasterOperation>();
     match decision.action {
-        Some(Action::Create(mut operation)) => {
+        Some(Action::Create(mut operation, point)) => {
             operation
                 .owner_references_mut()
                 .extend(drill.owner_ref(&()));
+            let mut operation = json!(operation);
+            if let Some(point) = point {
+                operation["spec"]["point"] = point.into();
+            }
             operations.create(&operation).await?;
         }
         Some(Action::Abort(name)) => operations.delete(&name).await?,
@@ -43,9 +50,9 @@ pub(crate) async fn reconcile(cx: &Context, mut drill: DisasterDrill) -> Result<
     Ok(Requeue::Change)
 }
 
-async fn observe(cx: &Context, drill: DisasterDrill) -> Result<Observed> {
+async fn observe(cx: &Context, drill: DisasterDrill, point: Option<String>) -> Result<Observed> {
     let members = if validates(&drill) {
-        members(cx, &drill).await?
+        members(cx, &drill, point.as_deref()).await?
     } else {
         Ok(Vec::new())
     };
@@ -64,6 +71,7 @@ async fn observe(cx: &Context, drill: DisasterDrill) -> Result<Observed> {
     let operation = cx.named(name).await?;
     Ok(Observed {
         drill,
+        point,
         members,
         namespaces,
         operation,
@@ -74,6 +82,7 @@ async fn observe(cx: &Context, drill: DisasterDrill) -> Result<Observed> {
 async fn members(
     cx: &Context,
     drill: &DisasterDrill,
+    point: Option<&str>,
 ) -> Result<Result<Vec<(DisasterInstance, Syncs)>, String>> {
     let missing = |kind: &str, name: &str| {
         Ok(Err(format!(
@@ -92,10 +101,15 @@ async fn members(
     }
     let mut members = Vec::new();
     for name in names {
-        let Some(instance) = cx.hub().get(&name).await? else {
+        let (Some(instance), kept) = points::instance(cx, Some(&name)).await? else {
             return missing("DisasterInstance", &name);
         };
-        let syncs = instance::syncs(cx, &instance).await?;
+        let mut syncs = instance::syncs(cx, &instance).await?;
+        match point.map(|point| kept.testable(point)) {
+            Some(Ok(point)) => syncs.rewind(Some(point), ""),
+            Some(Err(refusal)) => return Ok(Err(refusal.message)),
+            None => {}
+        }
         members.push((instance, syncs));
     }
     Ok(Ok(members))

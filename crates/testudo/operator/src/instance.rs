@@ -13,6 +13,7 @@ use farshore_testudo_api::operation::{DisasterOperation, OperationState};
 use farshore_testudo_api::sync::{DataSync, ResourceSync};
 use farshore_testudo_api::{DisasterDrill, DisasterPolicy, names};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
+use farshore_testudo_core::instance::points::with_points;
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
 use farshore_testudo_core::instance::{Action, Observed, Syncs, decide};
 use farshore_testudo_core::{kinds, queue};
@@ -23,10 +24,13 @@ use serde_json::{Value, json};
 
 use crate::application::{self, Depth};
 use crate::context::{labelled, owned_by};
+use crate::extended::Extended;
+use crate::points::{self, WithPoints};
 use crate::recoverable::{self, Refresh};
 use crate::{Context, Requeue, Result, in_use};
 
-pub(crate) async fn reconcile(cx: &Context, mut instance: DisasterInstance) -> Result<Requeue> {
+pub(crate) async fn reconcile(cx: &Context, read: WithPoints) -> Result<Requeue> {
+    let Extended(mut instance, before) = read;
     // Its roles and its syncs are not back yet.
     if instance.annotations().contains_key(RECOVERING)
         && instance.metadata.deletion_timestamp.is_none()
@@ -48,9 +52,11 @@ pub(crate) async fn reconcile(cx: &Context, mut instance: DisasterInstance) -> R
         }
     }
     let seen = Box::pin(observe(cx, instance, operations)).await?;
+    let requests = Box::pin(points::requests(cx, &before)).await?;
     let decision = decide(&seen, cx.now());
-    let mut instance = seen.instance;
-    cx.write_status(&mut instance, &decision.status).await?;
+    let status = with_points(&seen, &before, &requests, decision.status, cx.now());
+    let instance = seen.instance;
+    points::write_status(cx, &instance, &before.status, &status).await?;
     cx.publish(&instance, &decision.notes).await;
     for action in decision.actions {
         match action {

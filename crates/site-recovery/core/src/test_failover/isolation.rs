@@ -5,20 +5,17 @@
 //! network know no policies at all: copies are not attached to them (see [`super::test_vms`]).
 
 use farshore_common::conditions::Truth;
+use farshore_common::isolation::policy;
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::test_failover::{Isolation, NetworkIsolation};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use super::objects::POLICY;
 use super::{Decision, TestContext, set};
 use crate::new_condition::NewCondition;
 
 /// Put on each node by OVN-Kubernetes.
 const OVN_NODE: &str = "k8s.ovn.org/node-subnets";
-/// Where the cluster's name service is, and the ports of its pods.
-const DNS_NAMESPACES: [&str; 2] = ["kube-system", "openshift-dns"];
-const DNS_PORTS: [i32; 2] = [53, 5353];
 
 /// Whether every node's network is known to enforce NetworkPolicies.
 pub(super) fn is_enforced(ctx: &TestContext) -> bool {
@@ -63,22 +60,6 @@ pub(super) fn policies(ctx: &TestContext) -> Vec<Value> {
     if ctx.seen.test.spec.network_isolation == NetworkIsolation::None {
         return vec![];
     }
-    let ports: Vec<Value> = DNS_PORTS
-        .iter()
-        .flat_map(|port| {
-            ["UDP", "TCP"].map(|protocol| json!({ "protocol": protocol, "port": port }))
-        })
-        .collect();
-    let dns = json!({ "namespaceSelector": { "matchExpressions": [
-        { "key": "kubernetes.io/metadata.name", "operator": "In", "values": DNS_NAMESPACES },
-    ] } });
-    vec![json!({
-        "apiVersion": POLICY.api_version, "kind": POLICY.kind,
-        "metadata": { "name": "isolated", "namespace": ctx.namespace, "labels": ctx.labels() },
-        "spec": {
-            "podSelector": {}, "policyTypes": ["Ingress", "Egress"],
-            "ingress": [{ "from": [{ "podSelector": {} }] }],
-            "egress": [{ "to": [{ "podSelector": {} }] }, { "to": [dns], "ports": ports }],
-        },
-    })]
+    let peers = json!({ "podSelector": {} });
+    vec![policy(&ctx.namespace, &json!(ctx.labels()), &peers)]
 }

@@ -79,6 +79,10 @@ impl Pass<'_> {
 
     /// Velero restores a retained PV without data as it is. To write to that one later is to write to the source.
     pub(super) fn shared_storage(&self, plan: &Plan, target: &Target) -> Option<Fault> {
+        // A recovery point returns into the volumes that it was taken of.
+        if self.observed.restore.spec.source_cluster.as_deref() == Some(self.cluster()) {
+            return None;
+        }
         self.carried().filter(|_| self.is_data()).find_map(|volume| {
             let claim = find(&target.claims, &volume.namespace, &volume.pvc)?;
             let bound = &claim.spec.volume_name;

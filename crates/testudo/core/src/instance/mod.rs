@@ -10,6 +10,7 @@
 
 mod drift;
 pub mod overlap;
+pub mod points;
 pub mod recoverable;
 mod rpo;
 mod state;

@@ -3,6 +3,7 @@
 use farshore_common::ObjectRef;
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::instance::DisasterInstanceStatus;
+use farshore_testudo_api::points::KeptPoint;
 use farshore_testudo_api::sync::{
     DataSync, ResourceSync, Run, SyncStatus, TrafficlessConfig, Trigger,
 };
@@ -94,6 +95,13 @@ impl Syncs {
             data: view(Part::Data, data),
             resources: view(Part::Resources, resources),
             trafficless,
+        }
+    }
+
+    /// For a drill of a point on a cluster: makes its backups the last successes. A point that is gone leaves none.
+    pub fn rewind(&mut self, point: Option<&KeptPoint>, cluster: &str) {
+        for sync in [&mut self.resources, &mut self.data] {
+            sync.status.last_success = point.map(|it| it.run(sync.part, cluster));
         }
     }
 

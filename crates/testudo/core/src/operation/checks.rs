@@ -24,7 +24,7 @@ pub fn needs_standby(seen: &Observed) -> bool {
         return false;
     };
     let is_before_stop = match step_at_work(status).map(|step| step.name) {
-        Some(StepName::PreCheck) => true,
+        Some(StepName::PreCheck) => seen.point.is_none(),
         Some(StepName::ScaleDownSource) => {
             seen.instance
                 .as_ref()
@@ -256,7 +256,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn check_restore_policy(&self) -> Outcome<()> {
+    pub(super) fn check_restore_policy(&self) -> Outcome<()> {
         let spec = &self.instance()?.spec;
         let config = &self.config()?.spec;
         let invalid = |refusal: Refusal| {

@@ -21,6 +21,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
 use super::Action;
+use super::isolation::{LEFT_OUT, confine};
 use super::step::{Halt, Outcome, Step, fail, not_found, readable, skip, wait_on};
 use crate::instance::{SyncView, Syncs};
 use crate::kinds::NAMESPACE;
@@ -53,6 +54,10 @@ pub struct Observed {
     pub namespaces: BTreeMap<String, Seen<Vec<ObjectMeta>>>,
     /// The AppRestores with the drill's label.
     pub restores: Vec<AppRestore>,
+    /// In a drill of a point: its namespaces that have their NetworkPolicy.
+    pub isolated: BTreeSet<String>,
+    /// Velero's namespace there, for the command that updates the credential's permissions.
+    pub velero_namespace: String,
 }
 
 /// The drill's label on an operation that a DisasterDrill has made.
@@ -226,6 +231,9 @@ impl<'a> Step<'a> {
             (!workload.kind.is_batch()).then_some(replicas.into())
         })?;
         match self.check_replicas() {
+            Ok(_) | Err(Halt::Skip(_)) if self.seen.point.is_some() => Ok(format!(
+                "{started} They are isolated if the cluster's network plugin enforces NetworkPolicies."
+            )),
             Ok(_) | Err(Halt::Skip(_)) => Ok(started),
             waiting => waiting,
         }
@@ -318,11 +326,19 @@ impl<'a> Step<'a> {
             let model = find(&from).or_else(|| others.flatten().find(|found| name(found) == from));
             let mut labels = follow::for_drill(model.and_then(|model| model.labels.as_ref()));
             labels.extend(labelled(&mark));
+            if self.seen.point.is_some() {
+                confine(&mut labels);
+            }
             outcome = wait_for_namespace(cluster, &to, "created");
             let annotations = follow::for_drill(model.and_then(|model| model.annotations.as_ref()));
             let metadata = json!({"name": to, "labels": labels, "annotations": annotations});
             let namespace = NAMESPACE.manifest(json!({"metadata": metadata}));
             self.create(cluster, NAMESPACE, namespace);
+        }
+        if outcome.is_ok() && self.seen.point.is_some() {
+            for to in mapping(instance, &drill).values() {
+                outcome = outcome.and(self.isolate(to, &labelled(&mark)));
+            }
         }
         outcome
     }
@@ -389,7 +405,11 @@ impl<'a> Step<'a> {
             AppRestore::new(restore, spec.or_else(|why| fail(reason::STEP_FAILED, why))?);
         if sync.part == Part::Resources {
             let template = &mut restore.spec.template;
-            for resource in templates::shared_routes(&request) {
+            let mut left_out = templates::shared_routes(&request);
+            if self.seen.point.is_some() {
+                left_out.extend(LEFT_OUT);
+            }
+            for resource in left_out {
                 // Velero refuses a resource that is in both lists, and takes an empty list for all.
                 if template.included_resources.len() > 1 {
                     template

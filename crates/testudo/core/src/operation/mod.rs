@@ -14,7 +14,7 @@
 //! | SwitchRoles | the instance names the target as its primary | `standby` |
 //!
 //! With `force`, FinalSync and the stop of the source are tried for a short time and then skipped. A failover that fails
-//! is rolled back by the steps of a cancel, where that is safe (`progress`).
+//! is rolled back by the steps of a cancel, where that is safe (`progress`). A `restore` is a failover to a recovery point.
 //!
 //! What makes it safe to kill the operator at any write:
 //!
@@ -25,9 +25,11 @@
 
 pub mod checks;
 pub mod drill_steps;
+mod isolation;
 pub mod levels;
 pub mod lossless;
 mod progress;
+mod restore;
 mod scaling;
 pub mod source_pods;
 mod standby;
@@ -47,6 +49,7 @@ use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationStatus, OperationType, StepName,
 };
+use farshore_testudo_api::points::InstancePoints;
 use jiff::Timestamp;
 pub use progress::{decide, poll_interval, step_at_work};
 use serde_json::Value;
@@ -133,7 +136,11 @@ pub struct Observed {
     /// All operations on the instance.
     pub operations: Vec<DisasterOperation>,
     pub config: Option<DisasterConfig>,
+    /// In a drill of a point, after [`Syncs::rewind`].
     pub syncs: Syncs,
+    /// Its `spec.point`.
+    pub point: Option<String>,
+    pub points: InstancePoints,
     /// The replicas of the workloads in the last resource sync, by [`Workload::key`].
     pub record: Option<BTreeMap<String, i32>>,
     /// The application on the source, as far as the step [`looks_at`] it.
@@ -180,7 +187,7 @@ pub enum Action {
     CreateRestore(Box<AppRestore>),
     /// Deletes a drill's AppRestore.
     DeleteRestore(String),
-    /// Creates the operation of a group's member, owned by the group's.
+    /// Creates an operation that this one owns: that of a group's member, or the reprotect after a restore.
     CreateOperation {
         operation: Box<DisasterOperation>,
         lossless: bool,

@@ -12,10 +12,11 @@ use farshore_testudo_api::operation::{
     AutoCancelMode, DisasterOperation, DisasterOperationStatus, OperationState, OperationType,
     RoleStatus, StepName, StepState, StepStatus, condition, reason,
 };
+use farshore_testudo_api::points::RESTORE;
 use jiff::Timestamp;
 
 use super::step::{Halt, Side, Step, UNREACHABLE_AFTER};
-use super::{Decision, Observed, drill_steps, looks_at, lossless_plan, plan, scaling, warnings};
+use super::{Decision, Observed, drill_steps, looks_at, lossless_plan, plan, restore, scaling, warnings};
 use crate::settings::Settings;
 
 /// After this time, the message of a step that is still waiting adds the timeout and a command.
@@ -122,6 +123,13 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
         if !holds_instance(seen) {
             return wait_in_queue(seen, instance, out, now);
         }
+        let point = seen.point.as_ref().map(|point| match kind {
+            OperationType::Failover => seen.points.restorable(point),
+            _ => seen.points.testable(point),
+        });
+        if let Some(Err(refusal)) = point {
+            return out.fail(refusal.reason, refusal.message, now);
+        }
         let status = instance.status.clone().unwrap_or_default();
         let Some((primary, secondary)) = instance.roles().filter(|_| queue::allows(&status, kind))
         else {
@@ -157,8 +165,11 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
             standby_lock: status.standby_lock,
         });
     }
+    out.status.steps = match kind {
+        OperationType::Failover if seen.point.is_some() => pending(&restore::STEPS),
+        _ => pending(plan(kind)),
+    };
     out.start(kind, now);
-    out.status.steps = pending(plan(kind));
     if !seen.unheld_owners.is_empty() {
         warnings::of_unheld_owners(seen, out, now);
         if kind == OperationType::Drill && drill_steps::lacks_standby_rule(seen) {
@@ -388,7 +399,16 @@ fn follow_hold(seen: &Observed, out: &mut Decision, step: StepName, now: Timesta
     true
 }
 
+/// What messages call an operation.
+fn noun(kind: OperationType, status: &DisasterOperationStatus) -> &'static str {
+    match kind {
+        OperationType::Failover if status.restores_backups() => RESTORE,
+        _ => kind.as_str(),
+    }
+}
+
 fn finish(kind: OperationType, out: &mut Decision, now: Timestamp) {
+    let what = noun(kind, &out.status);
     let status = &mut out.status;
     if let Some(why) = &status.auto_cancel_reason {
         let last = status
@@ -396,7 +416,7 @@ fn finish(kind: OperationType, out: &mut Decision, now: Timestamp) {
             .last()
             .and_then(|step| step.message.as_deref());
         let message = format!(
-            "The failover was rolled back. {} {why}",
+            "The {what} was rolled back. {} {why}",
             last.unwrap_or("Nothing was changed.")
         );
         let reason = status.reason.clone().unwrap_or_default();
@@ -404,7 +424,7 @@ fn finish(kind: OperationType, out: &mut Decision, now: Timestamp) {
         status.auto_cancel_completion_time = Some(time(now));
         return out.fail(&reason, message, now);
     }
-    let mut sentences = vec![format!("The {kind} completed.")];
+    let mut sentences = vec![format!("The {what} completed.")];
     sentences.extend(status.steps.last().and_then(|step| step.message.clone()));
     if let Some(point) = &status.recovery_point {
         if !conditions::is_true(&status.conditions, condition::MIXED_RECOVERY_POINTS) {
@@ -460,7 +480,7 @@ fn step_failed(
 }
 
 /// A target that was started is given up only for a source whose volumes were just read and that was seen to stop: after a
-/// disaster, half an application is better than none.
+/// disaster, half an application is better than none. A restore returns to any source that it has stopped.
 fn can_roll_back(status: &DisasterOperationStatus, failed: StepName) -> bool {
     !status.auto_cancel_triggered
         && !status.resumed
@@ -468,7 +488,7 @@ fn can_roll_back(status: &DisasterOperationStatus, failed: StepName) -> bool {
             StepName::ScaleUpTarget | StepName::CheckReplicas => {
                 scaling::source_was_stopped(status)
                     && status.steps.iter().any(|step| {
-                        matches!(step.name, StepName::FinalSync | StepName::Sync)
+                        matches!(step.name, StepName::FinalSync | StepName::Sync | StepName::RestoreData)
                             && step.state == StepState::Completed
                     })
             }
@@ -519,8 +539,8 @@ impl Decision {
     pub(super) fn start(&mut self, kind: OperationType, now: Timestamp) {
         self.status.state = Some(OperationState::Running);
         self.status.start_time = Some(time(now));
-        self.notes
-            .push(Note::normal("Started", format!("The {kind} started.")));
+        let message = format!("The {} started.", noun(kind, &self.status));
+        self.notes.push(Note::normal("Started", message));
     }
 
     fn step_in(&mut self, state: StepState) -> Option<&mut StepStatus> {

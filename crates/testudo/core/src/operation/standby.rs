@@ -77,7 +77,8 @@ impl Step<'_> {
         let standby = self.target.application()?;
         let torn = syncs.data.is_torn_on(target);
         if !self.spec.allow_incomplete_standby {
-            if torn {
+            // In a restore, that backup would replace the point.
+            if torn && self.seen.point.is_none() {
                 self.repair()?;
             }
             if let Some(lack) = self.lack_of_standby(standby) {
@@ -118,6 +119,11 @@ impl Step<'_> {
             return Some(format!(
                 "{} left the volumes on cluster {target} partly written and could not repair them",
                 syncs.data
+            ));
+        }
+        if self.seen.point.is_none() && syncs.both().any(|sync| sync.status.has_gone_back()) {
+            return Some(format!(
+                "An unfinished restore has left an earlier recovery point on cluster {target}. If the source is lost, restore the newest point instead"
             ));
         }
         // In a disaster, a namespace that was just added does not hold back the others.

@@ -108,6 +108,9 @@ pub(super) struct Step<'a> {
 
 impl<'a> Step<'a> {
     pub fn run(&mut self, name: StepName) -> Outcome {
+        if let Some(outcome) = self.run_for_restore(name) {
+            return outcome;
+        }
         match name {
             StepName::PreCheck if self.is(OperationType::Reprotect) => self.check_reprotect(),
             StepName::PreCheck => Ok(self.check_failover()? + &self.check_lossless()?),

@@ -326,7 +326,9 @@ pub(super) fn judge(seen: &Observed, standby: &Standby, report: &mut Report) {
             judge_service(seen, standby, service, ports, report);
         }
     }
-    if let Some((source, there)) = seen.needs.source.as_ref().zip(standby.bindings.as_ref()) {
+    // The source's bindings may be from after the point that the standby holds.
+    let source = (seen.needs.source.as_ref()).filter(|_| !seen.resources.has_gone_back());
+    if let Some((source, there)) = source.zip(standby.bindings.as_ref()) {
         for binding in &source.bindings {
             // A binding of a role that does not exist grants nothing.
             if !source.dangling.contains(&binding.role().to_string()) {

@@ -11,7 +11,7 @@ use farshore_testudo_api::app_restore::reason::RESTORE_FAILED;
 use farshore_testudo_api::app_restore::{AppRestore, Part};
 use farshore_testudo_api::sync::{Cause, Run, reason};
 
-use super::{Pass, Step, last, templates};
+use super::{Pass, Step, last, points, templates};
 use crate::readiness::Fault;
 
 impl Pass<'_> {
@@ -39,6 +39,7 @@ impl Pass<'_> {
                 );
             }
             None if self.is_superseded(&run) => self.supersede(run),
+            None if run.is_of_point() && run.backup_name.is_none() => self.restored_no_volumes(run),
             None => match self.request(&mut run, name) {
                 Ok(()) => self.keep_running(run),
                 Err(fault) => self.fail(run, fault.reason, &fault.cause.to_string()),
@@ -59,7 +60,8 @@ impl Pass<'_> {
         let locked = (observed.is_locked() && !observed.is_last_sync(&run.manual))
             || unlocked.is_some_and(|at| *at > run.start_time);
         let repair = observed.wants_repair() && observed.sync.status.torn.is_some();
-        turned || (run.trigger != Cause::Repair && (locked || repair))
+        let abandoned = run.is_of_point() && !observed.points.wants(run);
+        turned || abandoned || (run.trigger != Cause::Repair && (locked || repair))
     }
 
     fn request(&mut self, run: &mut Run, name: String) -> Result<(), Fault> {
@@ -110,6 +112,7 @@ impl Pass<'_> {
                 };
                 let mut template =
                     templates::backup(sync.part, instance, &run.storage_repository, &sync.excluded);
+                template.ttl = observed.points.are_kept.then(|| points::TTL.into());
                 if observed.takes_snapshots(run) {
                     // The application's pods bring the PVCs into the backup, and only the clones' pods offer files.
                     template.default_volumes_to_fs_backup = Some(false);

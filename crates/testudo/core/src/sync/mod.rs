@@ -8,6 +8,7 @@ pub mod downtime;
 pub mod follow;
 pub mod last;
 mod outcome;
+pub mod points;
 pub mod record;
 pub mod retention;
 pub mod snapshots;
@@ -151,6 +152,8 @@ pub struct Observed {
     pub inventory: Option<Result<Inventory, Fault>>,
     /// The trigger of the [`last`] sync that a lossless failover waits for.
     pub last_sync: Option<String>,
+    /// The instance's recovery points.
+    pub points: points::Points,
     /// Whether it is a DataSync whose instance has `spec.syncFromSnapshots`. Read only with a run, or when one is due.
     pub from_snapshots: bool,
     /// The source, or why a request to it failed. Read only if [`Decision::asks_for_source`].
@@ -174,7 +177,7 @@ impl Observed {
 
     /// Whether a run backs up clones. A last sync needs none: nothing writes, and they would add to the downtime.
     fn takes_snapshots(&self, run: &Run) -> bool {
-        self.from_snapshots && !self.is_last_sync(&run.manual)
+        self.from_snapshots && !run.is_of_point() && !self.is_last_sync(&run.manual)
     }
 
     /// Whether a failover has taken the standby.

@@ -11,7 +11,7 @@ use farshore_testudo_api::app_restore::{
 use farshore_testudo_api::sync::{Run, RunResult, SyncState, condition, reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{Pass, Step};
+use super::{Pass, Step, points};
 use crate::volumes::{claim_name, entry};
 
 /// Pause after one failure. It doubles with each further one.
@@ -52,9 +52,24 @@ impl Pass<'_> {
         }
         run.bytes = Some(restore.volumes.iter().map(|volume| volume.bytes).sum());
         match self.record_volumes(&run, &restore.volumes) {
+            // A PVC without data in the point was accepted when that was taken. The operation warns of it.
+            _ if self.observed.points.wants(&run) => {
+                let is_deleted = |v: &Volume| v.state == VolumeState::Gone && points::is_later(v, &run);
+                self.out.status.volumes.retain(|v| !is_deleted(v));
+                self.succeed(run, RunResult::Completed)
+            }
             Ok(()) => self.succeed(run, RunResult::Completed),
             Err(why) => self.fail(run, reason::VOLUMES_NOT_BACKED_UP, &why),
         }
+    }
+
+    /// Ends the run of a point from when the instance had no PVC.
+    pub(super) fn restored_no_volumes(&mut self, run: Run) {
+        (self.out.status.volumes, self.out.status.torn) = (Vec::new(), None);
+        for type_ in [condition::STANDBY_TORN, condition::STALE_FILES] {
+            self.warn(type_, None);
+        }
+        self.skip(run);
     }
 
     /// Takes over the volumes of a restore that succeeded. An error names those without which it is no restore point.
@@ -196,6 +211,7 @@ impl Pass<'_> {
             );
             self.out.notes.push(Note::normal("Synced", news));
         }
+        self.warn(condition::LATER_OBJECTS, self.observed.points.left.clone());
         self.end(run, result, None);
         let status = &mut self.out.status;
         (status.consecutive_failures, status.next_retry_time) = (0, None);

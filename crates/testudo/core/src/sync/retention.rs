@@ -8,6 +8,7 @@ use farshore_testudo_api::velero::{COMPLETED, has_ended};
 use serde_json::Value;
 
 use super::AnySync;
+use super::points::Points;
 
 const DEFAULT_KEEP: usize = 7;
 
@@ -24,6 +25,7 @@ pub struct Surplus<'a> {
 /// and users: a backup stays while one of them reads it.
 pub fn surplus<'a>(
     sync: &AnySync,
+    points: &Points,
     restores: &'a [AppRestore],
     backups: &'a [(String, Value)],
     others: &[AppRestore],
@@ -31,6 +33,8 @@ pub fn surplus<'a>(
     let keep = sync
         .keep_backups
         .and_then(|n| n.try_into().ok())
+        // The instance lists a point a little after its runs have ended.
+        .filter(|n: &usize| !points.are_kept || *n > DEFAULT_KEEP)
         .unwrap_or(DEFAULT_KEEP);
     let restored = restores
         .iter()
@@ -58,7 +62,8 @@ pub fn surplus<'a>(
         )
         .chain(read.map(|restore| restore.spec.backup_source.as_str()))
         .collect();
-    let hourly = hourly(backups);
+    let mut older = hourly(backups);
+    older.extend(points.backups.iter().map(String::as_str));
     Surplus {
         restores: (restores.iter())
             .filter(|restore| {
@@ -69,7 +74,7 @@ pub fn surplus<'a>(
             .collect(),
         backups: (backups.iter())
             .filter(|(_, backup)| !kept.contains(name(backup)) && has_ended(phase(backup)))
-            .filter(|(_, backup)| !hourly.contains(&name(backup)))
+            .filter(|(_, backup)| !older.contains(&name(backup)))
             .map(|(cluster, backup)| (cluster.as_str(), name(backup)))
             .collect(),
     }

@@ -137,6 +137,12 @@ impl<'a> Pass<'a> {
         let sync = &self.observed.sync;
         let mut run = self.new_run(cause);
         self.out.requeue = Some(Duration::ZERO);
+        if let Some(point) = self.observed.point_to_restore() {
+            return self.begin(Run {
+                start_time: run.start_time,
+                ..point.clone()
+            });
+        }
         if cause == Cause::Repair {
             self.out
                 .status
@@ -146,6 +152,7 @@ impl<'a> Pass<'a> {
             if let Some(torn) = sync.status.torn_on(&run.target_cluster) {
                 run.backup_name.clone_from(&torn.backup_name);
                 run.backup_time.clone_from(&torn.backup_time);
+                run.source_cluster.clone_from(&torn.source_cluster);
                 run.storage_repository.clone_from(&torn.storage_repository);
                 self.begin(run);
             }
@@ -186,28 +193,13 @@ impl<'a> Pass<'a> {
             (last.map(|action| action.request_at.0)).max(previous.map(|run| run.backup_time.0));
         let free = taken.and_then(|at| at.checked_add(Duration::from_secs(1)).ok());
         Run {
-            trigger,
-            manual: None,
-            source_cluster: source.into(),
-            target_cluster: target.into(),
             storage_repository: observed
                 .config
                 .as_ref()
                 .map(|config| config.repository().into())
                 .unwrap_or_default(),
-            start_time: Time(self.now),
             backup_time: Time(free.unwrap_or(self.now).max(self.now)),
-            completion_time: None,
-            duration: None,
-            backup_name: None,
-            restore_name: None,
-            backup_resource_count: None,
-            restore_resource_count: None,
-            backup_hook_status: None,
-            restore_hook_status: None,
-            bytes: None,
-            status: None,
-            reason: None,
+            ..Run::new(trigger, source, target, Time(self.now))
         }
     }
 
@@ -277,7 +269,7 @@ impl<'a> Pass<'a> {
         let restored = status
             .history
             .iter()
-            .rfind(|run| run.restore_name.is_some())
+            .rfind(|run| run.restore_name.is_some() && !run.is_of_point())
             .or(status.last_success.as_ref());
         let copied = restored
             .filter(|last| last.source_cluster == run.source_cluster)
@@ -342,7 +334,12 @@ impl<'a> Pass<'a> {
                 .is_none_or(|run| run.backup_name.is_none()),
             drill: None,
         };
-        templates::restore(&request).map_err(|why| Fault::new(BUILD_RESTORE_SPEC_FAILED, why))
+        let mut spec = templates::restore(&request).map_err(|why| Fault::new(BUILD_RESTORE_SPEC_FAILED, why))?;
+        // Whatever the policy says: the standby's objects may be the damage.
+        if run.is_of_point() && sync.part == Part::Resources {
+            spec.template.existing_resource_policy = Some("update".into());
+        }
+        Ok(spec)
     }
 }
 

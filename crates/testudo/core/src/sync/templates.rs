@@ -189,7 +189,13 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
         .and_then(|drill| drill.policy)
         .or(instance.spec.restore_policy.as_ref());
     let apply_to = drill.map_or(apply_to, |_| ApplyTo::Drill);
-    let direction = Direction::in_config(config, &point.source_cluster)
+    // A recovery point may return to the cluster on which it was taken, and needs the rules that lead there.
+    let from = match &point.source_cluster {
+        other if *other != point.target_cluster => other,
+        same if *same == config.source_cluster => &config.target_cluster,
+        _ => &config.source_cluster,
+    };
+    let direction = Direction::in_config(config, from)
         .map_err(|refusal| refusal.to_string())?;
     let replaced = drill
         .and_then(|drill| drill.policy)

@@ -30,6 +30,7 @@ impl SyncEnv {
             backup: None,
             restore: None,
             last_sync: None,
+            points: Default::default(),
             from_snapshots: false,
             source: None,
             inventory: Some(Ok(Inventory { claims: typed([json!({})]), ..Inventory::default() })),
@@ -301,6 +302,7 @@ fn retention_spares_the_first_of_the_hour_the_restore_point_and_what_a_drill_rea
     let backups = runs.each_ref().map(backup);
     let surplus = retention::surplus(
         &env.0.sync,
+        &env.0.points,
         &[],
         &backups,
         &[AppRestore::new("drill", runs[1].clone())],

@@ -59,7 +59,7 @@ impl Observed {
         let (sync, status) = (&self.sync, &self.sync.status);
         if status.run.is_some() {
             None
-        } else if self.wants_repair() {
+        } else if self.wants_repair() || self.point_to_restore().is_some() {
             Some(Cause::Repair)
         } else if (!self.is_locked() || self.is_last_sync(&sync.trigger.manual))
             && sync.manual().is_some()

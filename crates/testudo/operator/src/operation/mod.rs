@@ -14,9 +14,12 @@ use farshore_testudo_core::schedule;
 use kube::ResourceExt;
 use serde_json::json;
 
+use crate::extended::Extended;
+use crate::points::WithPoint;
 use crate::{Context, Requeue, Result};
 
-pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) -> Result<Requeue> {
+pub(crate) async fn reconcile(cx: &Context, read: WithPoint<DisasterOperation>) -> Result<Requeue> {
+    let Extended(mut operation, request) = read;
     if Box::pin(lossless::clean_up(cx, &mut operation)).await? {
         return Ok(Requeue::Change);
     }
@@ -48,7 +51,7 @@ pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) ->
             cx.now(),
         ),
         _ => decide(
-            &Box::pin(observe::instance(cx, &operation)).await?,
+            &Box::pin(observe::instance(cx, &operation, request.spec.point)).await?,
             cx.now(),
         ),
     };

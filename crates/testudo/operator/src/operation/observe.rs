@@ -1,6 +1,6 @@
 //! Reads what an operation goes by.
 
-use farshore_common::Seen;
+use farshore_common::{Seen, isolation};
 use farshore_testudo_api::drill::DisasterDrill;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
@@ -15,7 +15,7 @@ use kube::ResourceExt;
 
 use super::lossless;
 use crate::application::{self, Depth};
-use crate::{Context, Result, group, instance, recoverable, sync};
+use crate::{Context, Result, group, instance, points, recoverable, sync};
 
 pub(super) async fn group(
     cx: &Context,
@@ -46,14 +46,16 @@ pub(super) async fn group(
     })
 }
 
-pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Result<Observed> {
+pub(super) async fn instance(cx: &Context, operation: &DisasterOperation, point: Option<String>) -> Result<Observed> {
     let name = operation.spec.instance_name.as_deref();
-    let instance = cx.named::<DisasterInstance>(name).await?;
+    let (instance, points) = points::instance(cx, name).await?;
     let mut seen = Observed {
         operation: operation.clone(),
         operations: Vec::new(),
         config: None,
         syncs: Syncs::of("", None, None),
+        point,
+        points,
         record: None,
         source: Seen::Unknown("not looked at".into()),
         target: Seen::Unknown("not looked at".into()),
@@ -92,6 +94,17 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Res
         }
         _ => instance.spec.namespaces.clone(),
     };
+    if let (Some(point), Some(cluster), OperationType::Drill) =
+        (&seen.point, &status.target_cluster, operation.spec.operation_type)
+    {
+        seen.syncs.rewind(seen.points.testable(point).ok(), cluster);
+        let remote = cx.cluster(cluster).await;
+        for namespace in &namespaces {
+            let policy = remote.json(isolation::POLICY, namespace).look(isolation::NAME).await;
+            seen.drill.isolated.extend(policy.present().map(|_| namespace.clone()));
+        }
+        seen.drill.velero_namespace.clone_from(&remote.namespace);
+    }
     // Such a step costs dozens of requests that no cache serves. A first pass on cached reads would repeat them all.
     if source && target {
         cx.confirm().await;

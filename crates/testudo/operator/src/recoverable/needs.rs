@@ -91,7 +91,7 @@ pub(super) async fn load(
     // Also a run that failed: what it could not restore is what is missing.
     let status = &syncs.resources.status;
     let mut tried = status.last_success.iter().chain(&status.history);
-    let latest = tried.rfind(|run| run.source_cluster == source && run.restore_name.is_some());
+    let latest = tried.rfind(|run| run.target_cluster != source && run.restore_name.is_some());
     if let Some(run) = latest
         && run.restore_name.as_ref() != needs.backup.as_ref().map(|backup| &backup.restore)
     {

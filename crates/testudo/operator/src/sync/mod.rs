@@ -1,6 +1,7 @@
 //! The reconciler of DataSyncs and ResourceSyncs.
 
 mod follow;
+mod later;
 mod observe;
 mod retention;
 mod snapshots;
@@ -57,14 +58,15 @@ where
     }
     cx.add_finalizer(&mut object, finalizer).await?;
     let mut observed = Box::pin(observe::observe(cx, sync)).await?;
+    observed.sync.metadata.clone_from(object.meta());
+    observed.points.left = Box::pin(later::after_restore(cx, &mut observed)).await?;
     let notes = Box::pin(follow::after_restore(cx, &mut observed)).await;
     cx.publish(&object, &notes).await;
     let mut decision = decide(&observed);
     if decision.asks_for_source {
-        observed.sync.metadata.clone_from(object.meta());
         decision = Box::pin(snapshots::take(cx, &mut observed)).await?;
-        object.meta_mut().clone_from(&observed.sync.metadata);
     }
+    object.meta_mut().clone_from(&observed.sync.metadata);
     if let Some(step) = &decision.step
         && let Err(error) = Box::pin(act(cx, &observed.sync, step)).await
     {
@@ -78,7 +80,7 @@ where
     {
         // What stays goes after the next run.
         if let Err(error) =
-            Box::pin(retention::prune(&cx.unwatched(), &object.clone().into())).await
+            Box::pin(retention::prune(&cx.unwatched(), &object.clone().into(), &observed.points)).await
         {
             cx.warn(&object, "RetentionFailed", error.to_string()).await;
         }

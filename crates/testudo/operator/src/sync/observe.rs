@@ -14,17 +14,21 @@ use farshore_testudo_api::{
 use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
 use farshore_testudo_core::modifiers::ClassKind;
 use farshore_testudo_core::readiness::Fault;
+use farshore_testudo_core::sync::points::Points;
 use farshore_testudo_core::sync::{AnySync, Inventory, Observed};
 use farshore_testudo_core::{kinds, queue};
 
+use crate::points::{self, WithPoint};
 use crate::{Context, Result};
 
 pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
-    let instance = cx.hub::<DisasterInstance>().get(&sync.instance).await?;
-    let last_sync = last_sync(cx, instance.as_ref()).await?;
+    let (instance, kept) = points::instance(cx, Some(&sync.instance)).await?;
+    let holder = lock_holder(cx, instance.as_ref()).await?;
+    let restore = (holder.as_ref()).and_then(|it| Some((&it.0, it.1.spec.point.as_deref()?)));
     let mut observed = Observed {
+        points: Points::of(sync.part, &kept, restore),
         sync,
-        last_sync,
+        last_sync: (holder.as_ref()).and_then(|it| queue::last_sync_trigger(&it.0)),
         settings: cx.settings(),
         instance,
         config: None,
@@ -75,14 +79,14 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
     Ok(observed)
 }
 
-async fn last_sync(cx: &Context, instance: Option<&DisasterInstance>) -> Result<Option<String>> {
+/// The operation at work while a failover has locked the standby.
+async fn lock_holder(cx: &Context, instance: Option<&DisasterInstance>) -> Result<Option<WithPoint<DisasterOperation>>> {
     let locked = instance.filter(|instance| instance.standby_lock() == Some(StandbyLock::Failover));
     let Some(current) = locked.and_then(DisasterInstance::current_operation) else {
         return Ok(None);
     };
-    let holder = cx.hub::<DisasterOperation>().get(&current.name).await?;
-    let holder = holder.filter(|holder| holder.metadata.uid.as_ref() == Some(&current.uid));
-    Ok(holder.as_ref().and_then(queue::last_sync_trigger))
+    let holder = cx.hub::<WithPoint<DisasterOperation>>().get(&current.name).await?;
+    Ok(holder.filter(|holder| holder.0.metadata.uid.as_ref() == Some(&current.uid)))
 }
 
 async fn not_ready(

@@ -4,13 +4,14 @@ use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::{AppRestore, velero};
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::sync::AnySync;
+use farshore_testudo_core::sync::points::Points;
 use farshore_testudo_core::sync::retention::surplus;
 use serde_json::{Value, json};
 
 use crate::context::labelled;
 use crate::{Context, Result, Velero};
 
-pub(super) async fn prune(cx: &Context, sync: &AnySync) -> Result<()> {
+pub(super) async fn prune(cx: &Context, sync: &AnySync, points: &Points) -> Result<()> {
     let Some(run) = sync.status.history.last() else {
         return Ok(());
     };
@@ -29,7 +30,7 @@ pub(super) async fn prune(cx: &Context, sync: &AnySync) -> Result<()> {
     }
     let restores = super::restores(cx, sync).await?;
     let others = cx.hub().list(&format!("!{}", labels::OWNER_KIND)).await?;
-    let surplus = surplus(sync, &restores, &backups, &others);
+    let surplus = surplus(sync, points, &restores, &backups, &others);
     for name in surplus.restores {
         cx.hub::<AppRestore>().delete(name).await?;
     }

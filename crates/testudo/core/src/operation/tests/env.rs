@@ -309,6 +309,8 @@ impl OperationEnv {
             source: look(source, &status.source_cluster),
             target: look(target, &status.target_cluster),
             standby: self.standby.clone().filter(|_| is_before_stop),
+            point: None,
+            points: Default::default(),
             unheld_owners: Vec::new(),
             drill: Default::default(),
             lossless: lossless::Observed {

@@ -4,6 +4,7 @@
 
 mod churn;
 mod deletions;
+pub mod later;
 mod namespaces;
 mod outdated;
 mod record;

@@ -22,6 +22,7 @@ mod operations;
 mod operators;
 mod overlap;
 mod pitfalls;
+mod points;
 mod record;
 mod recoverable;
 mod registration;

@@ -1,0 +1,193 @@
+//! Recovery points: pairs of backups that an instance keeps. See [`crate::crds`] for why their fields are apart.
+//!
+//! A restore is a failover to an earlier state. Its `operationType` is [`RESTORE`], so that a CRD which would drop
+//! `spec.point` refuses it. [`OperationType`] is released and gains no variant: it reads that value as `Failover`.
+
+use farshore_common::meta;
+use farshore_common::points::Point;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::Resource;
+use kube::core::ObjectMeta;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::app_restore::Part;
+use crate::drill::reason::BACKUP_UNAVAILABLE;
+use crate::instance::{DisasterInstance, DisasterInstanceStatus, StandbyLock};
+use crate::operation::reason::INVALID_STATE;
+use crate::operation::{DisasterOperation, OperationType};
+pub use crate::operation_type::RESTORE;
+use crate::sync::{Cause, Run};
+
+/// Annotation of a DisasterDrill that repeats `spec.point`. The drill fails if its CRD has dropped that field.
+pub const POINT: &str = "testudo.softcdata.com/point";
+/// Annotation of a sync: the objects from after a restored point, which the former primary may still have.
+pub const TO_DELETE: &str = "testudo.softcdata.com/later-objects";
+/// Condition of an instance with `spec.recoveryPoints`: whether its syncs yield points.
+pub const RECOVERY_POINTS_CURRENT: &str = "RecoveryPointsCurrent";
+
+/// Reasons of [`RECOVERY_POINTS_CURRENT`].
+pub mod reason {
+    pub const POINT_TAKEN: &str = "PointTaken";
+    pub const NO_POINT_YET: &str = "NoPointYet";
+    pub const POINT_FAILED: &str = "PointFailed";
+    pub const POINT_LATE: &str = "PointLate";
+}
+
+/// A DisasterInstance, read for its points.
+#[derive(Resource, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[resource(inherit = DisasterInstance)]
+pub struct InstancePoints {
+    pub metadata: ObjectMeta,
+    #[serde(default)]
+    pub spec: PointsSpec,
+    #[serde(default)]
+    pub status: PointsStatus,
+}
+
+/// The added field of its spec.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PointsSpec {
+    /// Keeps the backups of successful syncs as recovery points, which you can drill and restore. Velero does not expire
+    /// them. Removing this field discards the points.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_points: Option<PointSettings>,
+}
+
+/// How long recovery points are kept.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct PointSettings {
+    /// How far the points reach back from the newest, in hours. Default `48h`. One is kept for each hour of the last two
+    /// days, and one for each day before. The 10 newest always stay.
+    #[schemars(regex(pattern = r"^[1-9][0-9]{0,3}h$"))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention: Option<String>,
+}
+
+/// Its complete status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PointsStatus {
+    #[serde(flatten)]
+    #[schemars(skip)]
+    pub released: DisasterInstanceStatus,
+    /// The recovery points, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recovery_points: Vec<KeptPoint>,
+    /// When spec.recoveryPoints was set. Earlier backups become no points, because Velero expires them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_points_since: Option<Time>,
+}
+
+/// A recovery point and its backups.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct KeptPoint {
+    #[serde(flatten)]
+    pub summary: Point,
+    /// The Cluster that was backed up.
+    pub source_cluster: String,
+    /// The StorageRepository that holds both backups.
+    pub storage_repository: String,
+    /// The Velero Backup of the volumes. Absent if there were none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_backup: Option<String>,
+    /// The Velero Backup of the other objects.
+    pub resource_backup: String,
+    /// When that backup was requested.
+    pub resource_time: Time,
+    /// The instance's status.scopeHash at the time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scope_hash: Option<String>,
+}
+
+impl KeptPoint {
+    /// A run that restores one of its backups on a cluster.
+    pub fn run(&self, part: Part, cluster: &str) -> Run {
+        let (backup_name, time) = match part {
+            Part::Data => (self.data_backup.clone(), &self.summary.time),
+            Part::Resources => (Some(self.resource_backup.clone()), &self.resource_time),
+        };
+        Run {
+            backup_name,
+            storage_repository: self.storage_repository.clone(),
+            ..Run::new(Cause::Repair, &self.source_cluster, cluster, time.clone())
+        }
+    }
+}
+
+/// Why a point cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// The reason with which an operation fails.
+    pub reason: &'static str,
+    pub message: String,
+}
+
+impl InstancePoints {
+    /// The summaries of the points, oldest first.
+    pub fn summaries(&self) -> impl Iterator<Item = &Point> {
+        self.status.recovery_points.iter().map(|it| &it.summary)
+    }
+
+    /// The point of this name, if a drill would accept it.
+    pub fn testable(&self, point: &str) -> Result<&KeptPoint, Refusal> {
+        let (instance, mut all) = (meta::name(&self.metadata), self.status.recovery_points.iter());
+        all.find(|it| it.summary.name == point).ok_or_else(|| Refusal {
+            reason: BACKUP_UNAVAILABLE,
+            message: format!("spec.point: DisasterInstance {instance} has no recovery point {point}. Run: kubectl dr points di/{instance}"),
+        })
+    }
+
+    /// The point of this name, if a restore would accept it. The operation's PreCheck also reads both clusters.
+    pub fn restorable(&self, point: &str) -> Result<&KeptPoint, Refusal> {
+        let (found, status) = (self.testable(point)?, &self.status.released);
+        let instance = meta::name(&self.metadata);
+        let message = if status.standby_lock.is_some_and(|it| it != StandbyLock::Failover) {
+            format!("DisasterInstance {instance} has no standby to restore the point on. Reprotect it first.")
+        } else if found.scope_hash != status.scope_hash {
+            format!("Point {point} was taken with other spec.namespaces or spec.labelSelector of DisasterInstance {instance}. Set them as they were, or choose a later point.")
+        } else {
+            return Ok(found);
+        };
+        Err(Refusal { reason: INVALID_STATE, message })
+    }
+}
+
+/// A DisasterOperation, read for its point. A DisasterDrill decodes alike.
+#[derive(Resource, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[resource(inherit = DisasterOperation)]
+pub struct PointRequest {
+    pub metadata: ObjectMeta,
+    #[serde(default)]
+    pub spec: PointRequestSpec,
+}
+
+/// The added field of both kinds.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct PointRequestSpec {
+    /// The name of one of the instance's status.recoveryPoints. A drill starts it behind NetworkPolicies. The operation
+    /// `restore` makes it production, on the standby's cluster.
+    #[schemars(length(min = 1, max = 63))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<String>,
+}
+
+/// The spec of the DisasterOperation that restores a point.
+pub fn restore_spec(instance: &str, point: &str) -> Value {
+    json!({"instanceName": instance, "operationType": RESTORE, "point": point})
+}
+
+/// Makes the manifest of a DisasterDrill a drill of this point.
+pub fn name_point(drill: &mut Value, point: &str) {
+    drill["spec"]["point"] = point.into();
+    drill["metadata"]["annotations"][POINT] = point.into();
+}
+
+/// Whether an operation is a restore that has begun.
+pub fn is_restore(operation: &DisasterOperation) -> bool {
+    operation.spec.operation_type == OperationType::Failover
+        && (operation.status.as_ref()).is_some_and(|status| status.restores_backups())
+}

@@ -1,0 +1,197 @@
+//! An instance's recovery points: which syncs become one, and how long it stays.
+//!
+//! The instance alone writes the list. The syncs delete no backup that is in it, and the sites' copies carry it.
+
+use std::collections::BTreeSet;
+
+use farshore_common::points::{Point, PointReason};
+use farshore_common::verdict::Verdict;
+use farshore_common::{conditions, meta, schedule};
+use farshore_testudo_api::drill::{DisasterDrill, DrillState};
+use farshore_testudo_api::instance::DisasterInstanceStatus;
+use farshore_testudo_api::points::{
+    InstancePoints, KeptPoint, PointsStatus, RECOVERY_POINTS_CURRENT, is_restore, reason,
+};
+use farshore_testudo_api::sync::{Cause, Run};
+use jiff::Timestamp;
+
+use super::Observed;
+use crate::{queue, readiness};
+
+const HOUR: i64 = 3600;
+/// How many of the newest points stay, whatever their age.
+const NEWEST: usize = 10;
+/// For so long one point an hour is kept. It is also the default retention.
+const HOURLY: i64 = 48 * HOUR;
+
+/// The requests that name a point of the instance.
+#[derive(Clone, Debug, Default)]
+pub struct Requests {
+    /// The points of the operations that have not ended.
+    pub operations: Vec<String>,
+    /// The drills, each with its point.
+    pub drills: Vec<(String, DisasterDrill)>,
+}
+
+/// Adds the points to the status that [`super::decide`] has made.
+pub fn with_points(
+    seen: &Observed,
+    before: &InstancePoints,
+    requests: &Requests,
+    mut status: DisasterInstanceStatus,
+    now: Timestamp,
+) -> PointsStatus {
+    let (mut all, mut since) = (before.status.recovery_points.clone(), None);
+    // A sync that is deleted takes its backups along.
+    if seen.syncs.both().any(|sync| !sync.exists) {
+        all.clear();
+    }
+    verify(&mut all, &requests.drills);
+    let mut kept = BTreeSet::from_iter(requests.operations.iter().cloned());
+    let drilled = (requests.drills.iter()).filter(|(_, it)| state(it) != Some(DrillState::CleanedUp));
+    kept.extend(drilled.map(|(point, _)| point.clone()));
+    if let Some(settings) = &before.spec.recovery_points {
+        since = before.status.recovery_points_since.clone().or(Some(meta::time(now)));
+        let newest = all.last().map(|it| it.summary.time.0);
+        all.extend(latest(seen, &before.status).filter(|it| Some(it.summary.time.0) > newest));
+        let retention = settings.retention.as_deref().and_then(schedule::duration);
+        let summaries = Vec::from_iter(all.iter().map(|it| it.summary.clone()));
+        kept.extend(retained(&summaries, retention.map_or(HOURLY, |it| it.as_secs() as i64)));
+        let (why, message) = health(seen, &status, all.is_empty());
+        let mut report = readiness::Report::new(&mut status.conditions, &before.metadata, now);
+        report.set(RECOVERY_POINTS_CURRENT, why == reason::POINT_TAKEN, why, &message);
+    } else {
+        conditions::remove(&mut status.conditions, RECOVERY_POINTS_CURRENT);
+    }
+    all.retain(|it| kept.contains(&it.summary.name));
+    for point in &mut all {
+        point.summary.site = status.secondary_cluster.clone().unwrap_or_default();
+    }
+    PointsStatus {
+        released: status,
+        recovery_points: all,
+        recovery_points_since: since,
+    }
+}
+
+/// The point that the last successes of both syncs make.
+fn latest(seen: &Observed, status: &PointsStatus) -> Option<KeptPoint> {
+    let (syncs, since) = (&seen.syncs, status.recovery_points_since.as_ref()?);
+    let data = syncs.data.current_success(&status.released)?;
+    let resources = syncs.resources.current_success(&status.released)?;
+    let leading = syncs.leading().status.last_success.as_ref()?;
+    let is_unfit = |run: &Run| run.backup_time < *since || run.is_of_point();
+    if is_unfit(leading)
+        || is_unfit(resources)
+        || leading.storage_repository != resources.storage_repository
+        || (data.backup_name.is_some() && awaits_resources(seen, data))
+    {
+        return None;
+    }
+    let restore = queue::holder(&seen.instance, &seen.operations).filter(|it| is_restore(it));
+    let why = match restore.and_then(queue::trigger) {
+        Some(trigger) if leading.manual.as_ref() == Some(&trigger) => PointReason::BeforeRestore,
+        _ => PointReason::Scheduled,
+    };
+    let time = leading.backup_time.0;
+    let mut summary = Point::new(&time.strftime("%Y%m%d-%H%M%S").to_string(), time, why, "");
+    // A backup reads files for as long as it runs. Only the end of its sync is by the hub's clock.
+    summary.completed_at = (leading.completion_time.clone()).max(resources.completion_time.clone());
+    Some(KeptPoint {
+        summary,
+        source_cluster: leading.source_cluster.clone(),
+        storage_repository: leading.storage_repository.clone(),
+        data_backup: data.backup_name.clone(),
+        resource_backup: resources.backup_name.clone()?,
+        resource_time: resources.backup_time.clone(),
+        scope_hash: status.released.scope_hash.clone(),
+    })
+}
+
+/// Whether the run of resources that goes with this run of data has yet to end.
+fn awaits_resources(seen: &Observed, data: &Run) -> bool {
+    let sync = &seen.syncs.resources;
+    let is_requested = data.trigger == Cause::Manual
+        && sync.trigger.manual == data.manual
+        && (data.manual.as_ref()).is_some_and(|it| sync.status.answer_to(it).is_none());
+    let is_concurrent = |run: &Run| Some(&run.start_time) < data.completion_time.as_ref();
+    is_requested || sync.status.run.as_ref().is_some_and(is_concurrent)
+}
+
+fn state(drill: &DisasterDrill) -> Option<DrillState> {
+    drill.status.as_ref()?.state
+}
+
+/// Of several drills of a point, the last to complete decides.
+fn verify(points: &mut [KeptPoint], drills: &[(String, DisasterDrill)]) {
+    let mut passed = Vec::from_iter(drills.iter().filter_map(|(point, drill)| {
+        let status = drill.status.as_ref().filter(|it| it.reason.is_none())?;
+        let at = status.completion_time.as_ref()?;
+        (status.state != Some(DrillState::CleanedUp)).then_some((at.0, Verdict::of(&drill.metadata), point))
+    }));
+    passed.sort();
+    for (at, verdict, name) in passed {
+        if let Some(point) = points.iter_mut().find(|it| it.summary.name == *name) {
+            let before = point.summary.verified_at.take();
+            point.summary.verified_at = verdict.verified(before, meta::time(at));
+        }
+    }
+}
+
+/// The names of the points that stay. Ages count from the newest, so nothing expires while no sync succeeds.
+fn retained(oldest_first: &[Point], retention: i64) -> Vec<String> {
+    let newest = oldest_first.last().map_or(0, |it| it.time.0.as_second());
+    let last_test = oldest_first.iter().filter_map(|it| it.verified_at.as_ref()).max();
+    let (mut kept, mut periods) = (Vec::new(), BTreeSet::new());
+    for (index, point) in oldest_first.iter().enumerate() {
+        let time = point.time.0.as_second();
+        let period = if newest - time <= HOURLY { HOUR } else { 24 * HOUR };
+        let is_wanted = periods.insert((period, time / period))
+            || point.reason == PointReason::BeforeRestore
+            || (last_test.is_some() && point.verified_at.as_ref() == last_test);
+        if (is_wanted && newest - time <= retention) || index + NEWEST >= oldest_first.len() {
+            kept.push(point.name.clone());
+        }
+    }
+    kept
+}
+
+/// The reason and message of the condition. A sync that hangs times out, and then has failed.
+fn health(seen: &Observed, status: &DisasterInstanceStatus, has_none: bool) -> (&'static str, String) {
+    let syncs = &seen.syncs;
+    if status.standby_lock.is_some() || syncs.both().any(|sync| sync.paused) {
+        let message = "No recovery point is taken while syncs are paused or there is no standby.";
+        (reason::POINT_LATE, message.into())
+    } else if let Some(sync) = syncs.both().find(|it| it.current_failure(status).is_some()) {
+        let command = sync.object(meta::namespace(&seen.instance.metadata)).describe_command();
+        (reason::POINT_FAILED, format!("The recovery points are out of date: {sync} failed. Run: {command}"))
+    } else if has_none {
+        let message = "The first recovery point needs a new run of both syncs. To sync now, create a synconce operation.";
+        (reason::NO_POINT_YET, message.into())
+    } else {
+        (reason::POINT_TAKEN, "Each successful sync yields a recovery point.".into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn older_points_thin_out_to_hours_and_days_but_the_verified_and_the_undo_point_stay() {
+        let mut all = Vec::new();
+        // One every half hour for five days, with a retention of four.
+        for n in 0..=240_i64 {
+            let time = Timestamp::from_second(n * HOUR / 2).unwrap();
+            let why = if n == 51 { PointReason::BeforeRestore } else { PointReason::Scheduled };
+            let mut point = Point::new(&n.to_string(), time, why, "west");
+            point.verified_at = [61, 71].contains(&n).then(|| meta::time(time));
+            all.push(point);
+            let kept = retained(&all, 96 * HOUR);
+            all.retain(|it| kept.contains(&it.name));
+        }
+        let expected = [48, 51, 71, 96].into_iter().chain((144..=230).step_by(2)).chain(231..=240);
+        assert_eq!(retained(&all, 96 * HOUR), Vec::from_iter(expected.map(|n: i64| n.to_string())));
+        assert_eq!(retained(&all[..2], HOUR), ["48", "51"]);
+    }
+}

@@ -1,0 +1,158 @@
+//! The restore of a recovery point: a failover whose standby goes back to the point before the source stops.
+//!
+//! The source's volumes are not touched until a reprotect. That follows by itself only if the present is in a point.
+
+use farshore_common::{ObjectRef, conditions, meta, words};
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::instance::StandbyLock;
+use farshore_testudo_api::names;
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::operation::{
+    DisasterOperation, DisasterOperationSpec, OperationType, StepName, StepState, reason,
+};
+use farshore_testudo_api::points::{InstancePoints, KeptPoint};
+use farshore_testudo_api::sync::condition::{LATER_OBJECTS, STALE_FILES};
+
+use super::step::{Halt, Outcome, Step, fail, refuse, skip, wait_on};
+use super::{Action, scaling};
+use crate::instance::SyncView;
+use crate::queue;
+use crate::sync::points::is_later;
+use crate::volumes::{claim_name, left_behind};
+
+/// The resources go first: they decide where new PVCs bind.
+pub(super) const STEPS: [StepName; 9] = [
+    StepName::PreCheck,
+    StepName::PauseSchedules,
+    StepName::FinalSync,
+    StepName::RestoreResource,
+    StepName::RestoreData,
+    StepName::ScaleDownSource,
+    StepName::ScaleUpTarget,
+    StepName::CheckReplicas,
+    StepName::SwitchRoles,
+];
+
+impl<'a> Step<'a> {
+    /// The outcome of a step that a restore does in its own way.
+    pub(super) fn run_for_restore(&mut self, step: StepName) -> Option<Outcome> {
+        let seen = self.seen;
+        let name = seen.point.as_ref().filter(|_| self.is(OperationType::Failover))?;
+        Some(match step {
+            StepName::PreCheck => self.check_restore(name),
+            StepName::FinalSync => self.keep_present(name),
+            StepName::RestoreResource => self.go_back(name, &seen.syncs.resources),
+            StepName::RestoreData => self.go_back(name, &seen.syncs.data),
+            StepName::SwitchRoles => self.switch_and_reprotect(),
+            _ => return None,
+        })
+    }
+
+    fn point(&self, name: &str) -> Outcome<&'a KeptPoint> {
+        let all: &'a InstancePoints = &self.seen.points;
+        all.restorable(name).or_else(|why| fail(why.reason, why.message))
+    }
+
+    /// Whether the standby would start is checked when it holds the point: now it has the damage.
+    fn check_restore(&self, name: &str) -> Outcome {
+        let target = self.target.cluster;
+        let standby = self.reach(self.target, "The point cannot be restored there.")?;
+        if let Some(workload) = standby.running().next() {
+            return refuse(format!("{workload} runs on cluster {target}. Stop it there, then restore again."));
+        }
+        if !self.spec.force {
+            self.reach(self.source, "If the cluster is lost, restore with spec.force: true.")?;
+        }
+        self.check_restore_policy()?;
+        self.check_stop()?;
+        Ok(format!("Ready to restore point {name} on {target}."))
+    }
+
+    /// Damage often makes a sync fail. That must not prevent the restore, and loses nothing.
+    fn keep_present(&mut self, name: &str) -> Outcome {
+        match self.present_point(name) {
+            Err(Halt::Skip(why) | Halt::Fail(_, why)) => {
+                self.out.actions.clear();
+                skip(format!("The present state stays only on cluster {}. {why}", self.source.cluster))
+            }
+            outcome => outcome,
+        }
+    }
+
+    fn present_point(&mut self, name: &str) -> Outcome {
+        let seen = self.seen;
+        if seen.points.spec.recovery_points.is_none() {
+            return skip("The instance has no spec.recoveryPoints.");
+        }
+        self.final_sync()?;
+        let answer = seen.syncs.leading().status.answer_to(&self.trigger());
+        let since = answer.map(|run| &run.backup_time);
+        let Some(present) = seen.points.summaries().find(|it| Some(&it.time) == since) else {
+            let instance = ObjectRef::new("DisasterInstance", self.namespace(), meta::name(&seen.points.metadata));
+            return wait_on(instance, "is keeping the present state as a point");
+        };
+        let point = self.point(name)?.run(Part::Data, "");
+        let mut lacking = left_behind(&seen.syncs.data.status.volumes);
+        lacking.retain(|volume| is_later(volume, &point));
+        if !lacking.is_empty() {
+            let claims = words::list_by(&lacking, |volume| claim_name(volume));
+            return skip(format!("Point {} lacks {claims}.", present.name));
+        }
+        Ok(format!("The state before the restore is point {}.", present.name))
+    }
+
+    /// The sync reads from this operation what to restore, for as long as the step runs.
+    fn go_back(&mut self, name: &str, sync: &SyncView) -> Outcome {
+        self.point(name)?;
+        self.set_lock(Some(StandbyLock::Failover))?;
+        let trigger = queue::point_trigger(&self.seen.operation, sync.part).unwrap_or_default();
+        match sync.status.answer_to(&trigger) {
+            None => return self.wait_for(sync, &format!("is restoring point {name}")),
+            Some(run) if !run.succeeded() => {
+                let why = sync.status.message.as_deref().unwrap_or_default();
+                return fail(reason::SYNC_FAILED, format!("{sync} did not restore point {name}. {why}"));
+            }
+            Some(_) => {}
+        }
+        let mut leftovers = [LATER_OBJECTS, STALE_FILES].into_iter();
+        if let Some(left) = leftovers.find_map(|it| conditions::get(&sync.status.conditions, it))
+            && !(self.spec.force || self.spec.allow_incomplete_standby)
+        {
+            let message = format!(
+                "The standby has more than the point. To restore regardless, set spec.allowIncompleteStandby: true. {}",
+                left.message
+            );
+            return fail(reason::STANDBY_INCOMPLETE, message);
+        }
+        Ok(format!("{sync} restored point {name} on {}.", self.target.cluster))
+    }
+
+    fn switch_and_reprotect(&mut self) -> Outcome {
+        let switched = self.switch_roles()?;
+        let status = &self.out.status;
+        let kept = (status.steps.iter())
+            .find(|step| step.name == StepName::FinalSync && step.state == StepState::Completed)
+            .and_then(|step| step.message.clone());
+        let Some(kept) = kept.filter(|_| scaling::source_was_stopped(status)) else {
+            return Ok(format!(
+                "{switched} It has no standby: only cluster {} has the state from before the restore. To overwrite that, create a reprotect operation. To return to it, create an undo operation.",
+                self.source.cluster
+            ));
+        };
+        let own = &self.seen.operation.metadata;
+        let name = names::child_operation(meta::name(own), &format!("reprotect-{:.5}", meta::uid(own)));
+        if meta::named(&self.seen.operations, &name).is_some() {
+            return Ok(format!("{switched} {kept} DisasterOperation {name} protects the application again."));
+        }
+        let instance = meta::name(&self.instance()?.metadata);
+        let spec = DisasterOperationSpec {
+            instance_name: Some(instance.into()),
+            timeout_minutes: self.spec.timeout_minutes,
+            ..DisasterOperationSpec::of(OperationType::Reprotect)
+        };
+        let mut operation = Box::new(DisasterOperation::new(&name, spec));
+        operation.metadata.labels = Some([(labels::INSTANCE.into(), names::label(instance))].into());
+        self.out.actions.push(Action::CreateOperation { operation, lossless: false });
+        wait_on(ObjectRef::new("DisasterOperation", self.namespace(), &name), "is being created")
+    }
+}

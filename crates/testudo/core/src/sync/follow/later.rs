@@ -1,0 +1,147 @@
+//! The objects that were created after a restored point. Velero deletes none, and any of them may be the damage.
+//!
+//! They are deleted on the standby before it starts, and on the former primary by the first sync to it. Until then the sync
+//! keeps them in an annotation, which the sites' copies carry. Only what a sync has backed up is ever deleted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use farshore_common::object::{creation_time, finalizers, is_deleted, owners, uid};
+use farshore_common::{Cause, CauseKind, Seen, meta};
+use farshore_testudo_api::app_restore::{AppRestoreSpec, Volume};
+use farshore_testudo_api::points::TO_DELETE;
+use farshore_testudo_api::sync::Run;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::record::{self, Id, NAMESPACES, Record};
+use crate::app_restore::Contents;
+use crate::kinds::PERSISTENT_VOLUME_CLAIM as CLAIM;
+use crate::sync::points::is_later;
+
+/// How far a cluster's clock may be behind the hub's.
+const SKEW: Duration = Duration::from_mins(1);
+
+/// What a backup had and a point has not.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Later {
+    /// The primary at the time of the restore.
+    pub cluster: String,
+    /// The time of the point's backup.
+    after: Time,
+    /// The apiVersion and kind of each object.
+    objects: BTreeMap<Id, (String, String)>,
+}
+
+fn claim(volume: &Volume) -> Id {
+    Id {
+        resource: CLAIM.plural.into(),
+        namespace: volume.namespace.clone(),
+        name: volume.pvc.clone(),
+    }
+}
+
+impl Later {
+    /// What a sync has recorded.
+    pub fn of(sync: &ObjectMeta) -> Option<Self> {
+        serde_json::from_str(meta::annotation(sync, TO_DELETE)).ok()
+    }
+
+    /// For the run of a point, with the sync's `volumes`. An earlier attempt may have deleted its objects on the standby.
+    pub fn new(sync: &ObjectMeta, primary: &str, run: &Run, volumes: &[Volume]) -> Self {
+        let mut objects = Self::of(sync).map(|it| it.objects).unwrap_or_default();
+        for volume in volumes.iter().filter(|it| is_later(it, run)) {
+            objects.insert(claim(volume), (CLAIM.api_version.into(), CLAIM.kind.into()));
+        }
+        Self {
+            cluster: primary.into(),
+            after: run.backup_time.clone(),
+            objects,
+        }
+    }
+
+    /// Adds what the syncs have restored. A rebuilt hub has no record, and knows only the `latest` backup.
+    pub fn add(&mut self, mut record: Record, restore: &AppRestoreSpec, latest: &Contents) {
+        record.take(String::new(), restore, latest, &Value::Null);
+        for (id, entry) in record.objects {
+            // An operator's own bookkeeping, which no credential is expected to reach.
+            let is_derived = id.is_custom() && entry.controller.is_some();
+            if id.resource != NAMESPACES && !is_derived {
+                self.objects.insert(id, (entry.api_version, entry.kind));
+            }
+        }
+    }
+
+    /// Leaves out what has just been restored.
+    pub fn spare(&mut self, contents: &Contents, volumes: &[Volume]) {
+        let mut restored: BTreeSet<Id> = record::saved(contents);
+        restored.extend(volumes.iter().map(claim));
+        self.objects.retain(|id, _| !restored.contains(id));
+    }
+
+    /// Each object, with enough of its manifest to address it.
+    pub fn objects(&self) -> Vec<(Id, Value)> {
+        let all = self.objects.iter().map(|(id, (version, kind))| {
+            let manifest = json!({"apiVersion": version, "kind": kind, "metadata": {"namespace": id.namespace}});
+            (id.clone(), manifest)
+        });
+        all.collect()
+    }
+
+    /// The UID to delete, if any; or why the object stays although it should go.
+    pub fn judge(&self, id: &Id, live: Seen<ObjectMeta>) -> Result<Option<String>, Cause> {
+        let Some(live) = live.known()? else {
+            return Ok(None);
+        };
+        // An older one is missing from the point for another reason, such as a filter.
+        let is_older = creation_time(&live).is_some_and(|at| at + SKEW < self.after.0);
+        let has_owner = id.resource != CLAIM.plural && !owners(&live).is_empty();
+        if is_older || has_owner || is_deleted(&live) {
+            Ok(None)
+        } else if id.is_custom() && !finalizers(&live).is_empty() {
+            Err("its finalizer could delete what both clusters share".into())
+        } else {
+            Ok(Some(uid(&live).into()))
+        }
+    }
+}
+
+/// The message about the objects that stay on a cluster, if any do.
+pub fn left(cluster: &str, velero_namespace: &str, all: &[(Id, Cause)]) -> Option<String> {
+    let (first, why) = all.first()?;
+    let names = Vec::from_iter(all.iter().map(|(id, _)| String::from(id.clone())));
+    let advice = match why.kind {
+        CauseKind::Forbidden => {
+            let namespaces = BTreeMap::from([(cluster.to_owned(), velero_namespace.to_owned())]);
+            format!("Run: {}", record::grant(first, cluster, &namespaces))
+        }
+        _ => "Delete them there.".into(),
+    };
+    Some(format!(
+        "Cluster {cluster} may have objects from after the restored point: {}. Cannot delete the first: {why}. {advice}",
+        record::list(&names)
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::typed;
+
+    #[test]
+    fn an_object_from_before_the_point_or_with_an_owner_or_an_operators_finalizer_stays() {
+        let later: Later = typed(json!({"cluster": "east", "after": "2027-01-01T12:00:00Z", "objects": {}}));
+        let deletes = |id: &str, metadata: Value| {
+            let judged = later.judge(&Id::from(id.to_owned()), Seen::Present(typed(metadata)));
+            judged.ok().map(|uid| uid.is_some())
+        };
+        let created = |hour: u8| json!({"creationTimestamp": format!("2027-01-01T{hour}:00:00Z")});
+        let owned = json!({"ownerReferences": [{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "1"}]});
+        assert_eq!(deletes("secrets/shop/a", created(13)), Some(true));
+        assert_eq!(deletes("secrets/shop/a", created(11)), Some(false));
+        assert_eq!(deletes("secrets/shop/a", owned.clone()), Some(false));
+        assert_eq!(deletes("persistentvolumeclaims/shop/a", owned), Some(true));
+        assert_eq!(deletes("buckets.example.com/shop/a", json!({"finalizers": ["x"]})), None);
+    }
+}

@@ -1,0 +1,122 @@
+//! Deletes the objects from after a restored point. See [`farshore_testudo_core::sync::follow::later`].
+
+use farshore_common::object::find;
+use farshore_common::projection::Claim;
+use farshore_common::{Cause, CauseKind, Seen};
+use farshore_testudo_api::app_restore::reason::BACKUP_UNAVAILABLE;
+use farshore_testudo_api::app_restore::{Part, RestorePhase};
+use farshore_testudo_api::points::TO_DELETE;
+use farshore_testudo_api::sync::Run;
+use farshore_testudo_api::sync::condition::STALE_OBJECTS;
+use farshore_testudo_core::app_restore::Contents;
+use farshore_testudo_core::kinds::{self, PERSISTENT_VOLUME_CLAIM as CLAIM};
+use farshore_testudo_core::readiness::Fault;
+use farshore_testudo_core::sync::follow::Id;
+use farshore_testudo_core::sync::follow::later::{Later, left};
+use farshore_testudo_core::sync::{AnySync, Observed};
+use serde_json::{Value, json};
+
+use super::follow::read_record;
+use crate::app_restore::stored::Stored;
+use crate::{ClusterClient, Context, Result};
+
+/// Runs when a run's restore has succeeded. Updates the sync's metadata, and returns the message about what is left.
+pub(super) async fn after_restore(cx: &Context, seen: &mut Observed) -> Result<Option<String>> {
+    let (Some(run), Some((primary, standby))) = (seen.sync.status.run.clone(), seen.direction()) else {
+        return Ok(None);
+    };
+    let is_restored = run.backup_name.is_none()
+        || (seen.restore.as_ref()).is_some_and(|it| it.phase() == RestorePhase::Succeeded);
+    let is_point = seen.points.wants(&run);
+    let mut later = match Later::of(&seen.sync.metadata) {
+        _ if !is_restored || run.target_cluster != standby => return Ok(None),
+        _ if is_point => Later::new(&seen.sync.metadata, primary, &run, &seen.sync.status.volumes),
+        _ if run.is_of_point() => return Ok(None),
+        // The restore was rolled back or undone.
+        Some(later) if later.cluster == primary => return record(cx, &mut seen.sync, None).await.map(|()| None),
+        Some(later) if !seen.is_locked() => later,
+        _ => return Ok(None),
+    };
+    cx.confirm().await;
+    let cx = &cx.unwatched();
+    if let Err(why) = compare(cx, seen, &run, &mut later).await {
+        return Ok(Some(format!("Cannot find the objects from after the restored point: {why}.")));
+    }
+    let objects = later.objects();
+    // Before any deletion: what has left the standby also leaves the sync's other records.
+    record(cx, &mut seen.sync, (!objects.is_empty()).then_some(&later)).await?;
+    let (cluster, mut refused) = (cx.cluster(&run.target_cluster).await, Vec::new());
+    for (id, manifest) in objects {
+        if let Err(why) = delete(&cluster, &later, &id, &manifest).await {
+            let is_down = why.kind == CauseKind::Unreachable;
+            refused.push((id, why));
+            if is_down {
+                break;
+            }
+        }
+    }
+    if !is_point && refused.is_empty() {
+        record(cx, &mut seen.sync, None).await?;
+    }
+    // The AppRestore has named them before they were deleted.
+    if let Some(status) = seen.restore.as_mut().and_then(|it| it.status.as_mut()) {
+        status.differences.remove(STALE_OBJECTS);
+    }
+    Ok(left(&run.target_cluster, &cluster.namespace, &refused))
+}
+
+async fn compare(cx: &Context, seen: &Observed, run: &Run, later: &mut Later) -> Result<(), Cause> {
+    let Some(restore) = &seen.restore else {
+        return Ok(());
+    };
+    if seen.sync.part == Part::Data {
+        let status = restore.status.clone().unwrap_or_default();
+        later.spare(&Contents::default(), &status.volumes);
+        return Ok(());
+    }
+    if run.is_of_point() {
+        let last = seen.sync.status.last_success.as_ref().unwrap_or(run);
+        let latest = match contents(cx, last).await {
+            Err(fault) if fault.reason != BACKUP_UNAVAILABLE => return Err(fault.cause),
+            read => read.unwrap_or_default(),
+        };
+        later.add(read_record(cx, seen.sync.name()).await?, &restore.spec, &latest);
+    }
+    let restored = contents(cx, run).await.map_err(|fault| fault.cause)?;
+    later.spare(&restored, &[]);
+    Ok(())
+}
+
+async fn contents(cx: &Context, run: &Run) -> Result<Contents, Fault> {
+    let stored = Stored {
+        cx,
+        repository: run.storage_repository.clone(),
+        source: run.source_cluster.clone(),
+        backup: run.backup_name.as_deref().unwrap_or_default(),
+    };
+    stored.contents().await
+}
+
+async fn delete(cluster: &ClusterClient, later: &Later, id: &Id, manifest: &Value) -> Result<(), Cause> {
+    let objects = cluster.of_resource(id.plural(), manifest);
+    // The credential may only list PVCs.
+    let live = if id.resource == CLAIM.plural {
+        let all = cluster.view::<Claim>(CLAIM, &id.namespace).list("").await?;
+        find(&all, &id.namespace, &id.name).map_or(Seen::Absent, |it| Seen::Present(it.metadata.clone()))
+    } else {
+        objects.look_metadata(&id.name).await
+    };
+    if let Some(uid) = later.judge(id, live)? {
+        objects.delete_uid(&id.name, &uid).await?;
+    }
+    Ok(())
+}
+
+async fn record(cx: &Context, sync: &mut AnySync, later: Option<&Later>) -> Result<()> {
+    if Later::of(&sync.metadata).as_ref() == later {
+        return Ok(());
+    }
+    let text = later.map(|it| json!(it).to_string());
+    let patch = json!({"metadata": {"annotations": {TO_DELETE: text}}});
+    cx.hub_json(kinds::sync(sync.part)).patch(&mut sync.metadata, patch).await
+}
