@@ -61,7 +61,7 @@ impl Application {
         .await
     }
 
-    async fn query(&self, sql: &str) -> anyhow::Result<String> {
+    pub async fn query(&self, sql: &str) -> anyhow::Result<String> {
         user(&format!(
             "{POSTGRESQL}/psql -XqAt -v ON_ERROR_STOP=1 '{}' -c '{sql}'",
             self.database

@@ -6,6 +6,7 @@ mod application;
 pub mod client;
 mod ledger;
 mod manual;
+mod point;
 mod timing;
 mod user;
 
@@ -35,6 +36,15 @@ pub enum Step {
     SiteReturns,
     Undo,
     Schedule,
+    Point,
+}
+
+/// The steps of the story of recovery points, or of the main one.
+pub(super) fn steps(points: bool) -> &'static [Step] {
+    match points {
+        true => &[Step::StartApp, Step::Install, Step::Point],
+        false => &Step::value_variants()[..Step::Point as usize],
+    }
 }
 
 pub(super) async fn take(step: Step) -> anyhow::Result<()> {
@@ -82,6 +92,7 @@ pub(super) async fn take(step: Step) -> anyhow::Result<()> {
         }
         Step::Undo => undo().await,
         Step::Schedule => timing::shortest_interval().await,
+        Step::Point => point::restore().await,
     }
 }
 
