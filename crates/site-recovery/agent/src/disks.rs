@@ -102,6 +102,28 @@ pub(crate) fn owner(resource: &DRBDResource, kernel_resource: &str) -> Owner {
     }
 }
 
+/// The volume of a claim in a pod with an anchor's labels, once that runs.
+pub(crate) async fn in_pod(
+    agent: &Agent,
+    resource: &DRBDResource,
+    kernel_resource: &str,
+    pod: &str,
+    claim: &str,
+) -> Result<Option<Disk>, ReconcileError> {
+    let (namespace, _) = key(resource);
+    let pod = anchor(agent, &namespace, pod).await?;
+    let Some(pod) = pod.filter(|pod| pod.anchor.running) else {
+        return Ok(None);
+    };
+    let claim = claims::get(agent, resource, claim).await?;
+    let Some(attached) = claim.and_then(|claim| attachment(claim, &pod.uid)) else {
+        return Ok(None);
+    };
+    let owner = owner(resource, kernel_resource);
+    let found = agent.kernel.volume(&owner, &attached).await;
+    found.map_err(|error| ReconcileError::new(error.to_string()))
+}
+
 /// Looks for the data, the metadata and the origin of a volume.
 pub(crate) async fn find(
     agent: &Agent,

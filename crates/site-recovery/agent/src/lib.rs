@@ -17,6 +17,7 @@ mod observe;
 mod recent;
 mod reconcile;
 mod report;
+mod restore;
 mod signatures;
 mod startup;
 mod watch;

@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::act::{self, Stopped};
 use crate::context::Agent;
 use crate::memory::{Key, key};
-use crate::{claims, observe};
+use crate::{claims, observe, restore};
 
 /// Rounds in a row while each has steps; the next one follows after a pause.
 const ROUNDS: usize = 8;
@@ -77,7 +77,9 @@ async fn reconcile(agent: &Agent, resource: DRBDResource) -> Result<Requeue, Rec
             continue;
         }
         if decision.steps.is_empty() {
-            return report(agent, &seen, &decision).await;
+            let requeue = report(agent, &seen, &decision).await?;
+            let again = restore::advance(agent, &seen).await?;
+            return Ok(again.map_or(requeue, Requeue::After));
         }
         // Steps change the kernel, where no resourceVersion guards them.
         next = live.get(&key.1).await?;

@@ -174,8 +174,14 @@ pub struct FailoverRequestStatus {
     /// After Failed: whether a new request to the same target continues this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumable: Option<bool>,
+    /// The recovery point that is restored, from the annotation `siterecovery.trilio.io/point`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<String>,
+    /// The recovery point that holds the state from before this restore. Restore it to undo this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undo_point: Option<String>,
     /// Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete.
-    /// Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, and
+    /// Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, PointRestored, and
     /// `Hook.pre-N` and `Hook.post-N` for each hook that has started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

@@ -22,6 +22,7 @@ pub mod protection_group;
 pub mod protection_request;
 pub mod replication_group_status;
 pub mod replication_policy;
+pub mod restore;
 mod reviewed;
 pub mod rpo_event;
 pub mod test_failover;

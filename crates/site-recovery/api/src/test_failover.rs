@@ -142,6 +142,9 @@ pub struct TestFailoverStatus {
     /// The generated namespace of the test VMs. You cannot set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub test_namespace: Option<String>,
+    /// The recovery point that is tested, from the annotation `siterecovery.trilio.io/point`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<String>,
     /// Progress of each VM.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vm_statuses: Vec<FailoverVmStatus>,

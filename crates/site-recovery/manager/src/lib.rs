@@ -14,6 +14,7 @@ mod liveness;
 mod metrics;
 pub mod monitor;
 mod needs;
+mod point_reads;
 mod policy;
 mod protection;
 mod reads;

@@ -17,6 +17,7 @@ mod multipath;
 mod network;
 mod operations;
 mod report;
+mod restore;
 mod settings;
 mod state;
 pub mod status;

@@ -7,6 +7,7 @@
 //! | FR-3 | the target is a cluster of the zone, and the group is not there already |
 //! | FR-4 | the spec stays, but for `abort` |
 //! | FR-5 | a second request for a group is accepted and waits for its turn |
+//! | FR-6 | a recovery point exists on the target, where the group may be already, and its annotation stays |
 //!
 //! A request comes in a disaster, so only what is surely wrong is refused. A zone that is not validated
 //! does not count: its source may be what was lost. "There already" is said only of a group at rest there
@@ -15,13 +16,14 @@
 //! servers before Kubernetes 1.25 do not know such rules. Deletion needs no
 //! rule: the finalizer brings the failover to an end.
 
-use farshore_common::Seen;
+use farshore_common::{Seen, meta};
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{
-    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
+    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, restore,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{Asked, Change, Denial, Verdict, any_zone, beside, known, known_all, name, namespace};
 use crate::failover::resolve_members;
@@ -42,6 +44,11 @@ pub struct Facts {
 
 /// Answers.
 pub fn judge(asked: &Asked<FailoverRequest>, facts: &Facts) -> Verdict {
+    if let Change::Update { old, new } = &asked.change
+        && let Err(denial) = point_kept(&old.metadata, &new.metadata)
+    {
+        return super::verdict(Err(denial), Vec::new());
+    }
     if asked.passes() {
         return Verdict::default();
     }
@@ -66,10 +73,37 @@ fn create(new: &FailoverRequest, facts: &Facts) -> Result<(), Denial> {
     let target = &new.spec.target_cluster;
     let zone = any_zone(&facts.zone, namespace(&new.metadata))?;
     super::in_zone("spec.targetCluster", target, zone)?;
+    if let Some(point) = new.point() {
+        return existing_point(group, point, Some(target));
+    }
     if at_rest_on(target, group, facts)? {
         return Err(already_active(target, group));
     }
     Ok(())
+}
+
+fn point_field() -> String {
+    format!("metadata.annotations[{}]", restore::POINT)
+}
+
+/// FR-6.
+pub(super) fn existing_point(
+    group: &ProtectionGroup,
+    point: &str,
+    target: Option<&str>,
+) -> Result<(), Denial> {
+    let found = restore::find(group, point, target).map(drop);
+    found.map_err(|problem| Denial::invalid(&point_field(), problem.to_string()))
+}
+
+/// FR-6.
+pub(super) fn point_kept(old: &ObjectMeta, new: &ObjectMeta) -> Result<(), Denial> {
+    let [old, new] = [old, new].map(|it| meta::entry(&it.annotations, restore::POINT));
+    if old == new {
+        return Ok(());
+    }
+    let field = point_field();
+    Err(Denial::invalid(&field, format!("{field} is immutable")).help("Create a new request."))
 }
 
 /// FR-2.
@@ -156,7 +190,7 @@ fn abort_warnings(old: &FailoverRequest, new: &FailoverRequest) -> Vec<String> {
     let late = state.is_some_and(|s| {
         s != FailoverState::PromotingTarget && s.is_past_flip() || s.is_terminal(new.spec.queue)
     });
-    if new.spec.abort && !old.spec.abort && late {
+    if new.spec.abort && !old.spec.abort && late && new.point().is_none() {
         let state = state.map_or("", |s| s.as_str());
         return vec![format!(
             "spec.abort is ignored: the failover is already in state {state}"

@@ -3,6 +3,7 @@
 //! | what |
 //! | --- |
 //! | the group exists, and the target is not where it runs |
+//! | a recovery point exists, on either site, and its annotation stays |
 //! | one test of a group at a time, and none while a failover runs |
 //! | `status.testNamespace` is the manager's |
 //!
@@ -13,7 +14,7 @@ use farshore_common::Seen;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{ProtectionGroup, TestFailover};
 
-use super::failover_request::{already_active, existing_group};
+use super::failover_request::{already_active, existing_group, existing_point, point_kept};
 use super::protection_group::locked;
 use super::{
     Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, beside, known, known_all, name,
@@ -42,7 +43,7 @@ pub fn judge(asked: &Asked<TestFailover>, facts: &Facts) -> Verdict {
             let rules = if facts.ours.manager.has(&asked.by) {
                 Ok(())
             } else {
-                namespace_kept(old, new)
+                namespace_kept(old, new).and(point_kept(&old.metadata, &new.metadata))
             };
             super::verdict(rules, Vec::new())
         }
@@ -57,7 +58,9 @@ fn create(new: &TestFailover, facts: &Facts) -> Result<(), Denial> {
         .status
         .as_ref()
         .and_then(|s| s.active_cluster.as_deref());
-    if let Some(target) = &new.spec.target_cluster
+    if let Some(point) = new.point() {
+        existing_point(group, point, new.spec.target_cluster.as_deref())?;
+    } else if let Some(target) = &new.spec.target_cluster
         && active == Some(target.as_str())
     {
         return Err(already_active(target, group)

@@ -219,6 +219,13 @@ fn start(vm: &Value, facts: &Facts) -> Result<(), Denial> {
                 names::zone_namespace(&resource.spec.zone)
             )))
         }
+        Some(resource) if crate::drbd::restore::is_half_restored(resource) => {
+            let message = format!(
+                "the disks of VirtualMachine {} are half restored; wait for that restore, or restore another point",
+                path(vm)
+            );
+            Err(Denial::forbidden("spec", message))
+        }
         Some(resource) if crate::drbd::node_move::holds_vm(resource) => {
             let message = format!(
                 "VirtualMachine {} is moving to another node; start it when its disks have arrived",

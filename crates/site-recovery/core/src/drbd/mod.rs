@@ -8,6 +8,7 @@ pub mod node_move;
 pub mod node_report;
 pub mod options;
 pub mod res_file;
+pub mod restore;
 pub mod skew;
 pub(crate) mod verification;
 

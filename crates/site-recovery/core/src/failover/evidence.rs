@@ -11,6 +11,7 @@ use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionReques
 
 use super::context::{FailoverContext, Member};
 use super::observed::{Observed, Side};
+use crate::drbd::restore::is_half_restored;
 use crate::drbd::skew::{self, Interruption, Skew};
 use crate::drbd::volume_lost;
 use crate::replication::is_stale;
@@ -250,6 +251,12 @@ pub fn skewed(seen: &Observed) -> Vec<(VmRef, Skew)> {
         (!catches_up).then_some((vm, skew))
     };
     seen.members.iter().filter_map(|m| of(m)).collect()
+}
+
+/// The members whose disks on the target are half restored.
+pub fn half_restored(seen: &Observed) -> Vec<&VmRef> {
+    let all = seen.target.resources.present().into_iter().flatten();
+    all.filter(|(_, it)| is_half_restored(it)).map(|(vm, _)| vm).collect()
 }
 
 /// What was seen of each VM that writes to disks of which the target has no copy at all.

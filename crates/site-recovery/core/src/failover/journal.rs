@@ -8,6 +8,7 @@ use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::{
     FailoverRequestStatus, FailoverState, FailoverStep, SafetyCheckStatus, StepState,
 };
+use farshore_site_recovery_api::restore::{CLONING, POINT_RESTORED};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -58,6 +59,10 @@ impl Journal {
         if journal.status.state.is_none() {
             journal.begin(FailoverState::Pending);
             journal.status.source_cluster = active_cluster(seen);
+            if let Some(point) = seen.request.point() {
+                journal.status.point = Some(point.into());
+                journal.fact(POINT_RESTORED, Truth::False, CLONING, "The point is not attached.");
+            }
         }
         let spec = &seen.request.spec;
         if journal.status.accepted.is_none() && !journal.state().is_terminal(spec.queue) {
@@ -120,8 +125,9 @@ impl Journal {
             .map_or(self.now, |s| s.start_time.0)
     }
 
-    /// Whether the group was on the target already when the request was first seen.
+    /// Whether the group was on the target already when the request was first seen. That is no matter to a restore.
     pub fn began_at_target(&self) -> bool {
+        self.reason_of(POINT_RESTORED).is_none() &&
         self.status.source_cluster.as_deref() == Some(self.target.as_str())
     }
 

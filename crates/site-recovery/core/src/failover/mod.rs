@@ -34,6 +34,9 @@
 //! An unplanned failover passes the same states and does not wait for an unreachable source
 //! ([`unplanned`]).
 //!
+//! A request that names a recovery point is a restore. It passes the same states too, also where the group is on the target
+//! already, and writes the point between the promotion and the start (`stages::restore`).
+//!
 //! Four rules keep this true whatever dies on the way:
 //!
 //! 1. **A state acts only once it is known to the API server.** Steps belong to the state that the
@@ -132,6 +135,9 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         steps.push(Step::AddFinalizer);
     }
     let (of_this_state, again) = walk(seen, &mut journal, stored, now);
+    if of_this_state.is_empty() {
+        steps.extend(stages::restore::upkeep(seen, &journal, now));
+    }
     steps.extend(of_this_state);
     vm_status::refresh(seen, &mut journal, now);
     journal.close(steps, Some(again))

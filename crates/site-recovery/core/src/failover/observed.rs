@@ -22,6 +22,8 @@ use super::guest::Guest;
 use super::restored;
 use crate::by_member::ByMember;
 use crate::placement::{self, Constraints, Placed};
+use crate::points::contents::Contents;
+use crate::points::record;
 
 /// The world as one fresh look showed it. What stands on the hub was read or the look failed as a
 /// whole; what stands on a workload cluster may be unknown.
@@ -86,6 +88,10 @@ pub struct Observed {
     pub unrenewed: Vec<Unrenewed>,
     /// Bytes that the target lacked when the replication monitor last knew.
     pub known_loss: BTreeMap<VmRef, i64>,
+    /// The point of a restore, read before anything is stopped.
+    pub point: Seen<Contents>,
+    /// Its undo point, read while that is taken.
+    pub undo_point: Seen<record::State>,
     /// What stopped the last round of steps, in words.
     pub trouble: Option<String>,
 }
@@ -196,6 +202,11 @@ impl Observed {
         &self.request.spec.protection_group_ref.name
     }
 
+    /// Name of the point that keeps the state from before this restore.
+    pub fn undo_point_name(&self) -> String {
+        format!("before-restore-{}", names::test_mark(self.uid()))
+    }
+
     /// Name of the Lease.
     pub fn lease_name(&self) -> String {
         names::failover_lock(self.group_name())
@@ -286,7 +297,7 @@ pub fn last_move<'a>(
     let group = &request.spec.protection_group_ref;
     let moves = all
         .into_iter()
-        .filter(|r| r.spec.protection_group_ref == *group);
+        .filter(|r| r.spec.protection_group_ref == *group && r.point().is_none());
     let last = moves.filter_map(|other| {
         let status = other.status.as_ref()?;
         let step = |name| status.steps.iter().find(|s| s.name == name);

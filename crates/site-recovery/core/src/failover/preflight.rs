@@ -14,12 +14,12 @@ use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::meta::{components, labels, taints};
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState, GroupVmStatus};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
-use farshore_site_recovery_api::{ProtectionRequest, VmRef, names};
+use farshore_site_recovery_api::{ProtectionRequest, VmRef, names, restore};
 use k8s_openapi::api::core::v1::Node;
 
 use super::context::{FailoverContext, Member};
 use super::evidence::{
-    about_disks, complete_mirror, is_primary, kept_off, out_of_sync, reports, skewed,
+    about_disks, complete_mirror, half_restored, is_primary, kept_off, out_of_sync, reports, skewed,
 };
 use super::journal::Failure;
 use super::observed::Side;
@@ -70,7 +70,9 @@ pub fn input_error(seen: &FailoverContext) -> Option<Failure> {
         let message = "Aborted by spec.abort before the failover began. Nothing was changed.";
         return Some(Failure::new(reason::ABORTED, message));
     }
-    None
+    let (group, point) = (seen.group.as_ref()?, seen.request.point()?);
+    let problem = restore::find(group, point, Some(&spec.target_cluster)).err()?;
+    Some(Failure::new(restore::POINT_NOT_FOUND, problem.advise("Nothing was changed")))
 }
 
 /// The request has run before, and came back from a backup or from Git.
@@ -88,7 +90,7 @@ pub fn restored(seen: &FailoverContext, stored: FailoverState) -> Option<Failure
 /// The group is already where the request wants it. A failover to the same target that ended half
 /// way does not count: members split between the clusters, or flipped but not running, go on.
 pub fn already_active(seen: &FailoverContext) -> Option<Failure> {
-    let group = seen.group.as_ref()?;
+    let group = seen.group.as_ref().filter(|_| seen.request.point().is_none())?;
     let all_flipped = seen.unresolved.is_empty() && seen.all_flipped();
     let mirror = seen.target.mirror.present()?;
     let stopped_on_purpose = group.spec.desired_state == DesiredState::Stopped
@@ -127,6 +129,7 @@ pub fn obstacle(seen: &FailoverContext) -> Option<Obstacle> {
     reachable(seen)
         .or_else(|| behind(seen))
         .or_else(|| adopted(seen))
+        .or_else(|| unfinished_restore(seen))
         .or_else(|| stoppable(seen))
         .or_else(|| readiness::detached(seen).map(|it| Obstacle::new(NODE_DRAINED, it)))
         .or_else(|| equipped(seen))
@@ -195,6 +198,21 @@ fn behind(seen: &FailoverContext) -> Option<Obstacle> {
     let problem = Problem::new("The hub has older data than its clusters", cause)
         .advise("First create an unplanned failover to that cluster; it stops nothing there");
     Some(Obstacle::new(condition::HUB_BEHIND, problem))
+}
+
+/// No VM would start on half-restored disks, unless this request overwrites them.
+fn unfinished_restore(seen: &FailoverContext) -> Option<Obstacle> {
+    if seen.request.point().is_some() || unplanned::is(seen) && seen.request.spec.force {
+        return None;
+    }
+    let vms = half_restored(seen);
+    let first = *vms.first()?;
+    let fact = format!("Cluster {} has half-restored disks", seen.target.cluster);
+    let cause = format!("VM {}", words::list_by(&vms, |vm| vm.to_string()));
+    let problem = about_disks(fact, cause, &seen.target, Some(first)).advise(
+        "Wait for that restore, or restore a point of this cluster. An unplanned failover with force: true starts only the other VMs",
+    );
+    Some(Obstacle::new(restore::HALF_RESTORED, problem))
 }
 
 /// A group that was restored with an outdated spec would start or stop its VMs by that.

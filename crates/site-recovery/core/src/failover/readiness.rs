@@ -53,7 +53,9 @@ pub(super) fn agent_down(seen: &FailoverContext, side: &Side) -> Option<Problem>
 /// The process that has not been seen to renew its Lease for the longest time, and whether it counts as down. Nothing is
 /// required where nothing runs that could be stopped.
 pub(super) fn no_sign_of_life(seen: &Observed) -> Option<(Problem, bool)> {
-    let runs = seen.source.mirror.present()?.spec.desired_state == DesiredState::Running;
+    let in_place = seen.request.point().is_some() && seen.any_flipped();
+    let active = if in_place { &seen.target } else { &seen.source };
+    let runs = active.mirror.present()?.spec.desired_state == DesiredState::Running;
     let Unrenewed {
         cluster,
         node,

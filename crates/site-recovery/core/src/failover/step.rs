@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use farshore_common::Note;
-use farshore_site_recovery_api::VmRef;
+use farshore_common::{Note, meta};
+use farshore_site_recovery_api::{DRBDResource, VmRef};
 use farshore_site_recovery_api::failover_request::FailoverRequestStatus;
 use farshore_site_recovery_api::protection_group::DesiredState;
 use k8s_openapi::api::coordination::v1::LeaseSpec;
@@ -47,6 +47,12 @@ pub enum Step {
     },
     /// Kills a guest that is shutting down, by deleting its launcher pod. One that was not told to stop is left alone.
     PowerOff { cluster: String, vm: VmRef },
+    /// Changes annotations on a site, for a restore.
+    Annotate {
+        cluster: String,
+        object: Annotated,
+        patch: serde_json::Value,
+    },
     /// Leaves a node with these taints only.
     SetTaints {
         cluster: String,
@@ -67,6 +73,24 @@ pub enum Step {
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         consistent_only: bool,
     },
+}
+
+/// What a restore annotates.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Annotated {
+    /// A VM's DRBDResource of this name.
+    Resource(VmRef, String),
+    /// The group's mirror.
+    Mirror,
+    /// A point's ConfigMap of this name.
+    Point(String),
+}
+
+impl Annotated {
+    pub(super) fn resource(resource: &DRBDResource) -> Self {
+        Self::Resource(resource.vm(), meta::name(&resource.metadata).into())
+    }
 }
 
 /// Why the Lease is written.

@@ -3,12 +3,14 @@
 use farshore_common::Note;
 use farshore_common::conditions::{self, Truth};
 use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::restore::HALF_RESTORED;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::context::RequestContext;
 use super::dependencies::Findings;
 use super::volumes::{self, Fate};
 use super::{Decision, backing, namespace, state};
+use crate::drbd::restore::is_half_restored;
 use crate::message::without_command;
 use crate::new_condition::NewCondition;
 use crate::placement::NODE_ELIGIBLE;
@@ -31,7 +33,12 @@ pub(super) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies
     };
     let stale = Some(&dependencies.differing)
         .filter(|all| !all.is_empty() && ctx.seen.request.spec.copy_dependencies);
+    let half_restored = ctx.t.resource.present().filter(|it| is_half_restored(it));
     let found = [
+        (
+            HALF_RESTORED,
+            half_restored.map(|_| format!("the disks on {target} are half restored")),
+        ),
         (
             condition::DEPENDENCIES_MISSING,
             lacks(&dependencies.missing),

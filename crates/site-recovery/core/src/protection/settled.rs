@@ -102,6 +102,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
                 options.verify = verify::run(ctx, which);
             }));
         verify::report(ctx, decision);
+        decision.steps.extend(follow_restore(ctx, &health));
         for cluster in [ctx.source, ctx.target] {
             let labels = state::use_replicated(ctx, cluster, &decision.status.volumes);
             decision.steps.extend(labels.into_iter().flatten());
@@ -155,6 +156,15 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         // Last: a credential of release 0.1.0 lacks the permission, and that must hold up no other step.
         decision.steps.extend(standby::cancel_start(ctx));
     }
+}
+
+/// A restore's writes reach the standby too, so it is half restored until it has them all.
+fn follow_restore(ctx: &RequestContext, health: &Health) -> Option<Step> {
+    let (primary, standby) = (ctx.s.resource.present()?, ctx.t.resource.present()?);
+    Some(Step::PatchResource {
+        patch: crate::drbd::restore::follow_mark(primary, standby, health.in_sync, ctx.now)?,
+        cluster: ctx.target.into(),
+    })
 }
 
 /// Marks a VM that has lost our marks, or was made anew by hand: by them everybody knows that it is protected, and which

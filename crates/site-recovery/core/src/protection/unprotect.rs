@@ -274,6 +274,17 @@ pub(crate) fn cannot_begin(ctx: &RequestContext) -> Option<(&'static str, Proble
             )),
         ));
     }
+    if let Some(resource) = ctx.s.resource.present()
+        && crate::drbd::restore::is_half_restored(resource)
+    {
+        let cause = ctx.about_resource(source, "the disks are half restored".to_owned());
+        let advice = format!(
+            "Wait for the restore. To keep the disks as they are, remove the annotation {} from the DRBDResource",
+            crate::drbd::restore::MARK
+        );
+        let reason = farshore_site_recovery_api::restore::HALF_RESTORED;
+        return Some((reason, Problem::new(BLOCKED, cause).advise(advice)));
+    }
     if replace_node::moves_primary(ctx) {
         let problem = Problem::new(BLOCKED, "the VM is moving to another node");
         return Some((

@@ -20,7 +20,9 @@ const NAMED: usize = 10;
 
 /// `CleaningUp`.
 pub(super) fn decide(ctx: &TestContext, decision: &mut Decision) {
-    decision.steps.extend(snapshots::let_go(ctx));
+    if ctx.seen.test.point().is_none() {
+        decision.steps.extend(snapshots::let_go(ctx));
+    }
     let Some(made) = ctx.seen.target.made.present() else {
         let unread = "it was not read".into();
         let why = ctx.seen.target.unknown_cause().unwrap_or(&unread);

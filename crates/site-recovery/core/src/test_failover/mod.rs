@@ -6,7 +6,7 @@
 //! | phase | what it does | it is left when |
 //! | --- | --- | --- |
 //! | `Pending` | nothing: it only looks ([`preflight`]) | the standby answers and holds whole disks that can be snapshotted |
-//! | `Snapshotting` | snapshots of the standby's disks, those of one VM at one moment ([`snapshots`]) | every snapshot is cut |
+//! | `Snapshotting` | snapshots of the standby's disks, those of one VM at one moment ([`snapshots`]); skipped for a recovery point | every snapshot is cut |
 //! | `Provisioning` | a namespace, its isolation ([`isolation`]), disks from the snapshots, copies of the VMs ([`test_vms`]) | all is there |
 //! | `Starting` | nothing: it waits | every copy runs |
 //! | `Verifying` | the Jobs in `hooks.verify` ([`verify`]); skipped without them | every Job has ended |
@@ -23,6 +23,7 @@
 pub mod clean_up;
 pub mod isolation;
 pub mod objects;
+mod point;
 pub mod preflight;
 pub mod snapshots;
 mod state;
@@ -55,6 +56,7 @@ use crate::failover::restored;
 use crate::message;
 use crate::needs::Need;
 use crate::new_condition::NewCondition;
+use crate::points::contents::Contents;
 
 /// How often a test that moves looks again; nothing wakes it.
 pub const MOVING: Duration = Duration::from_secs(1);
@@ -115,6 +117,8 @@ pub struct Target {
     pub namespace_labels: Seen<BTreeMap<String, BTreeMap<String, String>>>,
     /// The group's mirror. Read while the test is pending.
     pub mirror: Seen<ProtectionGroup>,
+    /// The recovery point that is tested: see [`Self::rewind_to`].
+    pub point: Seen<Contents>,
 }
 
 impl Target {
@@ -131,6 +135,7 @@ impl Target {
             nodes: Seen::Unknown(why.into()),
             namespace_labels: Seen::Unknown(why.into()),
             mirror: Seen::Unknown(why.into()),
+            point: Seen::Unknown(why.into()),
         }
     }
 
@@ -145,6 +150,7 @@ impl Target {
             self.nodes.unknown(),
             self.namespace_labels.unknown(),
             self.mirror.unknown(),
+            self.point.unknown(),
         ];
         parts.into_iter().flatten().next()
     }
@@ -175,6 +181,13 @@ pub enum Step {
         to: String,
         /// Labels of the copy.
         labels: BTreeMap<String, String>,
+    },
+    /// Pins the recovery point, or marks it as verified.
+    AnnotatePoint {
+        /// Its ConfigMap.
+        name: String,
+        /// A merge patch with resourceVersion.
+        patch: Value,
     },
     /// Creates an object; that it is there already is no error.
     Create(Value),
@@ -292,6 +305,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         return decision;
     }
     decision.status.observed_generation = seen.test.metadata.generation;
+    decision.status.point = seen.test.point().map(Into::into);
     decision
         .status
         .start_time
@@ -324,11 +338,14 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     }
     if phase == TestPhase::CleaningUp {
         clean_up::decide(&ctx, &mut decision);
-        return note_phase(&ctx, decision, phase);
-    }
+    } else {
     match ended(&ctx, &decision.status, chosen.err()) {
         Some(end) => conclude(&ctx, &mut decision, end),
         None => go_on(&ctx, &mut decision),
+    }
+    }
+    if let Some(step) = point::annotate(&ctx, &decision.status) {
+        decision.steps.insert(0, step);
     }
     note_phase(&ctx, decision, phase)
 }
@@ -429,6 +446,9 @@ fn go_on(ctx: &TestContext, decision: &mut Decision) {
         (Verifying, verify::follow, None),
     ];
     for (phase, check, line) in phases {
+        if phase == Snapshotting && ctx.seen.test.point().is_some() {
+            continue;
+        }
         match check(ctx, decision) {
             Next::Done => {}
             Next::Wait(why, steps) => {

@@ -2,12 +2,12 @@
 
 use farshore_common::Seen;
 use farshore_common::words::{self};
-use farshore_site_recovery_api::VmRef;
+use farshore_site_recovery_api::{VmRef, restore};
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 use farshore_site_recovery_api::test_failover::{NetworkIsolation, TestPhase};
 
-use super::{Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, TestContext, isolation, snapshots};
+use super::{Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, TestContext, isolation, point, snapshots};
 use crate::drbd::options::Options;
 use crate::failover::resolve_members;
 
@@ -23,12 +23,15 @@ fn begun_on(seen: &Observed) -> Option<&str> {
 }
 
 /// The cluster that the test runs on: the one that it began on, whatever the group does since; else the one that it
-/// names; else the group's standby. Empty when there is none.
+/// names; else that of its point; else the group's standby. Empty when there is none.
 pub fn target(seen: &Observed) -> &str {
     let mut clusters = seen.zone.iter().flat_map(|z| z.cluster_names());
     let standby = || clusters.find(|c| active(seen).is_some_and(|active| active != *c));
+    let point = seen.group.as_ref().zip(seen.test.point());
+    let point = point.and_then(|(group, point)| restore::find(group, point, None).ok());
     begun_on(seen)
         .or(seen.test.spec.target_cluster.as_deref())
+        .or(point.map(|it| it.site.as_str()))
         .or_else(standby)
         .unwrap_or_default()
 }
@@ -74,7 +77,13 @@ pub(super) fn choose(ctx: &mut TestContext) -> Result<(), Failure> {
         }
         all.retain(|vm| spec.vm_names.contains(&vm.name));
     }
-    if begun_on(seen).is_none() && active(seen) == Some(ctx.target.as_str()) {
+    if let Some(name) = seen.test.point() {
+        if begun_on(seen).is_none() {
+            restore::find(group, name, spec.target_cluster.as_deref())
+                .map_err(|problem| Failure::new(restore::POINT_NOT_FOUND, problem))?;
+        }
+        all = point::vms(ctx, name, all)?;
+    } else    if begun_on(seen).is_none() && active(seen) == Some(ctx.target.as_str()) {
         let message = format!(
             "ProtectionGroup {named} is running on {}, and a test runs on the standby cluster. Omit spec.targetCluster.",
             ctx.target
@@ -108,7 +117,8 @@ pub(super) fn failover_that_runs(ctx: &TestContext) -> Option<String> {
 
 /// `Pending`: whether every disk is whole, still, and of a kind that can be snapshotted.
 pub(super) fn ready(ctx: &TestContext, decision: &mut Decision) -> Next {
-    if snapshots::are_taken(ctx, &decision.status) {
+    let has_point = ctx.seen.test.point().is_some() && begun_on(ctx.seen).is_some();
+    if has_point || snapshots::are_taken(ctx, &decision.status) {
         return Next::Done;
     }
     let since = ctx.since(decision);
@@ -154,6 +164,9 @@ fn lacks(ctx: &TestContext, decision: &Decision) -> Next {
                 ctx.target
             ));
         };
+        if ctx.seen.test.point().is_some() {
+            continue;
+        }
         if Options::of(resource).strict {
             let message = format!(
                 "Cannot test VM {vm}: it is in strict mode, so its writes would freeze while replication is held for the snapshots. Turn off spec.strict of its DRBDReplicationPolicy for the test, then create a new TestFailover."

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::conditions::{self, whole_second};
-use farshore_common::{quantity, words};
+use farshore_common::words;
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::failover_request::{FailoverVmStatus, VmFailoverPhase};
@@ -22,6 +22,7 @@ use crate::group::local::complaint;
 use crate::needs::{self, Need};
 use crate::new_condition::NewCondition;
 use crate::placement;
+use crate::points::contents::clone_bytes;
 use crate::protection::blueprint::pin_node;
 use crate::protection::{STATE_LABEL, disks};
 use crate::vm;
@@ -159,9 +160,14 @@ fn disks_of(
             continue;
         }
         let name = snapshots::name(ctx, resource, volume);
-        let source = snapshots::taken(status, of, &name).unwrap_or_default();
-        let Some(taken) = made.get(SNAPSHOT, &of.namespace, &source) else {
-            return Err(format!("VolumeSnapshot {}/{source} is gone", of.namespace));
+        let taken = if let Some(point) = ctx.seen.target.point.present()
+            && let Some(disk) = point.disk(of, &volume.name)
+        {
+            point.snapshot(of, disk)?
+        } else {
+            let source = snapshots::taken(status, of, &name).unwrap_or_default();
+            made.get(SNAPSHOT, &of.namespace, &source)
+                .ok_or_else(|| format!("VolumeSnapshot {}/{source} is gone", of.namespace))?
         };
         let content = ctx
             .seen
@@ -188,19 +194,9 @@ fn disks_of(
             of_claim["labels"][STATE_LABEL] = json!(of.name);
             mode = VolumeMode::Filesystem;
         }
-        // A class may have rounded the replica up, and nothing smaller is restored from its snapshot.
-        let sizes = [
-            options
-                .volumes
-                .get(&volume.pvc_name)
-                .and_then(|v| v.claim_bytes),
-            quantity::bytes(text(taken, "/status/restoreSize")),
-            content["status"]["restoreSize"].as_i64(),
-        ];
-        let size = sizes
-            .into_iter()
-            .flatten()
-            .fold(volume.size_bytes, i64::max);
+        let claimed = options.volumes.get(&volume.pvc_name).and_then(|v| v.claim_bytes);
+        let least = claimed.max(content["status"]["restoreSize"].as_i64());
+        let size = clone_bytes(taken, volume.size_bytes, least);
         all.push(json!({
             "apiVersion": CONTENT.api_version, "kind": CONTENT.kind, "metadata": of_content,
             "spec": {

@@ -85,6 +85,7 @@ impl World {
                 ]),
                 nodes: Seen::Present(nodes.into_iter().map(from).collect()),
                 namespace_labels: Seen::Absent,
+                point: Seen::Absent,
                 mirror: Seen::Absent,
             },
             trouble: None,
@@ -222,7 +223,7 @@ impl World {
                     .find(|r| r.metadata.name.as_ref() == Some(name));
                 found.unwrap().spec.held_until.clone_from(until);
             }
-            Step::CopyNeed { .. } => {}
+            Step::CopyNeed { .. } | Step::AnnotatePoint { .. } => {}
             Step::Create(object) => self.put(object.clone()),
             Step::Delete {
                 kind,

@@ -5,7 +5,8 @@ use farshore_common::object;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
-use farshore_site_recovery_api::{FailoverRequest, ProtectionRequest};
+use farshore_site_recovery_api::{DRBDResource, FailoverRequest, ProtectionRequest};
+use farshore_site_recovery_core::failover::step::Annotated;
 use farshore_site_recovery_core::failover::{Observed, Step};
 use farshore_site_recovery_core::kinds::INSTANCE;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -14,6 +15,7 @@ use kube::api::ObjectMeta;
 use serde_json::json;
 
 use crate::hub::Hub;
+use crate::point_reads;
 
 /// Members that are written at the same time.
 const AT_ONCE: usize = 16;
@@ -92,6 +94,17 @@ async fn run(
             let mirrors = hub.mirrors(&workload(hub, seen, cluster).await?);
             let patch = json!({"metadata": {"resourceVersion": resource_version}, "spec": {"desiredState": desired}});
             mirrors.merge(seen.group_name(), &patch).await
+        }
+        Step::Annotate { cluster, object, patch } => {
+            let cluster = workload(hub, seen, cluster).await?;
+            match object {
+                Annotated::Resource(vm, name) => {
+                    let resources = cluster.objects::<DRBDResource>(&vm.namespace);
+                    resources.merge(name, patch).await
+                }
+                Annotated::Mirror => hub.mirrors(&cluster).merge(seen.group_name(), patch).await,
+                Annotated::Point(name) => point_reads::records(&cluster).merge(name, patch).await,
+            }
         }
         Step::PowerOff { cluster, vm } => {
             let cluster = workload(hub, seen, cluster).await?;

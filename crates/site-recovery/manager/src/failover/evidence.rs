@@ -28,6 +28,10 @@ pub fn named() -> Evidence {
 /// `before` is the stored status.
 pub fn of(seen: &Observed, before: &FailoverRequestStatus, decision: &Decision) -> Evidence {
     use FailoverState as S;
+    // A restore overwrites data, and is too rare for its reads to count.
+    if seen.request.point().is_some() && before.completion_time.is_none() {
+        return Evidence::ALL;
+    }
     // These carry a resourceVersion, and change nothing on a site.
     let is_bookkeeping = |step: &&Step| match step {
         Step::AddFinalizer | Step::RemoveFinalizer => true,

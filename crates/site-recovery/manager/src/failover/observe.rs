@@ -36,7 +36,7 @@ use tokio::time::timeout;
 use super::evidence::{GROUP, LOCK, NODES, RESOURCES, SOURCE_MIRROR, TARGET_MIRROR};
 use super::survey::Survey;
 use crate::hub::Hub;
-use crate::reads;
+use crate::{point_reads, reads};
 
 /// Requests to one cluster at a time.
 const AT_ONCE: usize = 16;
@@ -88,6 +88,8 @@ pub(super) async fn observe(
         refusals: vec![],
         unrenewed: vec![],
         known_loss: BTreeMap::new(),
+point: Seen::Absent,
+undo_point: Seen::Absent,
         request,
         changed,
         zone,
@@ -113,7 +115,7 @@ pub(super) async fn observe(
         lock::lock_state(seen.lease.as_ref(), seen.uid(), hub.now()),
         lock::LockState::Ours { .. }
     );
-    if needs.begins || !is_ours {
+    if needs.begins || !is_ours || seen.request.point().is_some() {
         // The end of one request is the beginning of the next on the same group.
         let of_group = reads::failovers(hub, &group_name, seen.lease.as_ref()).await?;
         seen.ahead = first_ahead(&seen.request, &of_group);
@@ -165,6 +167,7 @@ pub(super) async fn observe(
                 Ok(found) => found.put_into(&mut seen),
                 Err(_) => seen.target = late(target),
             }
+            add_points(hub, &mut seen, needs).await;
             if unplanned::is(&seen) {
                 let silent = hub.cluster_to_read(&seen.zone, source).await.silent_for();
                 seen.source_silent_since = silent.map(|time| hub.now() - time);
@@ -175,6 +178,23 @@ pub(super) async fn observe(
         }
     }
     Ok(seen)
+}
+
+/// Adds the point that a restore needs next.
+async fn add_points(hub: &Hub, seen: &mut Observed, needs: Needs) {
+    let Some(point) = seen.request.point() else {
+        return;
+    };
+    let Some(target) = reachable(hub, seen, &seen.target).await else {
+        return;
+    };
+    let (group, status) = (seen.group_name(), seen.request.status.as_ref());
+    if needs.begins {
+        seen.point = point_reads::contents(&target, group, point).await;
+    } else if status.is_some_and(|s| s.state == Some(FailoverState::StartingOnTarget)) {
+        let name = seen.undo_point_name();
+        seen.undo_point = point_reads::state(&target, group, &name).await;
+    }
 }
 
 /// The FailoverRequests of all groups, from the cache: only this process writes their states.

@@ -11,7 +11,7 @@ use kube::api::ObjectMeta;
 use serde_json::json;
 
 use crate::hub::Hub;
-use crate::needs;
+use crate::{needs, point_reads};
 
 /// `test` is the test's metadata as last written.
 pub(super) async fn run(
@@ -56,6 +56,10 @@ pub(super) async fn run(
                 json!({"namespace": to, "labels": labels}),
             )
             .await
+        }
+        Step::AnnotatePoint { name, patch } => {
+            let records = point_reads::records(there()?);
+            records.merge(name, patch).await
         }
         Step::Create(object) => {
             let objects = objects(

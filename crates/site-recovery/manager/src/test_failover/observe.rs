@@ -19,6 +19,7 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use crate::hub::Hub;
+use crate::point_reads;
 use crate::reads::{OF_REQUEST, failovers, requests};
 
 /// Also returns the test's cluster, if the zone has it.
@@ -55,6 +56,13 @@ pub(super) async fn observe(
         &seen.requests,
     )
     .await;
+    if let Some(name) = seen.test.point().filter(|_| seen.target.made.present().is_some()) {
+        let group = &seen.test.spec.protection_group_ref.name;
+        let point = point_reads::contents(&cluster, group, name).await;
+        let snapshots = point.present().map(|it| Vec::from_iter(it.snapshots.values()));
+        seen.target.contents = contents(&cluster, snapshots.unwrap_or_default()).await;
+        seen.target.rewind_to(point);
+    }
     let phase = seen.test.status.as_ref().and_then(|s| s.phase);
     if let Some(made) = seen.target.made.present() {
         if made.of(NAMESPACE).next().is_none() {
@@ -77,7 +85,8 @@ async fn read_target(
     if let Some(cause) = made.unknown() {
         return Target::unknown(cause);
     }
-    let contents = contents(cluster, made.present()).await;
+    let own = made.present().map(|all| Vec::from_iter(all.of(SNAPSHOT)));
+    let contents = contents(cluster, own.unwrap_or_default()).await;
     let (classes, snapshots, nodes) = (
         cluster.objects(""),
         cluster.json(SNAPSHOT_CLASS, ""),
@@ -104,6 +113,7 @@ async fn read_target(
         nodes,
         namespace_labels: Seen::Absent,
         mirror: Seen::Absent,
+        point: Seen::Absent,
     }
 }
 
@@ -141,11 +151,10 @@ async fn created(cluster: &ClusterClient, selector: &str) -> Seen<TestObjects> {
 /// The VolumeSnapshotContents of the snapshots, which have the driver's handle.
 async fn contents(
     cluster: &ClusterClient,
-    created: Option<&TestObjects>,
+    snapshots: Vec<&Value>,
 ) -> BTreeMap<String, Value> {
-    let snapshots = created.into_iter().flat_map(|all| all.of(SNAPSHOT));
     let of_claims =
-        snapshots.filter(|s| s["spec"]["source"]["persistentVolumeClaimName"].is_string());
+        snapshots.into_iter().filter(|s| s["spec"]["source"]["persistentVolumeClaimName"].is_string());
     let names = of_claims.map(|s| text(&s["status"]["boundVolumeSnapshotContentName"]));
     let names: Vec<&str> = names.filter(|name| !name.is_empty()).collect();
     let contents = cluster.json(CONTENT, "");

@@ -116,7 +116,7 @@ fn requested(bytes: i64) -> Value {
 
 /// Creates the first of these variants of an object that admission accepts. If it accepts none, the error is that of the
 /// first, which is the one that was wanted.
-async fn create(
+pub(super) async fn create(
     cx: &Context,
     resource: &DRBDResource,
     objects: &Requests,

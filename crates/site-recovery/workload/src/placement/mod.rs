@@ -1,6 +1,7 @@
 //! The placement controller: binds this cluster's DRBDResources to nodes, and creates their claims and anchor pods.
 
 mod act;
+mod clones;
 mod eviction;
 mod manifests;
 mod nodes;
@@ -62,7 +63,9 @@ async fn reconcile(cx: &Context, resource: DRBDResource) -> Result<Requeue, Reco
             .ensure_status(&json!(seen.resource), json!(status))
             .await?;
     }
-    acted.map(|()| decision.requeue.into())
+    acted?;
+    let again = clones::follow(cx, &seen.resource).await?;
+    Ok(decision.requeue.into_iter().chain(again).min().into())
 }
 
 /// Whether the steps only add to a resource that has no data yet. The server refuses to create what exists.

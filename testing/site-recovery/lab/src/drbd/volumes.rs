@@ -1,7 +1,9 @@
 //! The simulated volumes of a node. A Filesystem volume is mounted at the path that a block volume has for its device.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
+use bytes::Bytes;
 use farshore_agent::kernel::{Attachment, Done, KernelError, Owner, Volumes};
 use farshore_lab::storage::{BLOCK_BYTES, DISK_IMAGE, Volume};
 use farshore_site_recovery_api::drbd_resource::{BackingDisk, VolumeMode};
@@ -14,6 +16,8 @@ use super::state::Place;
 use crate::persistent_state;
 
 const BLOCK: u64 = BLOCK_BYTES as u64;
+/// The writes of one call of `restore`, in place of a time.
+const RESTORED_AT_ONCE: usize = 64;
 
 fn bytes(volume: &Volume) -> i64 {
     (volume.blocks() * BLOCK).cast_signed()
@@ -153,6 +157,31 @@ impl Volumes for NodeKernel {
                 }
             }
             Ok(())
+        })
+    }
+
+    fn restore<'a>(
+        &'a self,
+        from: &'a Disk,
+        minor: i32,
+        range: Range<i64>,
+    ) -> BoxFuture<'a, Result<i64, KernelError>> {
+        Box::pin(async move {
+            let (device, from) = (self.open_alone(minor, "restore")?, self.content(from)?);
+            let (zeros, mut written) = (Bytes::from(vec![0_u8; BLOCK_BYTES]), 0);
+            for block in range.start.unsigned_abs() / BLOCK..device.size_blocks() {
+                if written == RESTORED_AT_ONCE {
+                    return Ok((block * BLOCK).cast_signed());
+                }
+                let both = [from.read(block), device.read(block).await.map_err(failed)?];
+                let [wanted, present] = both.map(|data| data.filter(|data| *data != zeros));
+                if wanted != present {
+                    let data = wanted.unwrap_or_else(|| zeros.clone());
+                    device.write(block, data).await.map_err(failed)?;
+                    written += 1;
+                }
+            }
+            Ok(range.end)
         })
     }
 

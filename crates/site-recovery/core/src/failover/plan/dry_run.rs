@@ -17,9 +17,12 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::super::hooks::{self, When};
+use super::super::step::Annotated;
 use super::super::{Decision, Observed, Side, Step};
+use crate::drbd::restore::{self, Phase, Restore};
 use crate::drbd::skew::{Alignment, Interruption};
 use crate::drbd::{options::Options, released};
+use crate::points::record;
 use crate::protection::roles;
 use crate::replication::is_stale;
 
@@ -70,6 +73,11 @@ pub fn take(seen: &mut Observed, step: &Step) {
             }
         }
         Step::PowerOff { .. } => {}
+        Step::Annotate { object, patch, .. } => match object {
+            Annotated::Resource(vm, _) => follow_restore(&mut seen.target, vm, patch),
+            Annotated::Mirror => seen.undo_point = Seen::Present(record::State::Ready),
+            Annotated::Point(_) => {}
+        },
         Step::SetTaints { node, taints, .. } => {
             if let Some(Seen::Present(node)) = seen.nodes.get_mut(node) {
                 node.spec.get_or_insert_default().taints = Some(taints.clone());
@@ -95,6 +103,22 @@ pub fn take(seen: &mut Observed, step: &Step) {
                 notes.extend(consistent_only.then_some(only));
             }
         }
+    }
+}
+
+/// The site clones and writes what a patch orders.
+fn follow_restore(side: &mut Side, vm: &VmRef, patch: &serde_json::Value) {
+    if let Some(text) = patch["metadata"]["annotations"][restore::ANNOTATION].as_str()
+        && let Ok(mut ordered) = serde_json::from_str::<Restore>(text)
+        && let Seen::Present(all) = &mut side.resources
+        && let Some(resource) = all.get_mut(vm)
+    {
+        ordered.phase = match ordered.phase {
+            Phase::Cloning | Phase::Cloned => Phase::Cloned,
+            _ => Phase::Done,
+        };
+        let notes = Arc::make_mut(resource).metadata.annotations.get_or_insert_default();
+        notes.insert(restore::ANNOTATION.into(), serde_json::json!(ordered).to_string());
     }
 }
 

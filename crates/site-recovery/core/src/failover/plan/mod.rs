@@ -11,12 +11,14 @@ use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::failover_request::plan::{DOWNTIME, LEFT_BEHIND, NO_RISK, RISKS};
 pub use farshore_site_recovery_api::failover_request::plan::{ENDS, UNDECIDED, WAITS, WHOLE};
 use farshore_site_recovery_api::protection_group::DesiredState;
-use farshore_site_recovery_api::{VmRef, names};
+use farshore_site_recovery_api::{VmRef, names, restore};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::evidence::{data_at_risk, kept_off, unreplicated};
+use super::evidence::{data_at_risk, half_restored, kept_off, unreplicated};
+use super::step::Annotated;
 use super::{LockPurpose, Observed, Step, decide, grace, readiness, unplanned};
+use crate::drbd::restore::MARK;
 use crate::message;
 
 /// Rounds after which a plan that still moves is given up: more than any failover takes.
@@ -161,6 +163,9 @@ impl Plan {
             .collect();
         if self.ends == FailoverState::Completed {
             let expected = match &self.downtime {
+                _ if seen.request.point().is_some() => format!(
+                    "{DOWNTIME}a restart, and the time to read every disk and to write the blocks that differ."
+                ),
                 Some((name, seconds)) => {
                     format!("{DOWNTIME}{seconds} s, as in the group's last failover ({name}).")
                 }
@@ -178,6 +183,7 @@ impl Plan {
         }
         let skew = unplanned::skew_warning(seen);
         lines.extend(skew.clone());
+        lines.extend(discarded(seen));
         let [not_on, cluster] = RISKS;
         if !self.missing.is_empty() {
             lines.push(format!(
@@ -188,7 +194,7 @@ impl Plan {
         }
         // Of what stands still before anything is stopped, not everything was looked at.
         let known =
-            self.ends == FailoverState::Completed && self.unknown.is_empty() && skew.is_none();
+            self.ends == FailoverState::Completed && self.unknown.is_empty() && skew.is_none() && seen.request.point().is_none();
         let left_behind =
             readiness::left_behind(seen).filter(|_| self.ends == FailoverState::Completed);
         if let Some(what) = left_behind {
@@ -230,6 +236,22 @@ impl Plan {
     }
 }
 
+/// What a restore takes from production.
+fn discarded(seen: &Observed) -> Option<String> {
+    let point = restore::find(seen.group.as_ref()?, seen.request.point()?, None).ok()?;
+    let undo = match half_restored(seen).is_empty() {
+        true => "An undo point keeps the present state of its disks",
+        false => "No undo point is taken, because disks are half restored",
+    };
+    Some(format!(
+        "{}{} discards every write that point {} of {} lacks. {undo}. The VMs keep their present manifests.",
+        RISKS[1],
+        point.site,
+        point.name,
+        words::moment(point.time.0)
+    ))
+}
+
 /// A line of a plan as a user shall read it: with a subject, and as what would happen.
 pub fn for_display(line: &str) -> String {
     match (line.strip_prefix(ENDS), line.strip_prefix(WAITS)) {
@@ -242,6 +264,7 @@ pub fn for_display(line: &str) -> String {
 /// Whether two steps are told in one sentence: a group has as many role changes as it has VMs.
 fn is_alike(one: &Step, next: &Step) -> bool {
     matches!((one, next), (Step::SetSourceCluster { to: a, .. }, Step::SetSourceCluster { to: b, .. }) if a == b)
+        || matches!((one, next), (Step::Annotate { object: Annotated::Resource(..), .. }, Step::Annotate { object: Annotated::Resource(..), .. }))
 }
 
 /// The VMs of the group in the order in which they do as they are told: a wave begins when the one before it is there.
@@ -278,6 +301,17 @@ fn sentence(steps: &[Step], seen: &Observed) -> Option<String> {
     let vms = if seen.members.len() == 1 { "VM" } else { "VMs" };
     Some(match steps.first()? {
         Step::AddFinalizer | Step::RemoveFinalizer | Step::PowerOff { .. } => return None,
+        Step::Annotate { object, patch, .. } => {
+            let (point, target) = (seen.request.point()?, &seen.target.cluster);
+            match object {
+                Annotated::Point(_) => format!("Clone point {point} on {target}."),
+                Annotated::Mirror => format!("Keep the present state as a point on {target}."),
+                Annotated::Resource(..) => {
+                    patch["metadata"]["annotations"][MARK].as_str()?;
+                    format!("Write the blocks that differ from point {point} on {target}.")
+                }
+            }
+        }
         Step::WriteLock { purpose, .. } => {
             let lease = format!("Lease {}/{}", seen.namespace(), seen.lease_name());
             match purpose {

@@ -2,6 +2,7 @@
 
 mod prepare;
 mod promote;
+pub(super) mod restore;
 mod rollback;
 mod stop;
 
@@ -211,11 +212,20 @@ impl<'a> Stage<'a> {
         let seen = self.seen;
         let (target, source) = (&seen.target.cluster, &seen.source.cluster);
         let untouched = !source_may_be_stopped(self.state) && !self.state.is_past_flip();
+        let is_unrestored = seen.request.point().is_some() && self.state != State::StartingOnTarget;
+        let problem = match is_unrestored {
+            true => problem.advise("Nothing was restored"),
+            false => problem,
+        };
         let fail = |outcome: String, rolled_back, resumable| Next::Fail {
             cause: Failure::new(reason, problem.clone().advise(outcome)),
             rolled_back,
             resumable,
         };
+        if is_unrestored && seen.all_flipped() && !self.state.is_past_flip() {
+            // In place. The group starts its VMs again once the lock is released.
+            return fail(format!("The group continues on {target}"), None, None);
+        }
         if untouched && !seen.any_flipped() {
             return fail(
                 format!("Nothing was stopped; the group stays on {source}"),
@@ -270,7 +280,7 @@ pub fn look(stage: &Stage, journal: &mut Journal) -> Next {
         return end;
     }
     let returns = stage.state == State::PromotingTarget && may_return(stage);
-    if stage.seen.request.spec.abort && stage.state.is_past_flip() && !returns {
+    if stage.seen.request.spec.abort && stage.state.is_past_flip() && !returns && !restore::is_pending(journal) {
         journal.ignore_abort(&abort_too_late(stage));
     }
     let next = match stage.state {
@@ -279,7 +289,10 @@ pub fn look(stage: &Stage, journal: &mut Journal) -> Next {
         State::StoppingOnSource => stop::stopping_on_source(stage, journal),
         State::RemovingTaints => stop::removing_taints(stage, journal),
         State::PromotingTarget => promote::promoting_target(stage, journal),
-        State::StartingOnTarget => promote::starting_on_target(stage, journal),
+        State::StartingOnTarget => restore::write_point(stage, journal).unwrap_or_else(|| {
+            // The end of a restore has moved the deadline.
+            promote::starting_on_target(&Stage::new(stage.seen, journal, stage.now), journal)
+        }),
         State::RunningPostHooks => promote::running_post_hooks(stage, journal),
         State::Blocked => prepare::blocked(stage, journal),
         State::RollingBack => rollback::rolling_back(stage, journal),
@@ -405,6 +418,8 @@ pub fn may_reverse(stage: &Stage) -> bool {
     let seen = stage.seen;
     let source = seen.source.mirror.present();
     let open = !unplanned::is(seen)
+        // The way back would not undo a restore.
+        && (seen.request.point().is_none() || stage.state == State::PromotingTarget)
         && stage.flipped_all
         && source.is_some_and(|m| reports(m, DesiredState::Stopped, CurrentState::Stopped))
         && seen

@@ -6,7 +6,7 @@ use farshore_common::{Cause, ObjectRef, Problem, words};
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState as State;
 
-use super::{Next, Stage, Wait, passed_hooks, safety_unknown};
+use super::{Next, Stage, Wait, passed_hooks, restore, safety_unknown};
 use crate::failover::hooks::{self, Progress, When};
 use crate::failover::journal::Failure;
 use crate::failover::journal::Journal;
@@ -117,14 +117,14 @@ fn checks(stage: &Stage, journal: &mut Journal) -> Next {
         }
         Verdict::NothingToRemove | Verdict::Clear { .. } => {}
     }
-    if let Some(next) = wait_for_signs_of_life(stage) {
+    if let Some(next) = restore::clone_point(stage, journal).or_else(|| wait_for_signs_of_life(stage)) {
         return next;
     }
     grace::warn(seen, stage.seconds_left(stage.now), journal);
     if hooks::of(seen, When::Pre).is_empty() {
         return Next::Enter(State::StoppingOnSource, "preflight checks passed".into());
     }
-    if seen.any_flipped() {
+    if seen.any_flipped() && seen.request.point().is_none() {
         // The failover that this one continues has run them, before it stopped the source.
         return Next::Enter(
             State::StoppingOnSource,

@@ -119,6 +119,7 @@ fn may_start_early(seen: &FailoverContext) -> bool {
         .filter(|m| Some(m.start_order) == first)
         .flat_map(|m| &m.vm_ref);
     wanted(seen).0 == DesiredState::Running
+        && seen.request.point().is_none()
         && first.any(|vm| is_primary(&seen.target, vm).is_ok())
         && seen.vms.iter().all(is_sound)
 }

@@ -12,7 +12,7 @@ use farshore_site_recovery_api::failover_request::FailoverState as State;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use jiff::SignedDuration;
 
-use super::{Next, Stage, safety_unknown, set_desired_state};
+use super::{Next, Stage, restore, safety_unknown, set_desired_state};
 use crate::drbd::skew::Skew;
 use crate::failover::evidence::{skewed, source_stopped};
 use crate::failover::journal::Journal;
@@ -24,6 +24,9 @@ use crate::{refs, remedy};
 
 /// Tells the source's mirror to stop, and waits until it says that it has.
 pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {
+    if let Some(next) = restore::stop_target(stage) {
+        return next;
+    }
     let seen = stage.seen;
     let source = &seen.source.cluster;
     let Err(mut problem) = source_stopped(seen) else {

@@ -247,6 +247,9 @@ pub fn not_primary(member: &Member) -> Option<String> {
     if resource.metadata.deletion_timestamp.is_some() {
         return Some(format!("{at} is being deleted"));
     }
+    if crate::drbd::restore::is_half_restored(resource) {
+        return Some(format!("the restore of {at} has not finished"));
+    }
     if crate::drbd::node_move::holds_vm(resource) {
         return Some(format!("{at} is moving to another node"));
     }

@@ -5,6 +5,7 @@ mod checks;
 mod grace;
 mod plan;
 mod properties;
+mod restore;
 mod restored;
 mod reversal;
 mod story;

@@ -23,6 +23,7 @@ fn kinds(world: &World) -> Vec<String> {
         Step::SetDesiredState {
             cluster, desired, ..
         } => format!("{cluster} {desired}"),
+        Step::Annotate { object, .. } => format!("annotate {object:?}"),
         Step::PowerOff { vm, .. } => format!("power off {vm}"),
         Step::SetTaints { node, removed, .. } => format!("untaint {node} {}", removed.join(",")),
         Step::SetSourceCluster {

@@ -1,0 +1,101 @@
+//! The test of a recovery point. The point's manifests and snapshots take the place of the standby's, so it holds no
+//! replication, and runs on the primary's cluster as well.
+
+use farshore_common::verdict::Verdict;
+use farshore_common::{Seen, conditions, object};
+use farshore_site_recovery_api::VmRef;
+use farshore_site_recovery_api::conditions::test as condition;
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::restore::{POINT_INCOMPLETE, POINT_NOT_FOUND};
+use farshore_site_recovery_api::test_failover::{TestFailoverStatus, TestPhase};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Node;
+use kube::ResourceExt;
+use serde_json::json;
+
+use super::{Failure, SNAPSHOT_LIMIT, Step, Target, TestContext};
+use crate::drbd::options::Options;
+use crate::placement::HOSTNAME;
+use crate::points::contents::Contents;
+use crate::points::record;
+
+impl Target {
+    /// Shows the members as a point has them.
+    pub fn rewind_to(&mut self, point: Seen<Contents>) {
+        self.point = point;
+        let (Seen::Present(resources), Seen::Present(vms)) = (&mut self.resources, &mut self.vms) else {
+            return;
+        };
+        for (vm, then) in self.point.present().into_iter().flat_map(|it| &it.vms) {
+            let Some(resource) = resources.get_mut(vm) else {
+                continue;
+            };
+            vms.insert(vm.clone(), then.manifest.clone());
+            resource.spec.volumes = then.disks.iter().map(|it| it.volume.clone()).collect();
+            let options = Options {
+                volumes: then.disks.iter().map(|it| (it.volume.pvc_name.clone(), it.options.clone())).collect(),
+                ..Options::default()
+            };
+            let notes = resource.annotations_mut();
+            notes.insert(annotations::OPTIONS.into(), json!(options).to_string());
+            // Node-local snapshots stay where they were taken when the replica moves.
+            let host = object::text(&then.manifest["spec"]["template"]["spec"]["nodeSelector"][HOSTNAME]);
+            let is_usable = |node: &Node| {
+                node.labels().get(HOSTNAME).is_some_and(|it| it == host)
+                    && node.spec.as_ref().and_then(|it| it.unschedulable) != Some(true)
+            };
+            if self.nodes.present().is_some_and(|all| all.iter().any(is_usable)) {
+                notes.insert(annotations::NODE_HOSTNAME.into(), host.into());
+            }
+        }
+    }
+}
+
+/// Those of these VMs that the point has.
+pub(super) fn vms(ctx: &TestContext, name: &str, mut all: Vec<VmRef>) -> Result<Vec<VmRef>, Failure> {
+    let fail = |reason, cause: String| Failure::new(reason, format!("Cannot test point {name}: {cause}."));
+    let point = match &ctx.seen.target.point {
+        Seen::Present(point) => point,
+        Seen::Absent => return Err(fail(POINT_NOT_FOUND, format!("{} no longer has it", ctx.target))),
+        Seen::Unknown(_) => return Ok(all),
+    };
+    let lacking = all.iter().find(|vm| !point.vms.contains_key(*vm)).cloned();
+    all.retain(|vm| point.vms.contains_key(vm));
+    if let Some(vm) = lacking.filter(|_| all.is_empty() || !ctx.seen.test.spec.vm_names.is_empty()) {
+        return Err(fail(POINT_INCOMPLETE, format!("it lacks VM {vm}")));
+    }
+    for vm in &all {
+        for disk in &point.vms[vm].disks {
+            point.snapshot(vm, disk).map_err(|cause| fail(POINT_INCOMPLETE, cause))?;
+        }
+    }
+    Ok(all)
+}
+
+/// Keeps the point from expiring until the test is cleaned up, and records what the test has found of it.
+pub(super) fn annotate(ctx: &TestContext, status: &TestFailoverStatus) -> Option<Step> {
+    let point = ctx.seen.target.point.present()?;
+    let stored = &point.config_map;
+    let has_ended = matches!(status.phase, Some(TestPhase::Completed | TestPhase::Failed));
+    let until = status.expiry_time.as_ref().filter(|_| !has_ended);
+    let until = until.map(|at| at.0 + SNAPSHOT_LIMIT);
+    let before: Option<Timestamp> = object::annotation(stored, record::VERIFIED).parse().ok();
+    let hooks = conditions::get(&status.conditions, condition::VERIFIED);
+    let verified = match conditions::get(&status.conditions, condition::STARTED) {
+        Some(started) if status.phase == Some(TestPhase::Running) => {
+            let has_started_all = ctx.seen.test.spec.start_vms && ctx.seen.test.spec.vm_names.is_empty();
+            let verdict = match Verdict::of(&ctx.seen.test.metadata) {
+                _ if hooks.is_some_and(|it| it.status == "False") => Verdict::Failed,
+                Verdict::Passed if !has_started_all => Verdict::Pending,
+                verdict => verdict,
+            };
+            verdict.verified(before, started.last_transition_time.0)
+        }
+        _ => before,
+    };
+    let mut patch = record::pin(stored, ctx.uid(), until);
+    patch["metadata"]["annotations"][record::VERIFIED] = json!(verified);
+    let name = object::name(stored).into();
+    let differs = (record::pinned_by(stored, ctx.uid()), before) != (until, verified);
+    differs.then_some(Step::AnnotatePoint { name, patch })
+}

@@ -1,0 +1,51 @@
+//! Reads a recovery point on the site that holds it.
+
+use farshore_common::kind::CONFIG_MAP;
+use farshore_common::{Cause, Seen, object};
+use farshore_runtime::frame::{ClusterClient, Objects};
+use farshore_site_recovery_core::points::contents::Contents;
+use farshore_site_recovery_core::points::record::{self, Record, State, VmRecord};
+use farshore_site_recovery_core::test_failover::objects::SNAPSHOT;
+use serde_json::Value;
+
+/// The ConfigMaps of a site's points.
+pub fn records(cluster: &ClusterClient) -> Objects<Value> {
+    cluster.json(CONFIG_MAP, record::NAMESPACE)
+}
+
+fn state_in(config_map: &Value) -> Option<State> {
+    record::read::<Record>(config_map).map(|it| it.state)
+}
+
+/// How far a point is.
+pub async fn state(cluster: &ClusterClient, group: &str, point: &str) -> Seen<State> {
+    let found = records(cluster).look(&record::id(group, point)).await;
+    seen(found.known().map(|it| state_in(&it?)))
+}
+
+/// A point, which is absent unless it is ready.
+pub async fn contents(cluster: &ClusterClient, group: &str, point: &str) -> Seen<Contents> {
+    seen(read(cluster, group, point).await)
+}
+
+fn seen<T>(read: Result<Option<T>, Cause>) -> Seen<T> {
+    read.map_or_else(Seen::Unknown, |it| it.map_or(Seen::Absent, Seen::Present))
+}
+
+async fn read(cluster: &ClusterClient, group: &str, point: &str) -> Result<Option<Contents>, Cause> {
+    let (records, selector) = (records(cluster), record::selector(group, point));
+    let found = records.look(&record::id(group, point)).await.known()?;
+    let Some(config_map) = found.filter(|it| state_in(it) == Some(State::Ready)) else {
+        return Ok(None);
+    };
+    let by_vm = |it: Value| record::read::<VmRecord>(&it).map(|it| (it.vm.clone(), it));
+    let vms = records.look_some(&selector, by_vm).await.known()?;
+    let by_path = |it: Value| Some((object::path(&it), it));
+    let snapshots = cluster.json(SNAPSHOT, "");
+    let snapshots = snapshots.look_some(&selector, by_path).await.known()?;
+    Ok(Some(Contents {
+        config_map,
+        vms: vms.into_iter().flatten().collect(),
+        snapshots: snapshots.into_iter().flatten().collect(),
+    }))
+}

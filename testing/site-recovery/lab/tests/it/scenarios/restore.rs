@@ -1,0 +1,296 @@
+//! Going back to a recovery point: its test and its restore.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use farshore_lab::fence::CrashPoint;
+use farshore_lab::objects::{annotation, condition, items, name_of, text};
+use farshore_lab::storage::BLOCK_BYTES;
+use farshore_lab::wait::{TIMEOUT, eventually};
+use farshore_site_recovery_api::meta::images;
+use farshore_site_recovery_api::names;
+use farshore_site_recovery_api::restore::POINT;
+use farshore_site_recovery_api::test_failover::TestPhase;
+use farshore_site_recovery_core::drbd::restore::{CLONE_FOR, MARK};
+use farshore_site_recovery_lab::user::Vm;
+use farshore_site_recovery_lab::{SiteRecoveryLab, points};
+use serde_json::{Value, json};
+
+use super::blocked::group_of;
+use super::test_failover::{clean_up, in_phase, manifest};
+use super::{instance_uid, lab_with_zone, pass, refusal, user};
+
+/// Blocks that the guest leaves alone. A restore needs several calls for them.
+const FILE: std::ops::Range<u64> = 2000..2100;
+const GOOD: u8 = 1;
+const DAMAGED: u8 = 2;
+
+/// A VM with a Block disk, a Filesystem disk and a TPM. It runs on east, and was damaged after west took a point.
+struct Shop {
+    lab: SiteRecoveryLab,
+    vm: Vm,
+    point: String,
+}
+
+impl Shop {
+    async fn damaged() -> Self {
+        let (lab, vm) = (lab_with_zone().await, Vm::new("shop", "db01", 2, 32));
+        let claim = |claim: &mut Value| {
+            if claim["metadata"]["name"] == "db01-1" {
+                claim["spec"]["volumeMode"] = json!("Filesystem");
+            }
+        };
+        let tpm = |vm: &mut Value| {
+            vm["spec"]["template"]["spec"]["domain"]["devices"]["tpm"] = json!({"persistent": true})
+        };
+        group_of(&lab, std::slice::from_ref(&vm), claim, tpm).await;
+        points::allow(&lab).await.unwrap();
+        let mut shop = Self { lab, vm, point: String::new() };
+        shop.write("east", GOOD).await;
+        let settings = json!({"recoveryPoints": {"schedule": "@every 24h", "retention": "48h"}});
+        shop.patch("ProtectionGroup", "shop", json!({"spec": settings})).await;
+        let first = |group: &Value| text(&group["status"]["recoveryPoints"][0]["name"]).to_owned();
+        shop.point = first(&shop.until("ProtectionGroup", "shop", |it| !first(it).is_empty()).await);
+        shop.write("east", DAMAGED).await;
+        pass(15).await;
+        shop.runs_with("east", DAMAGED).await;
+        shop
+    }
+
+    async fn until(&self, kind: &str, name: &str, holds: impl Fn(&Value) -> bool + Sync) -> Value {
+        let (objects, poll) = (user(&self.lab).hub(kind), Duration::from_millis(200));
+        objects.until(name, (poll, TIMEOUT), &holds).await.unwrap()
+    }
+
+    async fn patch(&self, kind: &str, name: &str, patch: Value) {
+        user(&self.lab).hub(kind).patch(name, patch).await.unwrap();
+    }
+
+    /// Waits until the group lists a point with this field.
+    async fn listed(&self, point: &str, field: &str) {
+        self.until("ProtectionGroup", "shop", |group| {
+            items(&group["status"]["recoveryPoints"]).any(|it| it["name"] == point && it[field].is_string())
+        })
+        .await;
+    }
+
+    async fn resource(&self, site: &str) -> Value {
+        let resources = self.lab.objects(site, "DRBDResource", "shop");
+        resources.list("").await.unwrap().remove(0)
+    }
+
+    /// Fills [`FILE`] on both disks, through DRBD.
+    async fn write(&self, site: &str, byte: u8) {
+        let spec = self.resource(site).await["spec"].take();
+        for volume in items(&spec["volumes"]).filter(|it| it["name"] != "persistent-state") {
+            let minor = names::minor(volume["port"].as_i64().unwrap() as i32);
+            let device = self.lab.drbd.open(site, text(&spec["nodeName"]), minor, "test").unwrap();
+            for block in FILE {
+                device.write(block, Bytes::from(vec![byte; BLOCK_BYTES])).await.unwrap();
+            }
+        }
+    }
+
+    async fn assert_holds(&self, site: &str, namespace: &str, claim: &str, byte: u8) {
+        let disk = user(&self.lab).disk(site, namespace, claim).await.unwrap();
+        for block in FILE {
+            assert_eq!(disk.read(block).map(|it| it[0]), Some(byte), "block {block} of {claim} on {site}");
+        }
+    }
+
+    /// The VM starts on this data, and is protected with it.
+    async fn runs_with(&self, site: &str, byte: u8) {
+        self.starts_with(site, byte).await;
+        let recoverable = |it: &Value| condition(it, "Recoverable")["status"] == "True";
+        self.until("ProtectionRequest", "db01", recoverable).await;
+        let standby = if site == "east" { "west" } else { "east" };
+        for (claim, _) in &self.vm.disks {
+            self.assert_holds(standby, "shop", claim, byte).await;
+        }
+    }
+
+    async fn starts_with(&self, site: &str, byte: u8) {
+        user(&self.lab).vm_runs(site, &self.vm).await.unwrap();
+        for (claim, _) in &self.vm.disks {
+            self.assert_holds(site, "shop", claim, byte).await;
+        }
+        assert_eq!(self.lab.guests.violations(), Vec::<String>::new());
+    }
+
+    fn request(&self, name: &str, point: &str) -> Value {
+        let mut request = user(&self.lab).failover_manifest(name, "shop", "west");
+        request["metadata"]["annotations"][POINT] = json!(point);
+        request
+    }
+
+    async fn create(&self, object: &Value) {
+        user(&self.lab).apply("hub", object).await.unwrap();
+    }
+
+    /// Waits until a request has ended for this reason, and has released the lock.
+    async fn ends(&self, name: &str, reason: &str) -> Value {
+        let has_ended = |it: &Value| {
+            it["status"]["completionTime"].is_string() && it["metadata"]["finalizers"][0].is_null()
+        };
+        let request = self.until("FailoverRequest", name, has_ended).await;
+        assert_eq!(condition(&request, "Complete")["reason"], reason, "{request:#}");
+        request
+    }
+
+    async fn restore(&self, name: &str, point: &str) -> Value {
+        self.create(&self.request(name, point)).await;
+        self.ends(name, "Completed").await
+    }
+
+    /// Begins a restore over a slow link, and returns while it writes.
+    async fn half_restore(&self) {
+        self.lab.drbd.set_latency(Duration::from_millis(100));
+        self.create(&self.request("back", &self.point)).await;
+        eventually("the order to write", || async {
+            Ok((annotation(&self.resource("west").await, MARK) == self.point).then_some(()))
+        })
+        .await
+        .unwrap();
+        pass(2).await;
+    }
+
+    async fn clones_go(&self) {
+        for kind in ["Pod", "PersistentVolumeClaim"] {
+            let objects = self.lab.objects("west", kind, "shop");
+            eventually("the removal of the clones", || async {
+                Ok(objects.list(CLONE_FOR).await?.is_empty().then_some(()))
+            })
+            .await
+            .unwrap();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_is_protected_can_be_undone_in_place_and_fails_back() {
+    let shop = Shop::damaged().await;
+    let request = shop.restore("back", &shop.point).await;
+    shop.runs_with("west", GOOD).await;
+    // The guest has missed its later writes on both disks and in its TPM.
+    assert_eq!(shop.lab.guests.ledger().lost().len(), 3);
+    let undo = text(&request["status"]["undoPoint"]);
+    shop.listed(undo, "time").await;
+    shop.restore("undo", undo).await;
+    shop.runs_with("west", DAMAGED).await;
+    shop.clones_go().await;
+    user(&shop.lab).fail_over("home", "shop", "east").await.unwrap();
+    shop.runs_with("east", DAMAGED).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_point_is_tested_with_its_own_manifest_on_the_standby_and_beside_the_primary() {
+    let shop = Shop::damaged().await;
+    let lab = &shop.lab;
+    let edit = json!({"metadata": {"labels": {"edited": "later"}}});
+    lab.objects("east", "VirtualMachine", "shop").patch("db01", edit).await.unwrap();
+    pass(10).await;
+    for primary in ["east", "west"] {
+        if primary == "west" {
+            user(lab).fail_over("away", "shop", "west").await.unwrap();
+        }
+        let before = instance_uid(lab, primary, &shop.vm).await;
+        let mut test = manifest(primary, json!({}));
+        test["metadata"]["annotations"][POINT] = json!(shop.point);
+        shop.create(&test).await;
+        let namespace = in_phase(lab, primary, TestPhase::Running).await.test_namespace.unwrap();
+        let copy = lab.objects("west", "VirtualMachine", &namespace).get("db01").await.unwrap();
+        assert_eq!((name_of(&copy), &copy["metadata"]["labels"]["edited"]), ("db01", &Value::Null));
+        for disk in 0..2_usize {
+            let source = &copy["spec"]["template"]["spec"]["volumes"][disk]["persistentVolumeClaim"];
+            shop.assert_holds("west", &namespace, text(&source["claimName"]), GOOD).await;
+        }
+        shop.listed(&shop.point, "verifiedAt").await;
+        clean_up(lab, primary).await;
+        in_phase(lab, primary, TestPhase::Completed).await;
+        assert_eq!(instance_uid(lab, primary, &shop.vm).await, before);
+        shop.runs_with(primary, DAMAGED).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_that_cannot_clone_its_point_stops_nothing() {
+    let shop = Shop::damaged().await;
+    let (lab, before) = (&shop.lab, instance_uid(&shop.lab, "east", &shop.vm).await);
+    let mut elsewhere = shop.request("back", &shop.point);
+    elsewhere["spec"]["targetCluster"] = json!("east");
+    for request in [elsewhere, shop.request("back", "unknown"), shop.request("back", "")] {
+        let said = refusal(user(lab).apply("hub", &request).await);
+        assert!(said.contains("kubectl dr points"), "{said}");
+    }
+    // The storage loses the snapshots, and their objects stay.
+    for content in lab.objects("west", "VolumeSnapshotContent", "").list("").await.unwrap() {
+        lab.storage.remove("west", text(&content["status"]["snapshotHandle"]));
+    }
+    let mut request = shop.request("back", &shop.point);
+    request["spec"]["timeoutSeconds"] = json!(60);
+    shop.create(&request).await;
+    let removal = json!({"metadata": {"annotations": {POINT: null}}});
+    super::assert_rule(user(lab).hub("FailoverRequest").patch("back", removal).await, POINT);
+    shop.ends("back", "BudgetExceeded").await;
+    shop.clones_go().await;
+    assert_eq!(instance_uid(lab, "east", &shop.vm).await, before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_point_is_restored_without_the_primary() {
+    let shop = Shop::damaged().await;
+    shop.lab.set_site("east", false).await.unwrap();
+    let mut request = shop.request("back", &shop.point);
+    request["spec"]["failoverType"] = json!("unplanned");
+    shop.create(&request).await;
+    shop.ends("back", "Completed").await;
+    shop.starts_with("west", GOOD).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_site_finishes_an_aborted_restore_before_the_vm_starts() {
+    let shop = Shop::damaged().await;
+    shop.half_restore().await;
+    shop.patch("FailoverRequest", "back", json!({"spec": {"abort": true}})).await;
+    shop.ends("back", "Aborted").await;
+    shop.runs_with("west", GOOD).await;
+    shop.clones_go().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_vm_starts_on_the_replica_of_half_restored_disks() {
+    let shop = Shop::damaged().await;
+    shop.half_restore().await;
+    shop.lab.set_site("west", false).await.unwrap();
+    for (name, force, reason) in [("plain", false, "HalfRestored"), ("forced", true, "BudgetExceeded")] {
+        let mut request = user(&shop.lab).failover_manifest(name, "shop", "east");
+        request["spec"]["failoverType"] = json!("unplanned");
+        request["spec"]["force"] = json!(force);
+        request["spec"]["timeoutSeconds"] = json!(90);
+        shop.create(&request).await;
+        shop.ends(name, reason).await;
+        assert_eq!(shop.lab.guests.places("shop/db01"), Vec::<String>::new());
+    }
+    assert_eq!(shop.resource("east").await["status"]["role"], "Primary");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_survives_crashes_of_the_manager_and_of_the_site() {
+    let shop = Shop::damaged().await;
+    let writes = if super::engine().is_virtual() { 1..=24 } else { 8..=8 };
+    for write in writes {
+        for (image, cluster, moment) in [
+            (images::TSR_MANAGER, "hub", CrashPoint::AfterApplied),
+            (images::WORKLOAD_MANAGER, "west", CrashPoint::AfterApplied),
+            // The blocks are written, and the offset is not.
+            (images::DRBD_NODE_AGENT, "west", CrashPoint::BeforeSent),
+        ] {
+            let doomed = shop.lab.processes.kill_at_write(image, Some(cluster), write, moment);
+            assert!(!doomed.is_empty(), "{image} does not run");
+        }
+        shop.restore(&format!("write-{write}"), &shop.point).await;
+        shop.runs_with("west", GOOD).await;
+        shop.clones_go().await;
+        shop.write("west", DAMAGED).await;
+    }
+}
