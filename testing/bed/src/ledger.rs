@@ -45,6 +45,12 @@ pub fn is_one_moment(counts: &[u64]) -> bool {
     counts.is_sorted_by(|a, b| a >= b) && counts.iter().all(|count| count + 1 >= counts[0])
 }
 
+/// Lets the next instance find fewer blocks on a disk than were acknowledged, but at least these.
+pub fn expect_restore(disk: &str, least: u64) -> anyhow::Result<()> {
+    let mut file = File::options().append(true).open(layout::state().join("ledger"))?;
+    Ok(file.write_all(format!("restore - {disk} {least}\n").as_bytes())?)
+}
+
 /// The state of each disk, by `<vm>/<volume>`.
 ///
 /// # Errors
@@ -55,6 +61,7 @@ pub fn read() -> anyhow::Result<BTreeMap<String, Disk>> {
 
 fn replay(ledger: &str) -> anyhow::Result<BTreeMap<String, Disk>> {
     let mut disks = BTreeMap::<String, Disk>::new();
+    let mut restores = BTreeMap::new();
     for line in ledger
         .split_inclusive('\n')
         .filter_map(|line| line.strip_suffix('\n'))
@@ -64,7 +71,10 @@ fn replay(ledger: &str) -> anyhow::Result<BTreeMap<String, Disk>> {
         };
         let blocks: u64 = blocks.parse()?;
         let disk = disks.entry(name.into()).or_default();
-        if event == "found" {
+        if event == "restore" {
+            restores.insert(name, blocks);
+        } else if event == "found" {
+            disk.acknowledged = restores.remove(name).unwrap_or(disk.acknowledged);
             ensure!(
                 blocks >= disk.acknowledged,
                 "data loss: instance {instance} found {blocks} blocks on {name}, and {} were acknowledged",
@@ -110,6 +120,14 @@ mod tests {
     fn a_later_disk_is_at_most_one_block_behind_and_never_ahead() {
         assert!(is_one_moment(&[8, 8, 7]));
         assert!(!is_one_moment(&[8, 7, 8]) && !is_one_moment(&[8, 7, 6]));
+    }
+
+    #[test]
+    fn a_restore_goes_back_once_and_no_further_than_its_point() {
+        let after = |rest: &str| replay(&format!("{FIRST}restore - db/root 1\n{rest}")).is_ok();
+        assert!(after("wrote a db/root 3\nfound b db/root 1\n"));
+        assert!(!after("found b db/root 0\n"));
+        assert!(!after("found b db/root 1\nwrote b db/root 2\nfound c db/root 1\n"));
     }
 
     #[test]

@@ -64,6 +64,9 @@ enum Command {
         /// Run Site Recovery's story of an upgrade from release 0.1.0 in place of the main one
         #[arg(long, group = "story")]
         upgrade: bool,
+        /// Run the story of a recovery point in place of the main one
+        #[arg(long, group = "story")]
+        points: bool,
         /// Run Site Recovery's story with TopoLVM and a guest in QEMU in place of the main one
         #[arg(long, group = "story")]
         storage: bool,
@@ -158,6 +161,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
             slow,
             worst_night,
             upgrade,
+            points,
             storage,
             libvirt,
             maintenance,
@@ -169,6 +173,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
                 (slow, Variant::Slow),
                 (worst_night, Variant::WorstNight),
                 (upgrade, Variant::Upgrade),
+                (points, Variant::Points),
                 (storage, Variant::Storage),
                 (libvirt, Variant::Libvirt),
                 (maintenance, Variant::Maintenance),
@@ -217,6 +222,9 @@ async fn test(
     let skipped = stories::skip(&mut steps, Peers::from_environment()?.drbd.is_some());
     if from.is_none() {
         let setting = match variant {
+            Variant::Points if build.engine == layout::Engine::SiteRecovery => {
+                peers::storage().map(|_| Some(layout::STORAGE))?
+            }
             Variant::Storage => peers::storage().map(|_| Some(layout::STORAGE))?,
             Variant::Libvirt => peers::libvirt().map(|_| Some(layout::LIBVIRT))?,
             _ => None,

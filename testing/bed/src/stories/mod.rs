@@ -17,6 +17,7 @@ pub enum Variant {
     Slow,
     WorstNight,
     Upgrade,
+    Points,
     Storage,
     Libvirt,
     Maintenance,
@@ -26,6 +27,7 @@ pub enum Variant {
 /// The names of the steps to take.
 pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Result<Vec<String>> {
     let mut names = match (engine, variant) {
+        (Engine::Ramen, Variant::Points) => bail!("--points: Ramen has no recovery points"),
         (Engine::SiteRecovery | Engine::Testudo, Variant::Benchmark) => {
             bail!("--benchmark: only Ramen has one")
         }

@@ -7,6 +7,7 @@ mod libvirt;
 mod maintenance;
 mod manual;
 mod module;
+mod points;
 mod specs;
 mod standby;
 mod storage;
@@ -75,6 +76,8 @@ pub enum Step {
     DrainSite,
     DrainedFailover,
     MoveStandby,
+    ProtectTwoDisks,
+    RestorePoint,
 }
 
 pub fn steps(variant: Variant) -> &'static [Step] {
@@ -121,6 +124,7 @@ pub fn steps(variant: Variant) -> &'static [Step] {
             MoveStandby,
             Failback,
         ],
+        Variant::Points => &[Install, ProtectTwoDisks, RestorePoint],
         Variant::Libvirt => &[StartDomain, Install, ProtectDomain, DomainFailover],
         _ => &[
             Install,
@@ -275,6 +279,8 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::DrainSite => maintenance::drain_site().await,
         Step::DrainedFailover => maintenance::drained_failover().await,
         Step::MoveStandby => maintenance::move_standby().await,
+        Step::ProtectTwoDisks => points::protect().await,
+        Step::RestorePoint => points::restore().await,
         Step::Verify => storage::verify().await,
         Step::LimitCpu => limit_cpu().await,
         Step::SlowFailover => {
