@@ -16,6 +16,7 @@ pub mod note;
 pub mod object;
 pub mod once;
 pub mod pod;
+pub mod points;
 pub mod problem;
 pub mod projection;
 pub mod quantity;
@@ -26,6 +27,7 @@ pub mod snapshot;
 pub mod status;
 mod string_enum;
 pub mod text;
+pub mod verdict;
 pub mod words;
 
 pub use cause::{Cause, CauseKind, ObjectRef};

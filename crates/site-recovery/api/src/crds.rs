@@ -9,6 +9,7 @@ use kube::CustomResourceExt;
 use schemars::{Schema, SchemaGenerator, json_schema};
 
 use crate::policy_settings::PolicyAdditionsSpec;
+use crate::recovery_points::GroupAdditionsSpec;
 use crate::zone_settings::{ZoneLimitsSpec, ZoneSettingsSpec};
 
 /// Every CRD of Site Recovery. All of them are installed on the hub and on both workload clusters.
@@ -19,7 +20,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         ),
         with_fields::<PolicyAdditionsSpec>(crate::DRBDReplicationPolicy::crd()),
         crate::ProtectionRequest::crd(),
-        crate::ProtectionGroup::crd(),
+        with_fields::<GroupAdditionsSpec>(crate::ProtectionGroup::crd()),
         crate::FailoverRequest::crd(),
         crate::TestFailover::crd(),
         crate::ReplicationGroupStatus::crd(),

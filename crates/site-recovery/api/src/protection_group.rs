@@ -1,10 +1,12 @@
 //! ProtectionGroup: the VMs that fail over together, and the contract `desiredState`.
 
+use farshore_common::points::Point;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
 use crate::VmRef;
+use crate::recovery_points::PointsOnSite;
 use crate::replication_group_status::RpoStatus;
 
 /// The VMs that fail over together. Create the group on the hub, in the zone's namespace. Each workload cluster gets a
@@ -153,8 +155,8 @@ fn two_minutes() -> i32 {
     120
 }
 
-/// Observed state of the group. A mirror has only currentState, observedGeneration, vms, readyVMs, totalVMs and
-/// conditions.
+/// Observed state of the group. A mirror has only currentState, observedGeneration, vms, readyVMs, totalVMs,
+/// recoveryPoints, pointsOnSite and conditions.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectionGroupStatus {
@@ -188,7 +190,13 @@ pub struct ProtectionGroupStatus {
     /// Name of the last FailoverRequest that passed its preflight checks and ended (hub only).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failover: Option<String>,
-    /// Conditions: Synced, MembersProtected, Recoverable, RunStateKept, Adopted, Ready, FailoverInProgress.
+    /// The points that can be tested and restored, oldest first. A mirror has those of its own cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recovery_points: Vec<Point>,
+    /// How this cluster takes them (mirror only).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub points_on_site: Option<PointsOnSite>,
+    /// Conditions: Synced, MembersProtected, Recoverable, RunStateKept, Adopted, Ready, FailoverInProgress, RecoveryPointsCurrent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -22,3 +22,24 @@ pub const HUB_BEHIND: &str = "HubBehind";
 pub const STRATEGY_WITHHELD: &str = "StrategyWithheld";
 /// The spec of a recreated group would start or stop VMs.
 pub const SPEC_DIFFERS: &str = "SpecDiffers";
+
+/// Whether recovery points are taken on schedule. Only with `spec.recoveryPoints`.
+pub const RECOVERY_POINTS_CURRENT: &str = "RecoveryPointsCurrent";
+/// They are, without holding replication.
+pub const ON_SCHEDULE: &str = "OnSchedule";
+/// They are, and each briefly holds the replication of VMs with several disks.
+pub const REPLICATION_HELD: &str = "ReplicationHeld";
+/// The first point is being taken.
+pub const POINT_PENDING: &str = "PointPending";
+/// The last point was discarded, or lacks a VM.
+pub const POINT_FAILED: &str = "PointFailed";
+/// A point is overdue, and no site reports why.
+pub const POINT_LATE: &str = "PointLate";
+/// A VM's storage or replication mode allows no consistent snapshots.
+pub const POINT_NOT_SUPPORTED: &str = "PointNotSupported";
+/// The schedule or the retention cannot be parsed.
+pub const POINT_SETTINGS_INVALID: &str = "PointSettingsInvalid";
+/// A site's API server refuses a request, as it does without `charts/zone-points-access.yaml`.
+pub const POINTS_NOT_PERMITTED: &str = "PointsNotPermitted";
+/// A site takes no more points until one expires.
+pub const TOO_MANY_POINTS: &str = "TooManyPoints";

@@ -68,6 +68,9 @@ pub const DEVICE_HELD: &str = "DeviceHeld";
 /// Only while it is True: a pod or another VM uses the PVC of a DRBD device (placement). Its reason is `DeviceHeld`.
 pub const FRONTEND_IN_USE: &str = "FrontendInUse";
 
+/// True while the agent keeps the disks disconnected for a recovery point. Its reason is that of the point.
+pub const POINT_DUE: &str = "PointDue";
+
 // Reasons of `Prepared=False`.
 pub const MODULE_MISSING: &str = "ModuleMissing";
 pub const PORT_TAKEN: &str = "PortTaken";
