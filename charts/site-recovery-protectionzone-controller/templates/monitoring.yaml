@@ -70,6 +70,14 @@ spec:
             summary: {{`"A failover of ProtectionGroup {{ $labels.group }} ended {{ $labels.result }}"`}}
             description: "The FailoverRequest has the cause."
             runbook_url: "{{ $docs }}/site-recovery/troubleshooting.md#a-failover-is-stuck"
+        - alert: SiteRecoveryPointFailing
+          expr: siterecovery_recovery_point_failing == 1
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: {{`"A recovery point of ProtectionGroup {{ $labels.group }} has failed or is late"`}}
+            description: "See the group's condition RecoveryPointsCurrent. A full storage pool also stops replication."
+            runbook_url: "{{ $docs }}/operations/monitoring.md#a-recovery-point-has-failed"
         - alert: SiteRecoveryZoneNotValidated
           expr: siterecovery_zone_clusters_validated == 0
           for: 10m

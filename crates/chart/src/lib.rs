@@ -25,6 +25,9 @@ pub const WORKLOAD_CONTROL_PLANE: &str = "site-recovery-workload-control-plane";
 /// Installed on the hub by its operator: the web console.
 pub const CONSOLE: &str = "site-recovery-console";
 
+/// What the administrator of a workload cluster applies so that it can keep recovery points.
+pub const ZONE_POINTS_ACCESS: &str = include_str!("../charts/zone-points-access.yaml");
+
 #[derive(rust_embed::RustEmbed)]
 #[folder = "charts"]
 struct Embedded;

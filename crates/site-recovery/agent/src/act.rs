@@ -104,6 +104,7 @@ pub(crate) async fn act(
                 );
             }
             Step::Disconnect(resource) => kernel.disconnect(resource).await?,
+            Step::StandAlone(resource) => kernel.stand_alone(resource).await?,
             Step::ForceDisconnect(resources) => kernel.disconnect_together(resources).await?,
             Step::StandStill { resources, until } => {
                 kernel.disconnect_together(resources).await?;

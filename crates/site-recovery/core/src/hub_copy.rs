@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::hub::{Body, Hub, Slot, only};
+use farshore_site_recovery_api::recovery_points::PointSettings;
 use farshore_site_recovery_api::zone_settings::annotations::{ADOPTED_FROM, HUB_COPY};
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -72,10 +73,10 @@ pub fn of_request(request: &ProtectionRequest) -> Option<String> {
     text(copy(&request.metadata, spec))
 }
 
-/// The copy of a group, for its mirrors.
-pub fn of_group(group: &ProtectionGroup) -> Option<String> {
+/// The copy of a group, for its mirrors. The sites also take their recovery points by it.
+pub fn of_group(group: &ProtectionGroup, points: Option<&PointSettings>) -> Option<String> {
     let mut spec =
-        fields(json!({"desiredState": group.spec.desired_state, "hooks": group.spec.hooks}));
+        fields(json!({"desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": points}));
     spec.retain(|_, value| !value.is_null() && *value != "running");
     let whole = text(copy(&group.metadata, spec.clone()))?;
     if whole.len() <= LIMIT {

@@ -18,6 +18,7 @@ mod message;
 pub mod needs;
 mod new_condition;
 pub mod placement;
+pub mod points;
 pub mod protection;
 pub mod rebuild;
 pub mod recovery;

@@ -7,8 +7,9 @@ use farshore_common::quantity;
 use farshore_runtime::frame::{Collection, Engine, Frame, Watch};
 use farshore_runtime::{Process, ProcessError};
 use farshore_site_recovery_api::GROUP;
-use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, managers};
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, labels, managers};
 use farshore_site_recovery_core::admission::protection_group::is_label;
+use farshore_site_recovery_core::points::record;
 use farshore_site_recovery_core::zone::READ_TIMEOUT;
 use farshore_site_recovery_core::zone::network::Cidr;
 use k8s_openapi::api::core::v1::ResourceRequirements;
@@ -64,6 +65,8 @@ fn watch(read: &Collection) -> Option<Watch> {
             "/status/guestOSInfo",
         ])),
         "Pod" if read.namespace == WORKLOAD_NAMESPACE => Some(Watch::cache(read.clone())),
+        // The records of points, without those of their VMs.
+        "ConfigMap" if read.namespace == record::NAMESPACE => Some(Watch::cache(read.clone()).labels(labels::PROTECTION_GROUP)),
         // Any pod may use a backing PVC.
         "Pod" => Some(all.without(&[
             "/spec/containers",

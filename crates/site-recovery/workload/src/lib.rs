@@ -8,6 +8,7 @@ pub mod group;
 mod indexes;
 mod metrics;
 pub mod placement;
+mod points;
 
 pub use context::{Config, Context};
 use farshore_runtime::{Process, ProcessError, beside, frame, leader};
@@ -32,6 +33,7 @@ async fn body(process: Process) -> Result<(), ProcessError> {
             biased;
             () = frame::run(&cx, controllers) => {}
             () = placement::monitor(&cx) => {}
+            () = points::follow(&cx) => {}
         }
         Ok(())
     }));

@@ -159,6 +159,15 @@ impl Drbd {
         self.outdate(&state).await
     }
 
+    pub(super) async fn stand_alone(&self, name: String) -> Result<(), KernelError> {
+        let state = self.state(&name).await?;
+        // The peer has returned meanwhile.
+        if state.connection_state == ConnectionState::Connected {
+            return Ok(());
+        }
+        self.part(&state, &["disconnect"]).await
+    }
+
     /// 8.4 refuses to disconnect what is StandAlone.
     pub(super) async fn part(
         &self,

@@ -1,15 +1,10 @@
 //! Snapshots of the standby's disks that show one moment of each VM.
 //!
-//! Each disk is replicated over a connection of its own, so snapshots taken one after the other, or behind
-//! connections that were dropped one after the other, could hold a write without the one before it on another disk:
-//! a state that the VM never was in. So replication to all disks of a VM is held at one moment
-//! (`DRBDResource.spec.heldUntil`), the snapshots are cut, and it goes on. The VM does not wait for that; what it
-//! writes meanwhile is copied after. The hold ends by itself, whoever dies.
+//! Replication is held for them, by the rule of [`crate::points::moment`].
 //!
 //! Each hold is one attempt, and its end is in the names of its snapshots. Those of a failed attempt stay until the test
 //! is cleaned up: deleting a snapshot that is still being cut can take longer than the test.
 
-use farshore_common::conditions::whole_second;
 use farshore_common::words::{self};
 use farshore_common::{Seen, meta};
 use farshore_site_recovery_api::conditions::test as condition;
@@ -22,6 +17,7 @@ use serde_json::{Value, json};
 
 use super::objects::{self, SNAPSHOT, text};
 use super::{Decision, Failure, Next, SNAPSHOT_LIMIT, Step, TestContext};
+use crate::points::moment::{self, Cut};
 
 /// Longest time that replication is held for one attempt. A shorter one would not shorten the pause: the hold is
 /// released once the snapshots are cut, and an attempt that expires begins again.
@@ -52,9 +48,8 @@ pub(super) fn taken(status: &TestFailoverStatus, vm: &VmRef, name: &str) -> Opti
 /// The VolumeSnapshotClass for volumes of a storage class.
 pub(super) fn class(ctx: &TestContext, storage_class: &str) -> Option<String> {
     let classes = ctx.seen.target.storage_classes.present()?;
-    let driver = &meta::named(classes, storage_class)?.provisioner;
     let all = ctx.seen.target.snapshot_classes.present()?;
-    farshore_common::snapshot::class(all, driver).map(Into::into)
+    moment::class(classes, all, storage_class)
 }
 
 fn resource<'a>(ctx: &'a TestContext, vm: &VmRef) -> Option<&'a DRBDResource> {
@@ -153,65 +148,27 @@ fn of_vm(
             due,
         )
     };
-    let until = whole_second(ctx.now) + HOLD;
-    let Some(asked) = resource.spec.held_until.as_ref().filter(|t| t.0 > ctx.now) else {
-        return Err(not_held(vec![hold(resource, Some(Time(until)))]));
-    };
-    let (mut names, mut found, mut missing) = (Vec::new(), Vec::<&Value>::new(), Vec::new());
-    for volume in &resource.spec.volumes {
-        let name = format!("{}-{}", name(ctx, resource, volume), asked.0.as_second());
-        match made.get(SNAPSHOT, &vm.namespace, &name) {
-            Some(taken) => found.push(taken),
-            None => missing.push(Step::Create(snapshot(ctx, vm, &name, volume))),
+    let named = |volume: &DRBDVolumeSpec| name(ctx, resource, volume);
+    let find = |name: &str| made.get(SNAPSHOT, &vm.namespace, name);
+    match moment::cut_held(resource, HOLD, ctx.now, named, find) {
+        Cut::Hold(until) => Err(not_held(vec![hold(resource, Some(until))])),
+        Cut::NotHeld => Err(not_held(vec![])),
+        Cut::Create(missing) => {
+            let steps = missing.into_iter().map(|(name, volume)| {
+                let metadata = json!({ "name": name, "namespace": vm.namespace, "labels": ctx.labels() });
+                Step::Create(moment::manifest(metadata, class(ctx, &volume.storage_class), volume))
+            });
+            Err((format!("the snapshots of VM {vm} are not created yet"), steps.collect()))
         }
-        names.push(format!("{}/{name}", vm.namespace));
+        Cut::Pending(uncut) => {
+            let error = match text(uncut, "/status/error/message") {
+                "" => String::new(),
+                error => format!(" ({error})"),
+            };
+            Err((format!("{} is not taken yet{error}", objects::title(uncut)), vec![]))
+        }
+        Cut::Done(all) => Ok(all.into_iter().map(farshore_common::object::path).collect()),
     }
-    let held = resource.status.as_ref().and_then(|s| s.held_until.as_ref()) == Some(asked);
-    // Without the hold, they may be cut at any time.
-    if found
-        .iter()
-        .any(|s| !held || s["metadata"]["deletionTimestamp"].is_string())
-    {
-        let later = until.max(asked.0 + SignedDuration::from_secs(1));
-        return Err((
-            format!("the snapshots of VM {vm} were interrupted; retrying"),
-            vec![hold(resource, Some(Time(later)))],
-        ));
-    }
-    if !held {
-        return Err(not_held(vec![]));
-    }
-    if !missing.is_empty() {
-        return Err((
-            format!("the snapshots of VM {vm} are not created yet"),
-            missing,
-        ));
-    }
-    let uncut = found
-        .iter()
-        .find(|s| text(s, "/status/creationTime").is_empty());
-    if let Some(uncut) = uncut {
-        let error = match text(uncut, "/status/error/message") {
-            "" => String::new(),
-            error => format!(" ({error})"),
-        };
-        return Err((
-            format!("{} is not taken yet{error}", objects::title(uncut)),
-            vec![],
-        ));
-    }
-    Ok(names)
-}
-
-fn snapshot(ctx: &TestContext, vm: &VmRef, name: &str, volume: &DRBDVolumeSpec) -> Value {
-    json!({
-        "apiVersion": SNAPSHOT.api_version, "kind": SNAPSHOT.kind,
-        "metadata": { "name": name, "namespace": vm.namespace, "labels": ctx.labels() },
-        "spec": {
-            "volumeSnapshotClassName": class(ctx, &volume.storage_class),
-            "source": { "persistentVolumeClaimName": volume.pvc_name },
-        },
-    })
 }
 
 /// Deletes an object that was seen.

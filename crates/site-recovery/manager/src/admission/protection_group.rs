@@ -1,13 +1,16 @@
 //! ProtectionGroups.
 
-use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_core::admission::protection_group::{Facts, judge};
-use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
+use farshore_site_recovery_core::admission::{Asked, Change, Verdict, points};
 use kube::ResourceExt;
 
 use super::{Look, unasked};
 
-pub(super) async fn answer(look: &Look, asked: Asked<ProtectionGroup>) -> Verdict {
+pub(super) async fn answer(look: &Look, asked: Asked<points::Group>) -> Verdict {
+    let (verdict, asked) = points::judge(asked);
+    if !verdict.is_allowed() {
+        return verdict;
+    }
     let mut facts = Facts {
         zone: unasked(),
         requests: unasked(),

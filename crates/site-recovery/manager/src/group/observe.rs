@@ -4,6 +4,7 @@
 use farshore_common::Seen;
 use farshore_runtime::frame::{Evidence, Frame};
 use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_api::recovery_points::GroupAdditions;
 use farshore_site_recovery_api::{ProtectionGroup, names};
 use farshore_site_recovery_core::group::hub::Observed;
 use futures::future::join_all;
@@ -25,6 +26,11 @@ pub async fn observe(
     group: ProtectionGroup,
 ) -> Result<(Observed, Clusters), ReconcileError> {
     let name = group.name_any();
+    // The cache has just served or learned this group, so its added fields cost no request.
+    let added = match hub.last_known::<GroupAdditions>(&hub.namespace, &name) {
+        None => hub.objects::<GroupAdditions>().unwatched().shared().get(&name).await?,
+        known => known,
+    };
     let zone = hub.read_zone().await?;
     let clusters = hub.clusters(zone.as_ref()).await;
     let mirrors = Vec::from_iter(clusters.values().map(|cluster| {
@@ -53,6 +59,7 @@ pub async fn observe(
     let seen = Observed {
         mirrors: clusters.keys().cloned().zip(mirrors).collect(),
         others: others.await?,
+        points: added.and_then(|it| it.spec.recovery_points.clone()),
         lease,
         failovers,
         requests,

@@ -4,8 +4,10 @@
 use std::collections::BTreeMap;
 
 use farshore_common::conditions;
+use farshore_common::points::newest_before;
 use farshore_runtime::metrics::{Application, Figures, labels};
 use farshore_site_recovery_api::conditions::{group, test};
+use farshore_site_recovery_api::protection_group::ProtectionGroupStatus;
 use farshore_site_recovery_api::replication_group_status::RpoStatus;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{ProtectionGroup, ReplicationGroupStatus, TestFailover, names};
@@ -20,6 +22,7 @@ pub(super) fn add(figures: &mut Figures, seen: &Seen, now: Timestamp) {
     protection(figures, seen);
     replication(figures, seen);
     failovers(figures, seen, now);
+    points(figures, seen);
     let groups = seen.groups.iter().map(|group| application(group, seen));
     figures.applications("site-recovery", &Vec::from_iter(groups));
 }
@@ -120,6 +123,29 @@ fn replication(figures: &mut Figures, seen: &Seen) {
             RpoStatus::Unknown => None,
             status => Some((status == RpoStatus::Violated).into()),
         }),
+    );
+}
+
+fn points(figures: &mut Figures, seen: &Seen) {
+    let zone = seen.zone.name_any();
+    let each = |value: &dyn Fn(&ProtectionGroupStatus) -> Option<i64>| {
+        let sample = |it: &ProtectionGroup| {
+            Some((labels([("zone", &zone), ("group", &it.name_any())]), value(it.status.as_ref()?)?))
+        };
+        Vec::from_iter(seen.groups.iter().filter_map(sample))
+    };
+    figures.gauge(
+        "siterecovery_recovery_point_failing",
+        "Whether the group's last recovery point has failed or is late",
+        each(&|status| {
+            let current = conditions::get(&status.conditions, group::RECOVERY_POINTS_CURRENT)?;
+            Some((current.status == "False").into())
+        }),
+    );
+    figures.gauge(
+        "siterecovery_recovery_point_timestamp_seconds",
+        "When the group's newest complete recovery point was taken",
+        each(&|status| Some(newest_before(&status.recovery_points, Timestamp::MAX)?.time.0.as_second())),
     );
 }
 

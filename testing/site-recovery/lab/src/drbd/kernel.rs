@@ -257,6 +257,18 @@ impl Kernel for NodeKernel {
         })
     }
 
+    fn stand_alone(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
+        let key = self.key(resource);
+        Box::pin(async move {
+            self.change(|state| {
+                if state.resource(&key)?.connection.is_some() {
+                    return Ok(());
+                }
+                state.disconnect(&key)
+            })
+        })
+    }
+
     fn disconnect_together(&self, resources: &[String]) -> BoxFuture<'_, Result<(), KernelError>> {
         let keys: Vec<Key> = resources.iter().map(|r| self.key(r)).collect();
         Box::pin(async move {

@@ -14,6 +14,7 @@ mod images;
 pub mod leftovers;
 mod observed;
 mod origin;
+mod point_wait;
 mod report;
 pub mod roles;
 mod snapshot_hold;
@@ -126,6 +127,8 @@ pub enum Step {
     Adjust(ResourceConfig),
     /// Drop the connection.
     Disconnect(String),
+    /// Stop looking for the peer, without outdating the disk.
+    StandAlone(String),
     /// Stop replication to all volumes at one moment, or to none.
     StandStill {
         /// The kernel's resources.
@@ -356,9 +359,13 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
         // A status is written only by a look that finds nothing to do.
         SnapshotHold::End => return plan.again(Duration::from_millis(1)),
     }
+    if point_wait::waits(seen, now, plan) {
+        return;
+    }
     for volume in &spec.volumes {
         set_up(seen, volume, now, plan);
     }
+    point_wait::attach_disconnected(seen, now, plan);
     if plan.hold.is_none() {
         roles::promote(seen, now, plan);
     }

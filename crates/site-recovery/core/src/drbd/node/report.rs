@@ -14,11 +14,12 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::super::model::{ResourceConfig, ResourceState, Series};
+use super::super::point_due::Due;
 use super::super::skew::{Alignment, Interruption};
 use super::config::known;
 use super::{
     DISK_DETACHED, Decision, Finding, Observed, Plan, SETTLED, SLOW, Step, WAITING, anchor, events,
-    holders, kernel_name, label, node, origin, staging, strict, syncing,
+    holders, kernel_name, label, node, origin, point_wait, staging, strict, syncing,
 };
 
 /// The conditions of which the agent is the writer.
@@ -30,7 +31,7 @@ const OWN: [&str; 5] = [
     condition::FRONTEND_READY,
 ];
 /// Those that it writes only while they apply.
-const OPTIONAL: [&str; 8] = [
+const OPTIONAL: [&str; 9] = [
     condition::COMMAND_TIMED_OUT,
     condition::LEGACY_MODULE,
     condition::PREPARED,
@@ -39,6 +40,7 @@ const OPTIONAL: [&str; 8] = [
     condition::STRICT_MODE,
     condition::ANCHOR_LOST,
     condition::DISK_HELD,
+    condition::POINT_DUE,
 ];
 /// Those that hold an [`Interruption`].
 const RECORDS: [&str; 2] = [condition::DISKS_ALIGNED, condition::PEER_DISKS_ALIGNED];
@@ -393,6 +395,7 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
         strict::finding(seen),
         anchor::finding(seen),
         holders::finding(seen),
+        point_wait::finding(seen, now),
     ];
     for (type_, finding) in OPTIONAL.into_iter().zip(findings) {
         match finding {
@@ -549,6 +552,7 @@ fn connection_message(seen: &Observed, status: &DRBDResourceStatus, connected: b
         _ if status.held_until.is_some() => {
             "Replication is held for snapshots until spec.heldUntil at the latest.".into()
         }
+        _ if Due::of(&seen.resource).is_some() => "The disks stay disconnected for a recovery point.".into(),
         (Some(peer), Some(ConnectionState::StandAlone)) if status.split_brain != Some(true) => {
             format!(
                 "The connection to node {} ({}) on {} is StandAlone. DRBD refuses a peer with a smaller disk (compare status.volumes[].sizeBytes), another shared secret or unrelated data. The node's kernel log has the cause. Retrying.",

@@ -25,6 +25,7 @@ use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_group::{
     CurrentState, DesiredState, GroupMember, ProtectionGroupStatus,
 };
+use farshore_site_recovery_api::recovery_points::PointSettings;
 use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
     names,
@@ -48,6 +49,8 @@ const SETTLED: Duration = Duration::from_secs(60);
 pub struct Observed {
     /// The group.
     pub group: ProtectionGroup,
+    /// Its `spec.recoveryPoints`.
+    pub points: Option<PointSettings>,
     /// The zone of its namespace.
     pub zone: Option<ProtectionZone>,
     /// Its mirror on each workload cluster; read before the lock.
@@ -359,6 +362,8 @@ impl<'a> Hub<'a> {
         self.report(active.as_deref().ok());
         self.report_lost_nodes(&members);
         self.report_conditions(&members, &active);
+        let (status, settings) = (&mut self.decision.status, seen.points.as_ref());
+        crate::points::report::update(status, &seen.group, settings, &seen.mirrors, self.now);
         if let Some(cluster) = later {
             self.report_overtaken(cluster);
         }

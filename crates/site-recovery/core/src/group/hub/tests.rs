@@ -65,6 +65,7 @@ fn observed() -> Observed {
             {"vmRef": {"namespace": "shop", "name": "app01"}, "startOrder": 1},
         ])),
         zone: Some(from_json(zone)),
+        points: None,
         mirrors: BTreeMap::from([("east".into(), Seen::Absent), ("west".into(), Seen::Absent)]),
         lease: None,
         failovers: Vec::new(),
