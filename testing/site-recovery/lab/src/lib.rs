@@ -9,6 +9,7 @@ pub mod kubevirt;
 mod lab;
 pub mod measure;
 pub mod persistent_state;
+pub mod points;
 mod recorded;
 pub mod user;
 

@@ -20,6 +20,8 @@ pub struct Report {
     pub idle: Phase,
     /// A planned failover.
     pub planned: Phase,
+    /// A recovery point of each group.
+    pub point: Phase,
     /// An unplanned one, while requests to the lost site hang.
     pub unplanned: Phase,
     /// Peak memory of the largest process of each name.
@@ -87,6 +89,7 @@ impl Display for Report {
             ("Protect", &self.protect),
             ("Idle", &self.idle),
             ("Planned failover", &self.planned),
+            ("Recovery point", &self.point),
             ("Unplanned failover", &self.unplanned),
         ];
         for (name, phase) in phases {

@@ -11,9 +11,10 @@ use farshore_lab::lab::LabOptions;
 use farshore_lab::objects::{items, text};
 use farshore_lab::servers::ServerKind;
 use farshore_lab::topology::node_names;
+use farshore_lab::wait::TIMEOUT;
 use futures::future::{LocalBoxFuture, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -128,6 +129,37 @@ async fn all_ready(user: &User<'_>, groups: &[String]) -> Result<()> {
     Ok(())
 }
 
+/// The cost of each group's second point: the first also marks the DRBDResources. Points are off again afterwards.
+async fn point_cost(user: &User<'_>, groups: &[String]) -> Result<Cost> {
+    let hub = user.hub("ProtectionGroup");
+    let set = async |settings: Value| {
+        for group in groups {
+            hub.patch(group, json!({"spec": {"recoveryPoints": settings}})).await?;
+        }
+        anyhow::Ok(())
+    };
+    let taken = async |count: usize| {
+        let has = |group: &Value| items(&group["status"]["recoveryPoints"]).filter(|p| p["partial"] != true).count() >= count;
+        for group in groups {
+            hub.until(group, (Duration::from_secs(1), TIMEOUT), &has).await?;
+        }
+        anyhow::Ok(())
+    };
+    crate::points::allow(user.lab).await?;
+    set(json!({"schedule": "@yearly", "retention": "24h"})).await?;
+    taken(1).await?;
+    // An interval counts from 1970, so this one has a single tick.
+    let wait = 3 * SETTLE;
+    let tick = user.lab.clock.now().as_second() + wait.as_secs() as i64 + 2;
+    let before_tick = sleep(wait);
+    set(json!({"schedule": format!("@every {tick}s")})).await?;
+    before_tick.await;
+    let (cost, ()) = Cost::of(user.lab, taken(2)).await?;
+    set(Value::Null).await?;
+    sleep(IDLE).await;
+    Ok(cost)
+}
+
 async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     let count = scale.vms;
     let (user, vms) = (&User::new(lab, ZONE), &many_vms(count));
@@ -163,6 +195,9 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     all_ready(user, groups).await?;
     note_peaks(lab, &mut peak_mib)?;
 
+    begin("Recovery points");
+    let point = point_cost(user, groups).await?;
+
     begin("Unplanned failover");
     lab.set_site("west", false).await?;
     // A site without power does not refuse a connection: it lets every request wait.
@@ -191,6 +226,7 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
         groups: scale.groups,
         protect: Phase::new(protect, count),
         idle: Phase::new(idle, count),
+        point: Phase::new(point, count),
         planned: Phase::of_failover(planned, count, floor),
         unplanned: Phase::of_failover(unplanned, count, floor),
         peak_mib,

@@ -33,6 +33,7 @@ mod node_storage;
 mod nodes;
 mod one_moment;
 mod placement;
+mod points;
 mod ports;
 mod protection;
 mod restored_hub;
