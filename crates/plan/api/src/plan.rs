@@ -92,6 +92,9 @@ pub struct TestSchedule {
     /// An IANA time zone. The default is UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
+    /// Tests each workload's newest recovery point instead of its present state, and marks the point as verified.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub newest_points: bool,
 }
 
 /// One step. Set exactly one of protectionGroup, disasterInstance, disasterGroup, drPlacementControls, job, probe and approval.
@@ -108,13 +111,14 @@ pub struct Step {
     #[schemars(range(min = 10, max = 86400))]
     pub timeout_seconds: i32,
     /// What a failure does. Abort ends the run, SkipDependents leaves out the steps that depend on this one, and Continue runs
-    /// them too. The default is Abort in a planned run or failback, and SkipDependents otherwise.
+    /// them too. The default is Abort in a planned run, failback or restore, and SkipDependents otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_failure: Option<OnFailure>,
     /// The runs that have this step. The default is all, except that tests leave out Jobs, approvals and probes from the hub.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub modes: Vec<Mode>,
-    /// Tests the workload without network isolation. A Testudo workload is tested only with this.
+    /// Tests the workload without network isolation. The present state of a Testudo workload is tested only with this.
+    /// A recovery point is always isolated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub test_without_isolation: bool,
     /// Completes a step of DRPCs once they are Available, without waiting for their pods: for an application that a later step
@@ -150,13 +154,18 @@ fn fifteen_minutes() -> i32 {
 
 string_enum! {
     /// The kind of a run.
-    pub enum Mode { Planned = "Planned", Unplanned = "Unplanned", Failback = "Failback", Test = "Test" }
+    pub enum Mode { Planned = "Planned", Unplanned = "Unplanned", Failback = "Failback", Test = "Test", Restore = "Restore" }
 }
 
 impl Mode {
-    /// Whether it stops workloads that run, and so must lose nothing.
+    /// Whether it is a failover that must lose nothing.
     pub fn is_planned(self) -> bool {
         matches!(self, Self::Planned | Self::Failback)
+    }
+
+    /// Whether it stops a workload's dependents, and the workload, before it starts that on the target.
+    pub fn stops_first(self) -> bool {
+        self.is_planned() || self == Self::Restore
     }
 }
 

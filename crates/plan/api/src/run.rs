@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_common::{LocalRef, string_enum};
+use farshore_common::{LocalRef, meta, string_enum};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -43,8 +43,13 @@ pub struct RecoveryRunSpec {
     /// The plan, in the same namespace.
     pub plan_ref: LocalRef,
     /// Planned and Failback stop the workloads first and lose no data. Unplanned does not wait for the source. Test starts copies.
+    /// Restore stops the workloads, and starts them from recovery points.
     pub mode: Mode,
+    /// Each workload starts from its newest recovery point before this time. A restore needs it, and a test may have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<Time>,
     /// One of the plan's sites. The default is the primary for a failback, the standby for a test, and else the recovery site.
+    /// With `before`, it is the site of the recovery points.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
     /// The run fails if the plan has another generation. The default is the plan's when the run is created.
@@ -124,6 +129,9 @@ pub struct RecoveryRunStatus {
     /// In a test: for each step, the value or hash of each of its fields, and of its workload's, when the run began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprints: Option<BTreeMap<String, Fingerprint>>,
+    /// With `spec.before`: the recovery point of each step that has one, chosen when the run began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub points: Option<BTreeMap<String, StepPoint>>,
     /// What the run does, in an order in which it can be done.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steps: Option<Vec<Task>>,
@@ -152,6 +160,15 @@ pub struct RecoveryRunStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// The recovery point that a step's workload starts from.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct StepPoint {
+    /// Its name.
+    pub name: String,
+    /// When it was taken.
+    pub time: Time,
 }
 
 /// One action of a run. A step of the plan may have several.
@@ -226,6 +243,7 @@ string_enum! {
     pub enum Action {
         Check = "Check", Stop = "Stop", Start = "Start", Failover = "Failover", Test = "Test", Job = "Job", Probe = "Probe",
         Approval = "Approval", Resync = "Resync", Reprotect = "Reprotect", Rollback = "Rollback", Cleanup = "Cleanup",
+        Verify = "Verify",
     }
 }
 
@@ -265,6 +283,12 @@ impl RecoveryRun {
         self.status
             .as_ref()
             .is_some_and(|status| status.completion_time.is_some())
+    }
+
+    /// Whether it is a test that shows if the plan works now. A search for an undamaged recovery point does not.
+    pub fn verifies_plan(&self) -> bool {
+        let is_scheduled = !meta::label(&self.metadata, crate::SCHEDULED).is_empty();
+        self.spec.mode == Mode::Test && (self.spec.before.is_none() || is_scheduled)
     }
 
     /// Its phase; None before the operator has seen it.

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::access::{self, Refused};
 use crate::facts::{Facts, Key, PLAN};
 use crate::graph::{self, is_in};
-use crate::{run, validate};
+use crate::{points, run, validate};
 
 /// The operations of a JSON patch, or why the request is refused.
 pub type Admission = Result<Vec<Value>, Refusal>;
@@ -124,7 +124,9 @@ fn create(new: &RecoveryRun, user: &User, facts: &Facts) -> Admission {
     };
     let resolved = graph::resolve(&plan.spec, facts);
     let resolved = resolved.map_err(|why| invalid(field, format!("the plan is invalid: {why}")))?;
-    let target = run::target(&resolved, spec.mode, spec.target_cluster.as_deref(), facts).map_err(
+    let before = spec.before.as_ref().map(|time| time.0);
+    let (_, site) = points::choose(&resolved, spec.mode, before, facts).map_err(|why| invalid(&why.field, why.why))?;
+    let target = run::target(&resolved, spec.mode, spec.target_cluster.as_deref(), site, facts).map_err(
         |message| Refusal {
             message,
             ..invalid("spec.targetCluster", "")

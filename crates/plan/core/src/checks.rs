@@ -29,6 +29,7 @@ pub fn readiness<'a>(
         settings,
         now,
         is_last_check: false,
+        points: None,
     };
     let mut checks = of_steps(&scope, |step| {
         is_in(step, Mode::Planned)

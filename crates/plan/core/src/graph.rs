@@ -1,6 +1,6 @@
 //! Turns a plan into the actions of one run.
 //!
-//! A planned run splits each workload's failover at the engine's [hold](farshore_common::hold): `stop/…` in reverse order,
+//! A planned run or a restore splits each workload's failover at the engine's [hold](farshore_common::hold): `stop/…` in reverse order,
 //! then `start/…` in order. Jobs, probes and approvals that depend on no workload come before the first stop.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -151,7 +151,7 @@ fn nodes(plan: &RecoveryPlanSpec, mode: Mode) -> Vec<Node<'_>> {
             _ if step.job.is_some() => Action::Job,
             _ if step.probe.is_some() => Action::Probe,
             _ if step.approval.is_some() => Action::Approval,
-            Mode::Planned | Mode::Failback => Action::Start,
+            Mode::Planned | Mode::Failback | Mode::Restore => Action::Start,
             Mode::Unplanned => Action::Failover,
             Mode::Test => Action::Test,
         };
@@ -171,7 +171,7 @@ fn nodes(plan: &RecoveryPlanSpec, mode: Mode) -> Vec<Node<'_>> {
 }
 
 /// The actions of a run of a [resolved](resolve) plan, each after those that it depends on.
-pub fn tasks(plan: &RecoveryPlanSpec, mode: Mode) -> Vec<Task> {
+pub fn tasks(plan: &RecoveryPlanSpec, mode: Mode, has_points: bool) -> Vec<Task> {
     let nodes = nodes(plan, mode);
     let prepares = |node: &&Node| !is_workload(node.step) && node.workloads.is_empty();
     let of_node = |node: &Node, stage, first: String| {
@@ -200,7 +200,7 @@ pub fn tasks(plan: &RecoveryPlanSpec, mode: Mode) -> Vec<Task> {
         let resync = |step: &Step| task(Action::Resync, &step.name, Stage::Prepare, before.clone());
         tasks.extend(instances().map(resync));
     }
-    if mode.is_planned() {
+    if mode.stops_first() {
         // Preparations may have taken long.
         let gate = if tasks.len() > 1 { RECHECK } else { CHECK };
         if gate == RECHECK {
@@ -233,7 +233,14 @@ pub fn tasks(plan: &RecoveryPlanSpec, mode: Mode) -> Vec<Task> {
     if mode.is_planned() {
         tasks.extend(instances().map(|step| finish(Action::Reprotect, Action::Start, step)));
     }
-    let tested = nodes.iter().filter(|node| node.action == Action::Test);
-    tasks.extend(tested.map(|node| finish(Action::Cleanup, Action::Test, node.step)));
+    for node in nodes.iter().filter(|node| node.action == Action::Test) {
+        let mut cleanup = finish(Action::Cleanup, Action::Test, node.step);
+        if has_points {
+            let verify = finish(Action::Verify, Action::Test, node.step);
+            cleanup.depends_on.push(verify.name.clone());
+            tasks.push(verify);
+        }
+        tasks.push(cleanup);
+    }
     tasks
 }

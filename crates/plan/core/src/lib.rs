@@ -11,6 +11,7 @@ pub mod copies;
 mod facts;
 pub mod graph;
 pub mod needs;
+mod points;
 mod predict;
 pub mod preview;
 pub mod readiness;

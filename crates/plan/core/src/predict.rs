@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::{meta, words};
-use farshore_plan_api::plan::Prediction;
+use farshore_plan_api::plan::{Mode, Prediction};
 use farshore_plan_api::run::{Action, Stage, State, Task};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 
@@ -24,8 +24,10 @@ pub(crate) fn history(plan: &RecoveryPlan, facts: &Facts) -> Vec<RecoveryRun> {
 }
 
 /// The median milliseconds of each action in the plan's runs. For one that no run has any more, the status has it.
-pub(crate) fn measured(plan: &RecoveryPlan, facts: &Facts) -> BTreeMap<String, i64> {
+/// A restore rewrites data in its actions, so restores and other runs do not predict each other.
+pub(crate) fn measured(plan: &RecoveryPlan, mode: Mode, facts: &Facts) -> BTreeMap<String, i64> {
     let mut history = history(plan, facts);
+    history.retain(|run| (run.spec.mode == Mode::Restore) == (mode == Mode::Restore));
     history.sort_by_key(|run| std::cmp::Reverse(run.status.as_ref().map(|s| s.start_time.clone())));
     let mut times = BTreeMap::<String, Vec<i64>>::new();
     let tasks = history.iter().flat_map(RecoveryRun::tasks);
@@ -38,6 +40,7 @@ pub(crate) fn measured(plan: &RecoveryPlan, facts: &Facts) -> BTreeMap<String, i
     let stored = plan
         .status
         .as_ref()
+        .filter(|_| mode != Mode::Restore)
         .map(|s| s.measured_milliseconds.clone());
     let mut all = stored.unwrap_or_default();
     all.extend(

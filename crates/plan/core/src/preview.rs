@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use farshore_common::{meta, words};
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{Check, Mode, Prediction};
-use farshore_plan_api::run::{Action, DataLoss, Task};
-use jiff::Timestamp;
+use farshore_plan_api::run::{Action, DataLoss, StepPoint, Task};
+use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
 use crate::facts::{Facts, Settings};
 use crate::graph::{is_in, is_workload};
+use crate::steps::request::listed;
 use crate::steps::{self, Scope};
-use crate::validate::site_namespace;
-use crate::{checks, copies, graph, predict, run};
+use crate::validate::{site_namespace, workloads};
+use crate::{checks, copies, graph, points, predict, run};
 
 /// What a run would do.
 #[derive(Clone, Debug, Serialize)]
@@ -28,9 +29,49 @@ pub struct Preview {
     pub blockers: Vec<String>,
     /// What to know before it starts.
     pub cautions: Vec<String>,
-    /// By step. Only an unplanned run has any.
+    /// By step. Only an unplanned run or a restore has any.
     pub data_at_risk: BTreeMap<String, DataLoss>,
     pub prediction: Prediction,
+    /// Only a run for a time has them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub points: Option<Points>,
+}
+
+/// The recovery points that a run would start from.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Points {
+    /// By step.
+    pub chosen: BTreeMap<String, StepPoint>,
+    /// The steps whose workloads have none before that time.
+    pub without: Vec<String>,
+    /// From the oldest of them to the newest.
+    pub spread_seconds: i64,
+}
+
+impl Points {
+    fn of(scope: &Scope) -> Option<Self> {
+        let chosen = scope.points?;
+        let times = || chosen.values().map(|point| point.time.0.as_second());
+        let unread = Vec::from_iter(checks::unreadable(scope.plan, scope.facts).map(|(key, _)| key));
+        let without = scope.plan.steps.iter().filter(|step| {
+            is_in(step, scope.mode)
+                && !chosen.contains_key(&step.name)
+                && workloads(step).iter().any(|(_, key)| !unread.contains(key))
+        });
+        Some(Self {
+            chosen: chosen.clone(),
+            without: without.map(|step| step.name.clone()).collect(),
+            spread_seconds: times().max().unwrap_or(0) - times().min().unwrap_or(0),
+        })
+    }
+
+    fn caution(&self) -> Option<String> {
+        let spread = SignedDuration::from_secs(self.spread_seconds);
+        (self.spread_seconds > 0).then(|| {
+            format!("The points are {spread:#} apart, so the workloads' data may not match.")
+        })
+    }
 }
 
 /// Reads only the hub. The checks of Jobs and probes are the operator's last, which has their kubeconfigs.
@@ -38,13 +79,15 @@ pub fn preview(
     plan: &RecoveryPlan,
     mode: Mode,
     target: Option<&str>,
+    before: Option<Timestamp>,
     facts: &Facts,
     now: Timestamp,
 ) -> Result<Preview, String> {
     let namespace = meta::namespace(&plan.metadata);
     let resolved = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
-    let target = run::target(&resolved, mode, target, facts)?;
-    let mut tasks = graph::tasks(&resolved, mode);
+    let (chosen, site) = points::choose(&resolved, mode, before, facts).map_err(|why| why.to_string())?;
+    let target = run::target(&resolved, mode, target, site, facts)?;
+    let mut tasks = graph::tasks(&resolved, mode, chosen.is_some());
     let scope = Scope {
         plan: &resolved,
         namespace,
@@ -54,7 +97,8 @@ pub fn preview(
         settings: &Settings::default(),
         now,
         // A failback's resync comes between.
-        is_last_check: mode == Mode::Planned,
+        is_last_check: matches!(mode, Mode::Planned | Mode::Restore),
+        points: chosen.as_ref(),
     };
     let steps = || resolved.steps.iter().filter(|step| is_in(step, mode));
     let mut checks = checks::of_steps(&scope, |step| is_in(step, mode) && is_workload(step));
@@ -80,7 +124,11 @@ pub fn preview(
     });
     let at_risk =
         moves.filter_map(|step| Some((step.name.clone(), steps::data_at_risk(&scope, step)?)));
+    let restored = chosen.iter().flatten().filter(|_| mode == Mode::Restore);
+    let discarded = restored.map(|(step, point)| (step.clone(), scope.loss_since(Some(point.time.0))));
+    let points = Points::of(&scope);
     let (mut blockers, mut cautions) = (blockers(mode, &tasks, &checks), cautions(&scope));
+    cautions.extend(points.as_ref().and_then(Points::caution));
     cautions.extend(checks::notes(&checks));
     for other in predict::history(plan, facts) {
         let name = meta::name(&other.metadata);
@@ -96,12 +144,13 @@ pub fn preview(
     Ok(Preview {
         mode,
         target_cluster: target.name.clone(),
-        prediction: predict::predict(&mut tasks, &predict::measured(plan, facts)),
+        prediction: predict::predict(&mut tasks, &predict::measured(plan, mode, facts)),
         steps: tasks,
         checks,
         blockers,
         cautions,
-        data_at_risk: at_risk.collect(),
+        data_at_risk: at_risk.chain(discarded).collect(),
+        points,
     })
 }
 
@@ -109,7 +158,7 @@ fn blockers(mode: Mode, tasks: &[Task], checks: &[Check]) -> Vec<String> {
     let mut all = Vec::new();
     if mode != Mode::Unplanned && checks.iter().any(checks::blocks) {
         let otherwise = match mode {
-            Mode::Test => "",
+            Mode::Test | Mode::Restore => "",
             _ => " If the source is lost, choose an unplanned failover.",
         };
         all.push(format!(
@@ -135,7 +184,14 @@ fn cautions(scope: &Scope) -> Vec<String> {
         Mode::Unplanned => vec![format!(
             "The source may still be running. If {source} is only disconnected, its workloads keep running, and both sites will write. Make sure that {source} is down."
         )],
-        Mode::Test if !open.is_empty() => vec![format!(
+        // A plan from before there were restores may name every other mode.
+        Mode::Restore => {
+            let steps = scope.plan.steps.iter();
+            let left_out = steps.filter(|step| !is_in(step, Mode::Restore) && step.modes != [Mode::Test]);
+            let left_out = Vec::from_iter(left_out.map(|step| step.name.as_str()));
+            Vec::from_iter(listed("Left out, because their modes lack Restore", &left_out))
+        }
+        Mode::Test if !open.is_empty() && scope.points.is_none() => vec![format!(
             "Tested without network isolation, and so able to reach production: {}.",
             words::list(&open)
         )],

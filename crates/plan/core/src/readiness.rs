@@ -51,7 +51,7 @@ pub fn decide(
         again: POLL,
     };
     out.status.observed_generation = plan.metadata.generation;
-    out.status.measured_milliseconds = predict::measured(plan, facts);
+    out.status.measured_milliseconds = predict::measured(plan, Mode::Unplanned, facts);
     let history = predict::history(plan, facts);
     let (ready, verified) = match graph::resolve(&plan.spec, facts) {
         Ok(resolved) => {
@@ -63,7 +63,7 @@ pub fn decide(
                 }
                 Some(problem) => (false, reason::WARNINGS, problem),
             };
-            let mut tasks = graph::tasks(&resolved, Mode::Unplanned);
+            let mut tasks = graph::tasks(&resolved, Mode::Unplanned, false);
             out.status.prediction = Some(predict::predict(
                 &mut tasks,
                 &out.status.measured_milliseconds,
@@ -163,7 +163,7 @@ fn verified(
     let newest = |phase| {
         let tests = history
             .iter()
-            .filter(|r| r.spec.mode == Mode::Test && r.phase() == Some(phase));
+            .filter(|r| r.verifies_plan() && r.phase() == Some(phase));
         tests.max_by_key(|run| ended_at(run))
     };
     let passed = newest(Phase::Completed).and_then(verification);
@@ -288,7 +288,7 @@ fn test_on_schedule(
         return out.notes.push(Note::warning("TestSkipped", message));
     };
     let owner = json!({ "apiVersion": PLAN.api_version, "kind": PLAN.kind, "name": name, "uid": plan.metadata.uid });
-    let run = json!({
+    let mut run = json!({
         "apiVersion": RUN.api_version, "kind": RUN.kind,
         "metadata": { "name": key.name, "labels": { SCHEDULED: "true" }, "ownerReferences": [owner] },
         "spec": {
@@ -296,5 +296,8 @@ fn test_on_schedule(
             "planUid": plan.metadata.uid, "reason": "Scheduled test", "requestedBy": author,
         },
     });
+    if test.is_some_and(|test| test.newest_points) {
+        run["spec"]["before"] = json!(meta::time(now));
+    }
     out.commands.push(Command::Create(key, run));
 }

@@ -10,13 +10,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use super::{Decision, end};
 use crate::facts::{Facts, Key, LEVELS, PLAN};
 use crate::steps::request::unreadable;
-use crate::{changes, checks, graph, predict};
+use crate::{changes, checks, graph, points, predict};
 
 /// The site that a run goes to.
 pub(crate) fn target<'a>(
     plan: &'a RecoveryPlanSpec,
     mode: Mode,
     named: Option<&str>,
+    of_points: Option<&'a Site>,
     facts: &Facts,
 ) -> Result<&'a Site, String> {
     let (primary, recovery) = (&plan.primary, &plan.recovery);
@@ -31,7 +32,7 @@ pub(crate) fn target<'a>(
                 )
             }),
         (None, Mode::Failback) => Ok(primary),
-        (None, Mode::Test) => Ok(checks::standby(plan, facts)),
+        (None, Mode::Test | Mode::Restore) => Ok(of_points.unwrap_or_else(|| checks::standby(plan, facts))),
         (None, _) => Ok(recovery),
     }
 }
@@ -68,16 +69,18 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
                 .into(),
         );
     }
-    let measured = predict::measured(&plan, facts);
+    let measured = predict::measured(&plan, spec.mode, facts);
     let plan = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
-    // The members of a DisasterGroup, and what a test has tested, are fixed here for good.
-    let is_needed = |key: &Key| key.kind == LEVELS || spec.mode == Mode::Test;
+    // The members of a DisasterGroup, the points, and what a test has tested, are fixed here for good.
+    let is_needed = |key: &Key| key.kind == LEVELS || matches!(spec.mode, Mode::Test | Mode::Restore);
     if let Some((key, cause)) = checks::unreadable(&plan, facts).find(|(key, _)| is_needed(key)) {
         out.status.message = Some(unreadable(&key, cause));
         return Ok(());
     }
-    let target = target(&plan, spec.mode, spec.target_cluster.as_deref(), facts)?;
-    let mut tasks = graph::tasks(&plan, spec.mode);
+    let before = spec.before.as_ref().map(|time| time.0);
+    let (points, site) = points::choose(&plan, spec.mode, before, facts).map_err(|why| why.to_string())?;
+    let target = target(&plan, spec.mode, spec.target_cluster.as_deref(), site, facts)?;
+    let mut tasks = graph::tasks(&plan, spec.mode, points.is_some());
     let user = spec.requested_by.clone().unwrap_or_default().username;
     for task in &mut tasks {
         if task.action == Action::Approval && task.owners.is_empty() {
@@ -92,6 +95,7 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
     status.target_cluster = Some(target.name.clone());
     status.prediction = Some(predict::predict(&mut tasks, &measured));
     status.fingerprints = (spec.mode == Mode::Test).then(|| changes::of_plan(&plan, facts));
+    status.points = points;
     status.steps = Some(tasks);
     status.plan = Some(plan);
     Ok(())

@@ -182,6 +182,7 @@ impl Round<'_> {
                 "Not started",
                 "Failed to start",
             ),
+            Mode::Restore => (format!("Restored on {target}"), "Not restored", "Not recovered"),
             _ => (format!("On {target}"), "Not failed over", "Not recovered"),
         };
         let unprotected = |t: &Task| match t.action {

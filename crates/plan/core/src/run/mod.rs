@@ -22,6 +22,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 pub(crate) use self::begin::target;
 use crate::access::{self, Refused};
 use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
+use crate::points::Chosen;
 use crate::steps::job::Cancelled;
 use crate::steps::request::was_on_target;
 use crate::steps::{self, Context, Halt, Scope};
@@ -80,6 +81,9 @@ pub fn decide(
         begin::begin(run, facts, &mut out, now);
         return out;
     };
+    let none = Chosen::new();
+    let points = stored.and_then(|s| s.points.as_ref()).unwrap_or(&none);
+    let is_for_a_time = run.spec.before.is_some() || run.spec.mode == Mode::Restore;
     let scope = Scope {
         plan,
         namespace: meta::namespace(&run.metadata),
@@ -89,6 +93,7 @@ pub fn decide(
         settings,
         now,
         is_last_check: false,
+        points: is_for_a_time.then_some(points),
     };
     let mut round = Round {
         run,
@@ -277,7 +282,7 @@ impl<'a> Round<'a> {
         if task.requested
             || matches!(
                 task.action,
-                Action::Start | Action::Rollback | Action::Cleanup
+                Action::Start | Action::Rollback | Action::Verify | Action::Cleanup
             )
         {
             return Ok(());

@@ -43,7 +43,7 @@ impl Round<'_> {
     }
 
     fn policy(&self, task: &Task) -> OnFailure {
-        let default = match self.scope.mode.is_planned() {
+        let default = match self.scope.mode.stops_first() {
             true => OnFailure::Abort,
             false => OnFailure::SkipDependents,
         };
@@ -98,10 +98,8 @@ impl Round<'_> {
 
     fn next_to_finish(&self, task: &Task, before: &[&Task]) -> Next {
         let recovery = || self.tasks.iter().filter(|task| task.stage != Stage::Finish);
-        let is_due = match task.action {
-            Action::Rollback => before.iter().all(|before| before.state.has_ended()),
-            _ => recovery().all(|task| task.state.has_ended()),
-        };
+        let is_due = before.iter().all(|before| before.state.has_ended())
+            && (task.action == Action::Rollback || recovery().all(|task| task.state.has_ended()));
         let own = before.first();
         let has_begun =
             own.is_some_and(|own| own.start_time.is_some() && own.state != State::NotTested);
@@ -111,6 +109,9 @@ impl Round<'_> {
             !recovery().any(|task| matches!(task.state, State::Failed | State::Skipped));
         match task.action {
             _ if !is_due => Next::Wait,
+            Action::Verify if !has_moved => {
+                Next::End(State::Unchanged, "No point has started.".into())
+            }
             Action::Cleanup if !has_begun => {
                 Next::End(State::Unchanged, "Nothing was created.".into())
             }

@@ -10,9 +10,10 @@ use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::replication_group_status::RpoStatus;
 use farshore_site_recovery_api::test_failover::TestPhase;
-use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, TestFailover};
+use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, TestFailover, restore};
 use serde_json::{Value, json};
 
+use super::point::verify;
 use super::request::{
     Context, Finding, Halt, Outcome, Running, Scope, condition, no_loss, passed, quote, runs,
     with_command,
@@ -72,9 +73,33 @@ pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
         findings.push(runs(running(scope, at, true)));
     }
     if scope.is_last_check && scope.mode.is_planned() {
-        findings.push(dry_run(scope, at));
+        findings.push(dry_run(scope, at, None));
     }
     findings
+}
+
+pub(super) fn point_checks(scope: &Scope, at: &ObjectRef, point: &str) -> Vec<Finding> {
+    let mut findings = vec![passed("Point")];
+    if scope.mode == Mode::Restore {
+        findings.push(runs(running(scope, at, true)));
+        findings.extend(scope.is_last_check.then(|| dry_run(scope, at, Some(point))));
+    }
+    findings
+}
+
+/// The manifest of a request, for the step's point if it has one.
+fn manifest(cx: &Context, key: &Key, task: &Task, spec: Value) -> Value {
+    let mut request = cx.manifest(key, task, spec);
+    if let Some(point) = cx.scope.point(cx.step) {
+        request["metadata"]["annotations"][restore::POINT] = point.name.as_str().into();
+    }
+    request
+}
+
+/// The site on which the VMs stop. A restore may start them there again.
+fn source(scope: &Scope, at: &ObjectRef) -> String {
+    let active = scope.points.and_then(|_| location(at, scope.facts));
+    active.unwrap_or_else(|| scope.source().into())
 }
 
 /// A failover that has completed has seen the VMs in the state that the group asks for.
@@ -104,11 +129,14 @@ fn running(scope: &Scope, at: &ObjectRef, has_moved: bool) -> Running {
 }
 
 /// The engine's own preflight. Without its plan, the failover still makes those checks before it stops this group.
-fn dry_run(scope: &Scope, at: &ObjectRef) -> Finding {
-    let request = json!({
+fn dry_run(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Finding {
+    let mut request = json!({
         "apiVersion": FAILOVER.api_version, "kind": FAILOVER.kind, "metadata": { "generateName": "dry-run-" },
         "spec": spec(scope, at),
     });
+    if let Some(point) = point {
+        request["metadata"]["annotations"][restore::POINT] = point.into();
+    }
     let query = Query::Warnings(Key::new(FAILOVER, &at.namespace, ""), request.to_string());
     let (result, message) = match scope.facts.ask::<Vec<String>>(query) {
         Seen::Present(lines) => {
@@ -134,10 +162,11 @@ fn dry_run(scope: &Scope, at: &ObjectRef) -> Finding {
             )
         }
     };
-    let command = format!(
-        "pgctl -n {} plan {} --to {}",
-        at.namespace, at.name, scope.target.name
-    );
+    let ObjectRef { namespace, name } = at;
+    let command = match point {
+        Some(point) => format!("kubectl dr -n {namespace} restore pg/{name} --point {point} --dry-run"),
+        None => format!("pgctl -n {namespace} plan {name} --to {}", scope.target.name),
+    };
     ("DryRun", result, format!("{message} Run: {command}"))
 }
 
@@ -166,6 +195,10 @@ pub(super) fn data_at_risk(scope: &Scope, at: &ObjectRef) -> Option<DataLoss> {
 pub(super) fn advance(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     match task.action {
         Action::Test => run_test(cx, task, at),
+        Action::Verify => {
+            let test = cx.key(TEST, &at.namespace, task.action);
+            verify(cx, &test)
+        }
         Action::Cleanup => cx.clean_up(&cx.key(TEST, &at.namespace, task.action)),
         Action::Rollback => roll_back(cx, at),
         _ => cx.recover(
@@ -185,13 +218,14 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         let needs_start = cx.scope.mode == Mode::Unplanned
             && group.spec.desired_state == DesiredState::Running
             && status.current_state != Some(CurrentState::Running);
-        if status.active_cluster.as_ref() == Some(&cx.scope.target.name) && !needs_start {
+        let is_there = status.active_cluster.as_ref() == Some(&cx.scope.target.name);
+        if is_there && !needs_start && cx.scope.mode != Mode::Restore {
             return cx.scope.already_there();
         }
         let mut spec = spec(&cx.scope, at);
         spec["timeoutSeconds"] = cx.step.timeout_seconds.clamp(60, 3600).into();
         spec["reason"] = format!("RecoveryRun {}", meta::path(&cx.run.metadata)).into();
-        Ok(cx.manifest(&key, task, spec))
+        Ok(manifest(cx, &key, task, spec))
     })?;
     let status = request.status.unwrap_or_default();
     let message = quote(&key, status.message.as_deref());
@@ -214,7 +248,7 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         _ => {
             cx.steer_hold(&key, &request.metadata, task.action);
             match task.action == Action::Stop && conditions::is_true(&status.conditions, HELD) {
-                true => Ok(format!("The VMs on {} have stopped.", cx.scope.source())),
+                true => Ok(format!("The VMs on {} have stopped.", source(&cx.scope, at))),
                 false => Err(Halt::Wait(message)),
             }
         }
@@ -232,7 +266,7 @@ fn roll_back(cx: &mut Context, at: &ObjectRef) -> Outcome {
         FailoverState::Completed => Err(Halt::Fail(message)),
         FailoverState::Failed if status.rolled_back == Some(false) => Err(Halt::Fail(message)),
         FailoverState::Failed | FailoverState::Blocked => {
-            Ok(format!("The group is on {}.", cx.scope.source()))
+            Ok(format!("The group is on {}.", source(&cx.scope, at)))
         }
         _ => {
             cx.steer_hold(&key, &request.metadata, Action::Rollback);
@@ -247,12 +281,14 @@ fn run_test(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         // It must outlast the run, and still ends by itself if the operator is gone.
         let steps = cx.scope.plan.steps.iter();
         let longest = steps.map(|step| step.timeout_seconds).sum::<i32>();
+        // A point may hold the attacker too.
+        let is_open = cx.step.test_without_isolation && cx.scope.points.is_none();
         let spec = json!({
             "protectionGroupRef": { "name": at.name }, "targetCluster": cx.scope.target.name,
-            "networkIsolation": if cx.step.test_without_isolation { "None" } else { "Isolated" },
+            "networkIsolation": if is_open { "None" } else { "Isolated" },
             "ttlSeconds": longest.clamp(3600, LONGEST_TEST),
         });
-        Ok(cx.manifest(&key, task, spec))
+        Ok(manifest(cx, &key, task, spec))
     })?;
     let status = found.status.unwrap_or_default();
     let said = |type_| conditions::get(&status.conditions, type_).map(|c| c.message.as_str());

@@ -10,11 +10,13 @@ use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_testudo_api::drill::DrillState;
 use farshore_testudo_api::instance::{self, FsmState};
 use farshore_testudo_api::operation::{self, OperationState, OperationType};
+use farshore_testudo_api::points::{self, InstancePoints};
 use farshore_testudo_api::{DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation};
 use serde_json::{Value, json};
 
+use super::point::verify;
 use super::request::{
-    Context, Finding, Halt, Outcome, Running, Scope, condition, no_loss, quote, with_command,
+    Context, Finding, Halt, Outcome, Running, Scope, condition, no_loss, passed, quote, with_command,
 };
 use crate::facts::{CONFIG, DRILL, Facts, INSTANCE, Key, OPERATION};
 
@@ -75,6 +77,21 @@ pub(super) fn checks(scope: &Scope, step: &Step, at: &ObjectRef) -> Vec<Finding>
     findings
 }
 
+pub(super) fn point_check(scope: &Scope, at: &ObjectRef, point: &str) -> Finding {
+    let instance = match scope.find::<InstancePoints>(&Key::of(INSTANCE, at)) {
+        Ok(instance) => instance,
+        Err(finding) => return finding,
+    };
+    let usable = match scope.mode {
+        Mode::Test => instance.testable(point),
+        _ => instance.restorable(point),
+    };
+    match usable {
+        Ok(_) => passed("Point"),
+        Err(refusal) => ("Point", CheckResult::Failed, refusal.message),
+    }
+}
+
 /// Whether an instance runs on the target, which is its primary. The roles alone do not show a failover that stopped halfway.
 fn running(scope: &Scope, at: &ObjectRef) -> Running {
     use instance::reason::{
@@ -131,6 +148,10 @@ pub(super) fn data_at_risk(scope: &Scope, at: &ObjectRef) -> Option<DataLoss> {
 pub(super) fn advance(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     match task.action {
         Action::Test => drill(cx, task, at),
+        Action::Verify => {
+            let test = cx.key(DRILL, &at.namespace, task.action);
+            verify(cx, &test)
+        }
         Action::Cleanup => cx.clean_up(&cx.key(DRILL, &at.namespace, task.action)),
         Action::Rollback => roll_back(cx, at),
         Action::Resync | Action::Reprotect => reprotect(cx, task, at),
@@ -150,9 +171,12 @@ pub(super) fn advance(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outc
     }
 }
 
+fn timeout_minutes(cx: &Context) -> u32 {
+    cx.step.timeout_seconds.unsigned_abs().div_ceil(60)
+}
+
 fn spec(cx: &Context, at: &ObjectRef, operation: &str) -> Value {
-    let minutes = cx.step.timeout_seconds.unsigned_abs().div_ceil(60);
-    json!({ "instanceName": at.name, "operationType": operation, "timeoutMinutes": minutes })
+    json!({ "instanceName": at.name, "operationType": operation, "timeoutMinutes": timeout_minutes(cx) })
 }
 
 fn outcome(key: &Key, operation: &DisasterOperation) -> Outcome {
@@ -173,7 +197,12 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         let own = Key::of(INSTANCE, at);
         let instance: DisasterInstance = cx.scope.workload(&own)?;
         // A failover names no target: it goes to whichever cluster is the secondary.
+        let point = cx.scope.point(cx.step);
         match instance.roles() {
+            Some((primary, _)) if primary == cx.scope.target.name && point.is_some() => {
+                let why = format!("A point is restored on the standby, and {primary} is now the primary.");
+                return Err(Halt::Fail(with_command(&own, &why)));
+            }
             Some((primary, _)) if primary == cx.scope.target.name => {
                 return cx.scope.already_there();
             }
@@ -186,6 +215,11 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
                 )));
             }
         }
+        if let Some(point) = point {
+            let mut spec = points::restore_spec(&at.name, &point.name);
+            spec["timeoutMinutes"] = timeout_minutes(cx).into();
+            return Ok(cx.manifest(&key, task, spec));
+        }
         let mut spec = spec(cx, at, "failover");
         spec[operation::failover_switch(task.action == Action::Stop)] = true.into();
         Ok(cx.manifest(&key, task, spec))
@@ -195,9 +229,8 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         cx.steer_hold(&key, &operation.metadata, task.action);
         if task.action == Action::Stop && conditions::is_true(&status.conditions, HELD) {
             let source = cx.scope.source();
-            return Ok(format!(
-                "The application on {source} has stopped, and is synced."
-            ));
+            let synced = if cx.scope.mode.is_planned() { ", and is synced" } else { "" };
+            return Ok(format!("The application on {source} has stopped{synced}."));
         }
     }
     let message = outcome(&key, &operation)?;
@@ -300,7 +333,8 @@ fn left_nothing_behind(cx: &Context, at: &ObjectRef, instance: &DisasterInstance
 }
 
 fn drill(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
-    if !cx.step.test_without_isolation {
+    let point = cx.scope.point(cx.step);
+    if point.is_none() && !cx.step.test_without_isolation {
         return Err(Halt::NotTested(NOT_ISOLATED.into()));
     }
     let key = cx.key(DRILL, &at.namespace, task.action);
@@ -312,7 +346,11 @@ fn drill(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             "instanceName": at.name, "targetCluster": cx.scope.target.name, "namespaceMapping": copies,
             "confirmed": true, "waitUntilReady": true,
         });
-        Ok(cx.manifest(&key, task, spec))
+        let mut drill = cx.manifest(&key, task, spec);
+        if let Some(point) = point {
+            points::name_point(&mut drill, &point.name);
+        }
+        Ok(drill)
     })?;
     if task.data_loss.is_none() {
         task.data_loss = data_at_risk(&cx.scope, at);

@@ -4,6 +4,7 @@ mod drpc;
 mod group;
 mod instance;
 pub(crate) mod job;
+mod point;
 pub(crate) mod request;
 
 use farshore_common::{Cause, Problem, Seen, words};
@@ -13,10 +14,32 @@ use farshore_testudo_api::DisasterGroup;
 pub(crate) use request::{Context, Halt, Outcome, Scope};
 
 use crate::facts::{Facts, Key, LEVELS};
+use crate::graph::{is_move, is_workload};
+
+/// Whether the step's workload must start from a recovery point. A DisasterGroup that is still a step has no members.
+fn needs_point(scope: &Scope, step: &Step) -> bool {
+    scope.points.is_some() && is_workload(step) && step.disaster_group.is_none()
+}
+
+/// The workload's present health does not count: it may be what the run is to fix.
+fn point_checks(scope: &Scope, step: &Step) -> Vec<request::Finding> {
+    let point = match point::usable(scope, step) {
+        Ok(point) => &point.name,
+        Err(finding) => return vec![finding],
+    };
+    let groups = step.protection_group.iter();
+    let instances = step.disaster_instance.iter();
+    groups
+        .flat_map(|at| group::point_checks(scope, at, point))
+        .chain(instances.map(|at| instance::point_check(scope, at, point)))
+        .collect()
+}
 
 /// The checks of one step.
 pub(crate) fn checks(scope: &Scope, step: &Step) -> Vec<Check> {
-    let findings = if let Some(group) = &step.protection_group {
+    let findings = if needs_point(scope, step) {
+        point_checks(scope, step)
+    } else if let Some(group) = &step.protection_group {
         group::checks(scope, group)
     } else if let Some(instance) = &step.disaster_instance {
         instance::checks(scope, step, instance)
@@ -71,6 +94,24 @@ pub(crate) fn data_at_risk(scope: &Scope, step: &Step) -> Option<DataLoss> {
 
 /// Takes an action of a step one round further.
 pub(crate) fn advance(cx: &mut Context, task: &mut Task) -> Outcome {
+    let scope = cx.scope;
+    let point = scope.point(cx.step);
+    // Without its point, the request would start the present state.
+    if point.is_none() && needs_point(&scope, cx.step) {
+        let (.., message) = point::missing(&scope, cx.step);
+        return Err(match task.action {
+            Action::Test => Halt::NotTested(message),
+            _ => Halt::Fail(message),
+        });
+    }
+    let message = advance_by_kind(cx, task)?;
+    if let Some(point) = point.filter(|_| is_move(task)) {
+        task.data_loss = Some(scope.loss_since(Some(point.time.0)));
+    }
+    Ok(message)
+}
+
+fn advance_by_kind(cx: &mut Context, task: &mut Task) -> Outcome {
     let step = cx.step;
     if let Some(group) = &step.protection_group {
         group::advance(cx, task, group)

@@ -3,9 +3,10 @@
 use farshore_common::hold::{HOLD_UNTIL, Hold};
 use farshore_common::kind::Kind;
 use farshore_common::problem::split_command;
+use farshore_common::verdict::{VERDICT, Verdict};
 use farshore_common::{Cause, Problem, Seen, conditions, words};
 use farshore_plan_api::plan::{CheckResult, Mode, RecoveryPlanSpec, Site, Step};
-use farshore_plan_api::run::{Action, DataLoss, State, Task};
+use farshore_plan_api::run::{Action, DataLoss, State, StepPoint, Task};
 use farshore_plan_api::{RUN, RecoveryRun};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
@@ -15,6 +16,7 @@ use sha2::{Digest, Sha256};
 
 use crate::facts::{Command, Facts, Key, Settings};
 use crate::graph;
+use crate::points::Chosen;
 
 /// A hold lasts this long and is renewed halfway. Without the operator, stopped workloads are back after that.
 const HOLD: SignedDuration = SignedDuration::from_mins(10);
@@ -33,6 +35,8 @@ pub(crate) struct Scope<'a> {
     pub now: Timestamp,
     /// Whether the first stop comes next.
     pub is_last_check: bool,
+    /// Only a run for a time has them.
+    pub points: Option<&'a Chosen>,
 }
 
 /// The name, result and message of a check.
@@ -79,7 +83,12 @@ pub(crate) fn unreadable(key: &Key, cause: Cause) -> String {
     Problem::new(format!("Cannot read {}", key.object()), cause).into()
 }
 
-impl Scope<'_> {
+impl<'a> Scope<'a> {
+    /// The recovery point that a step's workload starts from.
+    pub fn point(&self, step: &Step) -> Option<&'a StepPoint> {
+        self.points?.get(&step.name)
+    }
+
     /// A step's workload, or the check that it fails.
     pub fn find<T: DeserializeOwned>(&self, key: &Key) -> Result<T, Finding> {
         match self.facts.get(key) {
@@ -255,21 +264,23 @@ impl Context<'_> {
         format!("{}-{action}-{hash:.8x}", readable.trim_end_matches('-'))
     }
 
-    /// The request of an action. The stop, start and rollback of a planned failover share one, and so do a test and its cleanup.
+    /// The request of an action. The stop, start and rollback of a planned failover share one, and so do a test, its verdict and its cleanup.
     pub fn key(&self, kind: Kind, namespace: &str, action: Action) -> Key {
         let action = match action {
             Action::Stop | Action::Start | Action::Rollback => Action::Failover,
-            Action::Cleanup => Action::Test,
+            Action::Verify | Action::Cleanup => Action::Test,
             other => other,
         };
         Key::new(kind, namespace, &self.unique(&self.step.name, action))
     }
 
-    /// The manifest of a request. One that stops a workload is held.
+    /// The manifest of a request. One that stops a workload is held, and a test of a point awaits the probes.
     pub fn manifest(&self, key: &Key, task: &Task, spec: Value) -> Value {
         let mut metadata = json!({ "name": key.name, "namespace": key.namespace, "labels": { RUN: self.run_uid() } });
         if task.action == Action::Stop {
             metadata["annotations"] = json!({ HOLD_UNTIL: self.scope.hold_until() });
+        } else if task.action == Action::Test && self.scope.points.is_some() {
+            metadata["annotations"] = json!({ VERDICT: Verdict::Pending });
         }
         json!({ "apiVersion": key.kind.api_version, "kind": key.kind.kind, "metadata": metadata, "spec": spec })
     }

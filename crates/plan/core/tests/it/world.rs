@@ -187,6 +187,13 @@ impl World {
         &self.objects[&Self::place_of(at)]
     }
 
+    /// The one object of a kind.
+    pub fn only(&self, kind: &str) -> &Value {
+        let all = Vec::from_iter(self.objects.iter().filter(|(place, _)| place.1 == kind));
+        assert_eq!(all.len(), 1, "{kind}\n{}", self.record());
+        all[0].1
+    }
+
     /// Patches each object of a kind whose name begins so.
     pub fn patch_all(&mut self, kind: &str, name: &str, patch: Value) {
         let all = self.objects.iter_mut();

@@ -1,0 +1,74 @@
+//! Chooses the recovery points of a run for a time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_common::points::{Point, newest_before};
+use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Site, Step};
+use farshore_plan_api::run::StepPoint;
+use jiff::Timestamp;
+use serde::Deserialize;
+
+use crate::facts::{Facts, GROUP, INSTANCE, Key};
+use crate::graph::is_in;
+use crate::validate::{Invalid, require};
+
+/// The point of each step that has one.
+pub(crate) type Chosen = BTreeMap<String, StepPoint>;
+
+/// A workload of any engine, read for its points.
+#[derive(Deserialize)]
+pub(crate) struct Listed {
+    status: Option<Status>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Status {
+    #[serde(default)]
+    recovery_points: Vec<Point>,
+}
+
+impl Listed {
+    fn points(&self) -> impl Iterator<Item = &Point> {
+        self.status.iter().flat_map(|it| &it.recovery_points)
+    }
+
+    pub fn named(&self, name: &str) -> Option<&Point> {
+        self.points().find(|point| point.name == name)
+    }
+}
+
+/// The workload of a step, if its engine keeps points.
+pub(crate) fn workload(step: &Step) -> Option<Key> {
+    let group = step.protection_group.as_ref().map(|at| Key::of(GROUP, at));
+    group.or_else(|| Some(Key::of(INSTANCE, step.disaster_instance.as_ref()?)))
+}
+
+/// The points of a run, and the site that holds them all, if one does. A run without a time has neither.
+pub(crate) fn choose<'a>(
+    plan: &'a RecoveryPlanSpec,
+    mode: Mode,
+    before: Option<Timestamp>,
+    facts: &Facts,
+) -> Result<(Option<Chosen>, Option<&'a Site>), Invalid> {
+    let Some(before) = before else {
+        require(mode != Mode::Restore, "spec.before", "is required for a restore")?;
+        return Ok((None, None));
+    };
+    let takes_time = matches!(mode, Mode::Test | Mode::Restore);
+    require(takes_time, "spec.before", "needs the mode Test or Restore")?;
+    let newest = |step: &Step| {
+        let found = facts.get::<Listed>(&workload(step)?);
+        newest_before(found.present()?.points(), before).cloned()
+    };
+    let (mut chosen, mut sites) = (Chosen::new(), BTreeSet::new());
+    for step in plan.steps.iter().filter(|step| is_in(step, mode)) {
+        if let Some(Point { name, time, site, .. }) = newest(step) {
+            chosen.insert(step.name.clone(), StepPoint { name, time });
+            sites.insert(site);
+        }
+    }
+    let holds_all = |site: &&Site| sites.len() == 1 && sites.contains(&site.name);
+    let site = [&plan.primary, &plan.recovery].into_iter().find(holds_all);
+    Ok((Some(chosen), site))
+}

@@ -1,0 +1,145 @@
+//! A run for a time.
+
+use farshore_common::admission::Change;
+use farshore_common::verdict::VERDICT;
+use farshore_plan_api::plan::Mode;
+use farshore_plan_api::run::{State, User};
+use farshore_plan_api::{AUTHOR, RecoveryRun};
+use farshore_plan_core::preview::preview;
+use farshore_plan_core::{Command, Settings, admission, readiness};
+use farshore_site_recovery_api::restore::POINT;
+use serde_json::{Value, json};
+
+use crate::world::*;
+
+const GROUP: &str = "hub ProtectionGroup dr/db";
+const BEFORE: &str = "2026-01-01T00:30:00Z";
+
+/// The point `p<minute>` on west, with the fields of both engines.
+fn point(minute: u8) -> Value {
+    let time = format!("2026-01-01T00:{minute}:00Z");
+    json!({
+        "name": format!("p{minute}"), "time": time, "reason": "Scheduled", "site": "west",
+        "sourceCluster": "east", "storageRepository": "s", "resourceBackup": "b", "resourceTime": time,
+    })
+}
+
+fn keep(world: &mut World, workload: &str, points: &[Value]) {
+    world.put(workload, json!({ "status": { "recoveryPoints": points } }));
+}
+
+fn with_points(steps: impl IntoIterator<Item = Value>) -> World {
+    let mut world = World::new(steps);
+    keep(&mut world, GROUP, &[10, 20, 40].map(point));
+    keep(&mut world, "hub DisasterInstance dr/web", &[15, 45].map(point));
+    world
+}
+
+fn start(world: &mut World, mode: &str) {
+    world.start_with(json!({ "mode": mode, "before": BEFORE }));
+}
+
+fn report(world: &mut World, kind: &str, type_: &str) {
+    let status = json!({ "testNamespace": "copy", "conditions": [condition(type_, "True", "Fine")] });
+    world.patch_all(kind, "", json!({ "status": status }));
+    world.pass(1);
+}
+
+#[test]
+fn a_workload_without_a_point_is_left_out_of_a_test_and_blocks_a_restore() {
+    for (mode, starts) in [(Mode::Test, true), (Mode::Restore, false)] {
+        let mut world = with_points([step("db", &[], db()), step("web", &[], web()), step("app", &[], apps(&["one"]))]);
+        let (plan, before) = (world.plan(), BEFORE.parse().ok());
+        let dry = world.decide(|facts| preview(&plan, mode, None, before, facts, world.now)).unwrap();
+        let points = dry.points.unwrap();
+        assert_eq!(Vec::from_iter(points.chosen.values().map(|it| it.name.as_str())), ["p20", "p15"]);
+        assert_eq!(points.spread_seconds, 300);
+        assert_eq!(points.without, ["app"]);
+        assert_eq!(dry.blockers.is_empty(), starts);
+        start(&mut world, mode.as_str());
+        assert_eq!(world.writes.len(), if starts { 2 } else { 0 }, "{}", world.record());
+    }
+}
+
+#[test]
+fn a_restore_keeps_its_points_and_also_restores_a_group_that_is_on_the_target() {
+    let mut world = with_points([step("db", &[], db()), step("web", &["db"], web())]);
+    world.put(GROUP, json!({ "status": { "activeCluster": "west" } }));
+    start(&mut world, "Restore");
+    assert_eq!(world.writes, ["create DisasterOperation on hub"]);
+    assert_eq!(world.only("DisasterOperation")["spec"]["point"], "p15");
+    keep(&mut world, GROUP, &[20, 25].map(point));
+    report(&mut world, "DisasterOperation", "Held");
+    assert_eq!(world.only("FailoverRequest")["metadata"]["annotations"][POINT], "p20");
+}
+
+#[test]
+fn nothing_stops_for_a_point_that_has_expired_or_is_on_the_other_site() {
+    for left in [point(10), with(point(20), json!({ "site": "east" }))] {
+        let mut world = with_points([step("db", &[], db()), step("web", &["db"], web())]);
+        world.start_with(json!({ "mode": "Restore", "before": BEFORE, "paused": true }));
+        keep(&mut world, GROUP, &[left]);
+        world.run.as_mut().unwrap().spec.paused = false;
+        world.pass(0);
+        world.pass(60);
+        assert_eq!(world.task("check").state, State::Failed);
+        assert!(world.writes.is_empty(), "{}", world.record());
+    }
+}
+
+#[test]
+fn a_test_is_removed_only_when_its_point_shows_the_verdict_of_the_probes() {
+    let verified = || with(point(20), json!({ "verifiedAt": "2026-01-01T01:00:00Z" }));
+    for (end, verdict, before, after) in [
+        ("Complete", "Passed", point(20), verified()),
+        ("Failed", "Failed", verified(), point(20)),
+    ] {
+        let probe = with(job(json!({})), json!({ "modes": ["Test"] }));
+        let mut world = World::new([step("db", &[], db()), step("probe", &["db"], probe)]);
+        keep(&mut world, GROUP, &[before]);
+        start(&mut world, "Test");
+        report(&mut world, "TestFailover", "Started");
+        let metadata = |world: &World| world.only("TestFailover")["metadata"].clone();
+        assert_eq!(metadata(&world)["annotations"][VERDICT], "Pending");
+        report(&mut world, "Job", end);
+        assert_eq!(metadata(&world)["annotations"][VERDICT], verdict);
+        assert!(metadata(&world)["deletionTimestamp"].is_null());
+        keep(&mut world, GROUP, &[after]);
+        world.pass(1);
+        assert!(metadata(&world)["deletionTimestamp"].is_string());
+        assert!(!world.run.unwrap().verifies_plan());
+    }
+}
+
+#[test]
+fn a_scheduled_test_is_for_a_time_only_if_the_plan_asks() {
+    for asks in [false, true] {
+        let mut world = with_points([step("db", &[], db())]);
+        let due = json!({
+            "metadata": { "annotations": { AUTHOR: r#"{"username":"ann"}"# } },
+            "spec": { "test": { "schedule": "@hourly", "newestPoints": asks } },
+            "status": { "nextScheduleTime": world.now },
+        });
+        world.put("hub RecoveryPlan plans/shop", due);
+        let (plan, settings) = (world.plan(), Settings::default());
+        let decision = world.decide(|facts| readiness::decide(&plan, facts, &settings, None, world.now));
+        let [Command::Create(_, run)] = &decision.commands[..] else {
+            panic!("{:?}", decision.commands);
+        };
+        let run: RecoveryRun = serde_json::from_value(run.clone()).unwrap();
+        assert!(run.verifies_plan());
+        assert_eq!(run.spec.before.map(|time| time.0), asks.then_some(world.now));
+    }
+}
+
+#[test]
+fn a_restore_needs_a_time_and_a_failover_takes_none() {
+    let world = with_points([step("db", &[], db())]);
+    for (mode, before) in [("Restore", None), ("Planned", Some(BEFORE))] {
+        let spec = json!({ "planRef": { "name": "shop" }, "mode": mode, "before": before });
+        let new = serde_json::from_value(json!({ "metadata": { "namespace": "plans" }, "spec": spec })).unwrap();
+        let change = Change::Create { new };
+        let admitted = world.decide(|facts| admission::run(&change, &User::default(), "operator", facts));
+        assert_eq!(admitted.unwrap_err().field.as_deref(), Some("spec.before"));
+    }
+}
