@@ -1,5 +1,5 @@
 //! Mutation testing: each patch in `testing/mutations` breaks one decision, and the simulation must detect it.
-//! A patch whose name begins with `testudo-` or `ramen-` runs in that engine's simulation, and with `night-` in the
+//! A patch whose name begins with `testudo-`, `ramen-` or `ransomware-` runs in that simulation, and with `night-` in the
 //! worst night. One with a schedule beside it (`NAME.json`) is tried on that instead of seeds. One with
 //! `NAME.test` beside it must fail the scenario of Site Recovery that this file names.
 //!
@@ -73,7 +73,7 @@ pub fn apply_all(folder: &Path) -> anyhow::Result<()> {
 /// The simulation in which a fault must show.
 fn story(name: &str) -> &str {
     match name.split_once('-') {
-        Some((story @ ("testudo" | "ramen"), _)) => story,
+        Some((story @ ("testudo" | "ramen" | "ransomware"), _)) => story,
         Some(("night", _)) => "worst-night",
         _ => "site-recovery",
     }

@@ -91,13 +91,18 @@ pub(super) const PARTS: &[Part] = &[
         |shell| night(shell, "500..1000000"),
     ),
     Part::new(
+        "crash-points/ransomware",
+        "the same for a recovery point, its test and its restore",
+        |shell| shell.simulate("release", &["--story ransomware --every-moment --once"]),
+    ),
+    Part::new(
         "seeds/site-recovery",
         "1,500 seeds, each run twice",
         |shell| shell.simulate("release", &["--seeds 0..1500"]),
     ),
     Part::new(
         "seeds/others",
-        "150 seeds each of Testudo and Ramen, and 64 of the worst night, each run twice",
+        "150 seeds each of Testudo and Ramen, 64 of the worst night and 32 of ransomware, each run twice",
         |shell| shell.simulate("release", &OTHER_SEEDS),
     ),
     Part::new(
@@ -165,10 +170,11 @@ const CRASH_POINTS: [&str; 3] = [
     "--story ramen --every-moment --once",
 ];
 
-const OTHER_SEEDS: [&str; 3] = [
+const OTHER_SEEDS: [&str; 4] = [
     "--story testudo --seeds 0..150",
     "--story ramen --seeds 0..150",
     "--story worst-night --seeds 0..64",
+    "--story ransomware --seeds 0..32",
 ];
 
 fn night(shell: &Shell, points: &str) -> Result<()> {
@@ -185,7 +191,7 @@ fn demos(shell: &mut Shell) -> Result<()> {
     shell.kube_assets()?;
     shell.demos(
         "kube",
-        &["site-recovery", "testudo", "ramen", "worst-night"],
+        &["site-recovery", "testudo", "ramen", "worst-night", "ransomware"],
     )
 }
 

@@ -37,7 +37,7 @@ pub(super) const PARTS: &[Part] = &[
     Part::new("browser", "every test of the console in Chromium", browser)
         .tools(&["kubectl", "chromium", "curl", "openssl"]),
     Part::new("demos", "the demos that the gate does not run", |shell| {
-        shell.demos("embedded", &["testudo", "ramen", "worst-night"])
+        shell.demos("embedded", &["testudo", "ramen", "worst-night", "ransomware"])
     }),
     Part::new(
         "e2e-drbd",
@@ -113,18 +113,20 @@ const FAILOVERS: [&str; 3] = [
 ];
 
 /// The points are numbered in a mixed order, so a range has all flows and faults.
-const CRASH_POINTS: [&str; 4] = [
+const CRASH_POINTS: [&str; 5] = [
     "--every-moment --once --seeds 0..100",
     "--story testudo --every-moment --once --seeds 0..50",
     "--story ramen --every-moment --once --seeds 0..100",
     "--story worst-night --every-moment --once --seeds 0..10",
+    "--story ransomware --every-moment --once --seeds 0..10",
 ];
 
-const SEEDS: [&str; 4] = [
+const SEEDS: [&str; 5] = [
     "--once --seeds 12..60",
     "--story testudo --once --seeds 8..24",
     "--story ramen --once --seeds 12..36",
     "--story worst-night --seeds 1..3",
+    "--story ransomware --seeds 0..2",
 ];
 
 fn differential(shell: &mut Shell) -> Result<()> {

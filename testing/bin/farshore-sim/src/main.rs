@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use clap::Parser;
 use farshore_lab::rng::Rng;
-use farshore_plan_sim::WorstNight;
+use farshore_plan_sim::{Ransomware, WorstNight};
 use farshore_ramen_sim::Ramen;
 use farshore_simulation::outcome::{Outcome, Violation};
 use farshore_simulation::runner::{self, Runner};
@@ -30,7 +30,7 @@ const TRIES: usize = 60;
     about = "Simulate disasters in virtual time and check the safety invariants. One seed gives one run"
 )]
 struct Cli {
-    /// The engine to simulate, or the loss of the hub together with a site.
+    /// The engine to simulate, the loss of the hub together with a site, or a restore after ransomware.
     #[arg(long, value_enum, default_value_t = Story::SiteRecovery)]
     story: Story,
     /// Seeds to run, as `A..B` (B is excluded). Default: 0..100. With --every-moment, the numbers of the crash points.
@@ -78,6 +78,7 @@ enum Story {
     Testudo,
     Ramen,
     WorstNight,
+    Ransomware,
 }
 
 fn seeds(text: &str) -> Result<Range<u64>, String> {
@@ -108,6 +109,7 @@ fn main() -> ExitCode {
         Story::Testudo => run::<Testudo>(&cli, Testudo::generate),
         Story::Ramen => run::<Ramen>(&cli, Ramen::generate),
         Story::WorstNight => run::<WorstNight>(&cli, WorstNight::generate),
+        Story::Ransomware => run::<Ransomware>(&cli, Ransomware::generate),
     };
     match passed {
         Ok(true) => ExitCode::SUCCESS,

@@ -172,6 +172,8 @@ enum Story {
     Ramen,
     /// All three in one recovery plan, after the hub and a site are lost. Ramen's transport is always direct.
     WorstNight,
+    /// A VM and a namespace are scrambled, and a plan restores their recovery points.
+    Ransomware,
 }
 
 #[derive(clap::Args)]
@@ -253,8 +255,8 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             let mut interrupts = Interrupts::listen()?;
             let all = story == Story::WorstNight;
             let engines = Engines {
-                site_recovery: all || story == Story::SiteRecovery,
-                testudo: all || story == Story::Testudo,
+                site_recovery: all || matches!(story, Story::SiteRecovery | Story::Ransomware),
+                testudo: all || matches!(story, Story::Testudo | Story::Ransomware),
                 ramen: all || story == Story::Ramen,
             };
             if all {
@@ -407,6 +409,7 @@ async fn demo(lab: &CombinedLab, story: Story, dir: &Path, begun: Instant) -> an
         Story::Testudo => testudo::demo::run(lab.testudo_user()?, dir, begun).await,
         Story::Ramen => ramen::demo::run(lab.ramen_user()?, dir, begun).await,
         Story::WorstNight => plan::demo::run(lab, dir, begun).await,
+        Story::Ransomware => plan::demo::ransomware::run(lab, dir, begun).await,
     }
 }
 
@@ -439,7 +442,7 @@ async fn start(
             false => ramen::Transport::Ocm,
         }),
         bare,
-        plans: engines == Engines::ALL && !bare,
+        plans: engines.site_recovery && engines.testudo && !bare,
     };
     let started = tokio::select! {
         biased;

@@ -9,7 +9,7 @@ pub(crate) mod kubelet;
 mod nodes;
 pub mod placement;
 mod pods;
-mod probes;
+pub mod probes;
 pub mod quotas;
 pub mod snapshots;
 mod volumes;

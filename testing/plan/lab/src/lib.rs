@@ -6,6 +6,7 @@ pub mod hub;
 mod lab;
 pub mod pgctl;
 pub mod plans;
+pub mod ransomware;
 pub mod released;
 pub mod workloads;
 

@@ -25,7 +25,12 @@ pub fn application() -> ramen::App {
 
 /// Creates the zone, and protects the VM `db01` in the group [`GROUP`].
 pub async fn protect_vm(lab: &CombinedLab) -> Result<Vm> {
-    let (user, vm) = (lab.site_recovery_user()?, vm());
+    protect_in_group(lab, vm()).await
+}
+
+/// The same for any VM.
+pub(crate) async fn protect_in_group(lab: &CombinedLab, vm: Vm) -> Result<Vm> {
+    let user = lab.site_recovery_user()?;
     let members = std::slice::from_ref(&vm);
     user.create_zone().await?;
     user.protect("east", members, "Online").await?;

@@ -22,18 +22,23 @@ pub fn flows() -> Vec<(String, Schedule)> {
     ]
 }
 
+/// The writes of a process on a cluster in one phase of a log, each with its number.
+pub fn writes<'a>(log: &'a [String], phase: &str, process: &str, on: &str) -> Vec<(u32, &'a str)> {
+    let begin = format!("*** {PHASE}{phase}");
+    let lines = log.iter().filter_map(|line| Some(split(line)?.1));
+    let lines = lines.skip_while(|line| *line != begin).skip(1);
+    let lines = lines.take_while(|line| !line.starts_with(&format!("*** {PHASE}")));
+    let own = Some((process.to_owned(), on.to_owned()));
+    let writes = (1..).zip(lines.filter(|line| writer(line) == own));
+    // A review of permissions counts as a write, but changes nothing.
+    writes.filter(|(_, line)| !line.contains("accessreviews")).collect()
+}
+
 /// The flow again, once for each crash point in its log.
 pub fn crash_points(flow: &Schedule, log: &[String]) -> Vec<Schedule> {
     let mut points = Vec::new();
     let mut add = |during: Phase, process: &str, what: fn(u32) -> EventKind| {
-        let begin = format!("*** {PHASE}{during:?}");
-        let lines = log.iter().filter_map(|line| Some(split(line)?.1));
-        let lines = lines.skip_while(|line| *line != begin).skip(1);
-        let lines = lines.take_while(|line| !line.starts_with(&format!("*** {PHASE}")));
-        let own = Some((process.to_owned(), "west".to_owned()));
-        let writes = (1..).zip(lines.filter(|line| writer(line) == own));
-        // A review of permissions counts as a write, but changes nothing.
-        for (n, _) in writes.filter(|(_, line)| !line.contains("accessreviews")) {
+        for (n, _) in writes(log, &format!("{during:?}"), process, "west") {
             let mut one = flow.clone();
             one.events.push(Event {
                 during,

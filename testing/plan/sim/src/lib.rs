@@ -1,10 +1,11 @@
 //! The simulation of the worst night: the hub and east are lost, west becomes the hub and runs the recovery plan, and then
-//! east and the old hub return.
+//! east and the old hub return. [`Ransomware`] is a second story.
 
 pub mod checker;
 mod crash_points;
 mod generate;
 pub mod network;
+mod ransomware;
 mod run;
 pub mod schedule;
 
@@ -13,6 +14,7 @@ use farshore_simulation::outcome::Outcome;
 use farshore_simulation::simulation::Simulation;
 use farshore_site_recovery_api::meta::images::{PROTECTIONZONE, TSR_MANAGER};
 
+pub use ransomware::Ransomware;
 use schedule::{Checkpoint, Schedule};
 
 /// The simulation of a lost hub, with two hubs and a recovery plan.

@@ -1,5 +1,7 @@
 //! The demo of the worst night: the hub and east are lost together, and the plan of `examples/plans` recovers a shop from west alone.
 
+pub mod ransomware;
+mod runs;
 mod writes;
 
 use std::path::Path;
@@ -11,9 +13,8 @@ use farshore_lab::objects::{items, name_of, text};
 use farshore_lab::wait::eventually;
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::run::{Phase, State};
-use futures::StreamExt;
 use futures::future::LocalBoxFuture;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use self::writes::Account;
@@ -170,23 +171,9 @@ impl Demo<'_> {
         planner: &Planner,
         ends: impl Future<Output = Result<RecoveryRun>>,
     ) -> Result<RecoveryRun> {
-        let show = |run: &Value| {
-            for step in items(&run["status"]["steps"]).filter(|s| s["state"] != "Pending") {
-                self.timeline
-                    .status(text(&step["name"]), text(&step["state"]).into());
-            }
-        };
-        let changes = planner.runs.changes().for_each(|(run, _)| {
-            if run["status"]["completionTime"].is_null() {
-                show(&run);
-            }
-            async {}
-        });
-        tokio::select! {
-            biased;
-            () = changes => anyhow::bail!("the watch of the runs ended"),
-            run = ends => run.inspect(|run| show(&json!(run))),
-        }
+        let run = runs::follow(&self.timeline, planner, ends).await?;
+        runs::show(&self.timeline, &json!(run));
+        Ok(run)
     }
 
     async fn pgctl(&self, arguments: &[&str]) -> Result<()> {

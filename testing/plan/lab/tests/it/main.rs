@@ -5,6 +5,7 @@ mod combined;
 mod monitoring;
 mod one_hub;
 mod probe;
+mod ransomware;
 mod readiness;
 mod rebuild;
 mod runs;

@@ -51,7 +51,7 @@ struct Night {
 
 /// The fields that the log shows of each kind.
 #[rustfmt::skip]
-const FIELDS: Fields = &[
+pub(crate) const FIELDS: Fields = &[
     ("RecoveryRun", "/status/phase /status/message"),
     ("FailoverRequest", "/spec/targetCluster /status/state /status/message"),
     ("ProtectionGroup", "/spec/desiredState /status/currentState /status/activeCluster"),
@@ -61,7 +61,8 @@ const FIELDS: Fields = &[
     ("Deployment StatefulSet", "/spec/replicas"),
     ("Cluster", "/status/status /status/reason"),
     ("DisasterInstance", "/status/fsmState /status/primaryCluster /status/standbyLock /status/reason"),
-    ("DisasterOperation DataSync ResourceSync", "/status/state /status/message"),
+    ("TestFailover", "/status/phase"),
+    ("DisasterOperation DisasterDrill DataSync ResourceSync", "/status/state /status/message"),
     ("DRPlacementControl", "/spec/action /status/phase /status/progression"),
     ("VolumeReplicationGroup", "/spec/replicationState /status/state"),
     ("Backup Restore PodVolumeRestore", "/status/phase"),
@@ -82,7 +83,7 @@ pub(crate) async fn run(checkpoint: &Checkpoint, forks: &mut Forks<Schedule>) ->
 }
 
 /// A request of the user that had to succeed.
-fn refused(error: impl Into<anyhow::Error>) -> Broken {
+pub(crate) fn refused(error: impl Into<anyhow::Error>) -> Broken {
     ("completes", format!("{:#}", error.into()))
 }
 
