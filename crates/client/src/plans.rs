@@ -31,6 +31,18 @@ pub async fn decide<T>(hub: &Client, decide: impl Fn(&Facts) -> T) -> T {
     }
 }
 
+/// Fails unless the hub would accept this RecoveryRun. Its webhook checks the user's permissions for every step.
+pub async fn check_admission(hub: &Client, run: &Value) -> kube::Result<()> {
+    // An earlier release's CRD would drop `before`, and the run would test the present state.
+    let strict = match run["spec"]["before"].is_null() {
+        true => "",
+        false => "&fieldValidation=Strict",
+    };
+    let path = format!("{}?dryRun=All{strict}", rest::collection_of(run));
+    rest::create(hub, &path, run).await?;
+    Ok(())
+}
+
 async fn answer(hub: &Client, query: &Query) -> Seen<Value> {
     let Some(path) = query.key().path() else {
         return Seen::Absent;

@@ -1,6 +1,7 @@
 //! Whether an operation would work, and what it would lose. This only warns early: the operator checks everything again.
 
 pub mod ramen;
+pub mod restore;
 pub mod site_recovery;
 pub mod testudo;
 

@@ -3,7 +3,7 @@
 use farshore_api::testudo::DisasterInstance;
 use farshore_api::testudo::app_backup::PODS_MAY_BE_FROZEN;
 use farshore_api::testudo::instance::condition::RECOVERABLE;
-use farshore_api::testudo::instance::{FsmState, reason};
+use farshore_api::testudo::instance::{DisasterInstanceStatus, FsmState, reason};
 use farshore_api::testudo::operation::OperationType::{
     self, Cancel, Failover, Reprotect, Reset, Undo,
 };
@@ -56,12 +56,7 @@ pub fn assess(instance: &DisasterInstance, asked: Request, unreachable: &[&str])
             format!("The instance is {state}, which does not allow {what}. {why}"),
         );
     }
-    if let Some(other) = &status.current_operation {
-        out.add(Warning, format!(
-            "Another operation is running ({} {}). This one will wait for it, replace it or be refused.",
-            other.operation_type, other.name
-        ));
-    }
+    check_queue(&mut out, &status);
     match what {
         Failover | Undo => out.check_reachable(unreachable, Some(primary), !asked.force),
         Cancel => out.check_reachable(unreachable, Some(secondary), !asked.force),
@@ -80,6 +75,15 @@ pub fn assess(instance: &DisasterInstance, asked: Request, unreachable: &[&str])
         }
     }
     out
+}
+
+pub(super) fn check_queue(out: &mut Assessment, status: &DisasterInstanceStatus) {
+    if let Some(other) = &status.current_operation {
+        out.add(Warning, format!(
+            "Another operation is running ({} {}). This one will wait for it, replace it or be refused.",
+            other.operation_type, other.name
+        ));
+    }
 }
 
 fn check_standby(out: &mut Assessment, instance: &DisasterInstance, asked: Request) {

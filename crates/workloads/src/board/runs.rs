@@ -1,7 +1,9 @@
 //! The runs of recovery plans: a row for each, and its details.
 
+use std::collections::BTreeMap;
+
 use farshore_plan_api::plan::{Check, Mode, Prediction};
-use farshore_plan_api::run::{Action, DataLoss, Phase, Stage, State, Task};
+use farshore_plan_api::run::{Action, DataLoss, Phase, Stage, State, StepPoint, Task};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
 use kube::ResourceExt;
@@ -51,6 +53,8 @@ response_types! {
         #[serde(flatten)]
         pub run: Run,
         pub reason: Option<String>,
+        /// The recovery point that each step starts from, if the run is for a time.
+        pub points: BTreeMap<String, StepPoint>,
         /// The prediction when it began.
         pub prediction: Option<Prediction>,
         /// Each is after those that it depends on.
@@ -125,7 +129,9 @@ impl Run {
             Mode::Planned => "Planned failover",
             Mode::Unplanned => "Unplanned failover",
             Mode::Failback => "Failback",
+            Mode::Test if spec.before.is_some() => "Recovery point test",
             Mode::Test => "Test",
+            Mode::Restore => "Restore",
         };
         let target = status.and_then(|s| s.target_cluster.as_ref());
         Self {
@@ -160,6 +166,7 @@ impl RunDetails {
         Self {
             run: Run::of(run),
             reason: run.spec.reason.clone(),
+            points: status.and_then(|s| s.points.clone()).unwrap_or_default(),
             prediction: status.and_then(|s| s.prediction.clone()),
             steps: run.tasks().iter().map(RunStep::of).collect(),
             checks: status.and_then(|s| s.checks.clone()).unwrap_or_default(),

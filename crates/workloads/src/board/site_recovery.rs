@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::conditions::group::FAILOVER_IN_PROGRESS;
+use farshore_api::conditions::group::{FAILOVER_IN_PROGRESS, POINT_PENDING, RECOVERY_POINTS_CURRENT};
 use farshore_api::conditions::replication::STALE;
 use farshore_api::conditions::request::{
     NODE_LOST, PROTECTED, RECOVERABLE, RESOURCE_MISSING, RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN,
@@ -475,10 +475,17 @@ fn own_problem(
                 Some(RpoStatus::AtRisk) => Health::Warning.is("RPO at risk"),
                 _ => Health::Unknown.is("RPO unknown"),
             };
-            return symptom::replication(monitor).map(|why| verdict.by(why));
+            let behind = symptom::replication(monitor).map(|why| verdict.by(why));
+            return behind.or_else(|| failing_points(group));
         }
     };
     Some(verdict.by_any(told))
+}
+
+/// A failover would still work, so the group stays protected.
+fn failing_points(group: &ProtectionGroup) -> Option<Verdict> {
+    let failing = unmet(&group.status.as_ref()?.conditions, &[RECOVERY_POINTS_CURRENT])?;
+    (failing.reason != POINT_PENDING).then(|| Health::Ok.is("Protected").by(failing))
 }
 
 /// `in_doubt`: something has happened that its phase may not show yet.

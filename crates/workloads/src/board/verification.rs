@@ -130,6 +130,7 @@ fn category(subject: &Subject, has_standby: bool, is_failing_over: bool) -> Cate
 fn own_tests(newest_first: &[Operation]) -> BTreeMap<String, Operation> {
     let counts = |operation: &&Operation| match operation.engine {
         Engine::Ramen => operation.verdict.health == Health::Ok,
+        _ if operation.from_point => false,
         _ => operation.sort == Sort::Test && operation.verdict.health != Health::Busy,
     };
     let oldest_first = newest_first.iter().rev().filter(counts);
@@ -223,7 +224,7 @@ fn passed_in(objects: &HubObjects, plan: &RecoveryPlan) -> Vec<(String, LastTest
 
 /// A test that failed, by a probe too, counts against each workload that it has tried to start.
 fn failed_in(objects: &HubObjects, run: &RecoveryRun) -> Vec<(String, LastTest)> {
-    let has_failed = run.spec.mode == Mode::Test && run.phase() == Some(Phase::Failed);
+    let has_failed = run.verifies_plan() && run.phase() == Some(Phase::Failed);
     let status = run.status.as_ref().filter(|_| has_failed);
     let Some((plan, end)) = status.and_then(|s| s.plan.as_ref().zip(s.completion_time.as_ref()))
     else {

@@ -5,3 +5,4 @@
 mod assess;
 mod board;
 mod cases;
+mod points;

@@ -31,7 +31,7 @@ response_types! {
     /// What an operation is for.
     #[derive(Copy)]
     pub enum Sort {
-        /// A failover, failback or relocation.
+        /// A failover, failback, relocation or restore.
         Failover,
         /// A test failover or a drill.
         Test,
@@ -66,6 +66,9 @@ response_types! {
         pub creation_time: Option<Time>,
         pub start_time: Option<Time>,
         pub end_time: Option<Time>,
+        /// Whether it tests or restores a recovery point. That shows neither whether a failover would work, nor how long it takes.
+        #[serde(skip)]
+        pub from_point: bool,
         /// The time of each step that is done, by its name.
         #[serde(skip)]
         pub step_seconds: BTreeMap<String, i64>,
@@ -146,6 +149,7 @@ pub(super) fn all(objects: &HubObjects) -> Vec<Operation> {
 /// The newest operation of a sort on a subject that went well.
 pub fn last_good<'a>(all: &'a [Operation], subject: &str, sort: Sort) -> Option<&'a Operation> {
     all.iter()
+        .filter(|o| !o.from_point)
         .find(|o| o.sort == sort && o.subject == subject && o.verdict.health == Health::Ok)
 }
 
@@ -177,6 +181,7 @@ impl Operation {
             creation_time: object.creation_timestamp(),
             start_time: None,
             end_time: None,
+            from_point: false,
             step_seconds: BTreeMap::new(),
         }
     }

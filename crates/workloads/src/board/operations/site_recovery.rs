@@ -45,12 +45,14 @@ impl OperationRecord for FailoverRequest {
             _ => Health::Busy,
         };
         let title = match (planned, self.annotations().contains_key(FAILBACK)) {
+            _ if self.point().is_some() => "Restore",
             (false, _) => "Unplanned failover",
             (true, false) => "Planned failover",
             (true, true) => "Failback",
         };
         let risk = conditions::get(&status.conditions, failover::DATA_AT_RISK);
         let rpo = match risk {
+            _ if self.point().is_some() => (None, Some("The writes after the recovery point were discarded.".to_owned())),
             Some(risk) => (
                 (risk.status == "False").then_some(0),
                 Some(risk.message.clone()),
@@ -99,6 +101,7 @@ impl OperationRecord for FailoverRequest {
                 .collect(),
             workloads: status.vm_statuses.iter().map(workload).collect(),
             facts: facts([
+                ("Recovery point", self.point().map(String::from)),
                 ("Reason", spec.reason.clone()),
                 ("Forced", spec.force.then(|| "Yes".into())),
                 (
@@ -118,6 +121,7 @@ impl OperationRecord for FailoverRequest {
             ]),
             operation: Operation {
                 unplanned: !planned,
+                from_point: self.point().is_some(),
                 source_cluster: status.source_cluster,
                 target_cluster: Some(spec.target_cluster.clone()),
                 verdict: health.is(shown).because(status.message),
@@ -240,6 +244,7 @@ impl OperationRecord for TestFailover {
             steps,
             workloads: status.vm_statuses.iter().map(copy).collect(),
             facts: facts([
+                ("Recovery point", self.point().map(String::from)),
                 ("Test namespace", status.test_namespace),
                 (
                     "Network isolation",
@@ -258,6 +263,7 @@ impl OperationRecord for TestFailover {
                 ),
             ]),
             operation: Operation {
+                from_point: self.point().is_some(),
                 target_cluster: status.target_cluster,
                 verdict,
                 ended,

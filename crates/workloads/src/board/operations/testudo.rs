@@ -2,9 +2,11 @@
 
 use farshore_api::testudo::drill::DrillState;
 use farshore_api::testudo::operation::{self, OperationState, OperationType, StepName, StepStatus};
+use farshore_api::testudo::points::{POINT, is_restore};
 use farshore_api::testudo::{DisasterDrill, DisasterGroup, DisasterInstance, DisasterOperation};
 use farshore_common::conditions;
 use farshore_common::words::{list, moment};
+use kube::ResourceExt;
 
 use super::{Details, Operation, OperationRecord, Sort, Step, StepState, Workload, facts, seconds};
 use crate::board::Health;
@@ -22,6 +24,7 @@ impl OperationRecord for DisasterOperation {
             Drill | DrillCleanup if self.metadata.owner_references.is_some() => return None,
             Drill => (Sort::Test, "Drill"),
             DrillCleanup => (Sort::Other, "Drill cleanup"),
+            Failover if is_restore(self) => (Sort::Failover, "Restore"),
             Failover if spec.force => (Sort::Failover, "Forced failover"),
             Failover if lossless => (Sort::Failover, "Lossless failover"),
             Failover => (Sort::Failover, "Failover"),
@@ -87,6 +90,7 @@ impl OperationRecord for DisasterOperation {
                 ("Rollback reason", status.auto_cancel_reason),
             ]),
             operation: Operation {
+                from_point: is_restore(self),
                 unplanned: sort == Sort::Failover && spec.force,
                 source_cluster: status.source_cluster,
                 target_cluster: status.target_cluster,
@@ -119,6 +123,7 @@ impl OperationRecord for DisasterDrill {
             _ => Health::Busy,
         };
         let checked = status.validation_results.as_ref();
+        let point = self.annotations().get(POINT);
         let synced = checked.and_then(|checked| checked.last_data_sync_time.as_ref());
         let copy = spec.instance_name.iter().map(|name| Workload {
             name: name.clone(),
@@ -129,7 +134,7 @@ impl OperationRecord for DisasterDrill {
             )
             .filter(|_| passed),
             rpo_seconds: None,
-            rpo_note: synced.map(|time| {
+            rpo_note: synced.filter(|_| point.is_none()).map(|time| {
                 format!(
                     "The drill starts from the backup of the sync that ended at {}.",
                     moment(time.0)
@@ -152,6 +157,7 @@ impl OperationRecord for DisasterDrill {
             steps: status.steps.iter().map(step).chain(levels).collect(),
             workloads: copy.collect(),
             facts: facts([
+                ("Recovery point", point.cloned()),
                 (
                     "Namespaces",
                     Some(list(&mapping)).filter(|_| !mapping.is_empty()),
@@ -174,6 +180,7 @@ impl OperationRecord for DisasterDrill {
                 verdict: health.is(state).because(status.message),
                 ended: matches!(state, DrillState::CleanedUp | DrillState::Failed),
                 stoppable: !spec.cleanup,
+                from_point: point.is_some(),
                 start_time: status.start_time,
                 end_time: status.completion_time,
                 ..Operation::of(

@@ -1,0 +1,68 @@
+//! The restore of a recovery point.
+
+use farshore_api::testudo::points::InstancePoints;
+use farshore_common::points::PointReason;
+use farshore_common::words::moment;
+use farshore_site_recovery_core::failover::plan::for_display;
+
+use super::Severity::{Refused, Stalls, Warning};
+use super::{Assessment, site_recovery, testudo};
+use crate::points::{Restore, Workload};
+
+/// `lines` are the hub's warnings for a dry run of [`Workload::restore`].
+pub fn assess(workload: &Workload, asked: Restore, lines: &[String], unreachable: &[&str]) -> Assessment {
+    let mut out = match workload {
+        Workload::ProtectionGroup(_) => of_group(asked, lines),
+        Workload::DisasterInstance(instance) => of_instance(instance, asked),
+        Workload::Application {} => Assessment::default(),
+    };
+    let (point, time) = (asked.point, moment(asked.point.time.0));
+    let other = unreachable.iter().copied().find(|site| *site != point.site);
+    out.check_reachable(unreachable, other, asked.planned);
+    out.destructive = true;
+    if out.data_at_risk.is_empty() {
+        out.data_at_risk.push(format!("Production loses the writes after {time}."));
+    }
+    if matches!(point.reason, PointReason::BeforeResync | PointReason::BeforeDiscard) {
+        out.add(Warning, "This point is of a disconnected replica, so it may also lack writes from before its time.");
+    }
+    if point.verified_at.is_none() {
+        out.add(Warning, "No test has verified this point. It may hold the damage too.");
+    }
+    if !asked.planned {
+        out.add(Warning, "If the other site is only disconnected, the workload may keep running there. Make sure that it is down.");
+    }
+    out
+}
+
+fn of_group(asked: Restore, lines: &[String]) -> Assessment {
+    let mut out = site_recovery::assess(lines);
+    for finding in &mut out.findings {
+        finding.message = for_display(&finding.message);
+        // A request that waits holds the group's lock.
+        if finding.severity == Stalls && asked.planned {
+            finding.severity = Refused;
+        }
+    }
+    out
+}
+
+fn of_instance(instance: &InstancePoints, asked: Restore) -> Assessment {
+    let (status, site) = (&instance.status.released, &asked.point.site);
+    let primary = status.primary_cluster.as_deref().unwrap_or("the primary");
+    let unless = if asked.planned { "" } else { ", if reachable" };
+    let mut out = Assessment {
+        steps: vec![
+            format!("Sync from {primary}{unless}, and keep that as a recovery point. It lacks the writes until the stop."),
+            format!("Restore the point's objects and data on {site}."),
+            format!("Stop the workloads on {primary}{unless}, and start them on {site}."),
+            format!("If that sync and the stop have succeeded, make {primary} the standby. This overwrites its volumes."),
+        ],
+        ..Assessment::default()
+    };
+    if let Err(refusal) = instance.restorable(&asked.point.name) {
+        out.add(Refused, refusal.message);
+    }
+    testudo::check_queue(&mut out, status);
+    out
+}
