@@ -63,6 +63,10 @@ export function ofTest(board: Board, subject: Schema["Group"] | Schema["Instance
   return subject.exposure.lost === "everything" ? "The standby has no usable replica." : undefined;
 }
 
+/** A recovery point is tested and restored on its own site, whatever the state of the replica. */
+export const ofPoint = (board: Board, subject: Subject, point: Schema["Point"]): Obstacle =>
+  unreachable(board, subject, point.site) ?? failingOver(board, subject);
+
 export const ofResolution = (board: Board, subject: Subject): Obstacle =>
   unreachable(board, subject, subject.activeCluster, subject.standbyCluster);
 

@@ -9,7 +9,7 @@ import { Failure, Message, Sentences } from "../parts/Message";
 import { Prediction } from "../parts/Prediction";
 import { Facts } from "../parts/Screen";
 import { Checks } from "../tables/Checks";
-import { RunSteps, useDryRun } from "../tables/RunSteps";
+import { RunPoints, RunSteps, useDryRun } from "../tables/RunSteps";
 import { duration } from "../units";
 import { Dialog, Opener, toOperation } from "./Dialog";
 
@@ -21,6 +21,7 @@ const MODES: Record<Schema["Mode"], [string, string, string]> = {
   Unplanned: ["Unplanned failover to", "Does not wait for the source. Unreplicated writes are lost.", "Fail over"],
   Failback: ["Failback to", "A planned failover to the primary site.", "Fail back"],
   Test: ["Test on", "Starts copies, probes them and deletes them. Production keeps running.", "Start the test"],
+  Restore: ["Restore on", "Stops the workloads, and discards their writes after the points.", "Restore"],
 };
 
 export const label = ({ mode, targetCluster }: Schema["RunChoice"]) => `${MODES[mode][0]} ${targetCluster}`;
@@ -47,12 +48,67 @@ export function StartRunButton({ plan, isSmall }: { plan: Plan; isSmall?: boolea
 
 function StartRun({ plan, first }: { plan: Plan; first: Schema["RunChoice"] }) {
   const [choice, choose] = useState(first);
+  return (
+    <RunDialog plan={plan} mode={choice.mode} asked={choice}>
+      <Choice
+        label="Type"
+        value={label(choice)}
+        onChange={(picked) => choose(plan.choices.find((other) => label(other) === picked) ?? choice)}
+        options={Object.fromEntries(plan.choices.map((other) => [label(other), [label(other), MODES[other.mode][1]]]))}
+      />
+    </RunDialog>
+  );
+}
+
+export function PointRunButton({ plan }: { plan: Plan }) {
+  return (
+    <Opener needs={["startRun", plan.namespace]} dialog={<PointRun plan={plan} />}>
+      Recovery points
+    </Opener>
+  );
+}
+
+/** A test or restore for a time. */
+function PointRun({ plan }: { plan: Plan }) {
+  const [mode, setMode] = useState<"Test" | "Restore">("Test");
+  const [typed, setTyped] = useState("");
+  const time = Date.parse(`${typed}Z`);
+  const asked = Number.isNaN(time) ? undefined : { mode, targetCluster: null, before: new Date(time).toISOString() };
+  return (
+    <RunDialog plan={plan} mode={mode} asked={asked}>
+      <Field
+        type="datetime-local"
+        label="Before (UTC)"
+        help="Each workload starts from its newest recovery point before this time."
+        value={typed}
+        onChange={setTyped}
+      />
+      <Choice<"Test" | "Restore">
+        label="Type"
+        value={mode}
+        onChange={setMode}
+        options={{ Test: ["Test", MODES.Test[1]], Restore: ["Restore", MODES.Restore[1]] }}
+      />
+    </RunDialog>
+  );
+}
+
+interface RunDialogProps {
+  plan: Plan;
+  mode: Schema["Mode"];
+  /** Absent while the form is incomplete. */
+  asked?: Schema["DryRunRequest"];
+  children: ReactNode;
+}
+
+function RunDialog({ plan, mode, asked, children }: RunDialogProps) {
   const [reason, setReason] = useState("");
   const params = { path: { namespace: plan.namespace, name: plan.name } };
-  const { data, error, isPending } = useDryRun(plan, choice);
+  const { data, error, isLoading } = useDryRun(plan, asked);
   const dryRun = error ? undefined : data;
   const start = () => {
-    const body = { ...choice, planGeneration: dryRun?.planGeneration ?? 0, reason: reason.trim() || null };
+    const run = { mode, before: asked?.before, targetCluster: dryRun?.targetCluster ?? "" };
+    const body = { ...run, planGeneration: dryRun?.planGeneration ?? 0, reason: reason.trim() || null };
     return answer(api.POST("/plans/{namespace}/{name}/runs", { params, body })).then(toOperation);
   };
   const canStart = dryRun?.blockers.length === 0;
@@ -60,20 +116,15 @@ function StartRun({ plan, first }: { plan: Plan; first: Schema["RunChoice"] }) {
     <Dialog
       isWide
       title={`Start a run of ${plan.name}`}
-      verb={MODES[choice.mode][2]}
-      terms={JSON.stringify([choice, dryRun?.planGeneration])}
+      verb={MODES[mode][2]}
+      terms={JSON.stringify([asked, dryRun?.planGeneration, dryRun?.points])}
       isReady={canStart}
       confirm={canStart && dryRun.destructive ? plan.name : undefined}
       submit={start}
     >
-      <Choice
-        label="Type"
-        value={label(choice)}
-        onChange={(picked) => choose(plan.choices.find((other) => label(other) === picked) ?? choice)}
-        options={Object.fromEntries(plan.choices.map((other) => [label(other), [label(other), MODES[other.mode][1]]]))}
-      />
-      <div className="plan" aria-busy={isPending}>
-        {isPending && (
+      {children}
+      <div className="plan" aria-busy={isLoading}>
+        {isLoading && (
           <p>
             <Spinner size="md" aria-label="Dry run" /> Checking. This takes a few seconds if a site is unreachable.
           </p>
@@ -125,6 +176,7 @@ function DryRun({ of }: { of: Schema["DryRun"] }) {
           Checks: of.checks.length ? null : "All pass",
         }}
       />
+      <RunPoints of={of.points} without={of.withoutPoint} />
       {of.checks.length > 0 && (
         <Part title="Checks that do not pass">
           {of.mode === "Unplanned" && <p className="subtle">An unplanned run starts anyway.</p>}

@@ -3,46 +3,56 @@
 import { useState } from "react";
 import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
-import { ofTest } from "../obstacles";
+import { ofPoint, ofTest } from "../obstacles";
 import { Field, Select, Tick } from "../parts/Field";
-import { duration } from "../units";
+import { duration, moment } from "../units";
 import { Dialog, Opener, toOperation } from "./Dialog";
 
-export function TestButton({ subject, isSmall }: { subject: Schema["Group"] | Schema["Instance"]; isSmall?: boolean }) {
+interface Props {
+  subject: Schema["Group"] | Schema["Instance"];
+  /** A recovery point to start instead of the present state. */
+  point?: Schema["Point"];
+  isSmall?: boolean;
+}
+
+const asOf = (point?: Schema["Point"]) => (point ? ` as of ${moment(point.time)}` : "");
+
+export function TestButton({ subject, point, isSmall }: Props) {
+  const board = useBoard();
   const [verb, right, dialog] =
     "members" in subject
-      ? (["Test failover", "test", <TestFailover key="test" group={subject} />] as const)
-      : (["Drill", "drill", <Drill key="drill" instance={subject} />] as const);
+      ? (["Test failover", "test", <TestFailover key="test" group={subject} point={point} />] as const)
+      : (["Drill", "drill", <Drill key="drill" instance={subject} point={point} />] as const);
   return (
     <Opener
       isSmall={isSmall}
       needs={[right, subject.namespace]}
-      unavailable={ofTest(useBoard(), subject)}
+      unavailable={point ? ofPoint(board, subject, point) : ofTest(board, subject)}
       dialog={dialog}
-      aria-label={`${verb}: ${subject.name}`}
+      aria-label={`${verb}: ${(point ?? subject).name}`}
     >
       {verb}
     </Opener>
   );
 }
 
-function TestFailover({ group }: { group: Schema["Group"] }) {
+function TestFailover({ group, point }: { group: Schema["Group"]; point?: Schema["Point"] }) {
   const [ttl, setTtl] = useState("3600");
   const [isolated, setIsolated] = useState(true);
   const request = {
     params: { path: { zone: group.zone, group: group.name } },
-    body: { ttlSeconds: Number(ttl), networkIsolation: isolated ? "Isolated" : "None" },
+    body: { ttlSeconds: Number(ttl), networkIsolation: isolated ? "Isolated" : "None", point: point?.name },
   } as const;
   return (
     <Dialog
-      title={`Test failover of ${group.name}`}
+      title={`Test failover of ${group.name}${asOf(point)}`}
       verb="Start the test"
       confirm={isolated ? undefined : group.name}
       submit={() => answer(api.POST("/zones/{zone}/groups/{group}/test-failover", request)).then(toOperation)}
     >
       <p>
-        Test VMs for the group's {group.contents} start from snapshots on {group.standbyCluster}, in a separate
-        namespace. Production keeps running.
+        Test VMs for the group's {group.contents} start from snapshots on {point?.site ?? group.standbyCluster}, in a
+        separate namespace. Production keeps running.
       </p>
       <Select
         label="Clean up automatically after"
@@ -60,26 +70,28 @@ function TestFailover({ group }: { group: Schema["Group"] }) {
   );
 }
 
-function Drill({ instance }: { instance: Schema["Instance"] }) {
+function Drill({ instance, point }: { instance: Schema["Instance"]; point?: Schema["Point"] }) {
   const [namespaceMapping, setMapping] = useState(
     Object.fromEntries(instance.namespaces.map((name) => [name, `${name}-drill`])),
   );
+  const backups = point ? "point's" : "latest";
+  const isolation = point ? "isolated if the cluster enforces NetworkPolicies" : "not isolated from the network";
   return (
     <Dialog
-      title={`Drill of ${instance.name}`}
+      title={`Drill of ${instance.name}${asOf(point)}`}
       verb="Start the drill"
       submit={() =>
         answer(
           api.POST("/testudo/instances/{namespace}/{name}/drills", {
             params: { path: instance },
-            body: { namespaceMapping },
+            body: { namespaceMapping, point: point?.name },
           }),
         ).then(toOperation)
       }
     >
       <p>
-        The latest backups are restored into new namespaces on {instance.standbyCluster} and started there. The drill is
-        not isolated from the network, and runs until you clean it up.
+        The {backups} backups are restored into new namespaces on {instance.standbyCluster} and started there. The drill
+        is {isolation}, and runs until you clean it up.
       </p>
       {Object.entries(namespaceMapping).map(([from, to]) => (
         <Field

@@ -11,6 +11,7 @@ import { RpoChart } from "../parts/RpoChart";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
 import { Verdict } from "../parts/Verdict";
 import { OperationsOf } from "../tables/OperationList";
+import { Points } from "../tables/Points";
 import { Readiness } from "../tables/Readiness";
 import { Named, Subjects, Summary } from "../tables/Subjects";
 import { bytes, duration } from "../units";
@@ -107,6 +108,7 @@ export function GroupPage() {
       <Section title="RPO over time">
         <RpoChart key={group.id} of={group} />
       </Section>
+      <Points of={group} />
       <OperationsOf subject={group.id} />
       <Conditions of={group.conditions} />
     </Screen>

@@ -4,7 +4,7 @@ import { Spinner } from "@patternfly/react-core";
 import { Fragment, useState } from "react";
 import { useBoard, useLive } from "../api/board";
 import type { Schema } from "../api/client";
-import { label, StartRunButton } from "../dialogs/StartRun";
+import { label, PointRunButton, StartRunButton } from "../dialogs/StartRun";
 import { ApprovalTerms } from "../parts/Approval";
 import { Select } from "../parts/Field";
 import { Graph } from "../parts/Graph";
@@ -73,8 +73,14 @@ export function PlanPage() {
   if (!plan) return <Missing what="plan" />;
   const runs = board.runs.filter((run) => run.plan === plan.id);
   const running = runs.filter((run) => !run.ended);
+  const actions = (
+    <>
+      <StartRunButton plan={plan} />
+      <PointRunButton plan={plan} />
+    </>
+  );
   return (
-    <Screen title={plan.name} about={`Recovery plan in ${plan.namespace}`} actions={<StartRunButton plan={plan} />}>
+    <Screen title={plan.name} about={`Recovery plan in ${plan.namespace}`} actions={actions}>
       <div role="status">
         <Verdict verdict={plan.verdict} />
       </div>

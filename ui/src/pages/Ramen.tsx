@@ -10,6 +10,7 @@ import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen"
 import { State } from "../parts/Verdict";
 import { worstFirst } from "../subjects";
 import { OperationsOf } from "../tables/OperationList";
+import { Points } from "../tables/Points";
 import { Readiness } from "../tables/Readiness";
 import { Subjects, Summary } from "../tables/Subjects";
 import { count, few } from "../units";
@@ -119,6 +120,7 @@ export function ApplicationPage() {
       />
       {group && <GlobalGroup group={group} />}
       <Readiness of={application} />
+      <Points of={application} />
       <OperationsOf subject={application.id} />
       <Conditions of={application.conditions} />
     </Screen>

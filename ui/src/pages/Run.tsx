@@ -18,6 +18,7 @@ import { State, Verdict } from "../parts/Verdict";
 import { nameOf } from "../subjects";
 import { Checks } from "../tables/Checks";
 import { Took } from "../tables/OperationList";
+import { RunPoints } from "../tables/RunSteps";
 import { Named } from "../tables/Subjects";
 import { duration, few, moment, stepTime } from "../units";
 
@@ -62,6 +63,7 @@ export function RunPage() {
           Reason: run.reason,
         }}
       />
+      <RunPoints of={run.points} />
       {run.checks.length > 0 && (
         <Section title="Checks that did not pass">
           <Checks of={run.checks} />

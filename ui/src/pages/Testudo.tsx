@@ -12,6 +12,7 @@ import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen"
 import { Ago } from "../parts/Time";
 import { Verdict } from "../parts/Verdict";
 import { OperationList, OperationsOf } from "../tables/OperationList";
+import { Points } from "../tables/Points";
 import { Readiness } from "../tables/Readiness";
 import { Subjects, Summary } from "../tables/Subjects";
 
@@ -95,6 +96,7 @@ export function InstancePage() {
       <Section title="RPO over time">
         <RpoChart key={instance.id} of={instance} />
       </Section>
+      <Points of={instance} />
       <Readiness of={instance} />
       <OperationsOf subject={instance.id} />
       <Conditions of={instance.conditions} />

@@ -6,6 +6,7 @@ import { useState } from "react";
 import { Link } from "react-router";
 import { type Board, useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
+import { usePoints } from "../api/points";
 import { newestFirst, pageOfOperation } from "../subjects";
 import { count, duration, moment } from "../units";
 import { byId, Listing } from "./Listing";
@@ -67,6 +68,7 @@ export function RpoChart({ of }: { of: Charted }) {
     placeholderData: keepPreviousData,
   });
   const [to, marked] = [useSecond(), marks(useBoard(), of)];
+  const kept = usePoints(of.id).data?.points ?? [];
   if (!data)
     return error ? <Failure error={error} /> : <Skeleton height="12rem" screenreaderText="Loading the chart" />;
   const objective = "zone" in of ? of.rpoTargetSeconds : undefined;
@@ -76,6 +78,7 @@ export function RpoChart({ of }: { of: Charted }) {
   const y = (seconds: number) => 100 - (100 * seconds) / top;
   const x = (time: string) => Math.min(100, 100 - (100 * (to - Date.parse(time) / 1000)) / span);
   const shown = marked.filter(({ time }) => x(time) >= 0);
+  const ticks = kept.filter(({ time }) => x(time) >= 0);
   const counted = (sort: Mark["sort"]) => count(shown.filter((mark) => mark.sort === sort).length, sort);
   const records = [
     ...data
@@ -99,6 +102,7 @@ export function RpoChart({ of }: { of: Charted }) {
           <span className="unbroken">
             {SYMBOLS.failover} {counted("failover")}, {SYMBOLS.test} {counted("test")}.
           </span>
+          {ticks.length > 0 && ` The ticks at the bottom mark ${count(ticks.length, "recovery point")}.`}
         </p>
         <ToggleGroup isCompact aria-label="Time span">
           {Object.entries(SPANS).map(([name, seconds]) => (
@@ -134,6 +138,11 @@ export function RpoChart({ of }: { of: Charted }) {
         >
           <path className="mark" d={shown.map(({ time }) => `M${x(time)} 0V100`).join("")} />
           <path className="grid" d="M0 0H100M0 50H100M0 100H100" />
+          {ticks.map(({ name, time, verifiedAt }) => (
+            <path key={name} className={verifiedAt ? "point verified" : "point"} d={`M${x(time)} 88V100`}>
+              <title>{`${name}, ${moment(time)}${verifiedAt ? ", verified" : ""}`}</title>
+            </path>
+          ))}
           {objective !== undefined && <path className="objective" d={`M0 ${y(objective)}H100`} />}
           <path
             className="curve"

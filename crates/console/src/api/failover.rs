@@ -3,7 +3,7 @@
 use farshore_api::failover_request::FailoverType;
 use farshore_api::meta::annotations::FAILBACK;
 use farshore_api::test_failover::NetworkIsolation;
-use farshore_api::{FailoverRequest, ProtectionGroup, TestFailover, names};
+use farshore_api::{FailoverRequest, ProtectionGroup, TestFailover, names, restore};
 use farshore_site_recovery_core::failover::plan::for_display;
 use farshore_workloads::assess::Severity;
 use farshore_workloads::assess::site_recovery::assess;
@@ -11,10 +11,11 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::Call;
+use super::{Call, points};
 use super::endpoints::Written;
 use super::plan::{Plan, Planned, snapshot_if_ready};
 use crate::error::{ApiError, Result};
+use farshore_workloads::board::objects::id_of;
 use farshore_workloads::board::operations::TESTED_SPEC;
 use farshore_workloads::board::rows::{Group, Member};
 use farshore_workloads::board::{Board, tested_spec};
@@ -46,6 +47,8 @@ pub struct Test {
     ttl_seconds: Option<i32>,
     /// Default: `Isolated`.
     network_isolation: Option<NetworkIsolation>,
+    /// A recovery point to start instead of the present state.
+    point: Option<String>,
 }
 
 impl Failover {
@@ -181,6 +184,10 @@ pub async fn start_test(call: Call, asked: Test) -> Result<Written> {
     let tested: ProtectionGroup = call.get().await?;
     let mut metadata = call.metadata(&format!("{group}-test"));
     metadata["annotations"][TESTED_SPEC] = tested_spec(&tested.spec).into();
+    if let Some(point) = &asked.point {
+        points::find(&call, &id_of(&tested), point).await?;
+        metadata["annotations"][restore::POINT] = json!(point);
+    }
     let spec = json!({"protectionGroupRef": {"name": group}, "ttlSeconds": asked.ttl_seconds, "networkIsolation": asked.network_isolation});
     call.create::<TestFailover>(metadata, spec).await
 }

@@ -7,6 +7,7 @@ mod failover;
 mod instances;
 mod permissions;
 mod plan;
+mod points;
 mod protection;
 mod ramen;
 mod read;
@@ -56,6 +57,10 @@ fn table() -> Endpoints {
     api.read("/operations/{kind}/{namespace}/{name}", "Get an operation with its steps", read::operation);
     api.read("/operations/{kind}/{namespace}/{name}/report", "Get the report of an operation", report::as_json);
     api.raw("/operations/{kind}/{namespace}/{name}/report.html", "Get the report of an operation as a printable page", "text/html", report::as_html);
+
+    api.read("/points/{kind}/{namespace}/{name}", "List the recovery points of a workload, newest first", points::list);
+    api.ask("/points/{kind}/{namespace}/{name}/plan", "Plan the restore of a recovery point", points::plan);
+    api.change(Method::POST, "/points/{kind}/{namespace}/{name}/restore", "Restore a recovery point", points::restore);
 
     api.read("/zones", "List zones", read::zones);
     api.read("/zones/{zone}", "Get a zone", read::zone);

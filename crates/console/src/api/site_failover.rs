@@ -183,7 +183,7 @@ async fn plan_of(call: &Call, recovery: &Recovery) -> Result<Plan> {
     let (own, target) = (about(call, recovery), recovery.target_cluster.clone());
     let (source, target) = (call.name("cluster"), target.as_deref().unwrap_or_default());
     if recovery.engine == Engine::Plans {
-        let dry_run = dry_run::without_engines(&own, Mode::Unplanned, Some(target)).await?;
+        let dry_run = dry_run::without_engines(&own, Mode::Unplanned, Some(target), None).await?;
         return Ok(dry_run.into());
     }
     let mut plan = unplanned::plan(own.clone(), recovery.engine, source, target).await?;
@@ -235,6 +235,7 @@ async fn request(call: &Call, recovery: &Recovery, reason: Option<String>) -> Re
             let run = NewRun {
                 mode: Mode::Unplanned,
                 target_cluster: target,
+                before: None,
                 plan_generation: recovery.plan_generation.unwrap_or_default(),
                 reason,
             };

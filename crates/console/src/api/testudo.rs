@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use farshore_api::testudo::operation::OperationType;
+use farshore_api::testudo::points::name_point;
 use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
 use farshore_workloads::assess::testudo::{Request, assess};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::Call;
+use super::{Call, points};
 use super::endpoints::Written;
 use super::plan::{BoardSummary, Plan, Planned};
 use crate::error::{ApiError, Result};
@@ -50,6 +51,8 @@ impl InstanceOperation {
 pub struct Drill {
     /// Maps each protected namespace to a new one for the drill.
     namespace_mapping: BTreeMap<String, String>,
+    /// A recovery point to start, in isolation, instead of the last backups.
+    point: Option<String>,
 }
 
 async fn instance(call: &Call, asked: &InstanceOperation) -> Result<DisasterInstance> {
@@ -118,7 +121,14 @@ pub async fn start_drill(call: Call, asked: Drill) -> Result<Written> {
     let tested: DisasterInstance = call.get().await?;
     let mut metadata = call.metadata(&format!("{name}-drill"));
     metadata["annotations"][TESTED_SPEC] = tested_spec(&tested.spec).into();
-    call.create::<DisasterDrill>(metadata, spec).await
+    let mut drill = json!({"metadata": metadata, "spec": spec});
+    if let Some(point) = &asked.point {
+        points::find(&call, &id_of(&tested), point).await?;
+        name_point(&mut drill, point);
+        // A completed drill marks the point as verified.
+        drill["spec"]["waitUntilReady"] = true.into();
+    }
+    Ok(vec![call.hub().create::<DisasterDrill>(&call.namespace(), drill).await?])
 }
 
 /// The object stays, for its report.

@@ -7,6 +7,7 @@ mod login;
 mod operations;
 mod outage;
 mod plans;
+mod points;
 mod protection;
 mod security;
 mod support;

@@ -1,11 +1,14 @@
 //! What a run would do: the preview of `pgctl run start --dry-run`, and what would keep the run from starting.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_client::plans::decide;
 use farshore_plan_api::plan::{Check, CheckResult, Mode, Prediction};
-use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_plan_api::RecoveryPlan;
+use farshore_plan_api::run::StepPoint;
 use farshore_plan_core::preview::{Preview, preview};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -33,6 +36,8 @@ pub struct DryRunRequest {
     /// One of the plan's sites. The default is the primary for a failback, the standby for a test, and else the recovery site.
     #[serde(default)]
     target_cluster: Option<String>,
+    /// For a test or restore: each workload starts from its newest recovery point before this time.
+    before: Option<Time>,
 }
 
 response_types! {
@@ -50,12 +55,16 @@ response_types! {
         steps: Vec<RunStep>,
         /// The checks that do not pass, the worst first.
         checks: Vec<Check>,
-        /// Only an unplanned run has any.
+        /// With `before`: the recovery point of each step that has one.
+        points: BTreeMap<String, StepPoint>,
+        /// With `before`: the steps whose workload has none.
+        without_point: Vec<String>,
+        /// Only an unplanned run or a restore has any.
         data_at_risk: Vec<DataAtRisk>,
         prediction: Prediction,
     }
 
-    /// The writes of one step's workload that an unplanned run would lose.
+    /// The writes of one step's workload that the run would lose.
     pub struct DataAtRisk {
         step: String,
         /// At most the writes of so many seconds; null if that is unknown.
@@ -65,7 +74,7 @@ response_types! {
 }
 
 pub async fn of(call: Call, asked: DryRunRequest) -> Result<DryRun> {
-    let mut dry_run = without_engines(&call, asked.mode, asked.target_cluster.as_deref()).await?;
+    let mut dry_run = without_engines(&call, asked.mode, asked.target_cluster.as_deref(), asked.before).await?;
     if dry_run.mode == Mode::Unplanned {
         let deadline = Instant::now() + ENGINE_TIMEOUT;
         let found = engine_checks::of(&call, &dry_run.target_cluster, deadline).await;
@@ -74,19 +83,20 @@ pub async fn of(call: Call, asked: DryRunRequest) -> Result<DryRun> {
     Ok(dry_run)
 }
 
-pub async fn without_engines(call: &Call, mode: Mode, target: Option<&str>) -> Result<DryRun> {
+pub async fn without_engines(call: &Call, mode: Mode, target: Option<&str>, before: Option<Time>) -> Result<DryRun> {
     let plan: RecoveryPlan = call.get().await?;
     let (hub, now) = (&call.hub().client, call.console.clock.now());
-    let found = decide(hub, |facts| preview(&plan, mode, target, facts, now)).await;
+    let time = before.as_ref().map(|time| time.0);
+    let found = decide(hub, |facts| preview(&plan, mode, target, time, facts, now)).await;
     let mut dry_run = DryRun::of(&plan, found.map_err(|why| ApiError::invalid(why + "."))?);
     let run = NewRun {
         mode,
         target_cluster: dry_run.target_cluster.clone(),
         plan_generation: dry_run.plan_generation,
+        before,
         reason: None,
     };
-    // The hub's webhook checks the user's permissions for every step.
-    if let Err(refusal) = call.dry_run::<RecoveryRun>(run.spec(call)).await {
+    if let Err(refusal) = run.check(call).await {
         dry_run.blockers.push(sentence(&refusal.message));
     }
     Ok(dry_run)
@@ -103,13 +113,16 @@ impl DryRun {
             seconds: loss.seconds,
             message: loss.message,
         });
+        let (points, without_point) = preview.points.map(|it| (it.chosen, it.without)).unwrap_or_default();
         Self {
+            points,
+            without_point,
             mode: preview.mode,
             target_cluster: preview.target_cluster,
             plan_generation: plan.metadata.generation.unwrap_or_default(),
             blockers: preview.blockers,
             cautions: preview.cautions,
-            destructive: preview.mode == Mode::Unplanned
+            destructive: matches!(preview.mode, Mode::Unplanned | Mode::Restore)
                 || checks.iter().any(|check| check.name == RESYNC),
             steps: preview.steps.iter().map(RunStep::of).collect(),
             checks,

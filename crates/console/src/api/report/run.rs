@@ -83,6 +83,9 @@ fn objectives(details: &RunDetails) -> Markup {
                 (row("Predicted RTO", html! { @if let Some(seconds) = prediction.rto_seconds { (seconds) " s. " } (prediction.message) }))
             }
             (row("Measured RPO", measured(run.rpo_seconds)))
+            @for (step, point) in &details.points {
+                (row(&format!("Recovery point of {step}"), html! { (point.name) ", " (when(Some(&point.time))) }))
+            }
             @for step in &details.steps { @if let Some(loss) = &step.data_loss {
                 (row(&format!("{lacks} {}", step.name), html! {
                     @if let Some(seconds) = loss.seconds.filter(|seconds| *seconds > 0) { "Up to " (seconds) " s. " }
