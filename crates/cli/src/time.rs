@@ -22,6 +22,24 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     })
 }
 
+/// Reads a time in the past: `2026-03-01T09:30:00Z`, or `2h` for so long ago.
+pub fn past(text: &str) -> Result<Timestamp, String> {
+    past_at(text, host::clock().now())
+}
+
+fn past_at(text: &str, now: Timestamp) -> Result<Timestamp, String> {
+    // 10:00:00 is also a valid duration, but is meant as a time of day.
+    let age = duration(text).ok().filter(|_| !text.contains(':'));
+    let ago = || now.checked_sub(age?).ok();
+    let time = text.parse::<Timestamp>().ok().or_else(ago);
+    // The API stores whole seconds, and a dry run must select what the run will.
+    match time.and_then(|time| Timestamp::from_second(time.as_second()).ok()) {
+        Some(time) if time <= now => Ok(time),
+        Some(_) => Err("that is in the future; check its time zone".into()),
+        None => Err("expected a time with its zone, such as 2026-03-01T09:30:00Z, or an age, such as 2h".into()),
+    }
+}
+
 /// The seconds of a flag that the API limits. Its exit code is that of the API server's own refusal.
 pub fn within(flag: &str, value: Duration, min: &str, max: &str) -> anyhow::Result<i32> {
     let limit = |text| duration(text).map_err(anyhow::Error::msg);
@@ -66,6 +84,17 @@ mod tests {
         for error in [59, 3601].map(|seconds| budget(seconds).unwrap_err()) {
             assert_eq!(error.to_string(), "--budget must be between 1m and 1h");
             assert_eq!(Exit::of(&error), Exit::Refused);
+        }
+    }
+
+    #[test]
+    fn a_time_in_the_past_has_a_zone_or_is_an_age() {
+        let read = |text| past_at(text, "2026-03-01T12:00:00.5Z".parse().unwrap());
+        for text in ["2026-03-01T10:00:00Z", "2026-03-01T13:00:00+03:00", "2h"] {
+            assert_eq!(read(text).unwrap().to_string(), "2026-03-01T10:00:00Z");
+        }
+        for text in ["2026-03-01T10:00:00", "2026-03-01T13:00:00Z", "10:00", "10:00:00", "-2h", ""] {
+            assert!(read(text).is_err(), "{text}");
         }
     }
 

@@ -288,6 +288,7 @@ impl Request<'_> {
             plan: plan.name.clone(),
             mode,
             to: to.map(Into::into),
+            before: None,
             reason: self.start.options.reason.clone(),
             dry_run: self.dry_run,
             confirmation: self.start.confirmation,

@@ -16,10 +16,12 @@ mod name;
 mod object;
 mod overlap;
 mod plans;
+mod points;
 mod progress;
 mod proposal;
 mod protect;
 mod ramen;
+mod restore;
 mod scope;
 mod sites;
 mod status;
@@ -86,6 +88,11 @@ kubectl dr failover --from east --type unplanned --wait
 kubectl dr failback shop --wait
 kubectl dr test pg/shop --ttl 2h --wait
 kubectl dr test pg/shop --cleanup --wait
+kubectl dr test di/shop --before 2h --wait
+kubectl dr points pg/shop
+kubectl dr points plan/shop -o wide
+kubectl dr restore pg/shop --point west-20260301-090000 --wait
+kubectl dr restore plan/shop --before 2026-03-01T09:30:00Z --dry-run
 kubectl dr explain shop
 kubectl dr explain vm/shop/db01
 kubectl dr tree
@@ -141,6 +148,10 @@ enum Command {
     Failback(WithArgs<failover::Failback>),
     /// Start a test copy on the standby cluster; production keeps running
     Test(WithArgs<test_failover::Test>),
+    /// List the recovery points of a workload or a plan, the newest first
+    Points(WithArgs<points::Points>),
+    /// Take a workload or a plan back to a recovery point
+    Restore(WithArgs<restore::Restore>),
     /// Find the root cause of a problem
     Explain(WithArgs<explain::Explain>),
     /// Show the clusters, their workloads, VMs and disks as a tree
@@ -280,6 +291,8 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Failover(it) => return it.run(&access, failover::Failover::run).await,
         Command::Failback(it) => return it.run(&access, failover::Failback::run).await,
         Command::Test(it) => return it.run(&access, test_failover::Test::run).await,
+        Command::Points(it) => return it.run(&access, points::Points::run).await,
+        Command::Restore(it) => return it.run(&access, restore::Restore::run).await,
         Command::Explain(it) => return it.run(&access, explain::Explain::run).await,
         Command::Tree(it) => return it.run(&access, tree::Tree::run).await,
         Command::Events(it) => return it.run(&access, events::Events::run).await,

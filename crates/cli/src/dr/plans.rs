@@ -73,12 +73,16 @@ pub fn warn_of_bypassed(inventory: &Inventory, objects: &[&Object], mode: Mode) 
             .flat_map(|it| inventory.family(it))
             .flat_map(moved),
     );
+    let verb = match mode {
+        Mode::Restore => "restores",
+        _ => "fails over",
+    };
     for plan in inventory.resources.all::<RecoveryPlan>() {
         let mut ids = covered(&inventory.resources, plan, mode);
         ids.retain(|id| workloads.contains(id));
         if !ids.is_empty() {
             output::note(&format!(
-                "warning: this fails over {} without the order, approvals and Jobs of {}.",
+                "warning: this {verb} {} without the order, approvals and Jobs of {}.",
                 words::list_by(&ids, |id| inventory.reference(id)),
                 inventory.reference(&id_of(plan))
             ));
@@ -118,9 +122,9 @@ pub async fn propose(
     );
     proposal.next = (start.waiting.wait && !start.is_planned()).then_some(record);
     let (mode, now) = (mode(start), host::clock().now());
-    match pgctl::plans::decide(hub, |facts| preview(plan, mode, target, facts, now)).await {
+    match pgctl::plans::decide(hub, |facts| preview(plan, mode, target, None, facts, now)).await {
         Ok(found) => {
-            match pgctl::run::admitted(hub, plan, &found, start.options.reason.as_deref()).await {
+            match pgctl::run::admitted(hub, plan, &found, None, start.options.reason.as_deref()).await {
                 Ok(run) => proposal.writes.push(Write::Create(json!(run))),
                 Err(error) => proposal
                     .blockers

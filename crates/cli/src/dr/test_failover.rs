@@ -1,15 +1,20 @@
 //! `kubectl dr test`: a test failover of Site Recovery, a drill of Testudo, or a test run of a plan.
 
+use farshore_runtime::dry_run;
+use serde_json::json;
+
 use super::context::Context;
 use super::name::Name;
 use super::object::Kind;
-use super::proposal::{Submission, submit};
+use super::points::{PointOptions, describe};
+use super::proposal::{Proposal, Submission, Write, submit};
 use super::testudo;
 use crate::exit::Exit;
 use crate::output::{self, Confirmation};
 use crate::pgctl::options::WaitOptions;
 use crate::pgctl::run;
 use crate::pgctl::test_failover::{TestOptions, clean_up, report};
+use crate::rest;
 
 #[derive(clap::Args)]
 #[command(mut_args(|arg| match arg.get_id().as_str() {
@@ -21,8 +26,13 @@ pub struct Test {
     #[arg(value_name = "NAME")]
     name: Name,
     /// Remove the test copy, and keep the result
-    #[arg(long, conflicts_with_all = ["ttl", "vms", "no_isolation"])]
+    #[arg(long, conflicts_with_all = ["ttl", "vms", "no_isolation", "point", "before"])]
     cleanup: bool,
+    #[command(flatten)]
+    selection: PointOptions,
+    /// Print what would be started, and change nothing
+    #[arg(long, conflicts_with_all = ["wait", "cleanup"])]
+    dry_run: bool,
     #[command(flatten)]
     options: TestOptions,
     #[command(flatten)]
@@ -38,6 +48,16 @@ impl Test {
         let (reference, name) = (&object.reference, object.name.clone());
         let (confirmation, waiting) = (self.confirmation, self.waiting);
         let usage = |why: String| Err(Exit::Usage.because(why));
+        let selected = match object.kind {
+            Kind::RecoveryPlan => None,
+            _ => self.selection.select(hub, object).await?,
+        };
+        let point = selected.as_ref().map(|(_, point)| point);
+        let point_name = point.map(|point| point.name.as_str());
+        let title = match point {
+            Some(point) => format!("Test {reference} from {}", describe(point)),
+            None => format!("Test {reference}"),
+        };
         let proposal = match (object.kind, self.cleanup) {
             (Kind::Drpc, _) => {
                 return Err(Exit::Refused.because(format!(
@@ -45,14 +65,29 @@ impl Test {
                     hub.command(&format!("failover {reference} --dry-run"))
                 )));
             }
+            (Kind::ProtectionGroup, false) if self.dry_run => {
+                let zone = cx.zone_of(object).await?;
+                let test = self.options.request(&zone, &name, point_name).await?;
+                let test = json!(test);
+                let (client, path) = (&hub.cluster.client, rest::collection_of(&test));
+                let mut proposal = Proposal::new(reference, title);
+                proposal.steps.push("Start test VMs in a new namespace.".into());
+                proposal.warnings = dry_run::warnings(client, &path, &test).await?;
+                proposal.writes.push(Write::Create(test));
+                proposal
+            }
             (Kind::ProtectionGroup, false) => {
+                if point.is_some() {
+                    output::note(&format!("{title}."));
+                }
                 if self.options.no_isolation {
                     confirmation.ask(&format!(
                         "Start a copy of {reference} that is not isolated, and can reach production?"
                     ))?;
                 }
                 let zone = cx.zone_of(object).await?;
-                report(&zone, self.options.start(&zone, &name).await?, waiting).await?;
+                let test = self.options.request(&zone, &name, point_name).await?;
+                report(&zone, zone.submit(&test).await?, waiting).await?;
                 let cleanup = hub.command(&format!("test {reference} --cleanup --wait"));
                 output::note(&format!(
                     "To remove the test VMs before they expire, run: {cleanup}"
@@ -74,19 +109,21 @@ impl Test {
                 ));
             }
             (Kind::RecoveryPlan, false) => {
+                let before = self.selection.for_plan()?;
                 let start = run::Start {
                     plan: name,
                     mode: run::Kind::Test,
-                    to: object.standby_cluster.clone(),
+                    to: object.standby_cluster.clone().filter(|_| before.is_none()),
+                    before,
                     reason: None,
-                    dry_run: false,
+                    dry_run: self.dry_run,
                     confirmation,
                     waiting,
                 };
                 return start.run(&hub.within(&object.namespace)).await;
             }
             (Kind::DisasterInstance | Kind::DisasterGroup, false) => {
-                testudo::drill(hub, &inventory, object)
+                testudo::drill(hub, &inventory, object, point)
             }
             (Kind::DisasterInstance | Kind::DisasterGroup | Kind::DisasterDrill, true) => {
                 testudo::end_drills(&inventory, object)?
@@ -103,11 +140,11 @@ impl Test {
             }
         };
         let how = Submission {
-            question: (!self.cleanup)
+            question: (!self.cleanup && point.is_none())
                 .then(|| format!("Start a copy of {reference} that is not isolated?")),
             confirmation,
             waiting,
-            dry_run: false,
+            dry_run: self.dry_run,
             skips_blocked: false,
         };
         submit(hub, &[proposal], how).await

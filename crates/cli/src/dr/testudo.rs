@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 
 use farshore_api::testudo::drill::DrillState;
 use farshore_api::testudo::operation::{OperationType, failover_switch};
+use farshore_api::testudo::points::name_point;
 use farshore_api::testudo::policy::PolicyType;
 use farshore_api::testudo::{
     DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation, DisasterPolicy,
 };
+use farshore_common::points::Point;
 use farshore_common::{meta, text, words};
 use farshore_workloads::assess::testudo::{Request, assess};
 use kube::Resource;
@@ -15,6 +17,7 @@ use serde_json::{Value, json};
 
 use super::inventory::Inventory;
 use super::object::{Kind, Object};
+use super::points::describe;
 use super::proposal::{Proposal, Write, generated, manifest, same};
 use crate::exit::Exit;
 use crate::pgctl::session::Hub;
@@ -31,19 +34,19 @@ fn instances<'a>(
 }
 
 /// A new operation or drill of an instance or group. `what` becomes a part of its name.
-fn request<K: Resource<DynamicType = ()>>(object: &Object, what: &str, mut spec: Value) -> Write {
+fn request<K: Resource<DynamicType = ()>>(object: &Object, what: &str, mut spec: Value) -> Value {
     let field = match object.kind {
         Kind::DisasterGroup => "groupName",
         _ => "instanceName",
     };
     spec[field] = json!(object.name);
     let metadata = generated(&object.namespace, &object.name, what);
-    Write::Create(manifest::<K>(metadata, spec))
+    manifest::<K>(metadata, spec)
 }
 
 fn operation(object: &Object, what: OperationType, mut spec: Value) -> Write {
     spec["operationType"] = json!(what);
-    request::<DisasterOperation>(object, what.as_str(), spec)
+    Write::Create(request::<DisasterOperation>(object, what.as_str(), spec))
 }
 
 pub fn failover(
@@ -232,7 +235,7 @@ pub fn protect(
     Ok(proposal)
 }
 
-pub fn drill(hub: &Hub, inventory: &Inventory, object: &Object) -> Proposal {
+pub fn drill(hub: &Hub, inventory: &Inventory, object: &Object, point: Option<&Point>) -> Proposal {
     let copy = |namespace: &String| {
         let short: String = namespace.chars().take(57).collect();
         (namespace.clone(), format!("{short}-drill"))
@@ -244,13 +247,10 @@ pub fn drill(hub: &Hub, inventory: &Inventory, object: &Object) -> Proposal {
     );
     let mut proposal = Proposal::new(name, format!("Test {name} with a drill"));
     let standby = object.standby_cluster.as_deref().unwrap_or("the standby");
+    let backups = point.map_or("its last backups".into(), describe);
     proposal.steps.push(format!(
-        "Restore its last backups into {copies} on {standby}, and start that copy."
+        "Restore {backups} into {copies} on {standby}, and start that copy."
     ));
-    proposal.warnings.push(
-        "The copy is not isolated. It has the application's Secrets, and can reach production."
-            .into(),
-    );
     let cleanup = format!("test {name} --cleanup --wait");
     if let Some(open) = open_drills(inventory, object).first() {
         let (open, cleanup) = (&open.reference, hub.command(&cleanup));
@@ -259,7 +259,16 @@ pub fn drill(hub: &Hub, inventory: &Inventory, object: &Object) -> Proposal {
             .push(format!("{open} has not been cleaned up. Run: {cleanup}"));
     }
     let spec = json!({ "namespaceMapping": mapping, "confirmed": true, "waitUntilReady": true });
-    proposal.writes = vec![request::<DisasterDrill>(object, "drill", spec)];
+    let mut drill = request::<DisasterDrill>(object, "drill", spec);
+    let warning = match point {
+        Some(point) => {
+            name_point(&mut drill, &point.name);
+            "The copy has the application's Secrets. It is isolated only if the cluster enforces NetworkPolicies."
+        }
+        None => "The copy is not isolated. It has the application's Secrets, and can reach production.",
+    };
+    proposal.warnings.push(warning.into());
+    proposal.writes = vec![Write::Create(drill)];
     proposal.next = Some((cleanup, "The copy stays until you remove it.".into()));
     proposal
 }

@@ -82,7 +82,7 @@ pub struct FailoverOptions {
     pub reason: Option<String>,
 }
 
-fn kind() -> impl TypedValueParser<Value = FailoverType> {
+pub fn kind() -> impl TypedValueParser<Value = FailoverType> {
     PossibleValuesParser::new(["planned", "unplanned"]).map(|typed: String| match typed.as_str() {
         "unplanned" => FailoverType::Unplanned,
         _ => FailoverType::Planned,
@@ -194,7 +194,9 @@ fn failback_source(history: &[FailoverRequest]) -> Result<String, String> {
     let moved = |request: &&FailoverRequest| {
         let status = request.status.as_ref();
         let runs_there = status.is_some_and(|s| conditions::is_true(&s.conditions, TARGET_RUNNING));
-        runs_there || failover_status::state(request) == FailoverState::Completed
+        let source = status.and_then(|s| s.source_cluster.as_ref());
+        let is_restore_in_place = request.point().is_some() && source == Some(&request.spec.target_cluster);
+        !is_restore_in_place && (runs_there || failover_status::state(request) == FailoverState::Completed)
     };
     let last = history
         .iter()
@@ -409,6 +411,19 @@ mod tests {
             )
             .is_err()
         );
+    }
+
+    #[test]
+    fn a_failback_returns_a_restore_only_if_that_has_changed_the_site() {
+        let restored = json!({"type": "PointRestored", "status": "True", "reason": "PointRestored", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        for (source, expected) in [("east", Some("west")), ("west", None)] {
+            let request = json!({
+                "metadata": {}, "spec": {"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "planned"},
+                "status": {"state": "Completed", "sourceCluster": source, "point": "one", "conditions": [restored]},
+            });
+            let found = failback_source(&[serde_json::from_value(request).unwrap()]);
+            assert_eq!(found.ok().as_deref(), expected);
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use farshore_api::conditions::failover::{ABORTED, DATA_AT_RISK, HOOKS_SUCCEEDED};
 use farshore_api::failover_request::{FailoverState, StepState};
 use farshore_api::{FailoverRequest, ProtectionGroup};
-use farshore_common::{conditions, words};
+use farshore_common::{conditions, text, words};
 use farshore_workloads::board::Health;
 use farshore_workloads::board::objects::id;
 use farshore_workloads::board::operations::{Operation, OperationRecord, seconds};
@@ -192,6 +192,10 @@ pub fn outcome(hub: &Hub, request: &FailoverRequest) -> anyhow::Result<()> {
         "was aborted, so the group did not fail over"
     } else if status.resumable == Some(true) {
         let (to, kind) = (&spec.target_cluster, spec.failover_type);
+        if let Some(point) = request.point() {
+            let again = hub.dr_command(&format!("restore pg/{group} --point {} --type {kind}", text::shell(point)));
+            anyhow::bail!("{} failed partway. Fix the cause, then repeat it. Run: {again}", title(request));
+        }
         next = format!("failover {group} --to {to} --type {kind}");
         "failed partway. Fix the cause, then resume it"
     } else if status.rolled_back == Some(true) {

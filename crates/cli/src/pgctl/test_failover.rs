@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use farshore_api::conditions::test::{COMPLETE, FAILED, STARTED, VERIFIED};
 use farshore_api::test_failover::{NetworkIsolation, TestPhase};
-use farshore_api::{ProtectionGroup, TestFailover};
+use farshore_api::{ProtectionGroup, TestFailover, restore};
 use farshore_common::{conditions, words};
 use kube::ResourceExt;
 use serde_json::json;
 
 use super::failover_status::{find, has_ended, vm_lines};
 use super::options::WaitOptions;
-use super::session::{Hub, Session, age, met, title, unmet};
+use super::session::{Hub, Session, age, draft, met, title, unmet};
 use crate::cluster::name;
 use crate::table::cell;
 use crate::time;
@@ -130,15 +130,19 @@ impl TestOptions {
         self.ttl.is_some() || !self.vms.is_empty() || self.no_isolation
     }
 
-    pub async fn start(self, session: &Session, group: &str) -> anyhow::Result<TestFailover> {
+    /// The test of a group, or of one of its recovery points. It is not created yet.
+    pub async fn request(&self, session: &Session, group: &str, point: Option<&str>) -> anyhow::Result<TestFailover> {
         session.get::<ProtectionGroup>(group).await?;
         let ttl = time::within("--ttl", self.ttl.unwrap_or(DEFAULT_TTL), "1m", "7d")?;
         let spec = json!({
             "protectionGroupRef": { "name": group }, "ttlSeconds": ttl, "vmNames": self.vms,
             "networkIsolation": if self.no_isolation { NetworkIsolation::None } else { NetworkIsolation::Isolated },
         });
-        let metadata = json!({ "generateName": format!("{group}-test-") });
-        session.create(metadata, spec).await
+        let mut metadata = json!({ "generateName": format!("{group}-test-") });
+        if let Some(point) = point {
+            metadata["annotations"][restore::POINT] = json!(point);
+        }
+        Ok(draft(&session.namespace, metadata, spec)?)
     }
 }
 
@@ -149,7 +153,10 @@ impl Verb {
                 group,
                 options,
                 waiting,
-            } => report(session, options.start(session, &group).await?, waiting).await,
+            } => {
+                let test = options.request(session, &group, None).await?;
+                report(session, session.submit(&test).await?, waiting).await
+            }
             Self::Status(TestRef { name, waiting }) => {
                 report(session, find(session, "test", Some(&name)).await?, waiting).await
             }

@@ -8,6 +8,7 @@ mod link;
 mod lost_hub;
 mod night;
 mod plans;
+mod points;
 mod quickstart;
 mod ramen;
 mod reader;

@@ -3,13 +3,14 @@
 pub mod report;
 
 use clap::{Subcommand, ValueEnum};
+use farshore_client::plans::check_admission;
 use farshore_common::{meta, text, words};
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::preview;
-use farshore_runtime::dry_run;
 use farshore_workloads::board::runs::waiting_steps;
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::options::WaitOptions;
@@ -18,9 +19,8 @@ use super::session::{Hub, age, draft};
 use crate::cluster::host;
 use crate::exit::Exit;
 use crate::output::{self, Confirmation};
-use crate::rest;
 use crate::table::cell;
-use crate::wait;
+use crate::{time, wait};
 
 #[derive(Subcommand)]
 pub enum Verb {
@@ -79,6 +79,9 @@ pub struct Start {
     /// The target [default: the plan's recovery site; its primary for a failback]
     #[arg(long, value_name = "CLUSTER")]
     pub to: Option<String>,
+    /// For a test or restore: start each workload from its newest recovery point before this time, or this long ago
+    #[arg(long, value_name = "TIME", value_parser = time::past)]
+    pub before: Option<Timestamp>,
     /// The reason, for the record
     #[arg(long)]
     pub reason: Option<String>,
@@ -101,6 +104,8 @@ pub enum Kind {
     Failback,
     /// Start test copies, probe them, and remove them
     Test,
+    /// Stop the workloads, and start them from recovery points; needs --before
+    Restore,
 }
 
 impl Verb {
@@ -149,10 +154,15 @@ impl Start {
             Kind::Unplanned => Mode::Unplanned,
             Kind::Failback => Mode::Failback,
             Kind::Test => Mode::Test,
+            Kind::Restore => Mode::Restore,
         };
+        let before = self.before;
+        if mode != Mode::Test && before.is_some() != (mode == Mode::Restore) {
+            return Err(Exit::Usage.because("a restore needs --before, and only a restore or a test takes it"));
+        }
         let (to, now) = (self.to.as_deref(), host::clock().now());
         let preview =
-            plans::decide(hub, |facts| preview::preview(&plan, mode, to, facts, now)).await;
+            plans::decide(hub, |facts| preview::preview(&plan, mode, to, before, facts, now)).await;
         let preview = preview.map_err(|why| Exit::Refused.because(why))?;
         let text = report::preview(&plan, &preview, hub.is_brief() && !self.dry_run);
         match self.dry_run {
@@ -164,10 +174,11 @@ impl Start {
             return Err(Exit::Refused.because(format!("the run would not start. {why}")));
         }
         let target = &preview.target_cluster;
-        let run = admitted(hub, &plan, &preview, self.reason.as_deref()).await?;
+        let run = admitted(hub, &plan, &preview, before, self.reason.as_deref()).await?;
         match mode {
             _ if self.dry_run => return Ok(()),
             Mode::Test => {}
+            Mode::Restore => self.confirmation.ask(&format!("Stop the workloads, and start them on {target} from these points?"))?,
             Mode::Unplanned => self
                 .confirmation
                 .ask(&format!("Start the workloads on {target}?"))?,
@@ -179,11 +190,12 @@ impl Start {
     }
 }
 
-/// The run of a preview, if the hub would accept it. Its webhook checks the user's permissions for every step.
+/// The run of a preview, if the hub would accept it.
 pub async fn admitted(
     hub: &Hub,
     plan: &RecoveryPlan,
     preview: &preview::Preview,
+    before: Option<Timestamp>,
     reason: Option<&str>,
 ) -> kube::Result<RecoveryRun> {
     let (namespace, name) = meta::namespace_and_name(&plan.metadata);
@@ -195,11 +207,10 @@ pub async fn admitted(
     );
     let spec = json!({
         "planRef": { "name": name }, "planGeneration": plan.metadata.generation, "planUid": plan.metadata.uid,
-        "mode": preview.mode, "targetCluster": preview.target_cluster, "reason": reason,
+        "mode": preview.mode, "targetCluster": preview.target_cluster, "before": before, "reason": reason,
     });
     let run = draft(namespace, json!({ "generateName": prefix }), spec)?;
-    let path = rest::collection::<RecoveryRun>(namespace);
-    dry_run::warnings(&hub.cluster.client, &path, &json!(run)).await?;
+    check_admission(&hub.cluster.client, &json!(run)).await?;
     Ok(run)
 }
 

@@ -1,9 +1,11 @@
 //! A dry run and a run's record, as text.
 
+use std::collections::BTreeMap;
+
 use farshore_common::text::line;
 use farshore_common::{meta, words};
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Prediction, Step};
-use farshore_plan_api::run::{Action, Stage, State};
+use farshore_plan_api::run::{Action, Stage, State, StepPoint};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::checks::needs_source;
 use farshore_plan_core::preview::Preview;
@@ -43,6 +45,15 @@ fn workloads(steps: &[Step], step: &str) -> String {
     })
 }
 
+/// The recovery point of each step, and the steps `without` one.
+fn points(steps: &[Step], chosen: &BTreeMap<String, StepPoint>, without: &[String]) -> String {
+    let chosen = chosen.iter().map(|(step, point)| {
+        vec![workloads(steps, step), point.name.clone(), words::moment(point.time.0)]
+    });
+    let without = without.iter().map(|step| vec![workloads(steps, step), "none".into(), "-".into()]);
+    format!("\n{}\n", table("WORKLOAD POINT TIME", chosen.chain(without)))
+}
+
 /// `is_brief` leaves out what each step waits for, and the checks that a lost source explains.
 pub fn preview(plan: &RecoveryPlan, preview: &Preview, is_brief: bool) -> String {
     let rows = preview.steps.iter().map(|task| {
@@ -68,15 +79,18 @@ pub fn preview(plan: &RecoveryPlan, preview: &Preview, is_brief: bool) -> String
         ),
     });
     lines.push(predicted(&preview.prediction));
+    if let Some(found) = &preview.points {
+        lines.push(points(&plan.spec.steps, &found.chosen, &found.without));
+    }
     if preview.checks.iter().any(|check| check.name == "Resync") {
         // The check's own warning says the same.
         let risk = "Data at risk: what the resync overwrites on the target.";
         lines.extend((!is_brief).then(|| risk.into()));
-    } else if preview.mode != Mode::Unplanned {
+    } else if !matches!(preview.mode, Mode::Unplanned | Mode::Restore) {
         lines.push("Data at risk: none.".into());
     }
     let standby = plan.status.as_ref().and_then(|s| s.target_cluster.as_ref());
-    if let Some(standby) = standby.filter(|site| **site != preview.target_cluster) {
+    if let Some(standby) = standby.filter(|site| preview.points.is_none() && **site != preview.target_cluster) {
         let warning = format!("Warning: the plan's standby is {standby}. To go there, pass --to.");
         lines.push(line(&warning));
     }
@@ -169,6 +183,7 @@ pub fn run(run: &RecoveryRun, is_brief: bool) -> String {
     }
     let result = status.message.unwrap_or_default();
     let steps = status.plan.map(|plan| plan.steps).unwrap_or_default();
+    lines.extend(status.points.iter().map(|chosen| points(&steps, chosen, &[])));
     // Such a step reports each of its DRPCs, and whose pods it could not verify.
     let of_ramen = || steps.iter().filter(|s| !s.dr_placement_controls.is_empty());
     let has_drpcs = |name: &str| of_ramen().any(|s| s.name == name);

@@ -39,7 +39,7 @@ pub async fn runs(hub: &Hub, objects: &HubObjects, lost: &Lost, now: Timestamp) 
         let sites = [&plan.spec.primary.name, &plan.spec.recovery.name];
         let left = Vec::from_iter(sites.into_iter().filter(|site| !lost.has_site(site)));
         let [to] = left[..] else { continue };
-        let decide = |facts: &_| preview(plan, Mode::Unplanned, Some(to), facts, now);
+        let decide = |facts: &_| preview(plan, Mode::Unplanned, Some(to), None, facts, now);
         // A plan that is invalid would not run; `pgctl readiness` reports it.
         let Ok(found) = plans::decide(hub, decide).await else {
             continue;

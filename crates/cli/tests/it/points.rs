@@ -1,0 +1,82 @@
+//! The commands of docs/recovery-points.md. The engines' scenarios check the data.
+
+use farshore_needs::needs;
+use serde_json::{Value, json};
+
+use crate::reader::Reader;
+use crate::terminal::{Terminal, on_tty, says};
+
+fn parsed(t: &Terminal, code: i32, command: &str) -> Value {
+    serde_json::from_str(&t.exits(code, &format!("{command} -o json 2>/dev/null"))).unwrap()
+}
+
+fn newest(t: &Terminal, name: &str) -> Value {
+    parsed(t, 0, &format!("kubectl dr points {name}"))["workloads"][0]["points"][0].take()
+}
+
+fn wrong_restores_change_nothing(t: &Terminal) {
+    for (code, words) in [
+        (2, "database --yes"),
+        (2, "database --before 0s"),
+        (2, "database --before 2999-01-01T00:00:00Z --yes"),
+        (2, "vm/database/db01 --before 0s --yes"),
+        (2, "di/shop --before 0s --force --yes"),
+        (2, "plan/shop --point any --yes"),
+        (2, "plan/shop --yes"),
+        (4, "database --point missing --yes"),
+        (4, "database --before 2h --yes"),
+        (4, "billing --before 0s --yes"),
+    ] {
+        t.exits(code, &format!("kubectl dr restore {words}"));
+    }
+    t.exits(4, &on_tty(100, "n", "kubectl dr restore database --before 0s"));
+    assert_eq!(parsed(t, 0, "kubectl get failoverrequests -A")["items"], json!([]));
+}
+
+#[needs(kubectl, script)]
+#[test]
+fn the_commands_of_the_recovery_points_page_work_as_they_stand() {
+    let t = Terminal::open_with(&["--all"]);
+    let mut setup = Reader::of(&t, &[crate::quickstart::PLAN]);
+    setup.follow("workloads-hub.yaml", &[]);
+    setup.follow("plans/shop.yaml", &[]);
+    says(&t.does("kubectl dr points database"), &["spec.recoveryPoints"]);
+
+    let mut page = Reader::of(&t, &["docs/recovery-points.md"]);
+    page.follow("zone-points-access.yaml", &[]);
+    page.follow("patch di/shop", &[]);
+    t.does("kubectl -n disaster-system wait di/shop --for=condition=RecoveryPointsCurrent=False --timeout=2m");
+    page.follow("kind: DisasterOperation", &[]);
+    page.follow("RecoveryPointsCurrent", &[]);
+    let point = newest(&t, "database");
+    let name = point["name"].as_str().unwrap();
+    assert!(point["verifiedAt"].is_null());
+    page.follow("dr points", &[name, "di/shop", "drpc/billing: Ramen"]);
+
+    // This lab's points have other names, and are seconds old.
+    let mut block = |words: &str| {
+        let block = page.take(words).replace("west-20260301-090000", name);
+        block.replace("--before 2h", "--before 0s")
+    };
+    says(&t.does(&block("test database --point")), &[name]);
+    t.does(&block("--cleanup"));
+    says(&t.does(&block("test plan/shop")), &[name]);
+    assert!(newest(&t, "database")["verifiedAt"].is_string());
+    let preview = parsed(&t, 4, block("restore plan/shop").trim_end());
+    assert_eq!(preview["points"]["chosen"]["db"]["name"], name);
+    assert_eq!(preview["points"]["without"], json!(["billing"]));
+
+    let plan = parsed(&t, 0, block("--dry-run").trim_end());
+    assert_eq!(plan["plans"][0]["writes"][0]["create"]["spec"]["targetCluster"], "west");
+    wrong_restores_change_nothing(&t);
+    for command in block("restore di/shop").lines() {
+        says(&t.does(&on_tty(200, "y", command)), &["Data at risk", "Completed"]);
+    }
+    t.does("kubectl dr wait database di/shop --for cluster=west --timeout 2m");
+    page.confirm("dr failback", &["Completed"]);
+    for workload in ["database", "di/shop"] {
+        says(&t.does(&format!("kubectl dr points {workload}")), &["BeforeRestore"]);
+    }
+    page.finish();
+    assert!(t.close());
+}
