@@ -8,6 +8,7 @@ pub mod facts;
 pub mod helm;
 pub mod hold;
 pub mod hub;
+pub mod isolation;
 pub mod kind;
 pub mod lease;
 pub mod meta;

@@ -183,6 +183,11 @@ async fn run(command: Command) -> anyhow::Result<()> {
             .find_map(|(chosen, variant)| chosen.then_some(variant))
             .unwrap_or(Variant::Main);
             let steps = stories::steps(build.engine, variant, from.as_deref())?;
+            // Testudo's points need no other bed than its main story.
+            let variant = match (build.engine, variant) {
+                (Engine::Testudo, Variant::Points) => Variant::Main,
+                _ => variant,
+            };
             test(build, variant, steps, keep, from).await
         }
         Command::Exec { command } => {

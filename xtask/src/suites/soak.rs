@@ -131,6 +131,10 @@ pub(super) const PARTS: &[Part] = &[
         bed(shell, "site-recovery --storage")
     })
     .peer("FARSHORE_PEERS/hypertopolvm"),
+    Part::new("bed/points", "the restore of a recovery point", |shell| {
+        bed(shell, "site-recovery --points")
+    })
+    .peer("FARSHORE_PEERS/hypertopolvm"),
     Part::new("bed/libvirt", "KubeVirt's own launcher", |shell| {
         bed(shell, "site-recovery --libvirt")
     })

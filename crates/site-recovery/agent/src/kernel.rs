@@ -82,6 +82,9 @@ pub trait Kernel: Volumes + Network + Send + Sync {
     /// Drops the connection; `connect` restores it.
     fn disconnect(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
 
+    /// Stops looking for a peer that is away. The disk is not outdated, so that an unplanned failover needs no force.
+    fn stand_alone(&self, resource: &str) -> Done<'_>;
+
     /// Drops the connections of several resources at one moment, provided that all are connected; else it fails and
     /// drops none. No write to any of them is on this node's disks unless all writes that the peer had acknowledged
     /// before it, to any of them, are. (`drbdadm disconnect` for one after the other does not promise that: their

@@ -20,6 +20,7 @@ pub mod names;
 pub mod policy_settings;
 pub mod protection_group;
 pub mod protection_request;
+pub mod recovery_points;
 pub mod replication_group_status;
 pub mod replication_policy;
 pub mod restore;

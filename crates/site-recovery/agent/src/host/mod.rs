@@ -273,6 +273,10 @@ impl Kernel for Host {
         self.drbd.disconnect(resource.into()).boxed()
     }
 
+    fn stand_alone(&self, resource: &str) -> Done<'_> {
+        self.drbd.stand_alone(resource.into()).boxed()
+    }
+
     fn disconnect_together(&self, resources: &[String]) -> Done<'_> {
         self.drbd.disconnect_together(resources.to_vec()).boxed()
     }

@@ -7,6 +7,7 @@ pub mod node;
 pub mod node_move;
 pub mod node_report;
 pub mod options;
+pub(crate) mod point_due;
 pub mod res_file;
 pub mod restore;
 pub mod skew;

@@ -9,6 +9,7 @@
 //! | `report` | the status of the hub's group |
 
 pub(crate) mod moment;
+pub mod contents;
 pub mod record;
 pub(crate) mod report;
 pub mod settings;

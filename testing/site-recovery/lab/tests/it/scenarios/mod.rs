@@ -36,6 +36,7 @@ mod placement;
 mod points;
 mod ports;
 mod protection;
+mod restore;
 mod restored_hub;
 mod rights;
 mod rolling;
