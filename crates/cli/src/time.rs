@@ -36,7 +36,10 @@ fn past_at(text: &str, now: Timestamp) -> Result<Timestamp, String> {
     match time.and_then(|time| Timestamp::from_second(time.as_second()).ok()) {
         Some(time) if time <= now => Ok(time),
         Some(_) => Err("that is in the future; check its time zone".into()),
-        None => Err("expected a time with its zone, such as 2026-03-01T09:30:00Z, or an age, such as 2h".into()),
+        None => Err(
+            "expected a time with its zone, such as 2026-03-01T09:30:00Z, or an age, such as 2h"
+                .into(),
+        ),
     }
 }
 
@@ -93,7 +96,14 @@ mod tests {
         for text in ["2026-03-01T10:00:00Z", "2026-03-01T13:00:00+03:00", "2h"] {
             assert_eq!(read(text).unwrap().to_string(), "2026-03-01T10:00:00Z");
         }
-        for text in ["2026-03-01T10:00:00", "2026-03-01T13:00:00Z", "10:00", "10:00:00", "-2h", ""] {
+        for text in [
+            "2026-03-01T10:00:00",
+            "2026-03-01T13:00:00Z",
+            "10:00",
+            "10:00:00",
+            "-2h",
+            "",
+        ] {
             assert!(read(text).is_err(), "{text}");
         }
     }

@@ -15,7 +15,8 @@ const DNS_PORTS: [i32; 2] = [53, 5353];
 
 /// The pods of the namespace reach only `peers` and the name service, and only `peers` reach them.
 pub fn policy(namespace: &str, labels: &Value, peers: &Value) -> Value {
-    let both = |port: &i32| ["UDP", "TCP"].map(|protocol| json!({ "protocol": protocol, "port": port }));
+    let both =
+        |port: &i32| ["UDP", "TCP"].map(|protocol| json!({ "protocol": protocol, "port": port }));
     let ports: Vec<Value> = DNS_PORTS.iter().flat_map(both).collect();
     let dns = json!({ "namespaceSelector": { "matchExpressions": [
         { "key": "kubernetes.io/metadata.name", "operator": "In", "values": DNS_NAMESPACES },

@@ -59,7 +59,11 @@ impl Point {
 
     /// Whether it shows all of production at its time. A disconnected replica is older than that, or has diverged.
     pub fn shows_production(&self) -> bool {
-        !self.partial && matches!(self.reason, PointReason::Scheduled | PointReason::BeforeRestore)
+        !self.partial
+            && matches!(
+                self.reason,
+                PointReason::Scheduled | PointReason::BeforeRestore
+            )
     }
 }
 
@@ -68,7 +72,9 @@ pub fn newest_before<'a>(
     points: impl IntoIterator<Item = &'a Point>,
     time: Timestamp,
 ) -> Option<&'a Point> {
-    let fit = points.into_iter().filter(|p| p.shows_production() && p.end() <= time);
+    let fit = points
+        .into_iter()
+        .filter(|p| p.shows_production() && p.end() <= time);
     fit.max_by_key(|&p| (p.time.0, &p.name))
 }
 
@@ -81,10 +87,19 @@ mod tests {
         let at = |second| Timestamp::from_second(second).unwrap();
         let point = |name, second| Point::new(name, at(second), PointReason::Scheduled, "west");
         let all = [
-            Point { completed_at: Some(Time(at(30))), ..point("slow", 20) },
+            Point {
+                completed_at: Some(Time(at(30))),
+                ..point("slow", 20)
+            },
             point("first", 10),
-            Point { partial: true, ..point("partial", 40) },
-            Point { reason: PointReason::BeforeDiscard, ..point("diverged", 50) },
+            Point {
+                partial: true,
+                ..point("partial", 40)
+            },
+            Point {
+                reason: PointReason::BeforeDiscard,
+                ..point("diverged", 50)
+            },
         ];
         let found = [9, 29, 30, 60].map(|s| newest_before(&all, at(s)).map(|p| p.name.as_str()));
         assert_eq!(found, [None, Some("first"), Some("slow"), Some("slow")]);

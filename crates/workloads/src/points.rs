@@ -74,8 +74,12 @@ impl Workload {
             Self::ProtectionGroup(own) => {
                 let status = own.status.as_ref();
                 (
-                    status.map(|it| it.recovery_points.clone()).unwrap_or_default(),
-                    status.and_then(|it| conditions::get(&it.conditions, group::RECOVERY_POINTS_CURRENT)),
+                    status
+                        .map(|it| it.recovery_points.clone())
+                        .unwrap_or_default(),
+                    status.and_then(|it| {
+                        conditions::get(&it.conditions, group::RECOVERY_POINTS_CURRENT)
+                    }),
                 )
             }
             Self::DisasterInstance(own) => (
@@ -87,7 +91,9 @@ impl Workload {
         points.reverse();
         let message = match (self, current) {
             (Self::Application {}, _) => Some(RAMEN.into()),
-            (_, None) => Some("No recovery points are being taken. To keep them, set spec.recoveryPoints.".into()),
+            (_, None) => Some(
+                "No recovery points are being taken. To keep them, set spec.recoveryPoints.".into(),
+            ),
             (_, Some(it)) => (it.status != "True" || points.is_empty()).then(|| it.message.clone()),
         };
         RecoveryPoints { points, message }
@@ -139,7 +145,11 @@ impl Workload {
     }
 }
 
-fn manifest<K: Resource<DynamicType = ()>>(namespace: &str, mut metadata: Value, spec: Value) -> Value {
+fn manifest<K: Resource<DynamicType = ()>>(
+    namespace: &str,
+    mut metadata: Value,
+    spec: Value,
+) -> Value {
     metadata["namespace"] = json!(namespace);
     json!({ "apiVersion": K::api_version(&()), "kind": K::kind(&()), "metadata": metadata, "spec": spec })
 }

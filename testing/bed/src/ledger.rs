@@ -47,7 +47,9 @@ pub fn is_one_moment(counts: &[u64]) -> bool {
 
 /// Lets the next instance find fewer blocks on a disk than were acknowledged, but at least these.
 pub fn expect_restore(disk: &str, least: u64) -> anyhow::Result<()> {
-    let mut file = File::options().append(true).open(layout::state().join("ledger"))?;
+    let mut file = File::options()
+        .append(true)
+        .open(layout::state().join("ledger"))?;
     Ok(file.write_all(format!("restore - {disk} {least}\n").as_bytes())?)
 }
 
@@ -127,7 +129,9 @@ mod tests {
         let after = |rest: &str| replay(&format!("{FIRST}restore - db/root 1\n{rest}")).is_ok();
         assert!(after("wrote a db/root 3\nfound b db/root 1\n"));
         assert!(!after("found b db/root 0\n"));
-        assert!(!after("found b db/root 1\nwrote b db/root 2\nfound c db/root 1\n"));
+        assert!(!after(
+            "found b db/root 1\nwrote b db/root 2\nfound c db/root 1\n"
+        ));
     }
 
     #[test]

@@ -195,7 +195,13 @@ fn demos(shell: &mut Shell) -> Result<()> {
     shell.kube_assets()?;
     shell.demos(
         "kube",
-        &["site-recovery", "testudo", "ramen", "worst-night", "ransomware"],
+        &[
+            "site-recovery",
+            "testudo",
+            "ramen",
+            "worst-night",
+            "ransomware",
+        ],
     )
 }
 

@@ -37,7 +37,10 @@ pub(super) const PARTS: &[Part] = &[
     Part::new("browser", "every test of the console in Chromium", browser)
         .tools(&["kubectl", "chromium", "curl", "openssl"]),
     Part::new("demos", "the demos that the gate does not run", |shell| {
-        shell.demos("embedded", &["testudo", "ramen", "worst-night", "ransomware"])
+        shell.demos(
+            "embedded",
+            &["testudo", "ramen", "worst-night", "ransomware"],
+        )
     }),
     Part::new(
         "e2e-drbd",

@@ -113,7 +113,15 @@ fn expected(mut command: Command, before: &[&str], partial: &str) -> Expected {
     let is_own_verb = current
         .get_arguments()
         .any(|arg| arg.get_id() == "selector")
-        || ["unprotect", "failback", "test", "points", "restore", "explain"].contains(&current.get_name());
+        || [
+            "unprotect",
+            "failback",
+            "test",
+            "points",
+            "restore",
+            "explain",
+        ]
+        .contains(&current.get_name());
     let value = arg.get_value_names().and_then(<[_]>::first);
     match (arg.get_id().as_str(), value.map(|name| name.as_str())) {
         ("context", _) => Expected::Contexts,

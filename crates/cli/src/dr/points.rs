@@ -37,7 +37,11 @@ pub struct PointOptions {
 
 impl PointOptions {
     /// None without either flag.
-    pub async fn select(&self, hub: &Hub, object: &Object) -> anyhow::Result<Option<(Workload, Point)>> {
+    pub async fn select(
+        &self,
+        hub: &Hub,
+        object: &Object,
+    ) -> anyhow::Result<Option<(Workload, Point)>> {
         let named = self.point.as_deref().map(Selection::Named);
         let Some(selection) = named.or(self.before.map(Selection::Before)) else {
             return Ok(None);
@@ -56,7 +60,8 @@ impl PointOptions {
     /// The time for the run of a plan.
     pub fn for_plan(&self) -> anyhow::Result<Option<Timestamp>> {
         match self.point {
-            Some(_) => Err(Exit::Usage.because("each workload of a plan has its own points; select them with --before")),
+            Some(_) => Err(Exit::Usage
+                .because("each workload of a plan has its own points; select them with --before")),
             None => Ok(self.before),
         }
     }
@@ -94,7 +99,10 @@ impl Points {
                 let mut family = inventory.family(named);
                 let ids = family.iter().flat_map(|it| &it.members);
                 for id in ids.filter(|id| inventory.by_id(id).is_none()) {
-                    output::note(&format!("warning: {} was not found.", inventory.reference(id)));
+                    output::note(&format!(
+                        "warning: {} was not found.",
+                        inventory.reference(id)
+                    ));
                 }
                 family.retain(|it| it.is_workload());
                 family
@@ -104,7 +112,10 @@ impl Points {
         };
         let reads = stream::iter(objects).map(|object| async move {
             let found = read(hub, object).await?.points();
-            anyhow::Ok(Listed { reference: &object.reference, found })
+            anyhow::Ok(Listed {
+                reference: &object.reference,
+                found,
+            })
         });
         let all: Vec<Listed> = reads.buffered(CONCURRENCY).try_collect().await?;
         hub.print(&json!({ "workloads": all }), &text(&all, hub.is_brief()))
@@ -115,10 +126,19 @@ fn text(all: &[Listed], is_brief: bool) -> String {
     let (mut rows, mut lines) = (Vec::new(), Vec::new());
     for Listed { reference, found } in all {
         rows.extend(found.points.iter().map(|point| row(reference, point)));
-        lines.extend(found.message.iter().map(|why| format!("{reference}: {why}")));
+        lines.extend(
+            found
+                .message
+                .iter()
+                .map(|why| format!("{reference}: {why}")),
+        );
     }
     if !rows.is_empty() {
-        let wide = if is_brief { "" } else { " ONE-MOMENT COMPLETED" };
+        let wide = if is_brief {
+            ""
+        } else {
+            " ONE-MOMENT COMPLETED"
+        };
         let header = format!("WORKLOAD POINT TIME SITE REASON VERIFIED{wide}");
         lines.insert(0, table(&header, rows));
     }
@@ -133,7 +153,12 @@ fn row(workload: &str, point: &Point) -> Vec<String> {
         moment(point.time.0),
         point.site.clone(),
         format!("{}{partial}", point.reason),
-        cell(point.verified_at.as_ref().map(|at| format!("{} ago", time::age(at)))),
+        cell(
+            point
+                .verified_at
+                .as_ref()
+                .map(|at| format!("{} ago", time::age(at))),
+        ),
         point.one_moment.to_string(),
         moment(point.end()),
     ]

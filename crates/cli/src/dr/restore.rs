@@ -65,9 +65,15 @@ impl Restore {
             force: self.force,
             reason: self.reason.as_deref(),
         };
-        let request = workload.restore(asked, generated(&object.namespace, &object.name, "restore"));
+        let request =
+            workload.restore(asked, generated(&object.namespace, &object.name, "restore"));
         let request = request.map_err(|why| Exit::Usage.because(why))?;
-        let lines = dry_run::warnings(&hub.cluster.client, &rest::collection_of(&request), &request).await?;
+        let lines = dry_run::warnings(
+            &hub.cluster.client,
+            &rest::collection_of(&request),
+            &request,
+        )
+        .await?;
         let found = assess(&workload, asked, &lines, &inventory.lost_sites_of(object));
 
         let title = format!("Restore {name} on {} to {}", point.site, describe(&point));
@@ -79,10 +85,16 @@ impl Restore {
         }
         proposal.writes.push(Write::Create(request));
         let undo = "To undo this, look for a new point with the reason BeforeRestore.";
-        proposal.next = self.waiting.wait.then(|| (format!("points {name}"), undo.into()));
+        proposal.next = self
+            .waiting
+            .wait
+            .then(|| (format!("points {name}"), undo.into()));
         plans::warn_of_bypassed(&inventory, &[object], Mode::Restore);
         let how = Submission {
-            question: Some(format!("Stop {name}, and replace its data with point {}?", point.name)),
+            question: Some(format!(
+                "Stop {name}, and replace its data with point {}?",
+                point.name
+            )),
             confirmation: self.confirmation,
             waiting: self.waiting,
             dry_run: self.dry_run,

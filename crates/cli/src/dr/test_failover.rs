@@ -71,7 +71,9 @@ impl Test {
                 let test = json!(test);
                 let (client, path) = (&hub.cluster.client, rest::collection_of(&test));
                 let mut proposal = Proposal::new(reference, title);
-                proposal.steps.push("Start test VMs in a new namespace.".into());
+                proposal
+                    .steps
+                    .push("Start test VMs in a new namespace.".into());
                 proposal.warnings = dry_run::warnings(client, &path, &test).await?;
                 proposal.writes.push(Write::Create(test));
                 proposal

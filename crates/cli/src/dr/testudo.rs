@@ -265,7 +265,9 @@ pub fn drill(hub: &Hub, inventory: &Inventory, object: &Object, point: Option<&P
             name_point(&mut drill, &point.name);
             "The copy has the application's Secrets. It is isolated only if the cluster enforces NetworkPolicies."
         }
-        None => "The copy is not isolated. It has the application's Secrets, and can reach production.",
+        None => {
+            "The copy is not isolated. It has the application's Secrets, and can reach production."
+        }
     };
     proposal.warnings.push(warning.into());
     proposal.writes = vec![Write::Create(drill)];

@@ -195,8 +195,10 @@ fn failback_source(history: &[FailoverRequest]) -> Result<String, String> {
         let status = request.status.as_ref();
         let runs_there = status.is_some_and(|s| conditions::is_true(&s.conditions, TARGET_RUNNING));
         let source = status.and_then(|s| s.source_cluster.as_ref());
-        let is_restore_in_place = request.point().is_some() && source == Some(&request.spec.target_cluster);
-        !is_restore_in_place && (runs_there || failover_status::state(request) == FailoverState::Completed)
+        let is_restore_in_place =
+            request.point().is_some() && source == Some(&request.spec.target_cluster);
+        !is_restore_in_place
+            && (runs_there || failover_status::state(request) == FailoverState::Completed)
     };
     let last = history
         .iter()

@@ -193,8 +193,14 @@ pub fn outcome(hub: &Hub, request: &FailoverRequest) -> anyhow::Result<()> {
     } else if status.resumable == Some(true) {
         let (to, kind) = (&spec.target_cluster, spec.failover_type);
         if let Some(point) = request.point() {
-            let again = hub.dr_command(&format!("restore pg/{group} --point {} --type {kind}", text::shell(point)));
-            anyhow::bail!("{} failed partway. Fix the cause, then repeat it. Run: {again}", title(request));
+            let again = hub.dr_command(&format!(
+                "restore pg/{group} --point {} --type {kind}",
+                text::shell(point)
+            ));
+            anyhow::bail!(
+                "{} failed partway. Fix the cause, then repeat it. Run: {again}",
+                title(request)
+            );
         }
         next = format!("failover {group} --to {to} --type {kind}");
         "failed partway. Fix the cause, then resume it"

@@ -131,7 +131,12 @@ impl TestOptions {
     }
 
     /// The test of a group, or of one of its recovery points. It is not created yet.
-    pub async fn request(&self, session: &Session, group: &str, point: Option<&str>) -> anyhow::Result<TestFailover> {
+    pub async fn request(
+        &self,
+        session: &Session,
+        group: &str,
+        point: Option<&str>,
+    ) -> anyhow::Result<TestFailover> {
         session.get::<ProtectionGroup>(group).await?;
         let ttl = time::within("--ttl", self.ttl.unwrap_or(DEFAULT_TTL), "1m", "7d")?;
         let spec = json!({

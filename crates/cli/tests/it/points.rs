@@ -29,8 +29,14 @@ fn wrong_restores_change_nothing(t: &Terminal) {
     ] {
         t.exits(code, &format!("kubectl dr restore {words}"));
     }
-    t.exits(4, &on_tty(100, "n", "kubectl dr restore database --before 0s"));
-    assert_eq!(parsed(t, 0, "kubectl get failoverrequests -A")["items"], json!([]));
+    t.exits(
+        4,
+        &on_tty(100, "n", "kubectl dr restore database --before 0s"),
+    );
+    assert_eq!(
+        parsed(t, 0, "kubectl get failoverrequests -A")["items"],
+        json!([])
+    );
 }
 
 #[needs(kubectl, script)]
@@ -40,7 +46,10 @@ fn the_commands_of_the_recovery_points_page_work_as_they_stand() {
     let mut setup = Reader::of(&t, &[crate::quickstart::PLAN]);
     setup.follow("workloads-hub.yaml", &[]);
     setup.follow("plans/shop.yaml", &[]);
-    says(&t.does("kubectl dr points database"), &["spec.recoveryPoints"]);
+    says(
+        &t.does("kubectl dr points database"),
+        &["spec.recoveryPoints"],
+    );
 
     let mut page = Reader::of(&t, &["docs/recovery-points.md"]);
     page.follow("zone-points-access.yaml", &[]);
@@ -67,15 +76,24 @@ fn the_commands_of_the_recovery_points_page_work_as_they_stand() {
     assert_eq!(preview["points"]["without"], json!(["billing"]));
 
     let plan = parsed(&t, 0, block("--dry-run").trim_end());
-    assert_eq!(plan["plans"][0]["writes"][0]["create"]["spec"]["targetCluster"], "west");
+    assert_eq!(
+        plan["plans"][0]["writes"][0]["create"]["spec"]["targetCluster"],
+        "west"
+    );
     wrong_restores_change_nothing(&t);
     for command in block("restore di/shop").lines() {
-        says(&t.does(&on_tty(200, "y", command)), &["Data at risk", "Completed"]);
+        says(
+            &t.does(&on_tty(200, "y", command)),
+            &["Data at risk", "Completed"],
+        );
     }
     t.does("kubectl dr wait database di/shop --for cluster=west --timeout 2m");
     page.confirm("dr failback", &["Completed"]);
     for workload in ["database", "di/shop"] {
-        says(&t.does(&format!("kubectl dr points {workload}")), &["BeforeRestore"]);
+        says(
+            &t.does(&format!("kubectl dr points {workload}")),
+            &["BeforeRestore"],
+        );
     }
     page.finish();
     assert!(t.close());

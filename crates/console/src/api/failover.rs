@@ -11,9 +11,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Call, points};
 use super::endpoints::Written;
 use super::plan::{Plan, Planned, snapshot_if_ready};
+use super::{Call, points};
 use crate::error::{ApiError, Result};
 use farshore_workloads::board::objects::id_of;
 use farshore_workloads::board::operations::TESTED_SPEC;

@@ -43,7 +43,9 @@ impl NewRestore {
 }
 
 fn id(call: &Call) -> String {
-    ["kind", "namespace", "name"].map(|key| call.name(key)).join("/")
+    ["kind", "namespace", "name"]
+        .map(|key| call.name(key))
+        .join("/")
 }
 
 async fn read(call: &Call, id: &str) -> Result<Workload> {
@@ -55,7 +57,9 @@ async fn read(call: &Call, id: &str) -> Result<Workload> {
 /// A point of the workload with this id. An earlier release lists none, and would ignore the one in a request.
 pub(super) async fn find(call: &Call, id: &str, name: &str) -> Result<(Workload, Point)> {
     let workload = read(call, id).await?;
-    let point = workload.select(Selection::Named(name)).map_err(ApiError::not_found)?;
+    let point = workload
+        .select(Selection::Named(name))
+        .map_err(ApiError::not_found)?;
     Ok((workload, point))
 }
 

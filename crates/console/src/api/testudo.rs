@@ -10,9 +10,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Call, points};
 use super::endpoints::Written;
 use super::plan::{BoardSummary, Plan, Planned};
+use super::{Call, points};
 use crate::error::{ApiError, Result};
 use farshore_workloads::board::objects::id_of;
 use farshore_workloads::board::operations::TESTED_SPEC;
@@ -128,7 +128,11 @@ pub async fn start_drill(call: Call, asked: Drill) -> Result<Written> {
         // A completed drill marks the point as verified.
         drill["spec"]["waitUntilReady"] = true.into();
     }
-    Ok(vec![call.hub().create::<DisasterDrill>(&call.namespace(), drill).await?])
+    Ok(vec![
+        call.hub()
+            .create::<DisasterDrill>(&call.namespace(), drill)
+            .await?,
+    ])
 }
 
 /// The object stays, for its report.

@@ -14,8 +14,19 @@ async fn with_points() -> (Setting, Who) {
     let setting = Setting::new().await;
     let mut point = json!({"name": "one", "time": TIME, "reason": "Scheduled", "site": "west"});
     let status = json!({"status": {"recoveryPoints": [point]}});
-    setting.kube("PATCH", &format!("{SITE_RECOVERY}/protectiongroups/shop/status"), status).await;
-    for (field, value) in [("sourceCluster", "east"), ("storageRepository", "s3"), ("resourceBackup", "b"), ("resourceTime", TIME)] {
+    setting
+        .kube(
+            "PATCH",
+            &format!("{SITE_RECOVERY}/protectiongroups/shop/status"),
+            status,
+        )
+        .await;
+    for (field, value) in [
+        ("sourceCluster", "east"),
+        ("storageRepository", "s3"),
+        ("resourceBackup", "b"),
+        ("resourceTime", TIME),
+    ] {
         point[field] = value.into();
     }
     let instance = json!({
@@ -23,7 +34,9 @@ async fn with_points() -> (Setting, Who) {
         "spec": {"config": "c", "namespaces": ["shop"]},
         "status": {"fsmState": "Protected", "primaryCluster": "east", "secondaryCluster": "west", "recoveryPoints": [point]},
     });
-    setting.put(&format!("{TESTUDO}/disasterinstances"), instance).await;
+    setting
+        .put(&format!("{TESTUDO}/disasterinstances"), instance)
+        .await;
     let olga = setting.user("olga", "farshore-console-operator").await;
     (setting, olga)
 }
@@ -35,7 +48,9 @@ async fn post(setting: &Setting, who: &Who, path: &str, body: Value, code: u16) 
 }
 
 async fn only(setting: &Setting, root: &str, plural: &str) -> Value {
-    let mut list = setting.kube("GET", &format!("{root}/{plural}"), Value::Null).await;
+    let mut list = setting
+        .kube("GET", &format!("{root}/{plural}"), Value::Null)
+        .await;
     assert_eq!(list["items"].as_array().unwrap().len(), 1, "{list}");
     list["items"][0].take()
 }
@@ -45,7 +60,10 @@ async fn a_viewer_lists_points_and_an_operator_restores_one() {
     let (setting, olga) = with_points().await;
     let vera = setting.user("vera", "farshore-console-viewer").await;
     for path in [GROUP, "/api/v1/points/disasterinstances/default/shop"] {
-        assert_eq!(setting.get(&vera, path).await.json["points"][0]["name"], "one");
+        assert_eq!(
+            setting.get(&vera, path).await.json["points"][0]["name"],
+            "one"
+        );
         let (restore, one) = (format!("{path}/restore"), json!({"point": "one"}));
         let plan = post(&setting, &olga, &format!("{path}/plan"), one.clone(), 200).await;
         assert_eq!(plan["destructive"], true);
@@ -67,13 +85,30 @@ async fn a_test_is_created_only_for_a_point_that_is_listed() {
     let (setting, olga) = with_points().await;
     for (point, code) in [("two", 404), ("one", 201)] {
         let test = json!({"point": point});
-        post(&setting, &olga, "/api/v1/zones/metro/groups/shop/test-failover", test, code).await;
+        post(
+            &setting,
+            &olga,
+            "/api/v1/zones/metro/groups/shop/test-failover",
+            test,
+            code,
+        )
+        .await;
         let drill = json!({"point": point, "namespaceMapping": {"shop": "copy"}});
-        post(&setting, &olga, "/api/v1/testudo/instances/default/shop/drills", drill, code).await;
+        post(
+            &setting,
+            &olga,
+            "/api/v1/testudo/instances/default/shop/drills",
+            drill,
+            code,
+        )
+        .await;
     }
     let test = only(&setting, SITE_RECOVERY, "testfailovers").await;
     assert_eq!(test["metadata"]["annotations"][POINT], "one");
-    assert_eq!(only(&setting, TESTUDO, "disasterdrills").await["spec"]["point"], "one");
+    assert_eq!(
+        only(&setting, TESTUDO, "disasterdrills").await["spec"]["point"],
+        "one"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -83,13 +118,29 @@ async fn the_run_of_a_plan_for_a_time_shows_its_points_and_keeps_that_time() {
     crate::plans::install(&setting).await;
     let dry_run = format!("{PLAN}/dry-run");
     let early = json!({"mode": "Restore", "before": "2019-01-01T00:00:00Z"});
-    assert_eq!(post(&setting, &olga, &dry_run, early, 200).await["withoutPoint"], json!(["db"]));
-    let found = post(&setting, &olga, &dry_run, json!({"mode": "Restore", "before": TIME}), 200).await;
+    assert_eq!(
+        post(&setting, &olga, &dry_run, early, 200).await["withoutPoint"],
+        json!(["db"])
+    );
+    let found = post(
+        &setting,
+        &olga,
+        &dry_run,
+        json!({"mode": "Restore", "before": TIME}),
+        200,
+    )
+    .await;
     assert_eq!(found["points"]["db"]["name"], "one");
     assert_eq!(found["destructive"], true);
 
-    let run = json!({"mode": "Restore", "before": TIME, "targetCluster": "west", "planGeneration": 1});
+    let run =
+        json!({"mode": "Restore", "before": TIME, "targetCluster": "west", "planGeneration": 1});
     post(&setting, &olga, &format!("{PLAN}/runs"), run, 201).await;
-    let run = only(&setting, "/apis/farshore.io/v1alpha1/namespaces/dr-metro", "recoveryruns").await;
+    let run = only(
+        &setting,
+        "/apis/farshore.io/v1alpha1/namespaces/dr-metro",
+        "recoveryruns",
+    )
+    .await;
     assert_eq!(run["spec"]["before"], TIME);
 }

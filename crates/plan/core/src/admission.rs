@@ -125,13 +125,19 @@ fn create(new: &RecoveryRun, user: &User, facts: &Facts) -> Admission {
     let resolved = graph::resolve(&plan.spec, facts);
     let resolved = resolved.map_err(|why| invalid(field, format!("the plan is invalid: {why}")))?;
     let before = spec.before.as_ref().map(|time| time.0);
-    let (_, site) = points::choose(&resolved, spec.mode, before, facts).map_err(|why| invalid(&why.field, why.why))?;
-    let target = run::target(&resolved, spec.mode, spec.target_cluster.as_deref(), site, facts).map_err(
-        |message| Refusal {
-            message,
-            ..invalid("spec.targetCluster", "")
-        },
-    )?;
+    let (_, site) = points::choose(&resolved, spec.mode, before, facts)
+        .map_err(|why| invalid(&why.field, why.why))?;
+    let target = run::target(
+        &resolved,
+        spec.mode,
+        spec.target_cluster.as_deref(),
+        site,
+        facts,
+    )
+    .map_err(|message| Refusal {
+        message,
+        ..invalid("spec.targetCluster", "")
+    })?;
     let steps = resolved.steps.iter().filter(|step| is_in(step, spec.mode));
     let needed = steps.flat_map(|step| access::to_run(step, namespace, spec.mode, target));
     authorize(user, &Vec::from_iter(needed), field, facts)?;

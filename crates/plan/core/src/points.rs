@@ -52,7 +52,11 @@ pub(crate) fn choose<'a>(
     facts: &Facts,
 ) -> Result<(Option<Chosen>, Option<&'a Site>), Invalid> {
     let Some(before) = before else {
-        require(mode != Mode::Restore, "spec.before", "is required for a restore")?;
+        require(
+            mode != Mode::Restore,
+            "spec.before",
+            "is required for a restore",
+        )?;
         return Ok((None, None));
     };
     let takes_time = matches!(mode, Mode::Test | Mode::Restore);
@@ -63,7 +67,10 @@ pub(crate) fn choose<'a>(
     };
     let (mut chosen, mut sites) = (Chosen::new(), BTreeSet::new());
     for step in plan.steps.iter().filter(|step| is_in(step, mode)) {
-        if let Some(Point { name, time, site, .. }) = newest(step) {
+        if let Some(Point {
+            name, time, site, ..
+        }) = newest(step)
+        {
             chosen.insert(step.name.clone(), StepPoint { name, time });
             sites.insert(site);
         }

@@ -53,7 +53,8 @@ impl Points {
     fn of(scope: &Scope) -> Option<Self> {
         let chosen = scope.points?;
         let times = || chosen.values().map(|point| point.time.0.as_second());
-        let unread = Vec::from_iter(checks::unreadable(scope.plan, scope.facts).map(|(key, _)| key));
+        let unread =
+            Vec::from_iter(checks::unreadable(scope.plan, scope.facts).map(|(key, _)| key));
         let without = scope.plan.steps.iter().filter(|step| {
             is_in(step, scope.mode)
                 && !chosen.contains_key(&step.name)
@@ -85,7 +86,8 @@ pub fn preview(
 ) -> Result<Preview, String> {
     let namespace = meta::namespace(&plan.metadata);
     let resolved = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
-    let (chosen, site) = points::choose(&resolved, mode, before, facts).map_err(|why| why.to_string())?;
+    let (chosen, site) =
+        points::choose(&resolved, mode, before, facts).map_err(|why| why.to_string())?;
     let target = run::target(&resolved, mode, target, site, facts)?;
     let mut tasks = graph::tasks(&resolved, mode, chosen.is_some());
     let scope = Scope {
@@ -125,7 +127,8 @@ pub fn preview(
     let at_risk =
         moves.filter_map(|step| Some((step.name.clone(), steps::data_at_risk(&scope, step)?)));
     let restored = chosen.iter().flatten().filter(|_| mode == Mode::Restore);
-    let discarded = restored.map(|(step, point)| (step.clone(), scope.loss_since(Some(point.time.0))));
+    let discarded =
+        restored.map(|(step, point)| (step.clone(), scope.loss_since(Some(point.time.0))));
     let points = Points::of(&scope);
     let (mut blockers, mut cautions) = (blockers(mode, &tasks, &checks), cautions(&scope));
     cautions.extend(points.as_ref().and_then(Points::caution));
@@ -187,9 +190,13 @@ fn cautions(scope: &Scope) -> Vec<String> {
         // A plan from before there were restores may name every other mode.
         Mode::Restore => {
             let steps = scope.plan.steps.iter();
-            let left_out = steps.filter(|step| !is_in(step, Mode::Restore) && step.modes != [Mode::Test]);
+            let left_out =
+                steps.filter(|step| !is_in(step, Mode::Restore) && step.modes != [Mode::Test]);
             let left_out = Vec::from_iter(left_out.map(|step| step.name.as_str()));
-            Vec::from_iter(listed("Left out, because their modes lack Restore", &left_out))
+            Vec::from_iter(listed(
+                "Left out, because their modes lack Restore",
+                &left_out,
+            ))
         }
         Mode::Test if !open.is_empty() && scope.points.is_none() => vec![format!(
             "Tested without network isolation, and so able to reach production: {}.",

@@ -62,7 +62,9 @@ async fn work(agent: &Agent, seen: &Observed, restore: &mut Restore) -> Result<(
     for (at, disk) in restore.disks.clone().into_iter().enumerate() {
         let name = names::kernel_resource(meta::name(&resource.metadata), disk.index);
         let Some(device) = seen.kernel.get(&name) else {
-            return Err(ReconcileError::new(format!("DRBD resource {name} is not up")));
+            return Err(ReconcileError::new(format!(
+                "DRBD resource {name} is not up"
+            )));
         };
         if phase == Phase::Writing {
             if device.role != Role::Primary || device.open || device.size_bytes == 0 {
@@ -82,11 +84,17 @@ async fn work(agent: &Agent, seen: &Observed, restore: &mut Restore) -> Result<(
             return Err(ReconcileError::new(format!("PVC {claim} holds no disk")));
         }
         if phase == Phase::Writing {
-            let part = agent.kernel.restore(&clone, device.minor, disk.offset..device.size_bytes);
+            let part = agent
+                .kernel
+                .restore(&clone, device.minor, disk.offset..device.size_bytes);
             restore.disks[at].offset = part.await.map_err(failed)?;
             return Ok(());
         }
-        agent.kernel.head(&clone, HEAD_BYTES).await.map_err(failed)?;
+        agent
+            .kernel
+            .head(&clone, HEAD_BYTES)
+            .await
+            .map_err(failed)?;
     }
     restore.phase = match phase {
         Phase::Writing => Phase::Written,

@@ -75,8 +75,9 @@ pub fn of_request(request: &ProtectionRequest) -> Option<String> {
 
 /// The copy of a group, for its mirrors. The sites also take their recovery points by it.
 pub fn of_group(group: &ProtectionGroup, points: Option<&PointSettings>) -> Option<String> {
-    let mut spec =
-        fields(json!({"desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": points}));
+    let mut spec = fields(
+        json!({"desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": points}),
+    );
     spec.retain(|_, value| !value.is_null() && *value != "running");
     let whole = text(copy(&group.metadata, spec.clone()))?;
     if whole.len() <= LIMIT {

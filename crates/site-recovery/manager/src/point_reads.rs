@@ -32,7 +32,11 @@ fn seen<T>(read: Result<Option<T>, Cause>) -> Seen<T> {
     read.map_or_else(Seen::Unknown, |it| it.map_or(Seen::Absent, Seen::Present))
 }
 
-async fn read(cluster: &ClusterClient, group: &str, point: &str) -> Result<Option<Contents>, Cause> {
+async fn read(
+    cluster: &ClusterClient,
+    group: &str,
+    point: &str,
+) -> Result<Option<Contents>, Cause> {
     let (records, selector) = (records(cluster), record::selector(group, point));
     let found = records.look(&record::id(group, point)).await.known()?;
     let Some(config_map) = found.filter(|it| state_in(it) == Some(State::Ready)) else {

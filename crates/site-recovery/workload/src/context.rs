@@ -66,7 +66,9 @@ fn watch(read: &Collection) -> Option<Watch> {
         ])),
         "Pod" if read.namespace == WORKLOAD_NAMESPACE => Some(Watch::cache(read.clone())),
         // The records of points, without those of their VMs.
-        "ConfigMap" if read.namespace == record::NAMESPACE => Some(Watch::cache(read.clone()).labels(labels::PROTECTION_GROUP)),
+        "ConfigMap" if read.namespace == record::NAMESPACE => {
+            Some(Watch::cache(read.clone()).labels(labels::PROTECTION_GROUP))
+        }
         // Any pod may use a backing PVC.
         "Pod" => Some(all.without(&[
             "/spec/containers",

@@ -4,7 +4,9 @@
 //! struct of their own, such as [`OperationSettingsSpec`], and join the kind's schema here.
 
 use farshore_common::crds::{finished, with_fields, with_status_fields};
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{CustomResourceDefinition, JSON, ValidationRule};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
+    CustomResourceDefinition, JSON, ValidationRule,
+};
 use kube::CustomResourceExt;
 
 use crate::cluster_settings::ClusterSettingsSpec;
@@ -31,7 +33,9 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         super::ResourceSync::crd(),
         with_fields::<WithTemplate<BackupTemplateFields>>(super::AppBackup::crd()),
         with_fields::<WithTemplate<RestoreTemplateFields>>(super::AppRestore::crd()),
-        with_point(with_fields::<OperationSettingsSpec>(super::DisasterOperation::crd())),
+        with_point(with_fields::<OperationSettingsSpec>(
+            super::DisasterOperation::crd(),
+        )),
         with_point(super::DisasterDrill::crd()),
         super::DisasterGroup::crd(),
         super::BackupRestoreStatistics::crd(),
@@ -72,8 +76,15 @@ fn with_point(crd: CustomResourceDefinition) -> CustomResourceDefinition {
     });
     for spec in specs {
         let mut rules = POINT_RULES.to_vec();
-        if let Some(field) = spec.properties.as_mut().and_then(|all| all.get_mut("operationType")) {
-            field.enum_.get_or_insert_default().push(JSON(RESTORE.into()));
+        if let Some(field) = spec
+            .properties
+            .as_mut()
+            .and_then(|all| all.get_mut("operationType"))
+        {
+            field
+                .enum_
+                .get_or_insert_default()
+                .push(JSON(RESTORE.into()));
             rules.extend(RESTORE_RULES);
         }
         let rules = rules.into_iter().map(|(rule, message)| ValidationRule {
@@ -81,7 +92,9 @@ fn with_point(crd: CustomResourceDefinition) -> CustomResourceDefinition {
             message: Some(message.into()),
             ..ValidationRule::default()
         });
-        spec.x_kubernetes_validations.get_or_insert_default().extend(rules);
+        spec.x_kubernetes_validations
+            .get_or_insert_default()
+            .extend(rules);
     }
     crd
 }

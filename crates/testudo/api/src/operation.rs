@@ -345,7 +345,9 @@ pub struct DisasterOperationStatus {
 impl DisasterOperationStatus {
     /// Whether it has the steps of a drill or of a restore.
     pub fn restores_backups(&self) -> bool {
-        self.steps.iter().any(|step| step.name == StepName::RestoreData)
+        self.steps
+            .iter()
+            .any(|step| step.name == StepName::RestoreData)
     }
 }
 

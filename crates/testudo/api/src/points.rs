@@ -134,7 +134,10 @@ impl InstancePoints {
 
     /// The point of this name, if a drill would accept it.
     pub fn testable(&self, point: &str) -> Result<&KeptPoint, Refusal> {
-        let (instance, mut all) = (meta::name(&self.metadata), self.status.recovery_points.iter());
+        let (instance, mut all) = (
+            meta::name(&self.metadata),
+            self.status.recovery_points.iter(),
+        );
         all.find(|it| it.summary.name == point).ok_or_else(|| Refusal {
             reason: BACKUP_UNAVAILABLE,
             message: format!("spec.point: DisasterInstance {instance} has no recovery point {point}. Run: kubectl dr points di/{instance}"),
@@ -145,14 +148,24 @@ impl InstancePoints {
     pub fn restorable(&self, point: &str) -> Result<&KeptPoint, Refusal> {
         let (found, status) = (self.testable(point)?, &self.status.released);
         let instance = meta::name(&self.metadata);
-        let message = if status.standby_lock.is_some_and(|it| it != StandbyLock::Failover) {
-            format!("DisasterInstance {instance} has no standby to restore the point on. Reprotect it first.")
+        let message = if status
+            .standby_lock
+            .is_some_and(|it| it != StandbyLock::Failover)
+        {
+            format!(
+                "DisasterInstance {instance} has no standby to restore the point on. Reprotect it first."
+            )
         } else if found.scope_hash != status.scope_hash {
-            format!("Point {point} was taken with other spec.namespaces or spec.labelSelector of DisasterInstance {instance}. Set them as they were, or choose a later point.")
+            format!(
+                "Point {point} was taken with other spec.namespaces or spec.labelSelector of DisasterInstance {instance}. Set them as they were, or choose a later point."
+            )
         } else {
             return Ok(found);
         };
-        Err(Refusal { reason: INVALID_STATE, message })
+        Err(Refusal {
+            reason: INVALID_STATE,
+            message,
+        })
     }
 }
 

@@ -302,7 +302,8 @@ impl SyncStatus {
 
     /// The conditions that report how the standby differs from the source.
     pub fn differences(&self) -> impl Iterator<Item = &Condition> {
-        let types = || condition::differences().chain([condition::STALE_FILES, condition::LATER_OBJECTS]);
+        let types =
+            || condition::differences().chain([condition::STALE_FILES, condition::LATER_OBJECTS]);
         (self.conditions.iter()).filter(move |c| types().any(|type_| c.type_ == type_))
     }
 }

@@ -165,7 +165,9 @@ impl Decision {
         self.status.state = Some(state(drill));
         self.status.observed_restart = annotation(drill, RESTART_TIMESTAMP).map(Into::into);
         if annotation(drill, POINT).is_some_and(|it| Some(it) != seen.point.as_deref()) {
-            let why = format!("spec.point differs from the annotation {POINT}. If the API server has dropped the field, apply the CRDs of this release. Then create the drill again.");
+            let why = format!(
+                "spec.point differs from the annotation {POINT}. If the API server has dropped the field, apply the CRDs of this release. Then create the drill again."
+            );
             return self.fail(reason::VALIDATION_FAILED, why, now);
         }
         let members = match &seen.members {
@@ -248,10 +250,7 @@ impl Decision {
             self.status.clusters = clusters;
             self.status.execution_time = Some(time(now));
             self.status.operation_name = Some(names::drill_operation(name, now));
-            self.enter(
-                DrillState::Executing,
-                "Restoring the backups.".into(),
-            );
+            self.enter(DrillState::Executing, "Restoring the backups.".into());
         } else {
             self.status.ready_time = Some(time(now));
             self.enter(DrillState::Ready, format!(r#"The drill starts when you confirm it. Run: kubectl -n {namespace} patch disasterdrill {name} --type merge -p '{{"spec":{{"confirmed":true}}}}'"#));

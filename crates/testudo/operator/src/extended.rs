@@ -16,7 +16,10 @@ impl<'de, K: DeserializeOwned, A: DeserializeOwned> Deserialize<'de> for Extende
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let object = Value::deserialize(from)?;
         let added = A::deserialize(&object).map_err(D::Error::custom)?;
-        Ok(Self(serde_json::from_value(object).map_err(D::Error::custom)?, added))
+        Ok(Self(
+            serde_json::from_value(object).map_err(D::Error::custom)?,
+            added,
+        ))
     }
 }
 

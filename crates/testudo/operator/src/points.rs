@@ -18,7 +18,10 @@ pub(crate) type WithPoint<K> = Extended<K, PointRequest>;
 pub(crate) type WithPoints = Extended<DisasterInstance, InstancePoints>;
 
 /// An instance, if it exists, and its points.
-pub(crate) async fn instance(cx: &Context, name: Option<&str>) -> Result<(Option<DisasterInstance>, InstancePoints)> {
+pub(crate) async fn instance(
+    cx: &Context,
+    name: Option<&str>,
+) -> Result<(Option<DisasterInstance>, InstancePoints)> {
     let found = cx.named::<WithPoints>(name).await?;
     Ok(found.map(|it| (Some(it.0), it.1)).unwrap_or_default())
 }
@@ -32,12 +35,14 @@ pub(crate) async fn requests(cx: &Context, of: &InstancePoints) -> Result<Reques
     let own = labelled(labels::INSTANCE, &of.name_any());
     let operations = cx.hub::<WithPoint<DisasterOperation>>().list(&own).await?;
     for Extended(operation, request) in operations {
-        all.operations.extend(request.spec.point.filter(|_| !operation.has_ended()));
+        all.operations
+            .extend(request.spec.point.filter(|_| !operation.has_ended()));
     }
     let drills = cx.hub::<WithPoint<DisasterDrill>>().list("").await?;
     for Extended(drill, request) in drills {
         if drill.spec.instance_name == of.metadata.name {
-            all.drills.extend(request.spec.point.map(|point| (point, drill)));
+            all.drills
+                .extend(request.spec.point.map(|point| (point, drill)));
         }
     }
     Ok(all)
@@ -53,7 +58,9 @@ pub(crate) async fn write_status(
     if status_differs(before, status) {
         let mut whole = json!(instance);
         whole["status"] = json!(status);
-        cx.hub::<DisasterInstance>().replace(&whole, Some("status")).await?;
+        cx.hub::<DisasterInstance>()
+            .replace(&whole, Some("status"))
+            .await?;
     }
     Ok(())
 }

@@ -10,7 +10,12 @@ use super::{Assessment, site_recovery, testudo};
 use crate::points::{Restore, Workload};
 
 /// `lines` are the hub's warnings for a dry run of [`Workload::restore`].
-pub fn assess(workload: &Workload, asked: Restore, lines: &[String], unreachable: &[&str]) -> Assessment {
+pub fn assess(
+    workload: &Workload,
+    asked: Restore,
+    lines: &[String],
+    unreachable: &[&str],
+) -> Assessment {
     let mut out = match workload {
         Workload::ProtectionGroup(_) => of_group(asked, lines),
         Workload::DisasterInstance(instance) => of_instance(instance, asked),
@@ -21,13 +26,20 @@ pub fn assess(workload: &Workload, asked: Restore, lines: &[String], unreachable
     out.check_reachable(unreachable, other, asked.planned);
     out.destructive = true;
     if out.data_at_risk.is_empty() {
-        out.data_at_risk.push(format!("Production loses the writes after {time}."));
+        out.data_at_risk
+            .push(format!("Production loses the writes after {time}."));
     }
-    if matches!(point.reason, PointReason::BeforeResync | PointReason::BeforeDiscard) {
+    if matches!(
+        point.reason,
+        PointReason::BeforeResync | PointReason::BeforeDiscard
+    ) {
         out.add(Warning, "This point is of a disconnected replica, so it may also lack writes from before its time.");
     }
     if point.verified_at.is_none() {
-        out.add(Warning, "No test has verified this point. It may hold the damage too.");
+        out.add(
+            Warning,
+            "No test has verified this point. It may hold the damage too.",
+        );
     }
     if !asked.planned {
         out.add(Warning, "If the other site is only disconnected, the workload may keep running there. Make sure that it is down.");
@@ -53,10 +65,14 @@ fn of_instance(instance: &InstancePoints, asked: Restore) -> Assessment {
     let unless = if asked.planned { "" } else { ", if reachable" };
     let mut out = Assessment {
         steps: vec![
-            format!("Sync from {primary}{unless}, and keep that as a recovery point. It lacks the writes until the stop."),
+            format!(
+                "Sync from {primary}{unless}, and keep that as a recovery point. It lacks the writes until the stop."
+            ),
             format!("Restore the point's objects and data on {site}."),
             format!("Stop the workloads on {primary}{unless}, and start them on {site}."),
-            format!("If that sync and the stop have succeeded, make {primary} the standby. This overwrites its volumes."),
+            format!(
+                "If that sync and the stop have succeeded, make {primary} the standby. This overwrites its volumes."
+            ),
         ],
         ..Assessment::default()
     };

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::conditions::group::{FAILOVER_IN_PROGRESS, POINT_PENDING, RECOVERY_POINTS_CURRENT};
+use farshore_api::conditions::group::{
+    FAILOVER_IN_PROGRESS, POINT_PENDING, RECOVERY_POINTS_CURRENT,
+};
 use farshore_api::conditions::replication::STALE;
 use farshore_api::conditions::request::{
     NODE_LOST, PROTECTED, RECOVERABLE, RESOURCE_MISSING, RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN,
@@ -484,7 +486,10 @@ fn own_problem(
 
 /// A failover would still work, so the group stays protected.
 fn failing_points(group: &ProtectionGroup) -> Option<Verdict> {
-    let failing = unmet(&group.status.as_ref()?.conditions, &[RECOVERY_POINTS_CURRENT])?;
+    let failing = unmet(
+        &group.status.as_ref()?.conditions,
+        &[RECOVERY_POINTS_CURRENT],
+    )?;
     (failing.reason != POINT_PENDING).then(|| Health::Ok.is("Protected").by(failing))
 }
 

@@ -9,10 +9,12 @@ const KINDS: [&str; 2] = ["ProtectionGroup", "DisasterInstance"];
 
 /// Each engine ignores the other's fields.
 fn workload(kind: &str, mut status: Value) -> Workload {
-    let point = |name: &str, hour: u8| json!({
-        "name": name, "time": format!("2026-01-01T{hour}:00:00Z"), "reason": "Scheduled", "site": "west",
-        "sourceCluster": "east", "storageRepository": "default", "resourceBackup": name, "resourceTime": "2026-01-01T00:00:00Z",
-    });
+    let point = |name: &str, hour: u8| {
+        json!({
+            "name": name, "time": format!("2026-01-01T{hour}:00:00Z"), "reason": "Scheduled", "site": "west",
+            "sourceCluster": "east", "storageRepository": "default", "resourceBackup": name, "resourceTime": "2026-01-01T00:00:00Z",
+        })
+    };
     status["recoveryPoints"] = json!([point("early", 10), point("late", 12)]);
     let object = json!({"kind": kind, "metadata": {"name": "shop"}, "spec": {"members": []}, "status": status});
     serde_json::from_value(object).unwrap()
@@ -20,7 +22,12 @@ fn workload(kind: &str, mut status: Value) -> Workload {
 
 fn is_refused(workload: &Workload, planned: bool, line: &str, lost: &[&str]) -> bool {
     let point = &workload.select(Selection::Named("early")).unwrap();
-    let asked = Restore { point, planned, force: false, reason: None };
+    let asked = Restore {
+        point,
+        planned,
+        force: false,
+        reason: None,
+    };
     let found = assess(workload, asked, &[line.into()], lost);
     assert!(found.destructive && !found.data_at_risk.is_empty());
     !found.blockers().is_empty()
@@ -28,7 +35,8 @@ fn is_refused(workload: &Workload, planned: bool, line: &str, lost: &[&str]) -> 
 
 #[test]
 fn a_point_is_selected_alike_in_both_engines_and_ramen_has_none() {
-    let before = |hour: &str| Selection::Before(format!("2026-01-01T{hour}:00:00Z").parse().unwrap());
+    let before =
+        |hour: &str| Selection::Before(format!("2026-01-01T{hour}:00:00Z").parse().unwrap());
     for own in KINDS.map(|kind| workload(kind, json!({}))) {
         assert_eq!(own.points().points[0].name, "late");
         assert_eq!(own.select(before("11")).unwrap().name, "early");
@@ -36,7 +44,10 @@ fn a_point_is_selected_alike_in_both_engines_and_ramen_has_none() {
         assert!(own.select(Selection::Named("other")).is_err());
     }
     let ramen = workload("DRPlacementControl", json!({}));
-    assert_eq!(ramen.select(before("11")).unwrap_err(), ramen.points().message.unwrap());
+    assert_eq!(
+        ramen.select(before("11")).unwrap_err(),
+        ramen.points().message.unwrap()
+    );
 }
 
 #[test]
@@ -51,7 +62,8 @@ fn a_restore_needs_the_site_of_its_point_and_a_planned_one_needs_both() {
 
 #[test]
 fn a_restore_is_refused_for_what_its_engine_reports() {
-    let [group, instance] = KINDS.map(|kind| workload(kind, json!({"standbyLock": "FormerPrimary"})));
+    let [group, instance] =
+        KINDS.map(|kind| workload(kind, json!({"standbyLock": "FormerPrimary"})));
     assert!(is_refused(&instance, true, WHOLE, &[]));
     assert!(is_refused(&group, true, WAITS, &[]));
     assert!(!is_refused(&group, false, WAITS, &[]));

@@ -22,7 +22,8 @@ pub fn has_scrambled_block(disk: &Volume) -> bool {
 
 /// Whether a volume has a [scrambled](SCRAMBLED) file.
 pub fn has_scrambled_file(tree: &Tree) -> bool {
-    tree.values().any(|file| file.content.starts_with(SCRAMBLED.as_bytes()))
+    tree.values()
+        .any(|file| file.content.starts_with(SCRAMBLED.as_bytes()))
 }
 
 /// Reads only plain block volumes, as a test VM has, and no DRBD device.
@@ -59,7 +60,10 @@ pub(super) async fn is_unanswered(sim: &Sim, pod: &DynamicObject) -> Result<bool
     }
     if let Some(apps) = &sim.apps {
         let claims = apps.claims(&pod.namespace().unwrap_or_default());
-        if claims.values().any(|volume| has_scrambled_file(&volume.tree())) {
+        if claims
+            .values()
+            .any(|volume| has_scrambled_file(&volume.tree()))
+        {
             return Ok(true);
         }
     }

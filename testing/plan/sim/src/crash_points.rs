@@ -31,7 +31,9 @@ pub fn writes<'a>(log: &'a [String], phase: &str, process: &str, on: &str) -> Ve
     let own = Some((process.to_owned(), on.to_owned()));
     let writes = (1..).zip(lines.filter(|line| writer(line) == own));
     // A review of permissions counts as a write, but changes nothing.
-    writes.filter(|(_, line)| !line.contains("accessreviews")).collect()
+    writes
+        .filter(|(_, line)| !line.contains("accessreviews"))
+        .collect()
 }
 
 /// The flow again, once for each crash point in its log.

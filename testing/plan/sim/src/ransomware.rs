@@ -203,7 +203,8 @@ impl Run {
         self.trace.event(&format!("{what:?}"));
         match what {
             EventKind::KillAtWrite(image, on, n) => {
-                lab.processes.kill_at_write(image, Some(on.as_str()), *n, CrashPoint::AfterApplied);
+                lab.processes
+                    .kill_at_write(image, Some(on.as_str()), *n, CrashPoint::AfterApplied);
             }
             EventKind::SlowSnapshots(max_ms) => {
                 let fault = Fault {
@@ -214,7 +215,10 @@ impl Run {
                         on: Some("west".into()),
                         to: None,
                     },
-                    what: FaultKind::Latency { min_ms: 1, max_ms: *max_ms },
+                    what: FaultKind::Latency {
+                        min_ms: 1,
+                        max_ms: *max_ms,
+                    },
                 };
                 lab.faults().add(seed, &[fault]);
             }

@@ -97,8 +97,8 @@ async fn obstacle(west: &Site<'_>, force: bool) -> Result<Option<String>> {
         refusals: Default::default(),
         unrenewed: Default::default(),
         known_loss: Default::default(),
-point: Seen::Absent,
-undo_point: Seen::Absent,
+        point: Seen::Absent,
+        undo_point: Seen::Absent,
         trouble: Default::default(),
     };
     let obstacle = preflight::disks(&FailoverContext::new(&seen));

@@ -7,7 +7,8 @@ use farshore_lab::topology::SITES;
 /// Lets both sites keep points.
 pub async fn allow(lab: &Lab) -> Result<()> {
     for site in SITES {
-        lab.apply_all(site, farshore_chart::ZONE_POINTS_ACCESS).await?;
+        lab.apply_all(site, farshore_chart::ZONE_POINTS_ACCESS)
+            .await?;
     }
     Ok(())
 }

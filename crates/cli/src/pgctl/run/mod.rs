@@ -158,11 +158,14 @@ impl Start {
         };
         let before = self.before;
         if mode != Mode::Test && before.is_some() != (mode == Mode::Restore) {
-            return Err(Exit::Usage.because("a restore needs --before, and only a restore or a test takes it"));
+            return Err(Exit::Usage
+                .because("a restore needs --before, and only a restore or a test takes it"));
         }
         let (to, now) = (self.to.as_deref(), host::clock().now());
-        let preview =
-            plans::decide(hub, |facts| preview::preview(&plan, mode, to, before, facts, now)).await;
+        let preview = plans::decide(hub, |facts| {
+            preview::preview(&plan, mode, to, before, facts, now)
+        })
+        .await;
         let preview = preview.map_err(|why| Exit::Refused.because(why))?;
         let text = report::preview(&plan, &preview, hub.is_brief() && !self.dry_run);
         match self.dry_run {
@@ -178,7 +181,9 @@ impl Start {
         match mode {
             _ if self.dry_run => return Ok(()),
             Mode::Test => {}
-            Mode::Restore => self.confirmation.ask(&format!("Stop the workloads, and start them on {target} from these points?"))?,
+            Mode::Restore => self.confirmation.ask(&format!(
+                "Stop the workloads, and start them on {target} from these points?"
+            ))?,
             Mode::Unplanned => self
                 .confirmation
                 .ask(&format!("Start the workloads on {target}?"))?,

@@ -48,10 +48,19 @@ fn workloads(steps: &[Step], step: &str) -> String {
 /// The recovery point of each step, and the steps `without` one.
 fn points(steps: &[Step], chosen: &BTreeMap<String, StepPoint>, without: &[String]) -> String {
     let chosen = chosen.iter().map(|(step, point)| {
-        vec![workloads(steps, step), point.name.clone(), words::moment(point.time.0)]
+        vec![
+            workloads(steps, step),
+            point.name.clone(),
+            words::moment(point.time.0),
+        ]
     });
-    let without = without.iter().map(|step| vec![workloads(steps, step), "none".into(), "-".into()]);
-    format!("\n{}\n", table("WORKLOAD POINT TIME", chosen.chain(without)))
+    let without = without
+        .iter()
+        .map(|step| vec![workloads(steps, step), "none".into(), "-".into()]);
+    format!(
+        "\n{}\n",
+        table("WORKLOAD POINT TIME", chosen.chain(without))
+    )
 }
 
 /// `is_brief` leaves out what each step waits for, and the checks that a lost source explains.
@@ -90,7 +99,9 @@ pub fn preview(plan: &RecoveryPlan, preview: &Preview, is_brief: bool) -> String
         lines.push("Data at risk: none.".into());
     }
     let standby = plan.status.as_ref().and_then(|s| s.target_cluster.as_ref());
-    if let Some(standby) = standby.filter(|site| preview.points.is_none() && **site != preview.target_cluster) {
+    if let Some(standby) =
+        standby.filter(|site| preview.points.is_none() && **site != preview.target_cluster)
+    {
         let warning = format!("Warning: the plan's standby is {standby}. To go there, pass --to.");
         lines.push(line(&warning));
     }
@@ -183,7 +194,12 @@ pub fn run(run: &RecoveryRun, is_brief: bool) -> String {
     }
     let result = status.message.unwrap_or_default();
     let steps = status.plan.map(|plan| plan.steps).unwrap_or_default();
-    lines.extend(status.points.iter().map(|chosen| points(&steps, chosen, &[])));
+    lines.extend(
+        status
+            .points
+            .iter()
+            .map(|chosen| points(&steps, chosen, &[])),
+    );
     // Such a step reports each of its DRPCs, and whose pods it could not verify.
     let of_ramen = || steps.iter().filter(|s| !s.dr_placement_controls.is_empty());
     let has_drpcs = |name: &str| of_ramen().any(|s| s.name == name);

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_client::plans::decide;
-use farshore_plan_api::plan::{Check, CheckResult, Mode, Prediction};
 use farshore_plan_api::RecoveryPlan;
+use farshore_plan_api::plan::{Check, CheckResult, Mode, Prediction};
 use farshore_plan_api::run::StepPoint;
 use farshore_plan_core::preview::{Preview, preview};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -74,7 +74,13 @@ response_types! {
 }
 
 pub async fn of(call: Call, asked: DryRunRequest) -> Result<DryRun> {
-    let mut dry_run = without_engines(&call, asked.mode, asked.target_cluster.as_deref(), asked.before).await?;
+    let mut dry_run = without_engines(
+        &call,
+        asked.mode,
+        asked.target_cluster.as_deref(),
+        asked.before,
+    )
+    .await?;
     if dry_run.mode == Mode::Unplanned {
         let deadline = Instant::now() + ENGINE_TIMEOUT;
         let found = engine_checks::of(&call, &dry_run.target_cluster, deadline).await;
@@ -83,7 +89,12 @@ pub async fn of(call: Call, asked: DryRunRequest) -> Result<DryRun> {
     Ok(dry_run)
 }
 
-pub async fn without_engines(call: &Call, mode: Mode, target: Option<&str>, before: Option<Time>) -> Result<DryRun> {
+pub async fn without_engines(
+    call: &Call,
+    mode: Mode,
+    target: Option<&str>,
+    before: Option<Time>,
+) -> Result<DryRun> {
     let plan: RecoveryPlan = call.get().await?;
     let (hub, now) = (&call.hub().client, call.console.clock.now());
     let time = before.as_ref().map(|time| time.0);
@@ -113,7 +124,10 @@ impl DryRun {
             seconds: loss.seconds,
             message: loss.message,
         });
-        let (points, without_point) = preview.points.map(|it| (it.chosen, it.without)).unwrap_or_default();
+        let (points, without_point) = preview
+            .points
+            .map(|it| (it.chosen, it.without))
+            .unwrap_or_default();
         Self {
             points,
             without_point,

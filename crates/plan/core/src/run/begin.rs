@@ -32,7 +32,9 @@ pub(crate) fn target<'a>(
                 )
             }),
         (None, Mode::Failback) => Ok(primary),
-        (None, Mode::Test | Mode::Restore) => Ok(of_points.unwrap_or_else(|| checks::standby(plan, facts))),
+        (None, Mode::Test | Mode::Restore) => {
+            Ok(of_points.unwrap_or_else(|| checks::standby(plan, facts)))
+        }
         (None, _) => Ok(recovery),
     }
 }
@@ -72,14 +74,22 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
     let measured = predict::measured(&plan, spec.mode, facts);
     let plan = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
     // The members of a DisasterGroup, the points, and what a test has tested, are fixed here for good.
-    let is_needed = |key: &Key| key.kind == LEVELS || matches!(spec.mode, Mode::Test | Mode::Restore);
+    let is_needed =
+        |key: &Key| key.kind == LEVELS || matches!(spec.mode, Mode::Test | Mode::Restore);
     if let Some((key, cause)) = checks::unreadable(&plan, facts).find(|(key, _)| is_needed(key)) {
         out.status.message = Some(unreadable(&key, cause));
         return Ok(());
     }
     let before = spec.before.as_ref().map(|time| time.0);
-    let (points, site) = points::choose(&plan, spec.mode, before, facts).map_err(|why| why.to_string())?;
-    let target = target(&plan, spec.mode, spec.target_cluster.as_deref(), site, facts)?;
+    let (points, site) =
+        points::choose(&plan, spec.mode, before, facts).map_err(|why| why.to_string())?;
+    let target = target(
+        &plan,
+        spec.mode,
+        spec.target_cluster.as_deref(),
+        site,
+        facts,
+    )?;
     let mut tasks = graph::tasks(&plan, spec.mode, points.is_some());
     let user = spec.requested_by.clone().unwrap_or_default().username;
     for task in &mut tasks {

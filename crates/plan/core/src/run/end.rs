@@ -182,7 +182,11 @@ impl Round<'_> {
                 "Not started",
                 "Failed to start",
             ),
-            Mode::Restore => (format!("Restored on {target}"), "Not restored", "Not recovered"),
+            Mode::Restore => (
+                format!("Restored on {target}"),
+                "Not restored",
+                "Not recovered",
+            ),
             _ => (format!("On {target}"), "Not failed over", "Not recovered"),
         };
         let unprotected = |t: &Task| match t.action {

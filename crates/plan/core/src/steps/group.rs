@@ -164,8 +164,13 @@ fn dry_run(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Finding {
     };
     let ObjectRef { namespace, name } = at;
     let command = match point {
-        Some(point) => format!("kubectl dr -n {namespace} restore pg/{name} --point {point} --dry-run"),
-        None => format!("pgctl -n {namespace} plan {name} --to {}", scope.target.name),
+        Some(point) => {
+            format!("kubectl dr -n {namespace} restore pg/{name} --point {point} --dry-run")
+        }
+        None => format!(
+            "pgctl -n {namespace} plan {name} --to {}",
+            scope.target.name
+        ),
     };
     ("DryRun", result, format!("{message} Run: {command}"))
 }
@@ -248,7 +253,10 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         _ => {
             cx.steer_hold(&key, &request.metadata, task.action);
             match task.action == Action::Stop && conditions::is_true(&status.conditions, HELD) {
-                true => Ok(format!("The VMs on {} have stopped.", source(&cx.scope, at))),
+                true => Ok(format!(
+                    "The VMs on {} have stopped.",
+                    source(&cx.scope, at)
+                )),
                 false => Err(Halt::Wait(message)),
             }
         }

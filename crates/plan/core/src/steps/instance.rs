@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 
 use super::point::verify;
 use super::request::{
-    Context, Finding, Halt, Outcome, Running, Scope, condition, no_loss, passed, quote, with_command,
+    Context, Finding, Halt, Outcome, Running, Scope, condition, no_loss, passed, quote,
+    with_command,
 };
 use crate::facts::{CONFIG, DRILL, Facts, INSTANCE, Key, OPERATION};
 
@@ -200,7 +201,9 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         let point = cx.scope.point(cx.step);
         match instance.roles() {
             Some((primary, _)) if primary == cx.scope.target.name && point.is_some() => {
-                let why = format!("A point is restored on the standby, and {primary} is now the primary.");
+                let why = format!(
+                    "A point is restored on the standby, and {primary} is now the primary."
+                );
                 return Err(Halt::Fail(with_command(&own, &why)));
             }
             Some((primary, _)) if primary == cx.scope.target.name => {
@@ -229,7 +232,11 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         cx.steer_hold(&key, &operation.metadata, task.action);
         if task.action == Action::Stop && conditions::is_true(&status.conditions, HELD) {
             let source = cx.scope.source();
-            let synced = if cx.scope.mode.is_planned() { ", and is synced" } else { "" };
+            let synced = if cx.scope.mode.is_planned() {
+                ", and is synced"
+            } else {
+                ""
+            };
             return Ok(format!("The application on {source} has stopped{synced}."));
         }
     }

@@ -20,7 +20,11 @@ pub(super) fn missing(scope: &Scope, step: &Step) -> Finding {
         None => "Ramen keeps no recovery points.".into(),
     };
     match scope.mode {
-        Mode::Test => ("Testable", CheckResult::Warning, format!("Not tested: {fact}")),
+        Mode::Test => (
+            "Testable",
+            CheckResult::Warning,
+            format!("Not tested: {fact}"),
+        ),
         _ => ("Point", CheckResult::Failed, format!("{fact} {LEAVE_OUT}")),
     }
 }
@@ -88,7 +92,8 @@ pub(super) fn verify(cx: &mut Context, test: &Key) -> Outcome {
         _ => {}
     }
     if Verdict::of(&metadata) != verdict {
-        let patch = json!({ "metadata": { "uid": metadata.uid, "annotations": { VERDICT: verdict } } });
+        let patch =
+            json!({ "metadata": { "uid": metadata.uid, "annotations": { VERDICT: verdict } } });
         cx.commands.push(Command::Patch(test.clone(), patch));
     }
     Err(Halt::Wait(format!("Recording the result on point {name}.")))

@@ -31,7 +31,11 @@ fn keep(world: &mut World, workload: &str, points: &[Value]) {
 fn with_points(steps: impl IntoIterator<Item = Value>) -> World {
     let mut world = World::new(steps);
     keep(&mut world, GROUP, &[10, 20, 40].map(point));
-    keep(&mut world, "hub DisasterInstance dr/web", &[15, 45].map(point));
+    keep(
+        &mut world,
+        "hub DisasterInstance dr/web",
+        &[15, 45].map(point),
+    );
     world
 }
 
@@ -40,7 +44,8 @@ fn start(world: &mut World, mode: &str) {
 }
 
 fn report(world: &mut World, kind: &str, type_: &str) {
-    let status = json!({ "testNamespace": "copy", "conditions": [condition(type_, "True", "Fine")] });
+    let status =
+        json!({ "testNamespace": "copy", "conditions": [condition(type_, "True", "Fine")] });
     world.patch_all(kind, "", json!({ "status": status }));
     world.pass(1);
 }
@@ -48,16 +53,30 @@ fn report(world: &mut World, kind: &str, type_: &str) {
 #[test]
 fn a_workload_without_a_point_is_left_out_of_a_test_and_blocks_a_restore() {
     for (mode, starts) in [(Mode::Test, true), (Mode::Restore, false)] {
-        let mut world = with_points([step("db", &[], db()), step("web", &[], web()), step("app", &[], apps(&["one"]))]);
+        let mut world = with_points([
+            step("db", &[], db()),
+            step("web", &[], web()),
+            step("app", &[], apps(&["one"])),
+        ]);
         let (plan, before) = (world.plan(), BEFORE.parse().ok());
-        let dry = world.decide(|facts| preview(&plan, mode, None, before, facts, world.now)).unwrap();
+        let dry = world
+            .decide(|facts| preview(&plan, mode, None, before, facts, world.now))
+            .unwrap();
         let points = dry.points.unwrap();
-        assert_eq!(Vec::from_iter(points.chosen.values().map(|it| it.name.as_str())), ["p20", "p15"]);
+        assert_eq!(
+            Vec::from_iter(points.chosen.values().map(|it| it.name.as_str())),
+            ["p20", "p15"]
+        );
         assert_eq!(points.spread_seconds, 300);
         assert_eq!(points.without, ["app"]);
         assert_eq!(dry.blockers.is_empty(), starts);
         start(&mut world, mode.as_str());
-        assert_eq!(world.writes.len(), if starts { 2 } else { 0 }, "{}", world.record());
+        assert_eq!(
+            world.writes.len(),
+            if starts { 2 } else { 0 },
+            "{}",
+            world.record()
+        );
     }
 }
 
@@ -70,7 +89,10 @@ fn a_restore_keeps_its_points_and_also_restores_a_group_that_is_on_the_target() 
     assert_eq!(world.only("DisasterOperation")["spec"]["point"], "p15");
     keep(&mut world, GROUP, &[20, 25].map(point));
     report(&mut world, "DisasterOperation", "Held");
-    assert_eq!(world.only("FailoverRequest")["metadata"]["annotations"][POINT], "p20");
+    assert_eq!(
+        world.only("FailoverRequest")["metadata"]["annotations"][POINT],
+        "p20"
+    );
 }
 
 #[test]
@@ -122,13 +144,17 @@ fn a_scheduled_test_is_for_a_time_only_if_the_plan_asks() {
         });
         world.put("hub RecoveryPlan plans/shop", due);
         let (plan, settings) = (world.plan(), Settings::default());
-        let decision = world.decide(|facts| readiness::decide(&plan, facts, &settings, None, world.now));
+        let decision =
+            world.decide(|facts| readiness::decide(&plan, facts, &settings, None, world.now));
         let [Command::Create(_, run)] = &decision.commands[..] else {
             panic!("{:?}", decision.commands);
         };
         let run: RecoveryRun = serde_json::from_value(run.clone()).unwrap();
         assert!(run.verifies_plan());
-        assert_eq!(run.spec.before.map(|time| time.0), asks.then_some(world.now));
+        assert_eq!(
+            run.spec.before.map(|time| time.0),
+            asks.then_some(world.now)
+        );
     }
 }
 
@@ -137,9 +163,12 @@ fn a_restore_needs_a_time_and_a_failover_takes_none() {
     let world = with_points([step("db", &[], db())]);
     for (mode, before) in [("Restore", None), ("Planned", Some(BEFORE))] {
         let spec = json!({ "planRef": { "name": "shop" }, "mode": mode, "before": before });
-        let new = serde_json::from_value(json!({ "metadata": { "namespace": "plans" }, "spec": spec })).unwrap();
+        let new =
+            serde_json::from_value(json!({ "metadata": { "namespace": "plans" }, "spec": spec }))
+                .unwrap();
         let change = Change::Create { new };
-        let admitted = world.decide(|facts| admission::run(&change, &User::default(), "operator", facts));
+        let admitted =
+            world.decide(|facts| admission::run(&change, &User::default(), "operator", facts));
         assert_eq!(admitted.unwrap_err().field.as_deref(), Some("spec.before"));
     }
 }

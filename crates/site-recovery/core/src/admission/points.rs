@@ -28,7 +28,13 @@ pub fn judge(asked: Asked<Group>) -> (Verdict, Asked<ProtectionGroup>) {
         Change::Create { new } => (new.1, Change::Create { new: new.0 }),
         Change::Update { old, new } => {
             let changed = if old.1 == new.1 { None } else { new.1 };
-            (changed, Change::Update { old: old.0, new: new.0 })
+            (
+                changed,
+                Change::Update {
+                    old: old.0,
+                    new: new.0,
+                },
+            )
         }
         Change::Delete { old } => (None, Change::Delete { old: old.0 }),
     };
@@ -36,5 +42,12 @@ pub fn judge(asked: Asked<Group>) -> (Verdict, Asked<ProtectionGroup>) {
         Some(Err((field, message))) => Err(Denial::invalid(field, message)),
         _ => Ok(()),
     };
-    (super::verdict(rules, Vec::new()), Asked { change, by: asked.by, dry_run: asked.dry_run })
+    (
+        super::verdict(rules, Vec::new()),
+        Asked {
+            change,
+            by: asked.by,
+            dry_run: asked.dry_run,
+        },
+    )
 }

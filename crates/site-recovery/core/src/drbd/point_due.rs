@@ -24,7 +24,13 @@ impl Due {
         let stored = conditions::get(&resource.status.as_ref()?.conditions, POINT_DUE)?;
         let mut reasons = [PointReason::BeforeResync, PointReason::BeforeDiscard].into_iter();
         let reason = reasons.find(|reason| reason.as_str() == stored.reason)?;
-        Some((Self { reason, since: stored.last_transition_time.0 }, stored.status == "True"))
+        Some((
+            Self {
+                reason,
+                since: stored.last_transition_time.0,
+            },
+            stored.status == "True",
+        ))
     }
 
     /// The request that waits for an answer.

@@ -256,7 +256,9 @@ pub fn skewed(seen: &Observed) -> Vec<(VmRef, Skew)> {
 /// The members whose disks on the target are half restored.
 pub fn half_restored(seen: &Observed) -> Vec<&VmRef> {
     let all = seen.target.resources.present().into_iter().flatten();
-    all.filter(|(_, it)| is_half_restored(it)).map(|(vm, _)| vm).collect()
+    all.filter(|(_, it)| is_half_restored(it))
+        .map(|(vm, _)| vm)
+        .collect()
 }
 
 /// What was seen of each VM that writes to disks of which the target has no copy at all.

@@ -61,7 +61,12 @@ impl Journal {
             journal.status.source_cluster = active_cluster(seen);
             if let Some(point) = seen.request.point() {
                 journal.status.point = Some(point.into());
-                journal.fact(POINT_RESTORED, Truth::False, CLONING, "The point is not attached.");
+                journal.fact(
+                    POINT_RESTORED,
+                    Truth::False,
+                    CLONING,
+                    "The point is not attached.",
+                );
             }
         }
         let spec = &seen.request.spec;
@@ -127,8 +132,8 @@ impl Journal {
 
     /// Whether the group was on the target already when the request was first seen. That is no matter to a restore.
     pub fn began_at_target(&self) -> bool {
-        self.reason_of(POINT_RESTORED).is_none() &&
-        self.status.source_cluster.as_deref() == Some(self.target.as_str())
+        self.reason_of(POINT_RESTORED).is_none()
+            && self.status.source_cluster.as_deref() == Some(self.target.as_str())
     }
 
     /// The reason of a condition, if it is there.

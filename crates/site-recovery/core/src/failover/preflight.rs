@@ -72,7 +72,10 @@ pub fn input_error(seen: &FailoverContext) -> Option<Failure> {
     }
     let (group, point) = (seen.group.as_ref()?, seen.request.point()?);
     let problem = restore::find(group, point, Some(&spec.target_cluster)).err()?;
-    Some(Failure::new(restore::POINT_NOT_FOUND, problem.advise("Nothing was changed")))
+    Some(Failure::new(
+        restore::POINT_NOT_FOUND,
+        problem.advise("Nothing was changed"),
+    ))
 }
 
 /// The request has run before, and came back from a backup or from Git.
@@ -90,7 +93,10 @@ pub fn restored(seen: &FailoverContext, stored: FailoverState) -> Option<Failure
 /// The group is already where the request wants it. A failover to the same target that ended half
 /// way does not count: members split between the clusters, or flipped but not running, go on.
 pub fn already_active(seen: &FailoverContext) -> Option<Failure> {
-    let group = seen.group.as_ref().filter(|_| seen.request.point().is_none())?;
+    let group = seen
+        .group
+        .as_ref()
+        .filter(|_| seen.request.point().is_none())?;
     let all_flipped = seen.unresolved.is_empty() && seen.all_flipped();
     let mirror = seen.target.mirror.present()?;
     let stopped_on_purpose = group.spec.desired_state == DesiredState::Stopped

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use farshore_common::{Note, meta};
-use farshore_site_recovery_api::{DRBDResource, VmRef};
 use farshore_site_recovery_api::failover_request::FailoverRequestStatus;
 use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::{DRBDResource, VmRef};
 use k8s_openapi::api::coordination::v1::LeaseSpec;
 use k8s_openapi::api::core::v1::Taint;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;

@@ -22,13 +22,20 @@ pub struct Contents {
 impl Contents {
     /// A disk, by its name in the VM. Indexes are reused.
     pub(crate) fn disk(&self, vm: &VmRef, name: &str) -> Option<&Disk> {
-        self.vms.get(vm)?.disks.iter().find(|it| it.volume.name == name)
+        self.vms
+            .get(vm)?
+            .disks
+            .iter()
+            .find(|it| it.volume.name == name)
     }
 
     /// Its snapshot, or why there is none.
     pub(crate) fn snapshot(&self, vm: &VmRef, disk: &Disk) -> Result<&Value, String> {
         let path = format!("{}/{}", vm.namespace, disk.snapshot);
-        let found = self.snapshots.get(&path).filter(|it| !object::is_deleted(*it));
+        let found = self
+            .snapshots
+            .get(&path)
+            .filter(|it| !object::is_deleted(*it));
         found.ok_or_else(|| format!("VolumeSnapshot {path} is gone"))
     }
 }

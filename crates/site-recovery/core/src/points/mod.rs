@@ -8,8 +8,8 @@
 //! | `moment` | when the snapshots of a VM show one moment |
 //! | `report` | the status of the hub's group |
 
-pub(crate) mod moment;
 pub mod contents;
+pub(crate) mod moment;
 pub mod record;
 pub(crate) mod report;
 pub mod settings;

@@ -6,10 +6,10 @@
 //! names: once it has ended they are not found again. **Read the snapshots before the DRBDResource.**
 
 use farshore_common::conditions::{self, whole_second};
+use farshore_common::meta;
 use farshore_common::object::is_deleted;
 use farshore_common::points::PointReason;
 use farshore_common::snapshot::{self, SNAPSHOT};
-use farshore_common::meta;
 use farshore_site_recovery_api::conditions::{group, resource as condition};
 use farshore_site_recovery_api::drbd::{DiskState, Protocol, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDVolumeSpec};
@@ -40,12 +40,18 @@ pub(super) enum Method {
 }
 
 /// How a VM is taken into a point.
-pub(super) fn method(resource: &DRBDResource, mirror: &ProtectionGroup, reason: PointReason, now: Timestamp) -> Method {
+pub(super) fn method(
+    resource: &DRBDResource,
+    mirror: &ProtectionGroup,
+    reason: PointReason,
+    now: Timestamp,
+) -> Method {
     let spec = &resource.spec;
     let Some(status) = &resource.status else {
         return Method::Wait("its disks have no status");
     };
-    let attempt = |state: Value| digest::of(&json!([resource.metadata.uid, spec.role_epoch, state]));
+    let attempt =
+        |state: Value| digest::of(&json!([resource.metadata.uid, spec.role_epoch, state]));
     if reason == PointReason::BeforeRestore && spec.role == Role::Primary {
         return match is_stopped(mirror) && status.disk_state == Some(DiskState::UpToDate) {
             true => Method::AtRest(attempt(json!(mirror.metadata.generation))),
@@ -65,7 +71,8 @@ pub(super) fn method(resource: &DRBDResource, mirror: &ProtectionGroup, reason: 
         return Method::AtRest(due.attempt());
     }
     if several && Options::of(resource).strict {
-        let cause = "it has several disks in strict mode, so holding its replication would freeze it";
+        let cause =
+            "it has several disks in strict mode, so holding its replication would freeze it";
         return Method::Never(group::POINT_NOT_SUPPORTED, cause);
     }
     let in_sync = status.phase == Some(DRBDResourcePhase::Ready);
@@ -120,7 +127,10 @@ pub(super) fn cut<'a>(
     if !missing.is_empty() {
         return Cut::Create(missing);
     }
-    let pending = found.iter().copied().find(|s| !s["status"]["creationTime"].is_string() || is_deleted(*s));
+    let pending = found
+        .iter()
+        .copied()
+        .find(|s| !s["status"]["creationTime"].is_string() || is_deleted(*s));
     pending.map_or(Cut::Done(found), Cut::Pending)
 }
 

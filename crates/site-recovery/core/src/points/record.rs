@@ -29,7 +29,11 @@ const KEY: &str = "record";
 
 /// The name of a point's ConfigMap. It fits into a label.
 pub fn id(group: &str, point: &str) -> String {
-    format!("point-{}-{}", names::test_mark(group), names::test_mark(point))
+    format!(
+        "point-{}-{}",
+        names::test_mark(group),
+        names::test_mark(point)
+    )
 }
 
 /// Selects the VM records and the VolumeSnapshots of a point.
@@ -113,17 +117,23 @@ pub fn data(record: &impl Serialize) -> Value {
 /// A merge patch that pins a point's ConfigMap until a time, or releases it. It fails if the point has changed since it was
 /// read, so one that was `Ready` stays so. `holder` is the UID of the request that uses it.
 pub fn pin(config_map: &Value, holder: &str, until: Option<Timestamp>) -> Value {
-    let (key, version) = (format!("{PIN}{holder}"), &config_map["metadata"]["resourceVersion"]);
+    let (key, version) = (
+        format!("{PIN}{holder}"),
+        &config_map["metadata"]["resourceVersion"],
+    );
     json!({"metadata": {"resourceVersion": version, "annotations": {key: until}}})
 }
 
 /// Until when this holder has pinned a point.
 pub fn pinned_by(config_map: &Value, holder: &str) -> Option<Timestamp> {
-    annotation(config_map, &format!("{PIN}{holder}")).parse().ok()
+    annotation(config_map, &format!("{PIN}{holder}"))
+        .parse()
+        .ok()
 }
 
 /// The end of a point's last pin.
 pub fn pinned_until(config_map: &Value) -> Option<Timestamp> {
     let keys = config_map["metadata"]["annotations"].as_object()?.keys();
-    keys.filter_map(|key| pinned_by(config_map, key.strip_prefix(PIN)?)).max()
+    keys.filter_map(|key| pinned_by(config_map, key.strip_prefix(PIN)?))
+        .max()
 }

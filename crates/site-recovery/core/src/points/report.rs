@@ -27,7 +27,11 @@ pub(crate) fn update(
     now: Timestamp,
 ) {
     let points = &mut status.recovery_points;
-    points.retain(|point| mirrors.get(&point.site).is_none_or(|mirror| mirror.unknown().is_some()));
+    points.retain(|point| {
+        mirrors
+            .get(&point.site)
+            .is_none_or(|mirror| mirror.unknown().is_some())
+    });
     for (cluster, mirror) in mirrors {
         let reported = mirror.present().and_then(|mirror| mirror.status.as_ref());
         let reported = reported.into_iter().flat_map(|it| &it.recovery_points);
@@ -37,39 +41,71 @@ pub(crate) fn update(
     let found = match settings.map(Settings::parse) {
         None => return conditions::remove(&mut status.conditions, RECOVERY_POINTS_CURRENT),
         Some(Err((_, message))) => NewCondition::unmet(condition::POINT_SETTINGS_INVALID, message),
-        Some(Ok(settings)) => judge(status, &settings, mirrors, timeout(group.spec.members.len()) + GRACE, now),
+        Some(Ok(settings)) => judge(
+            status,
+            &settings,
+            mirrors,
+            timeout(group.spec.members.len()) + GRACE,
+            now,
+        ),
     };
-    found.set(&mut status.conditions, RECOVERY_POINTS_CURRENT, group.metadata.generation, now);
+    found.set(
+        &mut status.conditions,
+        RECOVERY_POINTS_CURRENT,
+        group.metadata.generation,
+        now,
+    );
 }
 
 /// The hub judges lateness itself, because a site that is down reports nothing.
-fn judge(status: &ProtectionGroupStatus, settings: &Settings, mirrors: &Mirrors, limit: SignedDuration, now: Timestamp) -> NewCondition {
-    let reports = mirrors.values().filter_map(|m| m.present()?.status.as_ref()?.points_on_site.as_ref());
+fn judge(
+    status: &ProtectionGroupStatus,
+    settings: &Settings,
+    mirrors: &Mirrors,
+    limit: SignedDuration,
+    now: Timestamp,
+) -> NewCondition {
+    let reports = mirrors
+        .values()
+        .filter_map(|m| m.present()?.status.as_ref()?.points_on_site.as_ref());
     let reports = Vec::from_iter(reports);
     if let Some(failure) = reports.iter().find_map(|report| report.failure.as_ref()) {
         return NewCondition::unmet(&failure.reason, &failure.message);
     }
-    let newest = status.recovery_points.iter().rfind(|p| p.reason == PointReason::Scheduled && !p.partial);
+    let newest = status
+        .recovery_points
+        .iter()
+        .rfind(|p| p.reason == PointReason::Scheduled && !p.partial);
     let late = |what: String| {
         let message = format!("{what} Check the standby's cluster and its workload manager.");
         NewCondition::unmet(condition::POINT_LATE, message)
     };
     let Some(newest) = newest else {
-        let is_late = conditions::get(&status.conditions, RECOVERY_POINTS_CURRENT).is_some_and(|c| {
-            c.reason == condition::POINT_LATE
-                || (c.reason == condition::POINT_PENDING && now.duration_since(c.last_transition_time.0) > limit)
-        });
+        let is_late =
+            conditions::get(&status.conditions, RECOVERY_POINTS_CURRENT).is_some_and(|c| {
+                c.reason == condition::POINT_LATE
+                    || (c.reason == condition::POINT_PENDING
+                        && now.duration_since(c.last_transition_time.0) > limit)
+            });
         return match is_late {
             true => late("The first recovery point is late.".into()),
-            false => NewCondition::unknown(condition::POINT_PENDING, "Taking the first recovery point."),
+            false => {
+                NewCondition::unknown(condition::POINT_PENDING, "Taking the first recovery point.")
+            }
         };
     };
     match settings.schedule.next(newest.time.0) {
-        Some(due) if now.duration_since(due) > limit => late(format!("The recovery point of {} is late.", words::moment(due))),
+        Some(due) if now.duration_since(due) > limit => late(format!(
+            "The recovery point of {} is late.",
+            words::moment(due)
+        )),
         _ if reports.iter().any(|report| report.held) => NewCondition::met(
             condition::REPLICATION_HELD,
             "Points are taken on schedule. Each briefly holds the replication of VMs with several disks.",
         ),
-        _ => NewCondition::met(condition::ON_SCHEDULE, "Points are taken on schedule, without holding replication."),
+        _ => NewCondition::met(
+            condition::ON_SCHEDULE,
+            "Points are taken on schedule, without holding replication.",
+        ),
     }
 }

@@ -34,13 +34,17 @@ impl Settings {
             );
             invalid("spec.recoveryPoints.retention", why)
         })?;
-        Ok(Self { schedule, retention })
+        Ok(Self {
+            schedule,
+            retention,
+        })
     }
 
     /// The settings in a mirror's copy of the hub's group. The hub reports invalid ones.
     pub fn of_mirror(mirror: &ProtectionGroup) -> Option<Self> {
         let copy = hub_copy::read(&mirror.metadata)?;
-        let given: PointSettings = serde_json::from_value(copy["spec"]["recoveryPoints"].clone()).ok()?;
+        let given: PointSettings =
+            serde_json::from_value(copy["spec"]["recoveryPoints"].clone()).ok()?;
         Self::parse(&given).ok()
     }
 }

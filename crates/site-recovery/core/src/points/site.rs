@@ -53,7 +53,10 @@ impl Decision {
     }
 
     fn write(&mut self, step: Step) {
-        self.work.push(Work { steps: Vec::new(), then: Some(step) });
+        self.work.push(Work {
+            steps: Vec::new(),
+            then: Some(step),
+        });
     }
 }
 
@@ -61,7 +64,10 @@ impl Decision {
 pub fn has_points(mirror: &ProtectionGroup) -> bool {
     let (of, home) = (&mirror.metadata, meta::namespace(&mirror.metadata));
     (home == WORKLOAD_NAMESPACE || home == names::zone_namespace(meta::label(of, labels::ZONE)))
-        && (mirror.status.as_ref().is_some_and(|status| status.points_on_site.is_some())
+        && (mirror
+            .status
+            .as_ref()
+            .is_some_and(|status| status.points_on_site.is_some())
             || !meta::annotation(of, TAKE).is_empty()
             || Settings::of_mirror(mirror).is_some())
 }
@@ -78,7 +84,8 @@ pub fn mark(resource: &DRBDResource, gets_points: bool, is_holding: bool) -> Opt
         });
     }
     let is_on = !meta::annotation(&resource.metadata, ANSWER).is_empty();
-    (is_on != gets_points).then(|| work::annotate(resource, ANSWER, gets_points.then(|| "none".into())))
+    (is_on != gets_points)
+        .then(|| work::annotate(resource, ANSWER, gets_points.then(|| "none".into())))
 }
 
 /// Decides about the points of one group. `fails_over`: a failover holds its lock, and needs its replicas in sync.
@@ -86,13 +93,21 @@ pub fn decide(seen: &Observed, fails_over: bool, now: Timestamp) -> Decision {
     let mut decision = Decision::default();
     let mut all = Vec::from_iter(&seen.points);
     all.sort_by_key(|it| it.record.point.time.0);
-    let is_standby = seen.resources.values().all(|r| r.spec.role != Role::Primary);
+    let is_standby = seen
+        .resources
+        .values()
+        .all(|r| r.spec.role != Role::Primary);
     let may_schedule = is_standby && !fails_over;
     let asked = meta::annotation(&seen.mirror.metadata, TAKE);
     for (at, stored) in all.iter().enumerate() {
         let (it, id) = (&stored.record, name(&stored.object));
         let mut later = all[at + 1..].iter().map(|later| &later.record);
-        let expire = || stored.write(&Record { state: State::Deleting, ..it.clone() });
+        let expire = || {
+            stored.write(&Record {
+                state: State::Deleting,
+                ..it.clone()
+            })
+        };
         match &it.state {
             State::Taking if is_scheduled(it) && !may_schedule => decision.write(expire()),
             State::Taking => {
@@ -105,19 +120,29 @@ pub fn decide(seen: &Observed, fails_over: bool, now: Timestamp) -> Decision {
                 then: Some(work::delete_record(id)),
             }),
             State::Failed(_) => {
-                let is_replaced = later.any(|l| has_ended(l) && (is_scheduled(l) || l.point.reason == it.point.reason));
+                let is_replaced = later.any(|l| {
+                    has_ended(l) && (is_scheduled(l) || l.point.reason == it.point.reason)
+                });
                 if is_replaced && it.point.name != asked {
                     decision.write(work::delete_record(id));
                 }
             }
             State::Ready => {
-                let is_last = !later.any(|l| l.state == State::Ready && (is_complete(l) || !is_complete(it)));
-                let end = record::pinned_until(&stored.object).map_or(it.expires_at, |pin| pin.max(it.expires_at));
+                let is_last =
+                    !later.any(|l| l.state == State::Ready && (is_complete(l) || !is_complete(it)));
+                let end = record::pinned_until(&stored.object)
+                    .map_or(it.expires_at, |pin| pin.max(it.expires_at));
                 if !is_last && it.point.name != asked && decision.has_come(end, now) {
                     decision.write(expire());
                 } else {
-                    let verified_at = annotation(&stored.object, VERIFIED).parse().ok().map(meta::time);
-                    decision.points.push(Point { verified_at, ..it.point.clone() });
+                    let verified_at = annotation(&stored.object, VERIFIED)
+                        .parse()
+                        .ok()
+                        .map(meta::time);
+                    decision.points.push(Point {
+                        verified_at,
+                        ..it.point.clone()
+                    });
                 }
             }
         }
@@ -125,9 +150,15 @@ pub fn decide(seen: &Observed, fails_over: bool, now: Timestamp) -> Decision {
     let refusal = begin(seen, &all, may_schedule, now, &mut decision);
     // A primary takes no later point that would end its report of a failure.
     let reports = is_standby || seen.resources.values().any(|r| Due::of(r).is_some());
-    let mut ended = all.iter().rev().map(|it| &it.record).filter(|it| reports && has_ended(it));
+    let mut ended = all
+        .iter()
+        .rev()
+        .map(|it| &it.record)
+        .filter(|it| reports && has_ended(it));
     let scheduled = ended.clone().find(|it| is_scheduled(it));
-    let failure = refusal.or(ended.next().and_then(failure_of)).or(scheduled.and_then(failure_of));
+    let failure = refusal
+        .or(ended.next().and_then(failure_of))
+        .or(scheduled.and_then(failure_of));
     let held = !decision.holding.is_empty() || scheduled.is_some_and(|it| it.held);
     let has_any = !all.is_empty() || !decision.work.is_empty();
     decision.report = has_any.then_some(PointsOnSite { failure, held });
@@ -155,25 +186,52 @@ fn failure_of(record: &Record) -> Option<PointFailure> {
 }
 
 /// Begins the points that are due, one at a time for each reason. Returns why one cannot be begun.
-fn begin(seen: &Observed, all: &[&Stored], may_schedule: bool, now: Timestamp, decision: &mut Decision) -> Option<PointFailure> {
+fn begin(
+    seen: &Observed,
+    all: &[&Stored],
+    may_schedule: bool,
+    now: Timestamp,
+    decision: &mut Decision,
+) -> Option<PointFailure> {
     use PointReason::{BeforeDiscard, BeforeRestore, BeforeResync, Scheduled};
-    let (group, asked) = (meta::name(&seen.mirror.metadata), meta::annotation(&seen.mirror.metadata, TAKE));
+    let (group, asked) = (
+        meta::name(&seen.mirror.metadata),
+        meta::annotation(&seen.mirror.metadata, TAKE),
+    );
     let settings = Settings::of_mirror(&seen.mirror);
     let mut refusal = None;
-    for (reason, suffix) in [(Scheduled, ""), (BeforeResync, "-resync"), (BeforeDiscard, "-discarded"), (BeforeRestore, "")] {
-        let same = Vec::from_iter(all.iter().map(|it| &it.record).filter(|it| it.point.reason == reason));
+    for (reason, suffix) in [
+        (Scheduled, ""),
+        (BeforeResync, "-resync"),
+        (BeforeDiscard, "-discarded"),
+        (BeforeRestore, ""),
+    ] {
+        let same = Vec::from_iter(
+            all.iter()
+                .map(|it| &it.record)
+                .filter(|it| it.point.reason == reason),
+        );
         let last = same.last();
-        let failed = last.filter(|it| matches!(it.state, State::Failed(_))).map(|it| it.point.time.0);
-        let is_awaited = seen.resources.values().any(|r| Due::of(r).is_some_and(|due| due.reason == reason));
+        let failed = last
+            .filter(|it| matches!(it.state, State::Failed(_)))
+            .map(|it| it.point.time.0);
+        let is_awaited = seen
+            .resources
+            .values()
+            .any(|r| Due::of(r).is_some_and(|due| due.reason == reason));
         let due = match (reason, &settings) {
             _ if last.is_some_and(|it| !has_ended(it)) => None,
-            (BeforeRestore, _) => (!asked.is_empty() && all.iter().all(|it| it.record.point.name != asked)).then_some(now),
+            (BeforeRestore, _) => (!asked.is_empty()
+                && all.iter().all(|it| it.record.point.name != asked))
+            .then_some(now),
             (Scheduled, Some(settings)) if may_schedule => {
                 let tick = last.map_or(Some(now), |it| settings.schedule.next(it.point.time.0));
                 tick.into_iter().chain(failed.map(|at| at + RETRY)).min()
             }
             (BeforeResync, Some(_)) if is_awaited => Some(now),
-            (BeforeDiscard, Some(_)) if is_awaited => Some(failed.map_or(now, |at| at + RETRY_DISCARD)),
+            (BeforeDiscard, Some(_)) if is_awaited => {
+                Some(failed.map_or(now, |at| at + RETRY_DISCARD))
+            }
             _ => None,
         };
         if !due.is_some_and(|at| decision.has_come(at, now)) {
@@ -184,18 +242,25 @@ fn begin(seen: &Observed, all: &[&Stored], may_schedule: bool, now: Timestamp, d
                 "Cluster {} has {MOST} points with the reason {reason}, and takes no more until one expires. Take points less often, or shorten their retention.",
                 seen.cluster
             );
-            refusal = Some(PointFailure { reason: TOO_MANY_POINTS.into(), message });
+            refusal = Some(PointFailure {
+                reason: TOO_MANY_POINTS.into(),
+                message,
+            });
             continue;
         }
         let point = match reason {
             BeforeRestore => asked.to_owned(),
             _ => format!("{}-{}{suffix}", seen.cluster, now.strftime("%Y%m%d-%H%M%S")),
         };
-        let mut object = work::config_map(&record::id(group, &point), labels::PROTECTION_GROUP, group);
+        let mut object =
+            work::config_map(&record::id(group, &point), labels::PROTECTION_GROUP, group);
         object["data"] = record::data(&Record {
             point: Point::new(&point, now, reason, &seen.cluster),
             state: State::Taking,
-            expires_at: now + settings.as_ref().map_or(DEFAULT_RETENTION, |it| it.retention),
+            expires_at: now
+                + settings
+                    .as_ref()
+                    .map_or(DEFAULT_RETENTION, |it| it.retention),
             lacks: None,
             held: false,
         });

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_common::meta;
 use farshore_common::object::{creation_time, is_deleted, name, path, text};
 use farshore_common::points::PointReason;
 use farshore_common::snapshot::SNAPSHOT;
-use farshore_common::meta;
 use farshore_site_recovery_api::conditions::group::{POINT_FAILED, POINT_NOT_SUPPORTED};
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
@@ -53,7 +53,10 @@ struct Taking<'a> {
 
 /// The next writes of a point that is being taken, and the VMs whose replication it needs held.
 pub(super) fn advance(seen: &Observed, stored: &Stored, now: Timestamp) -> (Work, BTreeSet<VmRef>) {
-    let held = seen.resources.values().filter(|r| r.spec.held_until.as_ref().is_some_and(|t| t.0 > now));
+    let held = seen
+        .resources
+        .values()
+        .filter(|r| r.spec.held_until.as_ref().is_some_and(|t| t.0 > now));
     let mut taking = Taking {
         seen,
         stored,
@@ -64,13 +67,17 @@ pub(super) fn advance(seen: &Observed, stored: &Stored, now: Timestamp) -> (Work
         room: HELD_AT_ONCE.saturating_sub(held.count()),
     };
     let (point, members) = (&stored.record.point, &seen.mirror.spec.members);
-    let of_all = matches!(point.reason, PointReason::Scheduled | PointReason::BeforeRestore);
+    let of_all = matches!(
+        point.reason,
+        PointReason::Scheduled | PointReason::BeforeRestore
+    );
     let recorded = BTreeMap::from_iter(stored.vms.values().map(|it| (&it.vm, it)));
     let (mut kept, mut lacks) = (BTreeMap::new(), Vec::new());
     let (mut answers, mut unanswered) = (Vec::new(), Vec::new());
     for vm in members.iter().filter_map(|member| member.vm_ref.as_ref()) {
         let resource = seen.resources.get(vm);
-        let due = resource.and_then(|r| Some((r, Due::of(r).filter(|due| due.reason == point.reason)?)));
+        let due =
+            resource.and_then(|r| Some((r, Due::of(r).filter(|due| due.reason == point.reason)?)));
         let taken = match (recorded.get(vm).copied(), resource) {
             (Some(record), _) => taking.usable(record).map(|()| record),
             (None, _) if !of_all && due.is_none() => continue,
@@ -80,7 +87,12 @@ pub(super) fn advance(seen: &Observed, stored: &Stored, now: Timestamp) -> (Work
         if let Some((resource, due)) = due {
             let answer = work::annotate(resource, ANSWER, Some(due.answer()));
             // One that has disconnected again since waits for the next point.
-            let is_of_it = |record: &VmRecord| record.disks.iter().all(|d| d.snapshot.ends_with(&due.attempt()));
+            let is_of_it = |record: &VmRecord| {
+                record
+                    .disks
+                    .iter()
+                    .all(|d| d.snapshot.ends_with(&due.attempt()))
+            };
             match &taken {
                 Ok(record) if is_of_it(record) => answers.push(answer),
                 // Replication resumes without the point. Data is not discarded without it.
@@ -115,14 +127,22 @@ pub(super) fn advance(seen: &Observed, stored: &Stored, now: Timestamp) -> (Work
 
 impl<'a> Taking<'a> {
     fn find(&self, vm: &VmRef, snapshot: &str) -> Option<&'a Value> {
-        self.snapshots.get(&format!("{}/{snapshot}", vm.namespace)).copied()
+        self.snapshots
+            .get(&format!("{}/{snapshot}", vm.namespace))
+            .copied()
     }
 
     /// Whether the storage has completed the snapshots of a VM.
     fn usable(&self, record: &VmRecord) -> Result<(), Lack> {
         for disk in &record.disks {
-            let Some(snapshot) = self.find(&record.vm, &disk.snapshot).filter(|s| !is_deleted(*s)) else {
-                return Err(Lack::Failed(POINT_FAILED, format!("VolumeSnapshot {} was deleted", disk.snapshot)));
+            let Some(snapshot) = self
+                .find(&record.vm, &disk.snapshot)
+                .filter(|s| !is_deleted(*s))
+            else {
+                return Err(Lack::Failed(
+                    POINT_FAILED,
+                    format!("VolumeSnapshot {} was deleted", disk.snapshot),
+                ));
             };
             if snapshot["status"]["readyToUse"] != true {
                 return Err(self.pending(snapshot, false));
@@ -147,13 +167,25 @@ impl<'a> Taking<'a> {
     /// Adds the next steps for a VM that has no record yet.
     fn take(&mut self, resource: &'a DRBDResource) -> Lack {
         let (seen, stored, now, vm) = (self.seen, self.stored, self.now, resource.vm());
-        let class = |v: &DRBDVolumeSpec| moment::class(&seen.storage_classes, &seen.snapshot_classes, &v.storage_class);
+        let class = |v: &DRBDVolumeSpec| {
+            moment::class(
+                &seen.storage_classes,
+                &seen.snapshot_classes,
+                &v.storage_class,
+            )
+        };
         if let Some(volume) = resource.spec.volumes.iter().find(|v| class(v).is_none()) {
-            let cause = format!("the driver of StorageClass {} has no VolumeSnapshotClass", volume.storage_class);
+            let cause = format!(
+                "the driver of StorageClass {} has no VolumeSnapshotClass",
+                volume.storage_class
+            );
             return Lack::Failed(POINT_NOT_SUPPORTED, cause);
         }
         let id = name(&stored.object);
-        let own = format!("{id}-{}", names::hash_of_resource(meta::name(&resource.metadata)));
+        let own = format!(
+            "{id}-{}",
+            names::hash_of_resource(meta::name(&resource.metadata))
+        );
         let named = |volume: &DRBDVolumeSpec| format!("{own}-{}", volume.index);
         let find = |snapshot: &str| self.find(&vm, snapshot);
         let method = moment::method(resource, &seen.mirror, stored.record.point.reason, now);
@@ -161,7 +193,9 @@ impl<'a> Taking<'a> {
         let cut = match &method {
             Method::Wait(cause) => return Lack::Yet((*cause).into()),
             Method::Never(reason, cause) => return Lack::Failed(reason, (*cause).into()),
-            Method::AtRest(attempt) | Method::InSync(attempt) => moment::cut(resource, attempt, named, find),
+            Method::AtRest(attempt) | Method::InSync(attempt) => {
+                moment::cut(resource, attempt, named, find)
+            }
             Method::Hold => moment::cut_held(resource, HOLD, now, named, find),
         };
         if held {
@@ -179,24 +213,45 @@ impl<'a> Taking<'a> {
             Cut::Hold(_) | Cut::NotHeld => "its replication is not held".into(),
             Cut::Create(missing) => {
                 for (snapshot, volume) in missing {
-                    let metadata = json!({"name": snapshot, "namespace": vm.namespace, "labels": {POINT: id}});
-                    self.steps.push(Step::Create(SNAPSHOT, moment::manifest(metadata, class(volume), volume)));
+                    let metadata =
+                        json!({"name": snapshot, "namespace": vm.namespace, "labels": {POINT: id}});
+                    self.steps.push(Step::Create(
+                        SNAPSHOT,
+                        moment::manifest(metadata, class(volume), volume),
+                    ));
                 }
                 "its snapshots were not created".into()
             }
             Cut::Pending(snapshot) => return self.pending(snapshot, false),
-            Cut::Done(all) if matches!(method, Method::InSync(_)) && !self.is_reported(resource, &all) => {
+            Cut::Done(all)
+                if matches!(method, Method::InSync(_)) && !self.is_reported(resource, &all) =>
+            {
                 "its node agent has not reported since the snapshot".into()
             }
             Cut::Done(all) => {
                 let options = Options::of(resource);
-                let disks = resource.spec.volumes.iter().zip(all).map(|(volume, snapshot)| Disk {
-                    volume: volume.clone(),
-                    options: options.volumes.get(&volume.pvc_name).cloned().unwrap_or_default(),
-                    snapshot: name(snapshot).into(),
-                });
-                let record = VmRecord { vm, manifest: Value::Null, disks: disks.collect(), held };
-                self.steps.push(Step::RecordVm(work::config_map(&own, POINT, id), record));
+                let disks = resource
+                    .spec
+                    .volumes
+                    .iter()
+                    .zip(all)
+                    .map(|(volume, snapshot)| Disk {
+                        volume: volume.clone(),
+                        options: options
+                            .volumes
+                            .get(&volume.pvc_name)
+                            .cloned()
+                            .unwrap_or_default(),
+                        snapshot: name(snapshot).into(),
+                    });
+                let record = VmRecord {
+                    vm,
+                    manifest: Value::Null,
+                    disks: disks.collect(),
+                    held,
+                };
+                self.steps
+                    .push(Step::RecordVm(work::config_map(&own, POINT, id), record));
                 "its record was not written".into()
             }
         })
@@ -207,22 +262,41 @@ impl<'a> Taking<'a> {
         if matches!(cut, Cut::Done(_)) {
             return None;
         }
-        let is_old = resource.spec.held_until.as_ref().is_some_and(|until| until.0 <= self.now + HOLD - PATIENCE);
+        let is_old = resource
+            .spec
+            .held_until
+            .as_ref()
+            .is_some_and(|until| until.0 <= self.now + HOLD - PATIENCE);
         if is_old && matches!(cut, Cut::Create(_)) {
-            return Some(Lack::Failed(POINT_FAILED, "its VolumeSnapshots cannot be created; check its namespace's quota".into()));
+            return Some(Lack::Failed(
+                POINT_FAILED,
+                "its VolumeSnapshots cannot be created; check its namespace's quota".into(),
+            ));
         }
         let prefix = format!("{}/{prefix}", meta::namespace(&resource.metadata));
-        let own = self.snapshots.range(prefix.clone()..).take_while(|(key, _)| key.starts_with(&prefix));
+        let own = self
+            .snapshots
+            .range(prefix.clone()..)
+            .take_while(|(key, _)| key.starts_with(&prefix));
         let uncut = own.filter(|(_, s)| s["status"]["creationTime"].is_null());
-        uncut.map(|(_, s)| self.pending(s, true)).find(|lack| matches!(lack, Lack::Failed(..)))
+        uncut
+            .map(|(_, s)| self.pending(s, true))
+            .find(|lack| matches!(lack, Lack::Failed(..)))
     }
 
     /// A status that has not changed proves nothing while its writer is down.
     fn is_reported(&self, resource: &DRBDResource, snapshots: &[&Value]) -> bool {
-        let renewed = resource.spec.node_name.as_ref().and_then(|node| self.seen.renewed.get(node));
+        let renewed = resource
+            .spec
+            .node_name
+            .as_ref()
+            .and_then(|node| self.seen.renewed.get(node));
         snapshots.iter().all(|snapshot| {
-            let cut = text(&snapshot["status"]["creationTime"]).parse::<Timestamp>().ok();
-            cut.zip(renewed).is_some_and(|(cut, renewed)| renewed.duration_since(cut) >= REPORTED)
+            let cut = text(&snapshot["status"]["creationTime"])
+                .parse::<Timestamp>()
+                .ok();
+            cut.zip(renewed)
+                .is_some_and(|(cut, renewed)| renewed.duration_since(cut) >= REPORTED)
         })
     }
 
@@ -238,20 +312,34 @@ impl<'a> Taking<'a> {
                 0 => String::new(),
                 more => format!(" and {more} more"),
             };
-            PointFailure { reason: reason.into(), message: format!("{title} lacks VM {vm}{more}: {cause}.") }
+            PointFailure {
+                reason: reason.into(),
+                message: format!("{title} lacks VM {vm}{more}: {cause}."),
+            }
         });
         if kept.is_empty() {
             record.state = State::Failed(failure.unwrap_or_else(|| PointFailure {
                 reason: POINT_FAILED.into(),
-                message: format!("{title} was discarded: replication resumed before its snapshots were taken."),
+                message: format!(
+                    "{title} was discarded: replication resumed before its snapshots were taken."
+                ),
             }));
             return record;
         }
         let is_stopped = record.point.reason == PointReason::BeforeRestore
-            && self.seen.resources.values().all(|r| r.spec.role == Role::Primary);
+            && self
+                .seen
+                .resources
+                .values()
+                .all(|r| r.spec.role == Role::Primary);
         record.point.completed_at = Some(meta::time(self.now));
         record.point.one_moment = kept.len() == 1 || is_stopped;
         record.point.partial = kept.len() < self.seen.mirror.spec.members.len();
-        Record { state: State::Ready, lacks: failure, held: kept.values().any(|vm| vm.held), ..record }
+        Record {
+            state: State::Ready,
+            lacks: failure,
+            held: kept.values().any(|vm| vm.held),
+            ..record
+        }
     }
 }

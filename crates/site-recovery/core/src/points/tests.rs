@@ -19,7 +19,13 @@ fn point(name: &str, second: i64, state: State) -> Stored {
     let point = Point::new(name, at(second), PointReason::Scheduled, "west");
     Stored {
         object: json!({"metadata": {"name": record::id("shop", name)}}),
-        record: Record { point, state, expires_at: at(second + 100), lacks: None, held: false },
+        record: Record {
+            point,
+            state,
+            expires_at: at(second + 100),
+            lacks: None,
+            held: false,
+        },
         vms: BTreeMap::new(),
         snapshots: Vec::new(),
     }
@@ -45,7 +51,9 @@ fn standby(disks: i32, points: Vec<Stored>) -> Observed {
         renewed: BTreeMap::new(),
         resources: BTreeMap::from([(vm, Arc::new(from_value(resource).unwrap()))]),
         mirror: Arc::new(from_value(mirror).unwrap()),
-        storage_classes: vec![from_value(json!({"metadata": {"name": "thin"}, "provisioner": "lvm"})).unwrap()],
+        storage_classes: vec![
+            from_value(json!({"metadata": {"name": "thin"}, "provisioner": "lvm"})).unwrap(),
+        ],
         snapshot_classes: vec![json!({"metadata": {"name": "thin"}, "driver": "lvm"})],
     }
 }
@@ -61,7 +69,9 @@ fn steps(seen: &Observed, second: i64) -> Vec<Step> {
 /// Creates the snapshots that are due at second 10.
 fn create(seen: &mut Observed, status: &Value) {
     for step in steps(seen, 10) {
-        let Step::Create(_, mut snapshot) = step else { panic!("not a snapshot") };
+        let Step::Create(_, mut snapshot) = step else {
+            panic!("not a snapshot")
+        };
         snapshot["metadata"]["creationTimestamp"] = json!(at(10));
         snapshot["status"] = status.clone();
         seen.points[0].snapshots.push(snapshot);
@@ -87,7 +97,9 @@ fn one_disk_counts_only_if_a_live_agent_reports_it_in_sync_throughout() {
     assert!(steps(&seen, 20).is_empty());
     seen.renewed.insert("west-1".into(), at(19));
     assert!(matches!(steps(&seen, 20)[..], [Step::RecordVm(..)]));
-    resource(&mut seen).status.as_mut().unwrap().conditions[0].last_transition_time.0 = at(12);
+    resource(&mut seen).status.as_mut().unwrap().conditions[0]
+        .last_transition_time
+        .0 = at(12);
     assert!(matches!(steps(&seen, 20)[..], [Step::Create(..)]));
 }
 
@@ -106,19 +118,32 @@ fn a_full_pool_or_a_failover_ends_the_hold() {
     assert!(decide(&seen, true, at(20)).holding.is_empty());
     let decision = decide(&seen, false, at(40));
     assert!(decision.holding.is_empty());
-    assert!(matches!(decision.work[0].steps[..], [Step::Delete(..), Step::Delete(..)]));
-    let Some(Step::Patch(_, patch)) = &decision.work[0].then else { panic!("{decision:?}") };
+    assert!(matches!(
+        decision.work[0].steps[..],
+        [Step::Delete(..), Step::Delete(..)]
+    ));
+    let Some(Step::Patch(_, patch)) = &decision.work[0].then else {
+        panic!("{decision:?}")
+    };
     let state = record::read::<Record>(patch).unwrap().state;
     assert!(matches!(state, State::Failed(failure) if failure.message.contains("no space")));
 }
 
 #[test]
 fn neither_a_pinned_point_nor_the_last_complete_one_expires() {
-    let mut all = [("old", 1), ("pinned", 2), ("last", 3), ("partial", 4)].map(|(name, second)| point(name, second, State::Ready));
+    let mut all = [("old", 1), ("pinned", 2), ("last", 3), ("partial", 4)]
+        .map(|(name, second)| point(name, second, State::Ready));
     all[1].object = record::pin(&all[1].object, "test", Some(at(300)));
     all[3].record.point.partial = true;
     let seen = standby(1, all.into());
-    let left = |second| Vec::from_iter(decide(&seen, false, at(second)).points.into_iter().map(|p| p.name));
+    let left = |second| {
+        Vec::from_iter(
+            decide(&seen, false, at(second))
+                .points
+                .into_iter()
+                .map(|p| p.name),
+        )
+    };
     assert_eq!(left(100), ["old", "pinned", "last", "partial"]);
     assert_eq!(left(200), ["pinned", "last", "partial"]);
     assert_eq!(left(300), ["last", "partial"]);

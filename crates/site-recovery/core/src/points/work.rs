@@ -74,17 +74,26 @@ impl Stored {
     pub(super) fn write(&self, new: &Record) -> Step {
         let version = &self.object["metadata"]["resourceVersion"];
         let metadata = json!({"namespace": record::NAMESPACE, "name": name(&self.object), "resourceVersion": version});
-        Step::Patch(CONFIG_MAP, json!({"metadata": metadata, "data": record::data(new)}))
+        Step::Patch(
+            CONFIG_MAP,
+            json!({"metadata": metadata, "data": record::data(new)}),
+        )
     }
 
     /// Deletes all VM records and snapshots but those of these VMs.
     pub(super) fn discard_all_but(&self, kept: &BTreeMap<&VmRef, &VmRecord>) -> Vec<Step> {
         let disks = kept.values().flat_map(|vm| &vm.disks);
         let used = std::collections::BTreeSet::from_iter(disks.map(|disk| disk.snapshot.as_str()));
-        let unused = self.snapshots.iter().filter(|s| !used.contains(name(*s)) && !is_deleted(*s));
+        let unused = self
+            .snapshots
+            .iter()
+            .filter(|s| !used.contains(name(*s)) && !is_deleted(*s));
         let unused = unused.map(|s| Step::Delete(SNAPSHOT, namespace(s).into(), name(s).into()));
         let records = self.vms.iter().filter(|(_, it)| !kept.contains_key(&it.vm));
-        records.map(|(id, _)| delete_record(id)).chain(unused).collect()
+        records
+            .map(|(id, _)| delete_record(id))
+            .chain(unused)
+            .collect()
     }
 }
 
@@ -94,7 +103,9 @@ pub(super) fn delete_record(id: &str) -> Step {
 
 /// A ConfigMap for a record, without its data.
 pub(super) fn config_map(id: &str, label: &str, value: &str) -> Value {
-    CONFIG_MAP.manifest(json!({"metadata": {"namespace": record::NAMESPACE, "name": id, "labels": {label: value}}}))
+    CONFIG_MAP.manifest(
+        json!({"metadata": {"namespace": record::NAMESPACE, "name": id, "labels": {label: value}}}),
+    )
 }
 
 /// Sets or removes an annotation of a DRBDResource.
@@ -106,9 +117,15 @@ pub(super) fn annotate(resource: &DRBDResource, key: &str, value: Option<String>
 
 /// Holds or resumes replication, unless the DRBDResource has changed since it was read.
 pub(super) fn hold(resource: &DRBDResource, until: Option<Timestamp>) -> Step {
-    let (of, mark) = (&resource.metadata, until.map(|at| at.as_second().to_string()));
+    let (of, mark) = (
+        &resource.metadata,
+        until.map(|at| at.as_second().to_string()),
+    );
     let metadata = json!({
         "namespace": of.namespace, "name": of.name, "resourceVersion": of.resource_version, "annotations": {HELD: mark},
     });
-    Step::Patch(DRBD_RESOURCE, json!({"metadata": metadata, "spec": {"heldUntil": until}}))
+    Step::Patch(
+        DRBD_RESOURCE,
+        json!({"metadata": metadata, "spec": {"heldUntil": until}}),
+    )
 }

@@ -336,7 +336,9 @@ fn trouble(ctx: &RequestContext, health: &Health, epoch: i64) -> Option<Degradat
         return Some(Degradation::new(condition::NOT_PRIMARY, cause, s, ""));
     }
     if let Some(until) = t.status().and_then(|s| s.held_until.as_ref()) {
-        let cause = format!("replication to {target} is held for the snapshots of a TestFailover or a recovery point");
+        let cause = format!(
+            "replication to {target} is held for the snapshots of a TestFailover or a recovery point"
+        );
         return Some(Degradation::new(
             condition::HELD_FOR_SNAPSHOTS,
             cause,

@@ -339,10 +339,10 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     if phase == TestPhase::CleaningUp {
         clean_up::decide(&ctx, &mut decision);
     } else {
-    match ended(&ctx, &decision.status, chosen.err()) {
-        Some(end) => conclude(&ctx, &mut decision, end),
-        None => go_on(&ctx, &mut decision),
-    }
+        match ended(&ctx, &decision.status, chosen.err()) {
+            Some(end) => conclude(&ctx, &mut decision, end),
+            None => go_on(&ctx, &mut decision),
+        }
     }
     if let Some(step) = point::annotate(&ctx, &decision.status) {
         decision.steps.insert(0, step);

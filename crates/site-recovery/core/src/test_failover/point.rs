@@ -23,7 +23,8 @@ impl Target {
     /// Shows the members as a point has them.
     pub fn rewind_to(&mut self, point: Seen<Contents>) {
         self.point = point;
-        let (Seen::Present(resources), Seen::Present(vms)) = (&mut self.resources, &mut self.vms) else {
+        let (Seen::Present(resources), Seen::Present(vms)) = (&mut self.resources, &mut self.vms)
+        else {
             return;
         };
         for (vm, then) in self.point.present().into_iter().flat_map(|it| &it.vms) {
@@ -33,18 +34,27 @@ impl Target {
             vms.insert(vm.clone(), then.manifest.clone());
             resource.spec.volumes = then.disks.iter().map(|it| it.volume.clone()).collect();
             let options = Options {
-                volumes: then.disks.iter().map(|it| (it.volume.pvc_name.clone(), it.options.clone())).collect(),
+                volumes: then
+                    .disks
+                    .iter()
+                    .map(|it| (it.volume.pvc_name.clone(), it.options.clone()))
+                    .collect(),
                 ..Options::default()
             };
             let notes = resource.annotations_mut();
             notes.insert(annotations::OPTIONS.into(), json!(options).to_string());
             // Node-local snapshots stay where they were taken when the replica moves.
-            let host = object::text(&then.manifest["spec"]["template"]["spec"]["nodeSelector"][HOSTNAME]);
+            let host =
+                object::text(&then.manifest["spec"]["template"]["spec"]["nodeSelector"][HOSTNAME]);
             let is_usable = |node: &Node| {
                 node.labels().get(HOSTNAME).is_some_and(|it| it == host)
                     && node.spec.as_ref().and_then(|it| it.unschedulable) != Some(true)
             };
-            if self.nodes.present().is_some_and(|all| all.iter().any(is_usable)) {
+            if self
+                .nodes
+                .present()
+                .is_some_and(|all| all.iter().any(is_usable))
+            {
                 notes.insert(annotations::NODE_HOSTNAME.into(), host.into());
             }
         }
@@ -52,21 +62,34 @@ impl Target {
 }
 
 /// Those of these VMs that the point has.
-pub(super) fn vms(ctx: &TestContext, name: &str, mut all: Vec<VmRef>) -> Result<Vec<VmRef>, Failure> {
-    let fail = |reason, cause: String| Failure::new(reason, format!("Cannot test point {name}: {cause}."));
+pub(super) fn vms(
+    ctx: &TestContext,
+    name: &str,
+    mut all: Vec<VmRef>,
+) -> Result<Vec<VmRef>, Failure> {
+    let fail =
+        |reason, cause: String| Failure::new(reason, format!("Cannot test point {name}: {cause}."));
     let point = match &ctx.seen.target.point {
         Seen::Present(point) => point,
-        Seen::Absent => return Err(fail(POINT_NOT_FOUND, format!("{} no longer has it", ctx.target))),
+        Seen::Absent => {
+            return Err(fail(
+                POINT_NOT_FOUND,
+                format!("{} no longer has it", ctx.target),
+            ));
+        }
         Seen::Unknown(_) => return Ok(all),
     };
     let lacking = all.iter().find(|vm| !point.vms.contains_key(*vm)).cloned();
     all.retain(|vm| point.vms.contains_key(vm));
-    if let Some(vm) = lacking.filter(|_| all.is_empty() || !ctx.seen.test.spec.vm_names.is_empty()) {
+    if let Some(vm) = lacking.filter(|_| all.is_empty() || !ctx.seen.test.spec.vm_names.is_empty())
+    {
         return Err(fail(POINT_INCOMPLETE, format!("it lacks VM {vm}")));
     }
     for vm in &all {
         for disk in &point.vms[vm].disks {
-            point.snapshot(vm, disk).map_err(|cause| fail(POINT_INCOMPLETE, cause))?;
+            point
+                .snapshot(vm, disk)
+                .map_err(|cause| fail(POINT_INCOMPLETE, cause))?;
         }
     }
     Ok(all)
@@ -83,7 +106,8 @@ pub(super) fn annotate(ctx: &TestContext, status: &TestFailoverStatus) -> Option
     let hooks = conditions::get(&status.conditions, condition::VERIFIED);
     let verified = match conditions::get(&status.conditions, condition::STARTED) {
         Some(started) if status.phase == Some(TestPhase::Running) => {
-            let has_started_all = ctx.seen.test.spec.start_vms && ctx.seen.test.spec.vm_names.is_empty();
+            let has_started_all =
+                ctx.seen.test.spec.start_vms && ctx.seen.test.spec.vm_names.is_empty();
             let verdict = match Verdict::of(&ctx.seen.test.metadata) {
                 _ if hooks.is_some_and(|it| it.status == "False") => Verdict::Failed,
                 Verdict::Passed if !has_started_all => Verdict::Pending,

@@ -2,12 +2,14 @@
 
 use farshore_common::Seen;
 use farshore_common::words::{self};
-use farshore_site_recovery_api::{VmRef, restore};
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 use farshore_site_recovery_api::test_failover::{NetworkIsolation, TestPhase};
+use farshore_site_recovery_api::{VmRef, restore};
 
-use super::{Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, TestContext, isolation, point, snapshots};
+use super::{
+    Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, TestContext, isolation, point, snapshots,
+};
 use crate::drbd::options::Options;
 use crate::failover::resolve_members;
 
@@ -83,7 +85,7 @@ pub(super) fn choose(ctx: &mut TestContext) -> Result<(), Failure> {
                 .map_err(|problem| Failure::new(restore::POINT_NOT_FOUND, problem))?;
         }
         all = point::vms(ctx, name, all)?;
-    } else    if begun_on(seen).is_none() && active(seen) == Some(ctx.target.as_str()) {
+    } else if begun_on(seen).is_none() && active(seen) == Some(ctx.target.as_str()) {
         let message = format!(
             "ProtectionGroup {named} is running on {}, and a test runs on the standby cluster. Omit spec.targetCluster.",
             ctx.target

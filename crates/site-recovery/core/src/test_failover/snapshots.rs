@@ -155,17 +155,28 @@ fn of_vm(
         Cut::NotHeld => Err(not_held(vec![])),
         Cut::Create(missing) => {
             let steps = missing.into_iter().map(|(name, volume)| {
-                let metadata = json!({ "name": name, "namespace": vm.namespace, "labels": ctx.labels() });
-                Step::Create(moment::manifest(metadata, class(ctx, &volume.storage_class), volume))
+                let metadata =
+                    json!({ "name": name, "namespace": vm.namespace, "labels": ctx.labels() });
+                Step::Create(moment::manifest(
+                    metadata,
+                    class(ctx, &volume.storage_class),
+                    volume,
+                ))
             });
-            Err((format!("the snapshots of VM {vm} are not created yet"), steps.collect()))
+            Err((
+                format!("the snapshots of VM {vm} are not created yet"),
+                steps.collect(),
+            ))
         }
         Cut::Pending(uncut) => {
             let error = match text(uncut, "/status/error/message") {
                 "" => String::new(),
                 error => format!(" ({error})"),
             };
-            Err((format!("{} is not taken yet{error}", objects::title(uncut)), vec![]))
+            Err((
+                format!("{} is not taken yet{error}", objects::title(uncut)),
+                vec![],
+            ))
         }
         Cut::Done(all) => Ok(all.into_iter().map(farshore_common::object::path).collect()),
     }

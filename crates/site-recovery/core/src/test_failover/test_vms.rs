@@ -194,7 +194,10 @@ fn disks_of(
             of_claim["labels"][STATE_LABEL] = json!(of.name);
             mode = VolumeMode::Filesystem;
         }
-        let claimed = options.volumes.get(&volume.pvc_name).and_then(|v| v.claim_bytes);
+        let claimed = options
+            .volumes
+            .get(&volume.pvc_name)
+            .and_then(|v| v.claim_bytes);
         let least = claimed.max(content["status"]["restoreSize"].as_i64());
         let size = clone_bytes(taken, volume.size_bytes, least);
         all.push(json!({

@@ -95,7 +95,11 @@ async fn run(
             let patch = json!({"metadata": {"resourceVersion": resource_version}, "spec": {"desiredState": desired}});
             mirrors.merge(seen.group_name(), &patch).await
         }
-        Step::Annotate { cluster, object, patch } => {
+        Step::Annotate {
+            cluster,
+            object,
+            patch,
+        } => {
             let cluster = workload(hub, seen, cluster).await?;
             match object {
                 Annotated::Resource(vm, name) => {

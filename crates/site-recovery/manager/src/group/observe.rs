@@ -28,7 +28,13 @@ pub async fn observe(
     let name = group.name_any();
     // The cache has just served or learned this group, so its added fields cost no request.
     let added = match hub.last_known::<GroupAdditions>(&hub.namespace, &name) {
-        None => hub.objects::<GroupAdditions>().unwatched().shared().get(&name).await?,
+        None => {
+            hub.objects::<GroupAdditions>()
+                .unwatched()
+                .shared()
+                .get(&name)
+                .await?
+        }
         known => known,
     };
     let zone = hub.read_zone().await?;

@@ -130,7 +130,10 @@ fn points(figures: &mut Figures, seen: &Seen) {
     let zone = seen.zone.name_any();
     let each = |value: &dyn Fn(&ProtectionGroupStatus) -> Option<i64>| {
         let sample = |it: &ProtectionGroup| {
-            Some((labels([("zone", &zone), ("group", &it.name_any())]), value(it.status.as_ref()?)?))
+            Some((
+                labels([("zone", &zone), ("group", &it.name_any())]),
+                value(it.status.as_ref()?)?,
+            ))
         };
         Vec::from_iter(seen.groups.iter().filter_map(sample))
     };
@@ -145,7 +148,14 @@ fn points(figures: &mut Figures, seen: &Seen) {
     figures.gauge(
         "siterecovery_recovery_point_timestamp_seconds",
         "When the group's newest complete recovery point was taken",
-        each(&|status| Some(newest_before(&status.recovery_points, Timestamp::MAX)?.time.0.as_second())),
+        each(&|status| {
+            Some(
+                newest_before(&status.recovery_points, Timestamp::MAX)?
+                    .time
+                    .0
+                    .as_second(),
+            )
+        }),
     );
 }
 

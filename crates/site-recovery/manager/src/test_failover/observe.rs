@@ -56,10 +56,16 @@ pub(super) async fn observe(
         &seen.requests,
     )
     .await;
-    if let Some(name) = seen.test.point().filter(|_| seen.target.made.present().is_some()) {
+    if let Some(name) = seen
+        .test
+        .point()
+        .filter(|_| seen.target.made.present().is_some())
+    {
         let group = &seen.test.spec.protection_group_ref.name;
         let point = point_reads::contents(&cluster, group, name).await;
-        let snapshots = point.present().map(|it| Vec::from_iter(it.snapshots.values()));
+        let snapshots = point
+            .present()
+            .map(|it| Vec::from_iter(it.snapshots.values()));
         seen.target.contents = contents(&cluster, snapshots.unwrap_or_default()).await;
         seen.target.rewind_to(point);
     }
@@ -149,12 +155,10 @@ async fn created(cluster: &ClusterClient, selector: &str) -> Seen<TestObjects> {
 }
 
 /// The VolumeSnapshotContents of the snapshots, which have the driver's handle.
-async fn contents(
-    cluster: &ClusterClient,
-    snapshots: Vec<&Value>,
-) -> BTreeMap<String, Value> {
-    let of_claims =
-        snapshots.into_iter().filter(|s| s["spec"]["source"]["persistentVolumeClaimName"].is_string());
+async fn contents(cluster: &ClusterClient, snapshots: Vec<&Value>) -> BTreeMap<String, Value> {
+    let of_claims = snapshots
+        .into_iter()
+        .filter(|s| s["spec"]["source"]["persistentVolumeClaimName"].is_string());
     let names = of_claims.map(|s| text(&s["status"]["boundVolumeSnapshotContentName"]));
     let names: Vec<&str> = names.filter(|name| !name.is_empty()).collect();
     let contents = cluster.json(CONTENT, "");

@@ -91,7 +91,10 @@ async fn provide(
     resource: &DRBDResource,
     [claims, pods]: [Wanted; 2],
 ) -> Result<(), ReconcileError> {
-    let (namespace, uid) = (meta::namespace(&resource.metadata), meta::uid(&resource.metadata));
+    let (namespace, uid) = (
+        meta::namespace(&resource.metadata),
+        meta::uid(&resource.metadata),
+    );
     let (selector, mut missing) = (format!("{CLONE_FOR}={uid}"), Vec::new());
     // Deletions first: the clones of an earlier restore count against the quota for as long as their pod exists.
     for (kind, mut wanted) in [(PERSISTENT_VOLUME_CLAIM, claims), (POD, pods)] {

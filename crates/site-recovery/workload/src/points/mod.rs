@@ -64,7 +64,11 @@ pub(crate) async fn follow(cx: &Context) {
 }
 
 /// Returns when the next round is due.
-async fn round(frame: &Frame, cluster: &str, has_marks: &mut bool) -> Result<Duration, ReconcileError> {
+async fn round(
+    frame: &Frame,
+    cluster: &str,
+    has_marks: &mut bool,
+) -> Result<Duration, ReconcileError> {
     let mirrors = frame.cached().own::<ProtectionGroup>("").shared();
     let mirrors = mirrors.wake_on(&["/metadata/annotations", "/metadata/generation"]);
     let resources = frame.cached().own::<DRBDResource>("").unwatched().shared();
@@ -72,65 +76,99 @@ async fn round(frame: &Frame, cluster: &str, has_marks: &mut bool) -> Result<Dur
         return Ok(PAUSE);
     }
     let mirrors = mirrors.list(&mirror_selector()).await?;
-    let groups = mirrors.into_iter().filter(|mirror| site::has_points(mirror));
+    let groups = mirrors
+        .into_iter()
+        .filter(|mirror| site::has_points(mirror));
     let groups = Vec::from_iter(groups.map(|mirror| reconcile(frame, cluster, mirror)));
     if groups.is_empty() && !*has_marks {
         return Ok(IDLE);
     }
-    let outcomes: Vec<Outcome> = futures::stream::iter(groups).buffered(GROUPS).collect().await;
+    let outcomes: Vec<Outcome> = futures::stream::iter(groups)
+        .buffered(GROUPS)
+        .collect()
+        .await;
     *has_marks = true;
     let enrolled = BTreeSet::from_iter(outcomes.iter().flat_map(|it| &it.enrolled));
     let holding = BTreeSet::from_iter(outcomes.iter().flat_map(|it| &it.holding));
     let mut steps = Vec::new();
     for resource in resources.list("").await? {
         let vm = resource.vm();
-        steps.extend(site::mark(&resource, enrolled.contains(&vm), holding.contains(&vm)));
+        steps.extend(site::mark(
+            &resource,
+            enrolled.contains(&vm),
+            holding.contains(&vm),
+        ));
     }
     act::all(frame, &steps).await?;
     if !steps.is_empty() {
         return Ok(Duration::ZERO);
     }
     *has_marks = !outcomes.is_empty();
-    Ok(outcomes.iter().filter_map(|it| it.again).fold(IDLE, Duration::min))
+    Ok(outcomes
+        .iter()
+        .filter_map(|it| it.again)
+        .fold(IDLE, Duration::min))
 }
 
 async fn reconcile(frame: &Frame, cluster: &str, mirror: Arc<ProtectionGroup>) -> Outcome {
     let old = mirror.status.clone().unwrap_or_default();
     let mut outcome = Outcome::default();
     let Ok(resources) = observe::resources(&frame.cached(), &mirror).await else {
-        return Outcome { enrolled: enrolled(&mirror), again: Some(PAUSE), ..outcome };
+        return Outcome {
+            enrolled: enrolled(&mirror),
+            again: Some(PAUSE),
+            ..outcome
+        };
     };
     // It may be of no zone at all.
     if resources.is_empty() {
         return outcome;
     }
     outcome.enrolled = enrolled(&mirror);
-    let (points, mut report, acted) = match observe::observe(frame, cluster, mirror.clone(), resources).await {
-        Ok(seen) => {
-            let fails_over = !meta::annotation(&seen.mirror.metadata, FAILOVER).is_empty();
-            let Decision { work, holding, points, report, next } = site::decide(&seen, fails_over, frame.now());
-            let acted = act::work(frame, &work).await;
-            outcome.holding = holding;
-            outcome.again = match work.is_empty() {
-                true => next.map(|at| schedule::until(at, frame.now())),
-                false => Some(Duration::ZERO),
-            };
-            (points, report, acted)
-        }
-        Err(error) => {
-            outcome.again = Some(AFTER_ERROR);
-            (old.recovery_points.clone(), old.points_on_site.clone(), Err(error))
-        }
-    };
+    let (points, mut report, acted) =
+        match observe::observe(frame, cluster, mirror.clone(), resources).await {
+            Ok(seen) => {
+                let fails_over = !meta::annotation(&seen.mirror.metadata, FAILOVER).is_empty();
+                let Decision {
+                    work,
+                    holding,
+                    points,
+                    report,
+                    next,
+                } = site::decide(&seen, fails_over, frame.now());
+                let acted = act::work(frame, &work).await;
+                outcome.holding = holding;
+                outcome.again = match work.is_empty() {
+                    true => next.map(|at| schedule::until(at, frame.now())),
+                    false => Some(Duration::ZERO),
+                };
+                (points, report, acted)
+            }
+            Err(error) => {
+                outcome.again = Some(AFTER_ERROR);
+                (
+                    old.recovery_points.clone(),
+                    old.points_on_site.clone(),
+                    Err(error),
+                )
+            }
+        };
     if let Some(error) = acted.err().filter(|error| !error.is_conflict()) {
         // Without settings and without a point, a report would keep the mirror here for ever.
         let matters = !outcome.enrolled.is_empty() || !points.is_empty();
-        report = matters.then(|| PointsOnSite { failure: Some(failure(cluster, &error)), held: false });
+        report = matters.then(|| PointsOnSite {
+            failure: Some(failure(cluster, &error)),
+            held: false,
+        });
     }
     if (&points, &report) != (&old.recovery_points, &old.points_on_site) {
         let report = report.map(|it| json!({"failure": it.failure, "held": it.held}));
         let patch = json!({"status": {"recoveryPoints": (!points.is_empty()).then_some(points), "pointsOnSite": report}});
-        if let Err(error) = frame.beside(&*mirror).merge_status(&mirror.name_any(), &patch).await {
+        if let Err(error) = frame
+            .beside(&*mirror)
+            .merge_status(&mirror.name_any(), &patch)
+            .await
+        {
             tracing::warn!(%error, "cannot report the recovery points; retrying");
             outcome.again = Some(PAUSE);
         }
@@ -149,9 +187,14 @@ fn failure(cluster: &str, error: &ReconcileError) -> PointFailure {
     let (reason, message) = match error.0.kind == CauseKind::Forbidden {
         true => (
             POINTS_NOT_PERMITTED,
-            format!("{fact} If a permission is missing, run: kubectl --context {cluster} apply -f charts/zone-points-access.yaml"),
+            format!(
+                "{fact} If a permission is missing, run: kubectl --context {cluster} apply -f charts/zone-points-access.yaml"
+            ),
         ),
         false => (POINT_FAILED, fact),
     };
-    PointFailure { reason: reason.into(), message }
+    PointFailure {
+        reason: reason.into(),
+        message,
+    }
 }

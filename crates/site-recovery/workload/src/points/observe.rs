@@ -27,14 +27,19 @@ const CLASSES_VALID: Duration = Duration::from_secs(10);
 const LEASE_VALID: Duration = Duration::from_secs(2);
 
 /// The DRBDResources of a mirror's members.
-pub(super) async fn resources(frame: &Frame, mirror: &ProtectionGroup) -> Result<Resources, ReconcileError> {
+pub(super) async fn resources(
+    frame: &Frame,
+    mirror: &ProtectionGroup,
+) -> Result<Resources, ReconcileError> {
     let mut places = Vec::new();
     for member in &mirror.spec.members {
         places.extend(member.vm_ref.clone().map(|vm| (vm.namespace, vm.name)));
     }
     let zone = meta::label(&mirror.metadata, labels::ZONE);
     let ours = |it: Arc<DRBDResource>| (it.spec.zone == zone).then(|| (it.vm(), it));
-    let all = frame.own::<DRBDResource>("").wake_on(&["/spec/role", "/status/conditions"]);
+    let all = frame
+        .own::<DRBDResource>("")
+        .wake_on(&["/spec/role", "/status/conditions"]);
     let all = all.shared().by_each(BY_VM, places);
     Ok(BTreeMap::from_iter(all.filter_map("", ours).await?))
 }
@@ -68,15 +73,29 @@ pub(super) async fn observe(
     if !is_taking {
         return Ok(seen);
     }
-    let classes = frame.cached().own::<StorageClass>("").max_age(CLASSES_VALID);
+    let classes = frame
+        .cached()
+        .own::<StorageClass>("")
+        .max_age(CLASSES_VALID);
     seen.storage_classes = classes.list("").await?;
-    let classes = frame.cached().local::<Value>(SNAPSHOT_CLASS, "").max_age(CLASSES_VALID);
+    let classes = frame
+        .cached()
+        .local::<Value>(SNAPSHOT_CLASS, "")
+        .max_age(CLASSES_VALID);
     seen.snapshot_classes = classes.list_if_served("").await?;
-    let nodes = BTreeSet::from_iter(seen.resources.values().filter_map(|it| it.spec.node_name.clone()));
-    let leases = frame.cached().own::<Lease>(WORKLOAD_NAMESPACE).max_age(LEASE_VALID);
+    let nodes = BTreeSet::from_iter(
+        seen.resources
+            .values()
+            .filter_map(|it| it.spec.node_name.clone()),
+    );
+    let leases = frame
+        .cached()
+        .own::<Lease>(WORKLOAD_NAMESPACE)
+        .max_age(LEASE_VALID);
     for node in nodes {
         let lease = leases.get(&names::agent_lease(&node)).await?;
-        seen.renewed.extend(lease.and_then(|it| Some((node, it.spec?.renew_time?.0))));
+        seen.renewed
+            .extend(lease.and_then(|it| Some((node, it.spec?.renew_time?.0))));
     }
     seen.resources = resources(&live, &seen.mirror).await?;
     let mirrors = live.beside(&*seen.mirror).shared();
@@ -84,17 +103,33 @@ pub(super) async fn observe(
     Ok(seen)
 }
 
-async fn stored(live: &Frame, group: &str, object: Value, record: Record) -> Result<Stored, ReconcileError> {
+async fn stored(
+    live: &Frame,
+    group: &str,
+    object: Value,
+    record: Record,
+) -> Result<Stored, ReconcileError> {
     let (mut vms, mut snapshots) = (BTreeMap::new(), Vec::new());
     if matches!(record.state, State::Taking | State::Deleting) {
         let selector = record::selector(group, &record.point.name);
         let brief = |found: Value| {
-            let vm = VmRecord { manifest: Value::Null, ..record::read::<VmRecord>(&found)? };
+            let vm = VmRecord {
+                manifest: Value::Null,
+                ..record::read::<VmRecord>(&found)?
+            };
             Some((object::name(&found).to_owned(), vm))
         };
         let records = live.local::<Value>(CONFIG_MAP, record::NAMESPACE);
         vms.extend(records.filter_map(&selector, brief).await?);
-        snapshots = live.local::<Value>(SNAPSHOT, "").list_if_served(&selector).await?;
+        snapshots = live
+            .local::<Value>(SNAPSHOT, "")
+            .list_if_served(&selector)
+            .await?;
     }
-    Ok(Stored { object, record, vms, snapshots })
+    Ok(Stored {
+        object,
+        record,
+        vms,
+        snapshots,
+    })
 }

@@ -48,18 +48,31 @@ pub fn with_points(
     }
     verify(&mut all, &requests.drills);
     let mut kept = BTreeSet::from_iter(requests.operations.iter().cloned());
-    let drilled = (requests.drills.iter()).filter(|(_, it)| state(it) != Some(DrillState::CleanedUp));
+    let drilled =
+        (requests.drills.iter()).filter(|(_, it)| state(it) != Some(DrillState::CleanedUp));
     kept.extend(drilled.map(|(point, _)| point.clone()));
     if let Some(settings) = &before.spec.recovery_points {
-        since = before.status.recovery_points_since.clone().or(Some(meta::time(now)));
+        since = before
+            .status
+            .recovery_points_since
+            .clone()
+            .or(Some(meta::time(now)));
         let newest = all.last().map(|it| it.summary.time.0);
         all.extend(latest(seen, &before.status).filter(|it| Some(it.summary.time.0) > newest));
         let retention = settings.retention.as_deref().and_then(schedule::duration);
         let summaries = Vec::from_iter(all.iter().map(|it| it.summary.clone()));
-        kept.extend(retained(&summaries, retention.map_or(HOURLY, |it| it.as_secs() as i64)));
+        kept.extend(retained(
+            &summaries,
+            retention.map_or(HOURLY, |it| it.as_secs() as i64),
+        ));
         let (why, message) = health(seen, &status, all.is_empty());
         let mut report = readiness::Report::new(&mut status.conditions, &before.metadata, now);
-        report.set(RECOVERY_POINTS_CURRENT, why == reason::POINT_TAKEN, why, &message);
+        report.set(
+            RECOVERY_POINTS_CURRENT,
+            why == reason::POINT_TAKEN,
+            why,
+            &message,
+        );
     } else {
         conditions::remove(&mut status.conditions, RECOVERY_POINTS_CURRENT);
     }
@@ -127,7 +140,11 @@ fn verify(points: &mut [KeptPoint], drills: &[(String, DisasterDrill)]) {
     let mut passed = Vec::from_iter(drills.iter().filter_map(|(point, drill)| {
         let status = drill.status.as_ref().filter(|it| it.reason.is_none())?;
         let at = status.completion_time.as_ref()?;
-        (status.state != Some(DrillState::CleanedUp)).then_some((at.0, Verdict::of(&drill.metadata), point))
+        (status.state != Some(DrillState::CleanedUp)).then_some((
+            at.0,
+            Verdict::of(&drill.metadata),
+            point,
+        ))
     }));
     passed.sort();
     for (at, verdict, name) in passed {
@@ -141,11 +158,18 @@ fn verify(points: &mut [KeptPoint], drills: &[(String, DisasterDrill)]) {
 /// The names of the points that stay. Ages count from the newest, so nothing expires while no sync succeeds.
 fn retained(oldest_first: &[Point], retention: i64) -> Vec<String> {
     let newest = oldest_first.last().map_or(0, |it| it.time.0.as_second());
-    let last_test = oldest_first.iter().filter_map(|it| it.verified_at.as_ref()).max();
+    let last_test = oldest_first
+        .iter()
+        .filter_map(|it| it.verified_at.as_ref())
+        .max();
     let (mut kept, mut periods) = (Vec::new(), BTreeSet::new());
     for (index, point) in oldest_first.iter().enumerate() {
         let time = point.time.0.as_second();
-        let period = if newest - time <= HOURLY { HOUR } else { 24 * HOUR };
+        let period = if newest - time <= HOURLY {
+            HOUR
+        } else {
+            24 * HOUR
+        };
         let is_wanted = periods.insert((period, time / period))
             || point.reason == PointReason::BeforeRestore
             || (last_test.is_some() && point.verified_at.as_ref() == last_test);
@@ -157,19 +181,31 @@ fn retained(oldest_first: &[Point], retention: i64) -> Vec<String> {
 }
 
 /// The reason and message of the condition. A sync that hangs times out, and then has failed.
-fn health(seen: &Observed, status: &DisasterInstanceStatus, has_none: bool) -> (&'static str, String) {
+fn health(
+    seen: &Observed,
+    status: &DisasterInstanceStatus,
+    has_none: bool,
+) -> (&'static str, String) {
     let syncs = &seen.syncs;
     if status.standby_lock.is_some() || syncs.both().any(|sync| sync.paused) {
         let message = "No recovery point is taken while syncs are paused or there is no standby.";
         (reason::POINT_LATE, message.into())
     } else if let Some(sync) = syncs.both().find(|it| it.current_failure(status).is_some()) {
-        let command = sync.object(meta::namespace(&seen.instance.metadata)).describe_command();
-        (reason::POINT_FAILED, format!("The recovery points are out of date: {sync} failed. Run: {command}"))
+        let command = sync
+            .object(meta::namespace(&seen.instance.metadata))
+            .describe_command();
+        (
+            reason::POINT_FAILED,
+            format!("The recovery points are out of date: {sync} failed. Run: {command}"),
+        )
     } else if has_none {
         let message = "The first recovery point needs a new run of both syncs. To sync now, create a synconce operation.";
         (reason::NO_POINT_YET, message.into())
     } else {
-        (reason::POINT_TAKEN, "Each successful sync yields a recovery point.".into())
+        (
+            reason::POINT_TAKEN,
+            "Each successful sync yields a recovery point.".into(),
+        )
     }
 }
 
@@ -183,15 +219,25 @@ mod tests {
         // One every half hour for five days, with a retention of four.
         for n in 0..=240_i64 {
             let time = Timestamp::from_second(n * HOUR / 2).unwrap();
-            let why = if n == 51 { PointReason::BeforeRestore } else { PointReason::Scheduled };
+            let why = if n == 51 {
+                PointReason::BeforeRestore
+            } else {
+                PointReason::Scheduled
+            };
             let mut point = Point::new(&n.to_string(), time, why, "west");
             point.verified_at = [61, 71].contains(&n).then(|| meta::time(time));
             all.push(point);
             let kept = retained(&all, 96 * HOUR);
             all.retain(|it| kept.contains(&it.name));
         }
-        let expected = [48, 51, 71, 96].into_iter().chain((144..=230).step_by(2)).chain(231..=240);
-        assert_eq!(retained(&all, 96 * HOUR), Vec::from_iter(expected.map(|n: i64| n.to_string())));
+        let expected = [48, 51, 71, 96]
+            .into_iter()
+            .chain((144..=230).step_by(2))
+            .chain(231..=240);
+        assert_eq!(
+            retained(&all, 96 * HOUR),
+            Vec::from_iter(expected.map(|n: i64| n.to_string()))
+        );
         assert_eq!(retained(&all[..2], HOUR), ["48", "51"]);
     }
 }

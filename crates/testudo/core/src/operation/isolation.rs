@@ -22,7 +22,9 @@ pub(super) const LEFT_OUT: [&str; 7] = [
 
 /// Makes a namespace with these labels refuse pods that are privileged or on the host's network: no policy holds those.
 pub(super) fn confine(labels: &mut BTreeMap<String, String>) {
-    let level = labels.entry("pod-security.kubernetes.io/enforce".into()).or_default();
+    let level = labels
+        .entry("pod-security.kubernetes.io/enforce".into())
+        .or_default();
     if *level != "restricted" {
         *level = "baseline".into();
     }
@@ -30,7 +32,11 @@ pub(super) fn confine(labels: &mut BTreeMap<String, String>) {
 
 impl Step<'_> {
     /// Ends when the namespace is closed to all but those with these labels.
-    pub(super) fn isolate(&mut self, namespace: &str, labels: &BTreeMap<String, String>) -> Outcome<()> {
+    pub(super) fn isolate(
+        &mut self,
+        namespace: &str,
+        labels: &BTreeMap<String, String>,
+    ) -> Outcome<()> {
         let (seen, cluster) = (self.seen, self.target.cluster);
         if seen.drill.isolated.contains(namespace) {
             return Ok(());

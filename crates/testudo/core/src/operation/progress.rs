@@ -16,7 +16,9 @@ use farshore_testudo_api::points::RESTORE;
 use jiff::Timestamp;
 
 use super::step::{Halt, Side, Step, UNREACHABLE_AFTER};
-use super::{Decision, Observed, drill_steps, looks_at, lossless_plan, plan, restore, scaling, warnings};
+use super::{
+    Decision, Observed, drill_steps, looks_at, lossless_plan, plan, restore, scaling, warnings,
+};
 use crate::settings::Settings;
 
 /// After this time, the message of a step that is still waiting adds the timeout and a command.
@@ -488,8 +490,10 @@ fn can_roll_back(status: &DisasterOperationStatus, failed: StepName) -> bool {
             StepName::ScaleUpTarget | StepName::CheckReplicas => {
                 scaling::source_was_stopped(status)
                     && status.steps.iter().any(|step| {
-                        matches!(step.name, StepName::FinalSync | StepName::Sync | StepName::RestoreData)
-                            && step.state == StepState::Completed
+                        matches!(
+                            step.name,
+                            StepName::FinalSync | StepName::Sync | StepName::RestoreData
+                        ) && step.state == StepState::Completed
                     })
             }
             StepName::SwitchRoles => false,

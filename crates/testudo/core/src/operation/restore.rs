@@ -3,10 +3,10 @@
 //! The source's volumes are not touched until a reprotect. That follows by itself only if the present is in a point.
 
 use farshore_common::{ObjectRef, conditions, meta, words};
-use farshore_testudo_api::meta::labels;
-use farshore_testudo_api::instance::StandbyLock;
-use farshore_testudo_api::names;
 use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::instance::StandbyLock;
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::names;
 use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationSpec, OperationType, StepName, StepState, reason,
 };
@@ -37,7 +37,10 @@ impl<'a> Step<'a> {
     /// The outcome of a step that a restore does in its own way.
     pub(super) fn run_for_restore(&mut self, step: StepName) -> Option<Outcome> {
         let seen = self.seen;
-        let name = seen.point.as_ref().filter(|_| self.is(OperationType::Failover))?;
+        let name = seen
+            .point
+            .as_ref()
+            .filter(|_| self.is(OperationType::Failover))?;
         Some(match step {
             StepName::PreCheck => self.check_restore(name),
             StepName::FinalSync => self.keep_present(name),
@@ -50,7 +53,8 @@ impl<'a> Step<'a> {
 
     fn point(&self, name: &str) -> Outcome<&'a KeptPoint> {
         let all: &'a InstancePoints = &self.seen.points;
-        all.restorable(name).or_else(|why| fail(why.reason, why.message))
+        all.restorable(name)
+            .or_else(|why| fail(why.reason, why.message))
     }
 
     /// Whether the standby would start is checked when it holds the point: now it has the damage.
@@ -58,10 +62,15 @@ impl<'a> Step<'a> {
         let target = self.target.cluster;
         let standby = self.reach(self.target, "The point cannot be restored there.")?;
         if let Some(workload) = standby.running().next() {
-            return refuse(format!("{workload} runs on cluster {target}. Stop it there, then restore again."));
+            return refuse(format!(
+                "{workload} runs on cluster {target}. Stop it there, then restore again."
+            ));
         }
         if !self.spec.force {
-            self.reach(self.source, "If the cluster is lost, restore with spec.force: true.")?;
+            self.reach(
+                self.source,
+                "If the cluster is lost, restore with spec.force: true.",
+            )?;
         }
         self.check_restore_policy()?;
         self.check_stop()?;
@@ -73,7 +82,10 @@ impl<'a> Step<'a> {
         match self.present_point(name) {
             Err(Halt::Skip(why) | Halt::Fail(_, why)) => {
                 self.out.actions.clear();
-                skip(format!("The present state stays only on cluster {}. {why}", self.source.cluster))
+                skip(format!(
+                    "The present state stays only on cluster {}. {why}",
+                    self.source.cluster
+                ))
             }
             outcome => outcome,
         }
@@ -88,7 +100,11 @@ impl<'a> Step<'a> {
         let answer = seen.syncs.leading().status.answer_to(&self.trigger());
         let since = answer.map(|run| &run.backup_time);
         let Some(present) = seen.points.summaries().find(|it| Some(&it.time) == since) else {
-            let instance = ObjectRef::new("DisasterInstance", self.namespace(), meta::name(&seen.points.metadata));
+            let instance = ObjectRef::new(
+                "DisasterInstance",
+                self.namespace(),
+                meta::name(&seen.points.metadata),
+            );
             return wait_on(instance, "is keeping the present state as a point");
         };
         let point = self.point(name)?.run(Part::Data, "");
@@ -98,7 +114,10 @@ impl<'a> Step<'a> {
             let claims = words::list_by(&lacking, |volume| claim_name(volume));
             return skip(format!("Point {} lacks {claims}.", present.name));
         }
-        Ok(format!("The state before the restore is point {}.", present.name))
+        Ok(format!(
+            "The state before the restore is point {}.",
+            present.name
+        ))
     }
 
     /// The sync reads from this operation what to restore, for as long as the step runs.
@@ -110,7 +129,10 @@ impl<'a> Step<'a> {
             None => return self.wait_for(sync, &format!("is restoring point {name}")),
             Some(run) if !run.succeeded() => {
                 let why = sync.status.message.as_deref().unwrap_or_default();
-                return fail(reason::SYNC_FAILED, format!("{sync} did not restore point {name}. {why}"));
+                return fail(
+                    reason::SYNC_FAILED,
+                    format!("{sync} did not restore point {name}. {why}"),
+                );
             }
             Some(_) => {}
         }
@@ -124,7 +146,10 @@ impl<'a> Step<'a> {
             );
             return fail(reason::STANDBY_INCOMPLETE, message);
         }
-        Ok(format!("{sync} restored point {name} on {}.", self.target.cluster))
+        Ok(format!(
+            "{sync} restored point {name} on {}.",
+            self.target.cluster
+        ))
     }
 
     fn switch_and_reprotect(&mut self) -> Outcome {
@@ -140,9 +165,12 @@ impl<'a> Step<'a> {
             ));
         };
         let own = &self.seen.operation.metadata;
-        let name = names::child_operation(meta::name(own), &format!("reprotect-{:.5}", meta::uid(own)));
+        let name =
+            names::child_operation(meta::name(own), &format!("reprotect-{:.5}", meta::uid(own)));
         if meta::named(&self.seen.operations, &name).is_some() {
-            return Ok(format!("{switched} {kept} DisasterOperation {name} protects the application again."));
+            return Ok(format!(
+                "{switched} {kept} DisasterOperation {name} protects the application again."
+            ));
         }
         let instance = meta::name(&self.instance()?.metadata);
         let spec = DisasterOperationSpec {
@@ -151,8 +179,15 @@ impl<'a> Step<'a> {
             ..DisasterOperationSpec::of(OperationType::Reprotect)
         };
         let mut operation = Box::new(DisasterOperation::new(&name, spec));
-        operation.metadata.labels = Some([(labels::INSTANCE.into(), names::label(instance))].into());
-        self.out.actions.push(Action::CreateOperation { operation, lossless: false });
-        wait_on(ObjectRef::new("DisasterOperation", self.namespace(), &name), "is being created")
+        operation.metadata.labels =
+            Some([(labels::INSTANCE.into(), names::label(instance))].into());
+        self.out.actions.push(Action::CreateOperation {
+            operation,
+            lossless: false,
+        });
+        wait_on(
+            ObjectRef::new("DisasterOperation", self.namespace(), &name),
+            "is being created",
+        )
     }
 }

@@ -187,7 +187,9 @@ fn judge_syncs(seen: &Observed, report: &mut Report) {
         let state = if !seen.has_arrived(status) {
             Some(format!("has not synced to cluster {target} yet"))
         } else if status.has_gone_back() && !seen.instance.standby_locked() {
-            Some(format!("has an earlier recovery point on cluster {target} until its next run"))
+            Some(format!(
+                "has an earlier recovery point on cluster {target} until its next run"
+            ))
         } else if status.torn_on(target).is_some() && status.run.is_none() {
             Some(format!(
                 "left the volumes on cluster {target} partly written"

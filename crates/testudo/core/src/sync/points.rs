@@ -28,7 +28,11 @@ pub struct Points {
 
 impl Points {
     /// `restore` is the operation that has locked the standby, with its point.
-    pub fn of(part: Part, all: &InstancePoints, restore: Option<(&DisasterOperation, &str)>) -> Self {
+    pub fn of(
+        part: Part,
+        all: &InstancePoints,
+        restore: Option<(&DisasterOperation, &str)>,
+    ) -> Self {
         let wanted = restore.and_then(|(operation, point)| {
             let target = operation.status.as_ref()?.target_cluster.as_ref()?;
             Some(Run {
@@ -39,7 +43,9 @@ impl Points {
         let points = all.status.recovery_points.iter();
         Self {
             are_kept: all.spec.recovery_points.is_some(),
-            backups: points.filter_map(|it| it.run(part, "").backup_name).collect(),
+            backups: points
+                .filter_map(|it| it.run(part, "").backup_name)
+                .collect(),
             wanted,
             left: None,
         }

@@ -334,7 +334,8 @@ impl<'a> Pass<'a> {
                 .is_none_or(|run| run.backup_name.is_none()),
             drill: None,
         };
-        let mut spec = templates::restore(&request).map_err(|why| Fault::new(BUILD_RESTORE_SPEC_FAILED, why))?;
+        let mut spec = templates::restore(&request)
+            .map_err(|why| Fault::new(BUILD_RESTORE_SPEC_FAILED, why))?;
         // Whatever the policy says: the standby's objects may be the damage.
         if run.is_of_point() && sync.part == Part::Resources {
             spec.template.existing_resource_policy = Some("update".into());

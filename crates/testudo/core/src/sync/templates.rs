@@ -195,8 +195,7 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
         same if *same == config.source_cluster => &config.target_cluster,
         _ => &config.source_cluster,
     };
-    let direction = Direction::in_config(config, from)
-        .map_err(|refusal| refusal.to_string())?;
+    let direction = Direction::in_config(config, from).map_err(|refusal| refusal.to_string())?;
     let replaced = drill
         .and_then(|drill| drill.policy)
         .and(instance.spec.restore_policy.as_ref());

@@ -46,7 +46,11 @@ pub(super) async fn group(
     })
 }
 
-pub(super) async fn instance(cx: &Context, operation: &DisasterOperation, point: Option<String>) -> Result<Observed> {
+pub(super) async fn instance(
+    cx: &Context,
+    operation: &DisasterOperation,
+    point: Option<String>,
+) -> Result<Observed> {
     let name = operation.spec.instance_name.as_deref();
     let (instance, points) = points::instance(cx, name).await?;
     let mut seen = Observed {
@@ -94,14 +98,21 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation, point:
         }
         _ => instance.spec.namespaces.clone(),
     };
-    if let (Some(point), Some(cluster), OperationType::Drill) =
-        (&seen.point, &status.target_cluster, operation.spec.operation_type)
-    {
+    if let (Some(point), Some(cluster), OperationType::Drill) = (
+        &seen.point,
+        &status.target_cluster,
+        operation.spec.operation_type,
+    ) {
         seen.syncs.rewind(seen.points.testable(point).ok(), cluster);
         let remote = cx.cluster(cluster).await;
         for namespace in &namespaces {
-            let policy = remote.json(isolation::POLICY, namespace).look(isolation::NAME).await;
-            seen.drill.isolated.extend(policy.present().map(|_| namespace.clone()));
+            let policy = remote
+                .json(isolation::POLICY, namespace)
+                .look(isolation::NAME)
+                .await;
+            seen.drill
+                .isolated
+                .extend(policy.present().map(|_| namespace.clone()));
         }
         seen.drill.velero_namespace.clone_from(&remote.namespace);
     }

@@ -38,7 +38,8 @@ pub(super) async fn after_restore(cx: &Context, observed: &mut sync::Observed) -
         .collect();
     let mut notes = Vec::new();
     let target = observed.direction().map(|(_, target)| target);
-    let is_point = (observed.sync.status.run.as_ref()).is_some_and(|run| observed.points.wants(run));
+    let is_point =
+        (observed.sync.status.run.as_ref()).is_some_and(|run| observed.points.wants(run));
     if (is_point || !observed.is_locked()) && target == Some(&restore.spec.cluster) {
         cx.confirm().await;
         match follow(&cx.unwatched(), observed, restore).await {

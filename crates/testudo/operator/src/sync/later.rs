@@ -22,7 +22,8 @@ use crate::{ClusterClient, Context, Result};
 
 /// Runs when a run's restore has succeeded. Updates the sync's metadata, and returns the message about what is left.
 pub(super) async fn after_restore(cx: &Context, seen: &mut Observed) -> Result<Option<String>> {
-    let (Some(run), Some((primary, standby))) = (seen.sync.status.run.clone(), seen.direction()) else {
+    let (Some(run), Some((primary, standby))) = (seen.sync.status.run.clone(), seen.direction())
+    else {
         return Ok(None);
     };
     let is_restored = run.backup_name.is_none()
@@ -30,17 +31,26 @@ pub(super) async fn after_restore(cx: &Context, seen: &mut Observed) -> Result<O
     let is_point = seen.points.wants(&run);
     let mut later = match Later::of(&seen.sync.metadata) {
         _ if !is_restored || run.target_cluster != standby => return Ok(None),
-        _ if is_point => Later::new(&seen.sync.metadata, primary, &run, &seen.sync.status.volumes),
+        _ if is_point => Later::new(
+            &seen.sync.metadata,
+            primary,
+            &run,
+            &seen.sync.status.volumes,
+        ),
         _ if run.is_of_point() => return Ok(None),
         // The restore was rolled back or undone.
-        Some(later) if later.cluster == primary => return record(cx, &mut seen.sync, None).await.map(|()| None),
+        Some(later) if later.cluster == primary => {
+            return record(cx, &mut seen.sync, None).await.map(|()| None);
+        }
         Some(later) if !seen.is_locked() => later,
         _ => return Ok(None),
     };
     cx.confirm().await;
     let cx = &cx.unwatched();
     if let Err(why) = compare(cx, seen, &run, &mut later).await {
-        return Ok(Some(format!("Cannot find the objects from after the restored point: {why}.")));
+        return Ok(Some(format!(
+            "Cannot find the objects from after the restored point: {why}."
+        )));
     }
     let objects = later.objects();
     // Before any deletion: what has left the standby also leaves the sync's other records.
@@ -80,7 +90,11 @@ async fn compare(cx: &Context, seen: &Observed, run: &Run, later: &mut Later) ->
             Err(fault) if fault.reason != BACKUP_UNAVAILABLE => return Err(fault.cause),
             read => read.unwrap_or_default(),
         };
-        later.add(read_record(cx, seen.sync.name()).await?, &restore.spec, &latest);
+        later.add(
+            read_record(cx, seen.sync.name()).await?,
+            &restore.spec,
+            &latest,
+        );
     }
     let restored = contents(cx, run).await.map_err(|fault| fault.cause)?;
     later.spare(&restored, &[]);
@@ -97,12 +111,18 @@ async fn contents(cx: &Context, run: &Run) -> Result<Contents, Fault> {
     stored.contents().await
 }
 
-async fn delete(cluster: &ClusterClient, later: &Later, id: &Id, manifest: &Value) -> Result<(), Cause> {
+async fn delete(
+    cluster: &ClusterClient,
+    later: &Later,
+    id: &Id,
+    manifest: &Value,
+) -> Result<(), Cause> {
     let objects = cluster.of_resource(id.plural(), manifest);
     // The credential may only list PVCs.
     let live = if id.resource == CLAIM.plural {
         let all = cluster.view::<Claim>(CLAIM, &id.namespace).list("").await?;
-        find(&all, &id.namespace, &id.name).map_or(Seen::Absent, |it| Seen::Present(it.metadata.clone()))
+        find(&all, &id.namespace, &id.name)
+            .map_or(Seen::Absent, |it| Seen::Present(it.metadata.clone()))
     } else {
         objects.look_metadata(&id.name).await
     };
@@ -118,5 +138,7 @@ async fn record(cx: &Context, sync: &mut AnySync, later: Option<&Later>) -> Resu
     }
     let text = later.map(|it| json!(it).to_string());
     let patch = json!({"metadata": {"annotations": {TO_DELETE: text}}});
-    cx.hub_json(kinds::sync(sync.part)).patch(&mut sync.metadata, patch).await
+    cx.hub_json(kinds::sync(sync.part))
+        .patch(&mut sync.metadata, patch)
+        .await
 }

@@ -79,8 +79,12 @@ where
     if observed.sync.status.run.is_some() && decision.status.run.is_none() && !observed.is_locked()
     {
         // What stays goes after the next run.
-        if let Err(error) =
-            Box::pin(retention::prune(&cx.unwatched(), &object.clone().into(), &observed.points)).await
+        if let Err(error) = Box::pin(retention::prune(
+            &cx.unwatched(),
+            &object.clone().into(),
+            &observed.points,
+        ))
+        .await
         {
             cx.warn(&object, "RetentionFailed", error.to_string()).await;
         }

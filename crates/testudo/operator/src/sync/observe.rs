@@ -80,12 +80,18 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
 }
 
 /// The operation at work while a failover has locked the standby.
-async fn lock_holder(cx: &Context, instance: Option<&DisasterInstance>) -> Result<Option<WithPoint<DisasterOperation>>> {
+async fn lock_holder(
+    cx: &Context,
+    instance: Option<&DisasterInstance>,
+) -> Result<Option<WithPoint<DisasterOperation>>> {
     let locked = instance.filter(|instance| instance.standby_lock() == Some(StandbyLock::Failover));
     let Some(current) = locked.and_then(DisasterInstance::current_operation) else {
         return Ok(None);
     };
-    let holder = cx.hub::<WithPoint<DisasterOperation>>().get(&current.name).await?;
+    let holder = cx
+        .hub::<WithPoint<DisasterOperation>>()
+        .get(&current.name)
+        .await?;
     Ok(holder.filter(|holder| holder.0.metadata.uid.as_ref() == Some(&current.uid)))
 }
 

@@ -52,7 +52,10 @@ impl OperationRecord for FailoverRequest {
         };
         let risk = conditions::get(&status.conditions, failover::DATA_AT_RISK);
         let rpo = match risk {
-            _ if self.point().is_some() => (None, Some("The writes after the recovery point were discarded.".to_owned())),
+            _ if self.point().is_some() => (
+                None,
+                Some("The writes after the recovery point were discarded.".to_owned()),
+            ),
             Some(risk) => (
                 (risk.status == "False").then_some(0),
                 Some(risk.message.clone()),

@@ -15,10 +15,17 @@ const KUBECTL: &str = "kubectl -n dr-metro";
 pub async fn protect() -> anyhow::Result<()> {
     for site in Cluster::SITES {
         for beginning in manual::NODE_SETTINGS {
-            nodes::run(site.first_node(), manual::block(manual::NODE_PAGE, beginning)?).await?;
+            nodes::run(
+                site.first_node(),
+                manual::block(manual::NODE_PAGE, beginning)?,
+            )
+            .await?;
         }
         let site = site.name();
-        command(&format!("kubectl --context {site} apply -f charts/zone-points-access.yaml")).await?;
+        command(&format!(
+            "kubectl --context {site} apply -f charts/zone-points-access.yaml"
+        ))
+        .await?;
     }
     command("kubectl --context east apply -f testing/bed/files/points-vm.yaml").await?;
     checks::disks(&DISKS, East, BOTH, &[East]).await?;
@@ -34,7 +41,10 @@ pub async fn restore() -> anyhow::Result<()> {
     ))
     .await?;
     let first = "jsonpath='{.status.recoveryPoints[0].name}'";
-    command(&format!("{KUBECTL} wait protectiongroup shop --for {first} --timeout 15m")).await?;
+    command(&format!(
+        "{KUBECTL} wait protectiongroup shop --for {first} --timeout 15m"
+    ))
+    .await?;
     // One more write may be on the disk, and not yet in the ledger.
     let most = counts(|disk| disk.acknowledged + 1)?;
     let point = output(&format!("{KUBECTL} get protectiongroup shop -o {first}")).await?;
@@ -51,14 +61,20 @@ pub async fn restore() -> anyhow::Result<()> {
         ledger::expect_restore(&disk.name(), blocks)?;
     }
     let point = point.trim();
-    show(&format!("kubectl dr restore pg/shop --point {point} --yes --wait --timeout 30m")).await?;
+    show(&format!(
+        "kubectl dr restore pg/shop --point {point} --yes --wait --timeout 30m"
+    ))
+    .await?;
     protected_on(West).await?;
     let found = counts(|disk| disk.found)?;
     ensure!(
         found.iter().zip(&most).all(|(found, most)| found <= most),
         "the VM found {found:?} blocks, and the point has at most {most:?}"
     );
-    ensure!(ledger::is_one_moment(&found), "the disks are from different moments: {found:?}");
+    ensure!(
+        ledger::is_one_moment(&found),
+        "the disks are from different moments: {found:?}"
+    );
     progress(&format!(
         "  ok  the disks have every block from before the point and none from after it, and are from one moment: {found:?}"
     ));
@@ -68,7 +84,11 @@ pub async fn restore() -> anyhow::Result<()> {
 
 fn counts(of: fn(&ledger::Disk) -> u64) -> anyhow::Result<Vec<u64>> {
     let all = ledger::read()?;
-    let count = |disk: Disk| all.get(&disk.name()).map(of).context("the ledger lacks a disk");
+    let count = |disk: Disk| {
+        all.get(&disk.name())
+            .map(of)
+            .context("the ledger lacks a disk")
+    };
     DISKS.into_iter().map(count).collect()
 }
 

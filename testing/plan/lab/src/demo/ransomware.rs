@@ -25,11 +25,17 @@ fn heading(part: Part) -> &'static str {
 }
 
 /// Runs the demo in a lab with Site Recovery, Testudo and the plan operator, and returns whether every check passed.
-pub fn run<'a>(lab: &'a CombinedLab, dir: &'a Path, start: Instant) -> LocalBoxFuture<'a, Result<bool>> {
+pub fn run<'a>(
+    lab: &'a CombinedLab,
+    dir: &'a Path,
+    start: Instant,
+) -> LocalBoxFuture<'a, Result<bool>> {
     Box::pin(async move {
         let title = "Start three clusters, with Site Recovery and Testudo on the hub";
         let timeline = Timeline::begin(start, title, dir, "get recoveryruns -A");
-        timeline.heading("Protect a shop on east: a database VM with two disks, and a Testudo namespace");
+        timeline.heading(
+            "Protect a shop on east: a database VM with two disks, and a Testudo namespace",
+        );
         Box::pin(protect(lab, PROBE_SECONDS)).await?;
         let planner = Planner::on(&lab.lab, "hub");
         let print = |line: &str| timeline.line(line);
@@ -41,7 +47,10 @@ pub fn run<'a>(lab: &'a CombinedLab, dir: &'a Path, start: Instant) -> LocalBoxF
         timeline.heading("Checks");
         let mut checks = Vec::from_iter(story.checks.into_iter().map(|it| (it.text, it.holds)));
         let violations = Vec::from_iter(lab.check_invariants().err().map(|e| e.to_string()));
-        checks.push(("No engine broke an invariant.".into(), violations.is_empty()));
+        checks.push((
+            "No engine broke an invariant.".into(),
+            violations.is_empty(),
+        ));
         Ok(print_checks(&checks, &violations))
     })
 }

@@ -16,7 +16,11 @@ pub fn show(timeline: &Timeline, run: &Value) {
 }
 
 /// Shows each run that has not ended, until `work` is done.
-pub async fn follow<T>(timeline: &Timeline, planner: &Planner, work: impl Future<Output = Result<T>>) -> Result<T> {
+pub async fn follow<T>(
+    timeline: &Timeline,
+    planner: &Planner,
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
     let changes = planner.runs.changes().for_each(|(run, _)| {
         if run["status"]["completionTime"].is_null() {
             show(timeline, &run);

@@ -26,15 +26,26 @@ pub fn vm() -> Vm {
 /// Scrambles the VM's disks through DRBD, and the application's files, on east.
 pub async fn scramble(lab: &CombinedLab) -> Result<()> {
     let drbd = &lab.site_recovery_user()?.lab.drbd;
-    let instance = lab.lab.objects("east", "VirtualMachineInstance", GROUP).get(&vm().name).await?;
+    let instance = lab
+        .lab
+        .objects("east", "VirtualMachineInstance", GROUP)
+        .get(&vm().name)
+        .await?;
     let claims = lab.lab.objects("east", "PersistentVolumeClaim", GROUP);
     let volumes = lab.lab.objects("east", "PersistentVolume", "");
     for disk in items(&instance["spec"]["volumes"]) {
-        let claim = claims.get(text(&disk["persistentVolumeClaim"]["claimName"])).await?;
+        let claim = claims
+            .get(text(&disk["persistentVolumeClaim"]["claimName"]))
+            .await?;
         let volume = volumes.get(text(&claim["spec"]["volumeName"])).await?;
         let minor = text(&volume["spec"]["local"]["path"]).strip_prefix("/dev/drbd");
         let minor: i32 = minor.context("the VM's disk is no DRBD device")?.parse()?;
-        let device = drbd.open("east", text(&instance["status"]["nodeName"]), minor, "ransomware")?;
+        let device = drbd.open(
+            "east",
+            text(&instance["status"]["nodeName"]),
+            minor,
+            "ransomware",
+        )?;
         // The guest overwrites the first blocks in time, but never the last.
         for block in (0..SCRAMBLED_BLOCKS).chain([device.size_blocks() - 1]) {
             let bytes = SCRAMBLED.repeat(BLOCK_BYTES / SCRAMBLED.len());
@@ -63,8 +74,14 @@ pub async fn replicas(lab: &CombinedLab, site: &str) -> Result<Disks> {
 pub async fn damage(lab: &CombinedLab, site: &str) -> Result<Vec<bool>> {
     let disks = replicas(lab, site).await?;
     let volumes = lab.testudo_user()?.apps(site).claims(SHOP);
-    let files = volumes.values().map(|volume| has_scrambled_file(&volume.tree()));
-    Ok(disks.values().map(has_scrambled_block).chain(files).collect())
+    let files = volumes
+        .values()
+        .map(|volume| has_scrambled_file(&volume.tree()));
+    Ok(disks
+        .values()
+        .map(has_scrambled_block)
+        .chain(files)
+        .collect())
 }
 
 /// The snapshots of a point on west, and the number of the last write on each. The guest's checksums show whose each is.
@@ -74,8 +91,13 @@ pub async fn snapshots(lab: &CombinedLab, point: &str) -> Result<(Disks, Vec<(St
     let contents = lab.lab.objects("west", "VolumeSnapshotContent", "");
     let (mut disks, mut last_writes) = (Disks::new(), Vec::new());
     for snapshot in all.list(&record::selector(GROUP, point)).await? {
-        let content = contents.get(text(&snapshot["status"]["boundVolumeSnapshotContentName"])).await?;
-        let bytes = lab.lab.storage.volume("west", text(&content["status"]["snapshotHandle"]));
+        let content = contents
+            .get(text(&snapshot["status"]["boundVolumeSnapshotContentName"]))
+            .await?;
+        let bytes = lab
+            .lab
+            .storage
+            .volume("west", text(&content["status"]["snapshotHandle"]));
         let bytes = bytes.with_context(|| format!("a snapshot of point {point} has no data"))?;
         for (disk, _) in &vm.disks {
             let found = ledger.verify(&vm.key(), disk, |block| bytes.read(block), bytes.blocks());
@@ -91,7 +113,10 @@ pub async fn snapshots(lab: &CombinedLab, point: &str) -> Result<(Disks, Vec<(St
 /// Whether both have the same disks, byte for byte.
 pub fn are_equal(one: &Disks, other: &Disks) -> bool {
     // A restore may write zeros where the point was never written.
-    let read = |disk: &Volume, block: u64| disk.read(block).filter(|it| it.iter().any(|byte| *byte != 0));
+    let read = |disk: &Volume, block: u64| {
+        disk.read(block)
+            .filter(|it| it.iter().any(|byte| *byte != 0))
+    };
     let mut pairs = one.values().zip(other.values());
     one.keys().eq(other.keys())
         && pairs.all(|(a, b)| (0..a.blocks()).all(|block| read(a, block) == read(b, block)))

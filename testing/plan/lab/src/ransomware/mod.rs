@@ -54,7 +54,13 @@ pub enum Part {
 
 impl Part {
     /// In their order.
-    pub const ALL: [Self; 5] = [Self::Keep, Self::Attack, Self::TestNewest, Self::TestEarlier, Self::Restore];
+    pub const ALL: [Self; 5] = [
+        Self::Keep,
+        Self::Attack,
+        Self::TestNewest,
+        Self::TestEarlier,
+        Self::Restore,
+    ];
 }
 
 /// Something that must hold.
@@ -73,7 +79,9 @@ pub async fn protect(lab: &CombinedLab, probe_seconds: u32) -> Result<()> {
     let user = lab.site_recovery_user()?;
     farshore_site_recovery_lab::points::allow(user.lab).await?;
     let keep = json!({ "recoveryPoints": {} });
-    lab.testudo_user()?.change("DisasterInstance", SHOP, keep).await?;
+    lab.testudo_user()?
+        .change("DisasterInstance", SHOP, keep)
+        .await?;
     let steps = json!([
         { "name": "db", "protectionGroup": { "namespace": user.namespace(), "name": GROUP } },
         { "name": "web", "dependsOn": ["db"], "disasterInstance": { "namespace": NAMESPACE, "name": SHOP } },
@@ -142,8 +150,20 @@ impl<'a> Story<'a> {
 
     async fn points(&self, step: &str) -> Result<Vec<Point>> {
         let workload = match step {
-            "db" => self.lab.site_recovery_user()?.hub("ProtectionGroup").get(GROUP).await?,
-            _ => self.lab.testudo_user()?.hub("DisasterInstance").get(SHOP).await?,
+            "db" => {
+                self.lab
+                    .site_recovery_user()?
+                    .hub("ProtectionGroup")
+                    .get(GROUP)
+                    .await?
+            }
+            _ => {
+                self.lab
+                    .testudo_user()?
+                    .hub("DisasterInstance")
+                    .get(SHOP)
+                    .await?
+            }
         };
         let all = items(&workload["status"]["recoveryPoints"]).map(Point::deserialize);
         Ok(all.collect::<Result<Vec<_>, _>>()?)
@@ -151,7 +171,10 @@ impl<'a> Story<'a> {
 
     /// Syncs the application, and waits until both workloads have a point that was begun at this time or later.
     async fn points_since(&self, since: Timestamp) -> Result<()> {
-        self.lab.testudo_user()?.operate(SHOP, "synconce", json!({})).await?;
+        self.lab
+            .testudo_user()?
+            .operate(SHOP, "synconce", json!({}))
+            .await?;
         for step in STEPS {
             let name = eventually(&format!("a point of {step}"), || async {
                 let all = self.points(step).await?;
@@ -175,7 +198,10 @@ impl<'a> Story<'a> {
         let groups = vms.hub("ProtectionGroup");
         let keep = json!({ "spec": { "recoveryPoints": { "schedule": "@every 1m", "retention": "24h" } } });
         // A webhook is away while its process restarts.
-        eventually("the schedule", || async { Ok(Some(groups.patch(GROUP, keep.clone()).await?)) }).await?;
+        eventually("the schedule", || async {
+            Ok(Some(groups.patch(GROUP, keep.clone()).await?))
+        })
+        .await?;
         // The application rests, so that the files of its point are known. The VM keeps writing.
         apps.writing(false);
         self.files = apps.files("east", SHOP);
@@ -197,7 +223,10 @@ impl<'a> Story<'a> {
         self.attack = self.now();
         sleep(PAUSE).await;
         data::scramble(self.lab).await?;
-        (self.print)(&format!("db01 and {SHOP} were scrambled after {}", words::moment(self.attack)));
+        (self.print)(&format!(
+            "db01 and {SHOP} were scrambled after {}",
+            words::moment(self.attack)
+        ));
         sleep(PAUSE).await;
         self.points_since(self.now()).await?;
         let damage = data::damage(self.lab, "west").await?;
@@ -210,11 +239,21 @@ impl<'a> Story<'a> {
         Ok(())
     }
 
-    async fn run(&self, name: &str, mode: Mode, before: Timestamp, end: Phase) -> Result<RecoveryRun> {
+    async fn run(
+        &self,
+        name: &str,
+        mode: Mode,
+        before: Timestamp,
+        end: Phase,
+    ) -> Result<RecoveryRun> {
         let planner = Planner::on(&self.lab.lab, "hub");
-        let spec = json!({ "planRef": { "name": "shop" }, "mode": mode, "before": meta::time(before) });
+        let spec =
+            json!({ "planRef": { "name": "shop" }, "mode": mode, "before": meta::time(before) });
         let run = json!({ "metadata": { "name": name }, "spec": spec });
-        eventually("the run", || async { Ok(Some(planner.runs.create(run.clone()).await?)) }).await?;
+        eventually("the run", || async {
+            Ok(Some(planner.runs.create(run.clone()).await?))
+        })
+        .await?;
         let run = planner.ends(name, end).await?;
         let message = run.status.as_ref().and_then(|s| s.message.as_deref());
         (self.print)(message.unwrap_or_default());
@@ -224,12 +263,14 @@ impl<'a> Story<'a> {
     async fn test(&mut self, is_earlier: bool) -> Result<()> {
         let (run, probes, text) = match is_earlier {
             true => (
-                self.run("earlier", Mode::Test, self.attack, Phase::Completed).await?,
+                self.run("earlier", Mode::Test, self.attack, Phase::Completed)
+                    .await?,
                 State::Completed,
                 "The earlier points passed both probes, and only they are verified.",
             ),
             false => (
-                self.run("newest", Mode::Test, self.now(), Phase::Failed).await?,
+                self.run("newest", Mode::Test, self.now(), Phase::Failed)
+                    .await?,
                 State::Failed,
                 "The newest points failed both probes, and are not verified.",
             ),
@@ -237,10 +278,14 @@ impl<'a> Story<'a> {
         let chosen = run.status.as_ref().and_then(|s| s.points.as_ref());
         let mut holds = true;
         for step in STEPS {
-            let tested = chosen.and_then(|all| all.get(step)).context("a step has no point")?;
+            let tested = chosen
+                .and_then(|all| all.get(step))
+                .context("a step has no point")?;
             let points = self.points(step).await?;
             let verified = points.iter().filter(|it| it.verified_at.is_some());
-            holds &= verified.map(|it| &it.name).eq(is_earlier.then_some(&tested.name));
+            holds &= verified
+                .map(|it| &it.name)
+                .eq(is_earlier.then_some(&tested.name));
             holds &= task(&run, &format!("probe/{step}-answers"))?.state == probes;
         }
         self.check("verified", holds, text);
@@ -253,7 +298,11 @@ impl<'a> Story<'a> {
         let replicas = data::replicas(self.lab, "west").await?;
         let mut before = Disks::new();
         loop {
-            let now = Disks::from_iter(replicas.iter().map(|(name, disk)| (name.clone(), disk.copy())));
+            let now = Disks::from_iter(
+                replicas
+                    .iter()
+                    .map(|(name, disk)| (name.clone(), disk.copy())),
+            );
             if guests.places(&vm().key()) == ["west"] {
                 return Ok((before, !self.lab.testudo_user()?.apps("east").runs(SHOP)));
             }
@@ -266,7 +315,8 @@ impl<'a> Story<'a> {
     async fn restore(&mut self) -> Result<()> {
         let (vms, apps) = (self.lab.site_recovery_user()?, self.lab.testudo_user()?);
         let run = async {
-            self.run("restore", Mode::Restore, self.attack, Phase::Completed).await?;
+            self.run("restore", Mode::Restore, self.attack, Phase::Completed)
+                .await?;
             ensure!(
                 vms.lab.guests.places(&vm().key()) == ["west"] && apps.places(SHOP) == ["west"],
                 "the restore has completed, but the shop does not run on west alone"
@@ -279,27 +329,41 @@ impl<'a> Story<'a> {
 
         let (ledger, key) = (vms.lab.guests.ledger(), vm().key());
         let has_writes = disks.iter().all(|(name, disk)| {
-            (1..=self.written[name]).all(|n| ledger.holds(&key, name, n, |block| disk.read(block), disk.blocks()))
+            (1..=self.written[name])
+                .all(|n| ledger.holds(&key, name, n, |block| disk.read(block), disk.blocks()))
         });
         let writes: u64 = self.written.values().sum();
         let holds = writes > 0 && has_writes && data::are_equal(&disks, &self.undamaged);
-        let text = format!("The VM started on exactly its point, with all {writes} writes from before the first point.");
+        let text = format!(
+            "The VM started on exactly its point, with all {writes} writes from before the first point."
+        );
         self.check("data", holds, &text);
         let starts = apps.apps("west").starts().into_iter();
         let starts = starts.filter(|start| start.namespace == SHOP);
         let holds = self.files == BTreeMap::from_iter(starts.map(|it| (it.claim, it.found)));
-        self.check("data", holds, "The application started on exactly the files of its point.");
+        self.check(
+            "data",
+            holds,
+            "The application started on exactly the files of its point.",
+        );
 
         vms.group_ready(GROUP).await?;
         let instances = apps.hub("DisasterInstance");
         eventually("the instance to be protected on east", || async {
             let it = instances.get(SHOP).await?;
             let is_protected = condition(&it, "Protected")["status"] == "True";
-            ensure!(is_protected && it["status"]["primaryCluster"] == "west", "{}", it["status"]);
+            ensure!(
+                is_protected && it["status"]["primaryCluster"] == "west",
+                "{}",
+                it["status"]
+            );
             Ok(Some(()))
         })
         .await?;
-        let damage = [data::damage(self.lab, "west").await?, data::damage(self.lab, "east").await?];
+        let damage = [
+            data::damage(self.lab, "west").await?,
+            data::damage(self.lab, "east").await?,
+        ];
         let text = "The shop is protected again, and neither site has any of the damage.";
         self.check("data", damage.concat() == [false; 8], text);
         Ok(())

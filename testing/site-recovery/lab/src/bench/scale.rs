@@ -134,14 +134,21 @@ async fn point_cost(user: &User<'_>, groups: &[String]) -> Result<Cost> {
     let hub = user.hub("ProtectionGroup");
     let set = async |settings: Value| {
         for group in groups {
-            hub.patch(group, json!({"spec": {"recoveryPoints": settings}})).await?;
+            hub.patch(group, json!({"spec": {"recoveryPoints": settings}}))
+                .await?;
         }
         anyhow::Ok(())
     };
     let taken = async |count: usize| {
-        let has = |group: &Value| items(&group["status"]["recoveryPoints"]).filter(|p| p["partial"] != true).count() >= count;
+        let has = |group: &Value| {
+            items(&group["status"]["recoveryPoints"])
+                .filter(|p| p["partial"] != true)
+                .count()
+                >= count
+        };
         for group in groups {
-            hub.until(group, (Duration::from_secs(1), TIMEOUT), &has).await?;
+            hub.until(group, (Duration::from_secs(1), TIMEOUT), &has)
+                .await?;
         }
         anyhow::Ok(())
     };

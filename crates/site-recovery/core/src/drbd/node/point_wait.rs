@@ -36,28 +36,47 @@ fn of(seen: &Observed, now: Timestamp) -> Wait {
     if meta::annotation(&resource.metadata, ANSWER).is_empty() || !was_up_to_date(resource) {
         return Wait::None;
     }
-    let states = Vec::from_iter(spec.volumes.iter().filter_map(|v| seen.kernel.get(&kernel_name(resource, v))));
+    let states = Vec::from_iter(
+        spec.volumes
+            .iter()
+            .filter_map(|v| seen.kernel.get(&kernel_name(resource, v))),
+    );
     let count = |is: fn(&ResourceState) -> bool| states.iter().filter(|s| is(s)).count();
     let connected = count(|s| s.connection_state == ConnectionState::Connected);
     let discards = count(|s| s.split_brain) > 0
-        && meta::annotation(&resource.metadata, annotations::RESOLVE_SPLIT_BRAIN) == spec.peer_cluster;
+        && meta::annotation(&resource.metadata, annotations::RESOLVE_SPLIT_BRAIN)
+            == spec.peer_cluster;
     // A strict VM's writes would wait too.
-    if connected == spec.volumes.len() || (!discards && (spec.role == Role::Primary || seen.options().strict)) {
+    if connected == spec.volumes.len()
+        || (!discards && (spec.role == Role::Primary || seen.options().strict))
+    {
         return Wait::None;
     }
-    let reason = if discards { BeforeDiscard } else { BeforeResync };
-    if let Some((last, _)) = Due::stored(resource).filter(|(last, _)| !discards || last.reason == reason)
+    let reason = if discards {
+        BeforeDiscard
+    } else {
+        BeforeResync
+    };
+    if let Some((last, _)) =
+        Due::stored(resource).filter(|(last, _)| !discards || last.reason == reason)
         && (Due::of(resource).is_none() || (!discards && now >= last.since + LIMIT))
     {
         // A resolution that was withdrawn has had no point.
-        return Wait::Over(if Due::of(resource).is_none() { last.reason } else { reason });
+        return Wait::Over(if Due::of(resource).is_none() {
+            last.reason
+        } else {
+            reason
+        });
     }
     // Snapshots are what the disks were disconnected for.
     if seen.held.is_some() && !discards {
         return Wait::Over(reason);
     }
-    let is_skewed = seen.interruption.is_some_and(|it| it.role != Role::Primary && it.disks == Alignment::Skewed);
-    let is_torn = |s: &ResourceState| s.disk_state != DiskState::Outdated && !is_usable(s.disk_state, false);
+    let is_skewed = seen
+        .interruption
+        .is_some_and(|it| it.role != Role::Primary && it.disks == Alignment::Skewed);
+    let is_torn =
+        |s: &ResourceState| s.disk_state != DiskState::Outdated && !is_usable(s.disk_state, false);
     if connected > 0 || is_skewed || count(is_torn) > 0 {
         return Wait::None;
     }
@@ -73,7 +92,11 @@ fn of(seen: &Observed, now: Timestamp) -> Wait {
             steps.push(Step::StandAlone(state.name.clone()));
         }
     }
-    if steps.is_empty() { Wait::Due(reason) } else { Wait::Begin(steps) }
+    if steps.is_empty() {
+        Wait::Due(reason)
+    } else {
+        Wait::Begin(steps)
+    }
 }
 
 /// Whether the disks must neither connect nor be promoted now.
@@ -103,7 +126,9 @@ pub(super) fn attach_disconnected(seen: &Observed, now: Timestamp, plan: &mut Pl
     }
     for step in std::mem::take(&mut plan.steps) {
         let then = match &step {
-            Step::Adjust(config) if !seen.kernel.contains_key(&config.name) => Some(Step::StandAlone(config.name.clone())),
+            Step::Adjust(config) if !seen.kernel.contains_key(&config.name) => {
+                Some(Step::StandAlone(config.name.clone()))
+            }
             _ => None,
         };
         plan.steps.push(step);
@@ -114,7 +139,11 @@ pub(super) fn attach_disconnected(seen: &Observed, now: Timestamp, plan: &mut Pl
 /// The condition `PointDue`.
 pub(super) fn finding(seen: &Observed, now: Timestamp) -> Option<Finding> {
     let (truth, reason, message) = match of(seen, now) {
-        Wait::Due(reason) => (Truth::True, reason, "The disks stay disconnected for a recovery point."),
+        Wait::Due(reason) => (
+            Truth::True,
+            reason,
+            "The disks stay disconnected for a recovery point.",
+        ),
         Wait::Over(reason) => (Truth::False, reason, "The disks may reconnect."),
         Wait::None | Wait::Detached | Wait::Begin(_) => return None,
     };

@@ -552,7 +552,9 @@ fn connection_message(seen: &Observed, status: &DRBDResourceStatus, connected: b
         _ if status.held_until.is_some() => {
             "Replication is held for snapshots until spec.heldUntil at the latest.".into()
         }
-        _ if Due::of(&seen.resource).is_some() => "The disks stay disconnected for a recovery point.".into(),
+        _ if Due::of(&seen.resource).is_some() => {
+            "The disks stay disconnected for a recovery point.".into()
+        }
         (Some(peer), Some(ConnectionState::StandAlone)) if status.split_brain != Some(true) => {
             format!(
                 "The connection to node {} ({}) on {} is StandAlone. DRBD refuses a peer with a smaller disk (compare status.volumes[].sizeBytes), another shared secret or unrelated data. The node's kernel log has the cause. Retrying.",

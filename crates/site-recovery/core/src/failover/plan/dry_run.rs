@@ -117,8 +117,14 @@ fn follow_restore(side: &mut Side, vm: &VmRef, patch: &serde_json::Value) {
             Phase::Cloning | Phase::Cloned => Phase::Cloned,
             _ => Phase::Done,
         };
-        let notes = Arc::make_mut(resource).metadata.annotations.get_or_insert_default();
-        notes.insert(restore::ANNOTATION.into(), serde_json::json!(ordered).to_string());
+        let notes = Arc::make_mut(resource)
+            .metadata
+            .annotations
+            .get_or_insert_default();
+        notes.insert(
+            restore::ANNOTATION.into(),
+            serde_json::json!(ordered).to_string(),
+        );
     }
 }
 

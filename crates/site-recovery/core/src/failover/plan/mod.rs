@@ -193,8 +193,10 @@ impl Plan {
             ));
         }
         // Of what stands still before anything is stopped, not everything was looked at.
-        let known =
-            self.ends == FailoverState::Completed && self.unknown.is_empty() && skew.is_none() && seen.request.point().is_none();
+        let known = self.ends == FailoverState::Completed
+            && self.unknown.is_empty()
+            && skew.is_none()
+            && seen.request.point().is_none();
         let left_behind =
             readiness::left_behind(seen).filter(|_| self.ends == FailoverState::Completed);
         if let Some(what) = left_behind {
@@ -264,7 +266,19 @@ pub fn for_display(line: &str) -> String {
 /// Whether two steps are told in one sentence: a group has as many role changes as it has VMs.
 fn is_alike(one: &Step, next: &Step) -> bool {
     matches!((one, next), (Step::SetSourceCluster { to: a, .. }, Step::SetSourceCluster { to: b, .. }) if a == b)
-        || matches!((one, next), (Step::Annotate { object: Annotated::Resource(..), .. }, Step::Annotate { object: Annotated::Resource(..), .. }))
+        || matches!(
+            (one, next),
+            (
+                Step::Annotate {
+                    object: Annotated::Resource(..),
+                    ..
+                },
+                Step::Annotate {
+                    object: Annotated::Resource(..),
+                    ..
+                }
+            )
+        )
 }
 
 /// The VMs of the group in the order in which they do as they are told: a wave begins when the one before it is there.

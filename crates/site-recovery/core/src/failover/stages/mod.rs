@@ -280,7 +280,11 @@ pub fn look(stage: &Stage, journal: &mut Journal) -> Next {
         return end;
     }
     let returns = stage.state == State::PromotingTarget && may_return(stage);
-    if stage.seen.request.spec.abort && stage.state.is_past_flip() && !returns && !restore::is_pending(journal) {
+    if stage.seen.request.spec.abort
+        && stage.state.is_past_flip()
+        && !returns
+        && !restore::is_pending(journal)
+    {
         journal.ignore_abort(&abort_too_late(stage));
     }
     let next = match stage.state {

@@ -117,7 +117,9 @@ fn checks(stage: &Stage, journal: &mut Journal) -> Next {
         }
         Verdict::NothingToRemove | Verdict::Clear { .. } => {}
     }
-    if let Some(next) = restore::clone_point(stage, journal).or_else(|| wait_for_signs_of_life(stage)) {
+    if let Some(next) =
+        restore::clone_point(stage, journal).or_else(|| wait_for_signs_of_life(stage))
+    {
         return next;
     }
     grace::warn(seen, stage.seconds_left(stage.now), journal);

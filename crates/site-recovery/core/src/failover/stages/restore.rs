@@ -32,11 +32,19 @@ const PIN: SignedDuration = SignedDuration::from_hours(1);
 
 fn annotate(side: &Side, object: Annotated, patch: serde_json::Value) -> Step {
     let cluster = side.cluster.clone();
-    Step::Annotate { cluster, object, patch }
+    Step::Annotate {
+        cluster,
+        object,
+        patch,
+    }
 }
 
 fn store(seen: &Observed, resource: &DRBDResource, restore: &Restore) -> Step {
-    annotate(&seen.target, Annotated::resource(resource), restore.patch(resource))
+    annotate(
+        &seen.target,
+        Annotated::resource(resource),
+        restore.patch(resource),
+    )
 }
 
 /// The members' resources on the target, each with its restore if that is this request's.
@@ -62,7 +70,11 @@ fn behind(seen: &FailoverContext, phase: Phase) -> Option<Problem> {
     let describe = format!("describe pod {}", restore.pod(resource));
     let cause = restore.clone_error.or(restore.agent_error);
     let cause = cause.unwrap_or_else(|| "its node agent has not finished".into());
-    Some(Problem::new(fact, cause).run(words::kubectl(&seen.target.cluster, &vm.namespace, &describe)))
+    Some(Problem::new(fact, cause).run(words::kubectl(
+        &seen.target.cluster,
+        &vm.namespace,
+        &describe,
+    )))
 }
 
 /// Records progress. The timeout runs from the last progress, because the time grows with the size of the disks.
@@ -71,7 +83,11 @@ fn advance(stage: &Stage, journal: &mut Journal, reason: &str, message: &str) {
     if before.is_none_or(|it| it.message != message) {
         journal.restart_timeout(stage.seen, stage.now);
     }
-    let truth = if reason == POINT_RESTORED { Truth::True } else { Truth::False };
+    let truth = if reason == POINT_RESTORED {
+        Truth::True
+    } else {
+        Truth::False
+    };
     journal.fact(POINT_RESTORED, truth, reason, message);
 }
 
@@ -91,18 +107,26 @@ fn disks(point: &Contents, resource: &DRBDResource, force: bool) -> Result<Vec<D
         let name = &volume.name;
         match point.disk(&vm, name) {
             None if force => {}
-            None => return Err(format!(
-                "it lacks the disk {name} of VM {vm}. With force: true, what it lacks keeps its present data, unless that is half restored"
-            )),
-            Some(disk) if disk.volume.size_bytes > volume.size_bytes => return Err(format!(
-                "the disk {name} of VM {vm} is now smaller. Enlarge it to {}",
-                words::bytes(disk.volume.size_bytes)
-            )),
+            None => {
+                return Err(format!(
+                    "it lacks the disk {name} of VM {vm}. With force: true, what it lacks keeps its present data, unless that is half restored"
+                ));
+            }
+            Some(disk) if disk.volume.size_bytes > volume.size_bytes => {
+                return Err(format!(
+                    "the disk {name} of VM {vm} is now smaller. Enlarge it to {}",
+                    words::bytes(disk.volume.size_bytes)
+                ));
+            }
             Some(disk) => all.push(Disk {
                 index: volume.index,
                 volume: disk.volume.clone(),
                 snapshot: disk.snapshot.clone(),
-                claim_bytes: clone_bytes(point.snapshot(&vm, disk)?, disk.volume.size_bytes, disk.options.claim_bytes),
+                claim_bytes: clone_bytes(
+                    point.snapshot(&vm, disk)?,
+                    disk.volume.size_bytes,
+                    disk.options.claim_bytes,
+                ),
                 offset: 0,
             }),
         }
@@ -115,11 +139,17 @@ pub(super) fn clone_point(stage: &Stage, journal: &mut Journal) -> Option<Next> 
     let seen = stage.seen;
     let (name, target) = (seen.request.point()?, &seen.target.cluster);
     let Some(problem) = behind(seen, Phase::Cloned) else {
-        advance(stage, journal, CLONED, &format!("Point {name} is attached on {target}."));
+        advance(
+            stage,
+            journal,
+            CLONED,
+            &format!("Point {name} is attached on {target}."),
+        );
         return None;
     };
     let fact = format!("Cannot restore point {name}");
-    let fail = |reason, cause: String| Some(stage.fail_or_roll_back(reason, Problem::new(&fact, cause)));
+    let fail =
+        |reason, cause: String| Some(stage.fail_or_roll_back(reason, Problem::new(&fact, cause)));
     if let Some((reason, cause)) = interruption(seen) {
         return fail(reason, cause);
     }
@@ -143,7 +173,11 @@ pub(super) fn clone_point(stage: &Stage, journal: &mut Journal) -> Option<Next> 
         let restore = Restore {
             request: seen.uid().into(),
             point: name.into(),
-            phase: if disks.is_empty() { Phase::Written } else { Phase::Cloning },
+            phase: if disks.is_empty() {
+                Phase::Written
+            } else {
+                Phase::Cloning
+            },
             until: stage.deadline + MARGIN,
             disks,
             clone_error: None,
@@ -170,7 +204,10 @@ pub(super) fn stop_target(stage: &Stage) -> Option<Next> {
 
 /// Whether the request has a point that the disks do not hold yet.
 pub(super) fn is_pending(journal: &Journal) -> bool {
-    matches!(journal.reason_of(POINT_RESTORED), Some(CLONING | CLONED | TAKING_UNDO_POINT | WRITING))
+    matches!(
+        journal.reason_of(POINT_RESTORED),
+        Some(CLONING | CLONED | TAKING_UNDO_POINT | WRITING)
+    )
 }
 
 /// A restore can take hours, so it releases the lock when asked, also after the role change.
@@ -182,7 +219,10 @@ fn interruption(seen: &Observed) -> Option<(&'static str, String)> {
         return Some((reason::ABORTED, "spec.abort is set".into()));
     }
     let urgent = seen.urgent.as_ref().filter(|_| !unplanned::is(seen))?;
-    Some((reason::ABORTED, format!("FailoverRequest {urgent} is unplanned, and goes first")))
+    Some((
+        reason::ABORTED,
+        format!("FailoverRequest {urgent} is unplanned, and goes first"),
+    ))
 }
 
 /// Ends the request. Once the lock is released, the group starts each VM whose disks are not half restored.
@@ -204,7 +244,12 @@ pub(super) fn write_point(stage: &Stage, journal: &mut Journal) -> Option<Next> 
     let has_begun = journal.reason_of(POINT_RESTORED) == Some(WRITING);
     let ended = |journal: &Journal| {
         let (reason, cause) = interruption(seen)?;
-        Some(end(stage, journal, reason, Problem::new("The restore was aborted", cause)))
+        Some(end(
+            stage,
+            journal,
+            reason,
+            Problem::new("The restore was aborted", cause),
+        ))
     };
     if let Some(end) = ended(journal).filter(|_| !has_begun) {
         return Some(end);
@@ -255,11 +300,20 @@ fn take_undo_point(stage: &Stage, journal: &mut Journal) -> Option<Next> {
             return None;
         }
         Seen::Present(State::Failed(failure)) => {
-            let cause = crate::message::without_command(&failure.message).trim_end_matches('.').to_owned();
-            return Some(end(stage, journal, UNDO_POINT_FAILED, Problem::new(fact, cause)));
+            let cause = crate::message::without_command(&failure.message)
+                .trim_end_matches('.')
+                .to_owned();
+            return Some(end(
+                stage,
+                journal,
+                UNDO_POINT_FAILED,
+                Problem::new(fact, cause),
+            ));
         }
         Seen::Unknown(why) => why.clone(),
-        _ => Cause::from("its snapshots are not ready").about(seen.mirror_ref(&seen.target.cluster)),
+        _ => {
+            Cause::from("its snapshots are not ready").about(seen.mirror_ref(&seen.target.cluster))
+        }
     };
     let line = format!("Keeping the present state as point {name}");
     advance(stage, journal, TAKING_UNDO_POINT, &format!("{line}."));
@@ -270,7 +324,12 @@ fn take_undo_point(stage: &Stage, journal: &mut Journal) -> Option<Next> {
 fn write(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Next> {
     let seen = stage.seen;
     let Some(problem) = behind(seen, Phase::Written) else {
-        advance(stage, journal, POINT_RESTORED, &format!("Point {name} is restored."));
+        advance(
+            stage,
+            journal,
+            POINT_RESTORED,
+            &format!("Point {name} is restored."),
+        );
         return None;
     };
     let (mut marks, mut orders, mut done, mut total) = (Vec::new(), Vec::new(), 0_i64, 0_i64);
@@ -285,7 +344,11 @@ fn write(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Next> {
         }
         match seen.source.resource(&resource.vm()) {
             Seen::Present(peer) if !is_half_restored(peer) => {
-                marks.push(annotate(&seen.source, Annotated::resource(peer), mark(peer, Some(name))));
+                marks.push(annotate(
+                    &seen.source,
+                    Annotated::resource(peer),
+                    mark(peer, Some(name)),
+                ));
             }
             Seen::Unknown(why) if !unplanned::is(seen) => {
                 let fault = access::unreadable(&seen.zone, &seen.source.cluster, &why);
@@ -306,7 +369,11 @@ fn write(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Next> {
 }
 
 /// Keeps unused clones for as long as the request may run. When it ends they go at once, or else at their time.
-pub(in crate::failover) fn upkeep(seen: &FailoverContext, journal: &Journal, now: Timestamp) -> Vec<Step> {
+pub(in crate::failover) fn upkeep(
+    seen: &FailoverContext,
+    journal: &Journal,
+    now: Timestamp,
+) -> Vec<Step> {
     let Some(reason) = journal.reason_of(POINT_RESTORED) else {
         return Vec::new();
     };

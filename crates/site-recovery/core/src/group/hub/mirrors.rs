@@ -120,7 +120,10 @@ impl<'a> Hub<'a> {
             (annotations::ROLE_EPOCH, self.stamp()),
             (FAILOVER, self.locked_by.clone()),
             (GROUP_UID, self.seen.group.metadata.uid.clone()),
-            (HUB_COPY, hub_copy::of_group(&self.seen.group, self.seen.points.as_ref())),
+            (
+                HUB_COPY,
+                hub_copy::of_group(&self.seen.group, self.seen.points.as_ref()),
+            ),
         ];
         let notes = notes
             .into_iter()

@@ -21,16 +21,23 @@ fn restoring(change: fn(&mut Contents)) -> World {
     let seen = &mut world.seen;
     seen.request.metadata.annotations = Some([(POINT.into(), "noon".into())].into());
     let status = seen.group.as_mut().unwrap().status.get_or_insert_default();
-    status.recovery_points = vec![Point::new("noon", world.now, PointReason::Scheduled, "west")];
-    let records = World::resources(&mut seen.target).iter().map(|(vm, resource)| {
-        let disk = Disk {
-            volume: resource.spec.volumes[0].clone(),
-            options: Default::default(),
-            snapshot: "root".into(),
-        };
-        let record = json!({"vm": vm, "manifest": {}, "disks": [disk]});
-        (vm.clone(), serde_json::from_value(record).unwrap())
-    });
+    status.recovery_points = vec![Point::new(
+        "noon",
+        world.now,
+        PointReason::Scheduled,
+        "west",
+    )];
+    let records = World::resources(&mut seen.target)
+        .iter()
+        .map(|(vm, resource)| {
+            let disk = Disk {
+                volume: resource.spec.volumes[0].clone(),
+                options: Default::default(),
+                snapshot: "root".into(),
+            };
+            let record = json!({"vm": vm, "manifest": {}, "disks": [disk]});
+            (vm.clone(), serde_json::from_value(record).unwrap())
+        });
     let mut point = Contents {
         config_map: json!({}),
         vms: records.collect(),
@@ -44,7 +51,11 @@ fn restoring(change: fn(&mut Contents)) -> World {
 /// The cluster of each write that marks disks as half restored.
 fn marked(world: &World) -> Vec<&str> {
     let all = world.trace.iter().filter_map(|step| match step {
-        Step::Annotate { cluster, patch, .. } if patch["metadata"]["annotations"][MARK].is_string() => Some(cluster.as_str()),
+        Step::Annotate { cluster, patch, .. }
+            if patch["metadata"]["annotations"][MARK].is_string() =>
+        {
+            Some(cluster.as_str())
+        }
         _ => None,
     });
     all.collect()
@@ -66,7 +77,11 @@ fn the_plan_names_the_loss_and_the_standby_is_marked_first() {
 fn a_point_that_does_not_fit_stops_nothing_and_force_accepts_only_a_partial_one() {
     let partial: fn(&mut Contents) = |point| drop(point.vms.pop_last());
     let without_snapshots: fn(&mut Contents) = |point| point.snapshots.clear();
-    let larger: fn(&mut Contents) = |point| point.vms.get_mut(&vms()[0]).unwrap().disks[0].volume.size_bytes += 1;
+    let larger: fn(&mut Contents) = |point| {
+        point.vms.get_mut(&vms()[0]).unwrap().disks[0]
+            .volume
+            .size_bytes += 1
+    };
     for (change, force) in [(partial, false), (without_snapshots, true), (larger, true)] {
         let mut world = restoring(change);
         world.seen.request.spec.force = force;
@@ -80,7 +95,10 @@ fn a_point_that_does_not_fit_stops_nothing_and_force_accepts_only_a_partial_one(
 
     let mut expired = restoring(|_| {});
     expired.seen.point = Seen::Absent;
-    assert_eq!((expired.run(), expired.touched_production()), (Failed, false));
+    assert_eq!(
+        (expired.run(), expired.touched_production()),
+        (Failed, false)
+    );
     assert_eq!(expired.condition("Complete").0, POINT_NOT_FOUND);
 }
 

@@ -98,8 +98,8 @@ impl World {
             refusals: vec![],
             unrenewed: vec![],
             known_loss: BTreeMap::new(),
-point: Seen::Absent,
-undo_point: Seen::Absent,
+            point: Seen::Absent,
+            undo_point: Seen::Absent,
             trouble: None,
         };
         Self {

@@ -131,7 +131,8 @@ mod tests {
 
     #[test]
     fn an_object_from_before_the_point_or_with_an_owner_or_an_operators_finalizer_stays() {
-        let later: Later = typed(json!({"cluster": "east", "after": "2027-01-01T12:00:00Z", "objects": {}}));
+        let later: Later =
+            typed(json!({"cluster": "east", "after": "2027-01-01T12:00:00Z", "objects": {}}));
         let deletes = |id: &str, metadata: Value| {
             let judged = later.judge(&Id::from(id.to_owned()), Seen::Present(typed(metadata)));
             judged.ok().map(|uid| uid.is_some())
@@ -142,6 +143,9 @@ mod tests {
         assert_eq!(deletes("secrets/shop/a", created(11)), Some(false));
         assert_eq!(deletes("secrets/shop/a", owned.clone()), Some(false));
         assert_eq!(deletes("persistentvolumeclaims/shop/a", owned), Some(true));
-        assert_eq!(deletes("buckets.example.com/shop/a", json!({"finalizers": ["x"]})), None);
+        assert_eq!(
+            deletes("buckets.example.com/shop/a", json!({"finalizers": ["x"]})),
+            None
+        );
     }
 }

@@ -22,22 +22,32 @@ async fn set(lab: &SiteRecoveryLab, schedule: &str, retention: &str) -> kube::Re
 
 async fn reports(lab: &SiteRecoveryLab, reason: &str) {
     let holds = |group: &Value| condition(group, "RecoveryPointsCurrent")["reason"] == reason;
-    user(lab).hub("ProtectionGroup").until("shop", POLL, &holds).await.unwrap();
+    user(lab)
+        .hub("ProtectionGroup")
+        .until("shop", POLL, &holds)
+        .await
+        .unwrap();
 }
 
 /// Waits for a point of both VMs, and returns the name of the oldest.
 async fn point(lab: &SiteRecoveryLab, site: &str, reason: &str) -> String {
     let find = |group: &Value| {
         let mut all = items(&group["status"]["recoveryPoints"]);
-        let found = all.find(|p| p["site"] == site && p["reason"] == reason && p["partial"] != true);
+        let found =
+            all.find(|p| p["site"] == site && p["reason"] == reason && p["partial"] != true);
         found.map(|p| text(&p["name"]).to_owned())
     };
-    let (groups, exists) = (user(lab).hub("ProtectionGroup"), |group: &Value| find(group).is_some());
+    let (groups, exists) = (user(lab).hub("ProtectionGroup"), |group: &Value| {
+        find(group).is_some()
+    });
     find(&groups.until("shop", POLL, &exists).await.unwrap()).unwrap()
 }
 
 async fn snapshots(lab: &SiteRecoveryLab, site: &str, point: &str) -> Vec<Value> {
-    lab.objects(site, "VolumeSnapshot", "shop").list(&record::selector("shop", point)).await.unwrap()
+    lab.objects(site, "VolumeSnapshot", "shop")
+        .list(&record::selector("shop", point))
+        .await
+        .unwrap()
 }
 
 /// A group that is in sync, and its first point.
@@ -56,13 +66,19 @@ async fn a_point_has_every_disk_and_manifest_and_outlives_the_primary() {
     reports(&lab, "ReplicationHeld").await;
     lab.set_site("east", false).await.unwrap();
     point(&lab, "west", "BeforeResync").await;
-    user(&lab).fail_over_unplanned("lost", "shop", "west").await.unwrap();
+    user(&lab)
+        .fail_over_unplanned("lost", "shop", "west")
+        .await
+        .unwrap();
     assert_no_data_loss(&lab, "west", &vms).await;
 
     assert_eq!(point(&lab, "west", "Scheduled").await, first);
     assert_eq!(snapshots(&lab, "west", &first).await.len(), 3);
     let records = lab.objects("west", "ConfigMap", record::NAMESPACE);
-    let records = records.list(&record::selector("shop", &first)).await.unwrap();
+    let records = records
+        .list(&record::selector("shop", &first))
+        .await
+        .unwrap();
     assert_eq!(records.len(), 2);
     for object in &records {
         let vm: VmRecord = record::read(object).unwrap();
@@ -77,34 +93,69 @@ async fn the_site_takes_and_expires_points_without_the_hub() {
     lab.cluster("hub").server.set_down(true);
     pass(120).await;
     assert!(snapshots(&lab, "west", &first).await.is_empty());
-    let mirror = lab.objects("west", "ProtectionGroup", "dr-metro").get("shop").await.unwrap();
-    let newest = items(&mirror["status"]["recoveryPoints"]).next_back().unwrap();
-    assert_eq!(snapshots(&lab, "west", text(&newest["name"])).await.len(), 3);
+    let mirror = lab
+        .objects("west", "ProtectionGroup", "dr-metro")
+        .get("shop")
+        .await
+        .unwrap();
+    let newest = items(&mirror["status"]["recoveryPoints"])
+        .next_back()
+        .unwrap();
+    assert_eq!(
+        snapshots(&lab, "west", text(&newest["name"])).await.len(),
+        3
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_hub_cannot_delete_a_point_early() {
     let (lab, _, first) = with_point("@yearly", "1h").await;
-    let token = account_token(&lab.cluster("west").admin, "site-recovery-access", "site-recovery").await.unwrap();
+    let token = account_token(
+        &lab.cluster("west").admin,
+        "site-recovery-access",
+        "site-recovery",
+    )
+    .await
+    .unwrap();
     let client = lab.wire.own_client("west", &token).await.unwrap();
     let snapshot = snapshots(&lab, "west", &first).await.remove(0);
     for (kind, name) in [
         ("VolumeSnapshot", name_of(&snapshot)),
-        ("VolumeSnapshotContent", text(&snapshot["status"]["boundVolumeSnapshotContentName"])),
+        (
+            "VolumeSnapshotContent",
+            text(&snapshot["status"]["boundVolumeSnapshotContentName"]),
+        ),
         ("Namespace", record::NAMESPACE),
     ] {
-        assert_rule(Objects::new(&client, kind, "shop").delete(name).await, "recovery point");
+        assert_rule(
+            Objects::new(&client, kind, "shop").delete(name).await,
+            "recovery point",
+        );
     }
-    let (records, id) = (Objects::new(&client, "ConfigMap", record::NAMESPACE), record::id("shop", &first));
-    assert_rule(records.patch(&id, json!({"data": {"record": ""}})).await, "recovery point");
-    let pin = record::pin(&records.get(&id).await.unwrap(), "test", Some(lab.clock.now()));
+    let (records, id) = (
+        Objects::new(&client, "ConfigMap", record::NAMESPACE),
+        record::id("shop", &first),
+    );
+    assert_rule(
+        records.patch(&id, json!({"data": {"record": ""}})).await,
+        "recovery point",
+    );
+    let pin = record::pin(
+        &records.get(&id).await.unwrap(),
+        "test",
+        Some(lab.clock.now()),
+    );
     records.patch(&id, pin).await.unwrap();
 
     set(&lab, "@every 30s", "1s").await.unwrap();
     pass(90).await;
     let group = user(&lab).hub("ProtectionGroup").get("shop").await.unwrap();
     assert!(items(&group["status"]["recoveryPoints"]).len() > 1);
-    user(&lab).hub("ProtectionGroup").delete("shop").await.unwrap();
+    user(&lab)
+        .hub("ProtectionGroup")
+        .delete("shop")
+        .await
+        .unwrap();
     pass(30).await;
     assert_eq!(snapshots(&lab, "west", &first).await.len(), 3);
 }
@@ -115,7 +166,10 @@ async fn the_loser_of_a_split_brain_is_kept_as_a_point() {
     lab.drbd.link(false);
     lab.cluster("east").server.set_down(true);
     pass(30).await;
-    user(&lab).fail_over_unplanned("lost", "shop", "west").await.unwrap();
+    user(&lab)
+        .fail_over_unplanned("lost", "shop", "west")
+        .await
+        .unwrap();
     lab.cluster("east").server.set_down(false);
     for vm in &vms {
         user(&lab).vm_runs("west", vm).await.unwrap();
@@ -127,7 +181,11 @@ async fn the_loser_of_a_split_brain_is_kept_as_a_point() {
     }
     for vm in &vms {
         let keep = json!({"metadata": {"annotations": {RESOLVE_SPLIT_BRAIN: "west"}}});
-        user(&lab).hub("ProtectionRequest").patch(&vm.name, keep).await.unwrap();
+        user(&lab)
+            .hub("ProtectionRequest")
+            .patch(&vm.name, keep)
+            .await
+            .unwrap();
     }
     let loser = point(&lab, "east", "BeforeDiscard").await;
     assert_eq!(snapshots(&lab, "east", &loser).await.len(), 3);
@@ -139,8 +197,14 @@ async fn the_loser_of_a_split_brain_is_kept_as_a_point() {
 #[tokio::test(start_paused = true)]
 async fn points_that_are_invalid_refused_or_late_are_reported() {
     let (lab, _) = lab_with_group().await;
-    assert_rule(set(&lab, "often", "1h").await, "spec.recoveryPoints.schedule");
-    assert_rule(set(&lab, "@hourly", "2d").await, "spec.recoveryPoints.retention");
+    assert_rule(
+        set(&lab, "often", "1h").await,
+        "spec.recoveryPoints.schedule",
+    );
+    assert_rule(
+        set(&lab, "@hourly", "2d").await,
+        "spec.recoveryPoints.retention",
+    );
     set(&lab, "@every 1m", "1h").await.unwrap();
     reports(&lab, "PointsNotPermitted").await;
     points::allow(&lab).await.unwrap();

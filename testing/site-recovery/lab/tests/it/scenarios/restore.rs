@@ -45,12 +45,21 @@ impl Shop {
         };
         group_of(&lab, std::slice::from_ref(&vm), claim, tpm).await;
         points::allow(&lab).await.unwrap();
-        let mut shop = Self { lab, vm, point: String::new() };
+        let mut shop = Self {
+            lab,
+            vm,
+            point: String::new(),
+        };
         shop.write("east", GOOD).await;
         let settings = json!({"recoveryPoints": {"schedule": "@every 24h", "retention": "48h"}});
-        shop.patch("ProtectionGroup", "shop", json!({"spec": settings})).await;
+        shop.patch("ProtectionGroup", "shop", json!({"spec": settings}))
+            .await;
         let first = |group: &Value| text(&group["status"]["recoveryPoints"][0]["name"]).to_owned();
-        shop.point = first(&shop.until("ProtectionGroup", "shop", |it| !first(it).is_empty()).await);
+        shop.point = first(
+            &shop
+                .until("ProtectionGroup", "shop", |it| !first(it).is_empty())
+                .await,
+        );
         shop.write("east", DAMAGED).await;
         pass(15).await;
         shop.runs_with("east", DAMAGED).await;
@@ -69,7 +78,8 @@ impl Shop {
     /// Waits until the group lists a point with this field.
     async fn listed(&self, point: &str, field: &str) {
         self.until("ProtectionGroup", "shop", |group| {
-            items(&group["status"]["recoveryPoints"]).any(|it| it["name"] == point && it[field].is_string())
+            items(&group["status"]["recoveryPoints"])
+                .any(|it| it["name"] == point && it[field].is_string())
         })
         .await;
     }
@@ -84,9 +94,16 @@ impl Shop {
         let spec = self.resource(site).await["spec"].take();
         for volume in items(&spec["volumes"]).filter(|it| it["name"] != "persistent-state") {
             let minor = names::minor(volume["port"].as_i64().unwrap() as i32);
-            let device = self.lab.drbd.open(site, text(&spec["nodeName"]), minor, "test").unwrap();
+            let device = self
+                .lab
+                .drbd
+                .open(site, text(&spec["nodeName"]), minor, "test")
+                .unwrap();
             for block in FILE {
-                device.write(block, Bytes::from(vec![byte; BLOCK_BYTES])).await.unwrap();
+                device
+                    .write(block, Bytes::from(vec![byte; BLOCK_BYTES]))
+                    .await
+                    .unwrap();
             }
         }
     }
@@ -94,7 +111,11 @@ impl Shop {
     async fn assert_holds(&self, site: &str, namespace: &str, claim: &str, byte: u8) {
         let disk = user(&self.lab).disk(site, namespace, claim).await.unwrap();
         for block in FILE {
-            assert_eq!(disk.read(block).map(|it| it[0]), Some(byte), "block {block} of {claim} on {site}");
+            assert_eq!(
+                disk.read(block).map(|it| it[0]),
+                Some(byte),
+                "block {block} of {claim} on {site}"
+            );
         }
     }
 
@@ -133,7 +154,11 @@ impl Shop {
             it["status"]["completionTime"].is_string() && it["metadata"]["finalizers"][0].is_null()
         };
         let request = self.until("FailoverRequest", name, has_ended).await;
-        assert_eq!(condition(&request, "Complete")["reason"], reason, "{request:#}");
+        assert_eq!(
+            condition(&request, "Complete")["reason"],
+            reason,
+            "{request:#}"
+        );
         request
     }
 
@@ -178,7 +203,10 @@ async fn a_restore_is_protected_can_be_undone_in_place_and_fails_back() {
     shop.restore("undo", undo).await;
     shop.runs_with("west", DAMAGED).await;
     shop.clones_go().await;
-    user(&shop.lab).fail_over("home", "shop", "east").await.unwrap();
+    user(&shop.lab)
+        .fail_over("home", "shop", "east")
+        .await
+        .unwrap();
     shop.runs_with("east", DAMAGED).await;
 }
 
@@ -187,7 +215,10 @@ async fn a_point_is_tested_with_its_own_manifest_on_the_standby_and_beside_the_p
     let shop = Shop::damaged().await;
     let lab = &shop.lab;
     let edit = json!({"metadata": {"labels": {"edited": "later"}}});
-    lab.objects("east", "VirtualMachine", "shop").patch("db01", edit).await.unwrap();
+    lab.objects("east", "VirtualMachine", "shop")
+        .patch("db01", edit)
+        .await
+        .unwrap();
     pass(10).await;
     for primary in ["east", "west"] {
         if primary == "west" {
@@ -197,12 +228,24 @@ async fn a_point_is_tested_with_its_own_manifest_on_the_standby_and_beside_the_p
         let mut test = manifest(primary, json!({}));
         test["metadata"]["annotations"][POINT] = json!(shop.point);
         shop.create(&test).await;
-        let namespace = in_phase(lab, primary, TestPhase::Running).await.test_namespace.unwrap();
-        let copy = lab.objects("west", "VirtualMachine", &namespace).get("db01").await.unwrap();
-        assert_eq!((name_of(&copy), &copy["metadata"]["labels"]["edited"]), ("db01", &Value::Null));
+        let namespace = in_phase(lab, primary, TestPhase::Running)
+            .await
+            .test_namespace
+            .unwrap();
+        let copy = lab
+            .objects("west", "VirtualMachine", &namespace)
+            .get("db01")
+            .await
+            .unwrap();
+        assert_eq!(
+            (name_of(&copy), &copy["metadata"]["labels"]["edited"]),
+            ("db01", &Value::Null)
+        );
         for disk in 0..2_usize {
-            let source = &copy["spec"]["template"]["spec"]["volumes"][disk]["persistentVolumeClaim"];
-            shop.assert_holds("west", &namespace, text(&source["claimName"]), GOOD).await;
+            let source =
+                &copy["spec"]["template"]["spec"]["volumes"][disk]["persistentVolumeClaim"];
+            shop.assert_holds("west", &namespace, text(&source["claimName"]), GOOD)
+                .await;
         }
         shop.listed(&shop.point, "verifiedAt").await;
         clean_up(lab, primary).await;
@@ -218,19 +261,35 @@ async fn a_restore_that_cannot_clone_its_point_stops_nothing() {
     let (lab, before) = (&shop.lab, instance_uid(&shop.lab, "east", &shop.vm).await);
     let mut elsewhere = shop.request("back", &shop.point);
     elsewhere["spec"]["targetCluster"] = json!("east");
-    for request in [elsewhere, shop.request("back", "unknown"), shop.request("back", "")] {
+    for request in [
+        elsewhere,
+        shop.request("back", "unknown"),
+        shop.request("back", ""),
+    ] {
         let said = refusal(user(lab).apply("hub", &request).await);
         assert!(said.contains("kubectl dr points"), "{said}");
     }
     // The storage loses the snapshots, and their objects stay.
-    for content in lab.objects("west", "VolumeSnapshotContent", "").list("").await.unwrap() {
-        lab.storage.remove("west", text(&content["status"]["snapshotHandle"]));
+    for content in lab
+        .objects("west", "VolumeSnapshotContent", "")
+        .list("")
+        .await
+        .unwrap()
+    {
+        lab.storage
+            .remove("west", text(&content["status"]["snapshotHandle"]));
     }
     let mut request = shop.request("back", &shop.point);
     request["spec"]["timeoutSeconds"] = json!(60);
     shop.create(&request).await;
     let removal = json!({"metadata": {"annotations": {POINT: null}}});
-    super::assert_rule(user(lab).hub("FailoverRequest").patch("back", removal).await, POINT);
+    super::assert_rule(
+        user(lab)
+            .hub("FailoverRequest")
+            .patch("back", removal)
+            .await,
+        POINT,
+    );
     shop.ends("back", "BudgetExceeded").await;
     shop.clones_go().await;
     assert_eq!(instance_uid(lab, "east", &shop.vm).await, before);
@@ -251,7 +310,8 @@ async fn a_point_is_restored_without_the_primary() {
 async fn the_site_finishes_an_aborted_restore_before_the_vm_starts() {
     let shop = Shop::damaged().await;
     shop.half_restore().await;
-    shop.patch("FailoverRequest", "back", json!({"spec": {"abort": true}})).await;
+    shop.patch("FailoverRequest", "back", json!({"spec": {"abort": true}}))
+        .await;
     shop.ends("back", "Aborted").await;
     shop.runs_with("west", GOOD).await;
     shop.clones_go().await;
@@ -262,7 +322,10 @@ async fn no_vm_starts_on_the_replica_of_half_restored_disks() {
     let shop = Shop::damaged().await;
     shop.half_restore().await;
     shop.lab.set_site("west", false).await.unwrap();
-    for (name, force, reason) in [("plain", false, "HalfRestored"), ("forced", true, "BudgetExceeded")] {
+    for (name, force, reason) in [
+        ("plain", false, "HalfRestored"),
+        ("forced", true, "BudgetExceeded"),
+    ] {
         let mut request = user(&shop.lab).failover_manifest(name, "shop", "east");
         request["spec"]["failoverType"] = json!("unplanned");
         request["spec"]["force"] = json!(force);
@@ -277,7 +340,11 @@ async fn no_vm_starts_on_the_replica_of_half_restored_disks() {
 #[tokio::test(start_paused = true)]
 async fn a_restore_survives_crashes_of_the_manager_and_of_the_site() {
     let shop = Shop::damaged().await;
-    let writes = if super::engine().is_virtual() { 1..=24 } else { 8..=8 };
+    let writes = if super::engine().is_virtual() {
+        1..=24
+    } else {
+        8..=8
+    };
     for write in writes {
         for (image, cluster, moment) in [
             (images::TSR_MANAGER, "hub", CrashPoint::AfterApplied),
@@ -285,7 +352,10 @@ async fn a_restore_survives_crashes_of_the_manager_and_of_the_site() {
             // The blocks are written, and the offset is not.
             (images::DRBD_NODE_AGENT, "west", CrashPoint::BeforeSent),
         ] {
-            let doomed = shop.lab.processes.kill_at_write(image, Some(cluster), write, moment);
+            let doomed = shop
+                .lab
+                .processes
+                .kill_at_write(image, Some(cluster), write, moment);
             assert!(!doomed.is_empty(), "{image} does not run");
         }
         shop.restore(&format!("write-{write}"), &shop.point).await;

@@ -16,8 +16,14 @@ fn on() -> Value {
 /// Waits until the last data sync is a point, and returns that.
 async fn newest(user: &User) -> Result<Value> {
     let sync = user.status("DataSync", "dr-ds-shop").await?;
-    let last = |status: &Value| items(&status["recoveryPoints"]).next_back().cloned().unwrap_or_default();
-    let is_listed = |status: &Value| last(status)["dataBackup"] == sync["lastSuccess"]["backupName"];
+    let last = |status: &Value| {
+        items(&status["recoveryPoints"])
+            .next_back()
+            .cloned()
+            .unwrap_or_default()
+    };
+    let is_listed =
+        |status: &Value| last(status)["dataBackup"] == sync["lastSuccess"]["backupName"];
     Ok(last(&user.until(INSTANCE, "shop", is_listed).await?))
 }
 
@@ -36,19 +42,24 @@ async fn protect(user: &User, app: &App, spec: Value) -> Result<Value> {
 /// Adds a file, a Secret and a workload with a PVC on east, and syncs them.
 async fn damage(user: &User) -> Result<()> {
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "later"}});
-    user.deploy("east", &App::new("shop").deployment("later").with(secret)).await?;
+    user.deploy("east", &App::new("shop").deployment("later").with(secret))
+        .await?;
     for claim in ["web", "later"] {
-        user.volume("east", "shop", claim)?.write("later", "x", user.clock.now());
+        user.volume("east", "shop", claim)?
+            .write("later", "x", user.clock.now());
     }
     take(user).await.map(drop)
 }
 
 async fn has_later_objects(user: &User, cluster: &str, expected: bool) -> Result<()> {
     for kind in ["Secret", "Deployment", "PersistentVolumeClaim"] {
-        until(&format!("{kind} later on {cluster}: {expected}"), async || {
-            let found = user.objects(cluster, kind, "shop").get("later").await?;
-            Ok(found.is_object() == expected)
-        })
+        until(
+            &format!("{kind} later on {cluster}: {expected}"),
+            async || {
+                let found = user.objects(cluster, kind, "shop").get("later").await?;
+                Ok(found.is_object() == expected)
+            },
+        )
         .await?;
     }
     Ok(())
@@ -64,17 +75,21 @@ fn drill_of(point: &Value) -> Value {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restore_survives_crashes_removes_what_is_later_and_can_be_undone_in_virtual_time() -> Result<()> {
+async fn a_restore_survives_crashes_removes_what_is_later_and_can_be_undone_in_virtual_time()
+-> Result<()> {
     assert!(engine().is_virtual(), "use --skip in_virtual_time");
     let user = lab().await?;
     let point = protect(&user, &App::shop(), on()).await?;
     let good = user.files("east", "shop");
     damage(&user).await?;
-    user.volume("east", "shop", "web")?.write("unsynced", "x", user.clock.now());
+    user.volume("east", "shop", "web")?
+        .write("unsynced", "x", user.clock.now());
     let present = user.files("east", "shop");
 
     user.testudo.kill_at_each_write(true);
-    let done = user.operate("shop", "restore", json!({"point": point["name"]})).await?;
+    let done = user
+        .operate("shop", "restore", json!({"point": point["name"]}))
+        .await?;
     assert!(user.testudo.kill_at_each_write(false) > 30);
     assert_eq!(done["recoveryPoint"], point["time"]);
     let status = protected_on(&user, "west").await?;
@@ -87,7 +102,8 @@ async fn a_restore_survives_crashes_removes_what_is_later_and_can_be_undone_in_v
 
     // This point returns to the cluster on which it was taken.
     let undo = items(&status["recoveryPoints"]).find(|it| it["reason"] == "BeforeRestore");
-    user.operate("shop", "restore", json!({"point": undo.unwrap()["name"]})).await?;
+    user.operate("shop", "restore", json!({"point": undo.unwrap()["name"]}))
+        .await?;
     protected_on(&user, "east").await?;
     has_later_objects(&user, "east", true).await?;
     assert_eq!(user.files("east", "shop"), present);
@@ -95,7 +111,8 @@ async fn a_restore_survives_crashes_removes_what_is_later_and_can_be_undone_in_v
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_point_from_snapshots_is_restored_without_its_cluster_and_a_failback_returns_it() -> Result<()> {
+async fn a_point_from_snapshots_is_restored_without_its_cluster_and_a_failback_returns_it()
+-> Result<()> {
     let user = lab().await?;
     for cluster in ["east", "west"] {
         snapshots::start(&user.cluster(cluster).sim).await?;
@@ -105,12 +122,21 @@ async fn a_point_from_snapshots_is_restored_without_its_cluster_and_a_failback_r
     let good = user.files("east", "shop");
     damage(&user).await?;
     user.fault("east down").await?;
-    user.operate("shop", "restore", json!({"point": point["name"], "force": true})).await?;
+    user.operate(
+        "shop",
+        "restore",
+        json!({"point": point["name"], "force": true}),
+    )
+    .await?;
     assert_eq!(user.files("west", "shop")["web"], good["web"]);
 
     user.fault("east up").await?;
-    user.in_state("DisasterConfig", "east-west", "Ready").await?;
-    assert_eq!(user.status(INSTANCE, "shop").await?["standbyLock"], "FormerPrimary");
+    user.in_state("DisasterConfig", "east-west", "Ready")
+        .await?;
+    assert_eq!(
+        user.status(INSTANCE, "shop").await?["standbyLock"],
+        "FormerPrimary"
+    );
     user.operate("shop", "reprotect", json!({})).await?;
     user.operate("shop", "failover", json!({})).await?;
     has_later_objects(&user, "east", false).await?;
@@ -119,21 +145,30 @@ async fn a_point_from_snapshots_is_restored_without_its_cluster_and_a_failback_r
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_point_that_cannot_be_restored_costs_no_downtime_and_the_standby_catches_up() -> Result<()> {
+async fn a_point_that_cannot_be_restored_costs_no_downtime_and_the_standby_catches_up() -> Result<()>
+{
     let user = lab().await?;
     let point = protect(&user, &App::shop(), on()).await?;
     damage(&user).await?;
     let named = json!({"point": point["name"]});
     assert!(user.begin("shop", "restore", json!({})).await.is_err());
     assert!(user.begin("shop", "failover", named.clone()).await.is_err());
-    let unknown = user.begin("shop", "restore", json!({"point": "unknown"})).await?;
+    let unknown = user
+        .begin("shop", "restore", json!({"point": "unknown"}))
+        .await?;
     assert_eq!(user.ended(&unknown).await?["reason"], "BackupUnavailable");
 
-    let request = json!({"metadata": {"name": "by-hand"}, "spec": {"backupName": point["dataBackup"]}});
-    user.objects("east", "DeleteBackupRequest", "velero").create(request).await?;
+    let request =
+        json!({"metadata": {"name": "by-hand"}, "spec": {"backupName": point["dataBackup"]}});
+    user.objects("east", "DeleteBackupRequest", "velero")
+        .create(request)
+        .await?;
     let backups = user.objects("east", "Backup", "velero");
-    user.until_object(backups, text(&point["dataBackup"]), &Value::is_null).await?;
-    let failed = user.ended(&user.begin("shop", "restore", named).await?).await?;
+    user.until_object(backups, text(&point["dataBackup"]), &Value::is_null)
+        .await?;
+    let failed = user
+        .ended(&user.begin("shop", "restore", named).await?)
+        .await?;
     assert_eq!(failed["autoCancelTriggerStep"], "RestoreData", "{failed}");
     assert_eq!(user.places("shop"), ["east"]);
     protected_on(&user, "east").await?;
@@ -152,30 +187,52 @@ async fn a_drill_isolates_its_point_keeps_it_from_expiring_and_marks_it() -> Res
     damage(&user).await?;
     let verdict = |it: &str| json!({"name": "try", "annotations": {"farshore.io/verdict": it}});
     let drills = user.hub("DisasterDrill");
-    drills.create(json!({"metadata": verdict("Pending"), "spec": drill_of(&point)})).await?;
+    drills
+        .create(json!({"metadata": verdict("Pending"), "spec": drill_of(&point)}))
+        .await?;
     user.in_state("DisasterDrill", "try", "Completed").await?;
     assert_eq!(user.files("west", "copy"), good);
-    let policies = user.objects("west", "NetworkPolicy", "copy").list("").await?;
+    let policies = user
+        .objects("west", "NetworkPolicy", "copy")
+        .list("")
+        .await?;
     assert_eq!(Vec::from_iter(policies.iter().map(name_of)), ["isolated"]);
     let namespace = user.objects("west", "Namespace", "").get("copy").await?;
-    assert_eq!(label(&namespace, "pod-security.kubernetes.io/enforce"), "baseline");
+    assert_eq!(
+        label(&namespace, "pod-security.kubernetes.io/enforce"),
+        "baseline"
+    );
 
     for _ in 0..12 {
         take(&user).await?;
     }
     let status = user.status(INSTANCE, "shop").await?;
     assert!(items(&status["recoveryPoints"]).len() < 15);
-    assert!(items(&status["recoveryPoints"]).any(|it| *it == point), "{status}");
+    assert!(
+        items(&status["recoveryPoints"]).any(|it| *it == point),
+        "{status}"
+    );
     for part in ["dataBackup", "resourceBackup"] {
-        let backup = user.objects("east", "Backup", "velero").get(text(&point[part])).await?;
-        assert!(text(&backup["spec"]["ttl"]).starts_with("87600h"), "{backup}");
+        let backup = user
+            .objects("east", "Backup", "velero")
+            .get(text(&point[part]))
+            .await?;
+        assert!(
+            text(&backup["spec"]["ttl"]).starts_with("87600h"),
+            "{backup}"
+        );
     }
 
-    drills.patch("try", json!({"metadata": verdict("Passed")})).await?;
+    drills
+        .patch("try", json!({"metadata": verdict("Passed")}))
+        .await?;
     let is_marked = |it: &Value| it["name"] == point["name"] && it["verifiedAt"].is_string();
     // What `recover` rebuilds a hub from.
     until("the mark in west's copy of the hub", async || {
-        let map = user.objects("west", "ConfigMap", "velero").get("testudo-hub-instance-shop").await?;
+        let map = user
+            .objects("west", "ConfigMap", "velero")
+            .get("testudo-hub-instance-shop")
+            .await?;
         let copy: Value = serde_json::from_str(text(&map["data"]["copy"]))?;
         Ok(items(&copy["instance"]["status"]["recoveryPoints"]).any(is_marked))
     })
@@ -192,14 +249,19 @@ async fn only_backups_after_the_opt_in_are_points_and_a_pause_is_reported() -> R
     // As a CRD without spec.point stores it.
     let metadata = json!({"name": "try", "annotations": {"testudo.softcdata.com/point": "p"}});
     let spec = json!({"instanceName": "shop", "namespaceMapping": {"shop": "copy"}});
-    user.hub("DisasterDrill").create(json!({"metadata": metadata, "spec": spec})).await?;
+    user.hub("DisasterDrill")
+        .create(json!({"metadata": metadata, "spec": spec}))
+        .await?;
     user.in_state("DisasterDrill", "try", "Failed").await?;
 
     pass(2).await;
     user.change(INSTANCE, "shop", on()).await?;
     reports("NoPointYet").await?;
     take(&user).await?;
-    assert_eq!(items(&reports("PointTaken").await?["status"]["recoveryPoints"]).len(), 1);
+    assert_eq!(
+        items(&reports("PointTaken").await?["status"]["recoveryPoints"]).len(),
+        1
+    );
     user.operate("shop", "pause", json!({})).await?;
     reports("PointLate").await.map(drop)
 }
