@@ -14,7 +14,7 @@ mount --make-rshared /
 mkdir -p /run/lock /var/lib/cni
 # A power cut can leave empty files in this cache, and containerd then never removes their pods.
 mount -t tmpfs tmpfs /var/lib/cni
-modprobe -a virtio_net virtio_scsi sd_mod dm_mod dm_multipath dm_service_time loop overlay br_netfilter veth nf_conntrack
+modprobe -a virtio_net virtio_scsi sd_mod dm_mod dm_thin_pool dm_multipath dm_service_time loop overlay br_netfilter veth nf_conntrack
 
 hostname "$HOST"
 ip link set lo up
@@ -28,7 +28,7 @@ echo 1 >/proc/sys/net/ipv4/ip_forward
 udevadm trigger --action add --subsystem-match block --settle
 [ ! -e /dev/sda ] || multipath -a /dev/sda
 multipathd
-vgchange --activate y bed 2>/dev/null || vgcreate bed /dev/vda
+vgchange --activate y bed || vgs bed || vgcreate bed /dev/vda
 
 cat >/etc/cni/net.d/10-bed.conflist <<EOF
 {"cniVersion": "1.0.0", "name": "bed", "plugins": [{"type": "bridge", "bridge": "cni0", "isDefaultGateway": true,

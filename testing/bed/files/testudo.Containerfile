@@ -22,3 +22,8 @@ FROM busybox AS velero-plugin
 COPY velero-plugin-for-aws /plugins/
 USER 65532:65532
 ENTRYPOINT ["cp", "/plugins/velero-plugin-for-aws", "/target/velero-plugin-for-aws"]
+
+FROM busybox AS cloudnative-pg
+COPY cloudnative-pg /operator/manager_amd64
+RUN ln -s operator/manager_amd64 /manager
+USER 65532:65532

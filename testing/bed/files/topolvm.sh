@@ -1,11 +1,14 @@
 #!/bin/sh
 # Starts the node's part of TopoLVM, on a thin pool of each disk. As pods, the same programs would only be slower.
 set -e
-modprobe dm_thin_pool
-vgcreate wide /dev/vdc
+groups=bed
+if [ -e /dev/vdc ]; then
+    vgs wide || vgcreate wide /dev/vdc
+    groups='bed wide'
+fi
 echo 'device-classes:' >/run/lvmd.yaml
-for group in bed wide; do
-    lvcreate --thin --size 4G $group/pool
+for group in $groups; do
+    lvs $group/pool || lvcreate --thin --size 4G $group/pool
     echo "- {name: $group, volume-group: $group, type: thin, thin-pool: {name: pool, overprovision-ratio: 5}}" >>/run/lvmd.yaml
 done
 socket=/run/topolvm.sock

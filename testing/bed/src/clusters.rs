@@ -37,11 +37,11 @@ pub async fn create() -> anyhow::Result<()> {
             if engine == Engine::SiteRecovery {
                 kubevirt::install(cluster).await?;
             }
+            if topolvm::is_used() {
+                topolvm::install(cluster).await?;
+            }
         }
         start_the_rest(cluster).await?;
-        if cluster != Cluster::Hub && layout::STORAGE.is_set() {
-            topolvm::start(cluster).await?;
-        }
         if cluster != Cluster::Hub && layout::LIBVIRT.is_set() {
             nodes::run(cluster.first_node(), "/etc/bed/virt-handler.sh").await?;
         }
@@ -146,6 +146,9 @@ async fn start_the_rest(cluster: Cluster) -> anyhow::Result<()> {
     let api = Api::new(cluster, "admin").await?;
     for node in cluster.nodes() {
         wait_for_node(&api, node).await?;
+    }
+    if cluster != Cluster::Hub && topolvm::is_used() {
+        topolvm::start(cluster).await?;
     }
     Ok(())
 }

@@ -35,6 +35,11 @@ pub fn start(cluster: Cluster, name: &str, command: &str) -> anyhow::Result<()> 
     )?)
 }
 
+/// Whether a program was started, and not killed since.
+pub fn is_started(cluster: Cluster, name: &str) -> bool {
+    cluster.folder().join(format!("{name}.pid")).exists()
+}
+
 /// Kills the processes whose names match a shell pattern, without warning, and waits until they are gone.
 pub async fn kill(cluster: Cluster, pattern: &str) -> anyhow::Result<()> {
     let script = format!(

@@ -10,7 +10,7 @@ use crate::layout::{self, Engine};
 use crate::packages::{self, Packages};
 use crate::peers::{self, Peers, VELERO};
 use crate::shell::{progress, quote, run};
-use crate::{previous, release};
+use crate::{previous, release, topolvm};
 
 /// The registry that `docs/install/` uses as its example. Nodes have the images already and never contact it.
 pub const REGISTRY: &str = "registry.example:5000/dr";
@@ -68,9 +68,9 @@ async fn site_recovery_images() -> anyhow::Result<String> {
     let busybox = busybox_image(REGISTRY).await?;
     let previous = previous::images();
     let launcher = if layout::STORAGE.is_set() {
-        let [qemu, peers] = [packages::qemu().await?, peers::storage()?].map(|path| quote(&path));
+        let qemu = quote(&packages::qemu().await?);
         format!(
-            "cp {qemu} own && cp {peers}/{{hypertopolvm,csi-node-driver-registrar}} node/usr/bin
+            "cp {qemu} own
             own Containerfile launcher {LAUNCHER} --build-arg LAUNCHER_BASE=qemu"
         )
     } else if layout::LIBVIRT.is_set() {
@@ -104,13 +104,22 @@ async fn testudo_images() -> anyhow::Result<String> {
         peers::velero()?,
     ]
     .map(|path| quote(&path));
+    let cloudnativepg = if layout::APPLICATIONS.is_set() && peers::cloudnativepg().is_ok() {
+        format!(
+            "cp {peers}/cloudnative-pg own
+            own testudo.Containerfile cloudnative-pg $(awk '/ image: ghcr/ {{ print $2 }}' {peers}/cloudnative-pg.yaml)"
+        )
+    } else {
+        String::new()
+    };
     Ok(format!(
         "ln -s {minio}/minio {peers}/velero ../bin
         cp {postgresql} {busybox} {peers}/{{{}}} own
         own testudo.Containerfile busybox docker.io/library/busybox:1.36
         own testudo.Containerfile postgresql docker.io/library/postgres:15-bookworm
         own testudo.Containerfile velero {REGISTRY}/velero:v1.18.1
-        own testudo.Containerfile velero-plugin {REGISTRY}/velero-plugin-for-aws:v1.13.2",
+        own testudo.Containerfile velero-plugin {REGISTRY}/velero-plugin-for-aws:v1.13.2
+        {cloudnativepg}",
         VELERO.join(",")
     ))
 }
@@ -185,6 +194,11 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
         cp root/boot/vmlinuz-* ../vmlinuz"
     );
     run(&work, &system).await?;
+    if topolvm::is_used() {
+        let folder = quote(&peers::topolvm()?);
+        let copy = format!("cp {folder}/{{hypertopolvm,csi-node-driver-registrar}} root/usr/bin");
+        run(&work, &copy).await?;
+    }
     let kernel = run(&work, "ls root/lib/modules").await?;
     if let Some(drbd) = &peers.drbd
         && engine == Engine::SiteRecovery

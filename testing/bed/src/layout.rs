@@ -56,6 +56,8 @@ pub const SINGLE_NODES: Setting = Setting("single-nodes");
 pub const STORAGE: Setting = Setting("storage");
 /// The sites have KubeVirt's own virt-handler and virt-launcher.
 pub const LIBVIRT: Setting = Setting("libvirt");
+/// Testudo's sites have TopoLVM, and the image of CloudNativePG if the peers have it.
+pub const APPLICATIONS: Setting = Setting("applications");
 
 impl Setting {
     pub fn set(&self) -> std::io::Result<()> {

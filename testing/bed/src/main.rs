@@ -73,6 +73,9 @@ enum Command {
         /// Run Site Recovery's story of drains and a retired node in place of the main one
         #[arg(long, group = "story")]
         maintenance: bool,
+        /// Run Testudo's story with TopoLVM's snapshots, Helm and CloudNativePG in place of the main one
+        #[arg(long, group = "story")]
+        applications: bool,
         /// Measure Ramen beside the original operator in place of the story
         #[arg(long, group = "story")]
         benchmark: bool,
@@ -161,6 +164,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
             storage,
             libvirt,
             maintenance,
+            applications,
             benchmark,
             keep,
             from,
@@ -172,6 +176,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
                 (storage, Variant::Storage),
                 (libvirt, Variant::Libvirt),
                 (maintenance, Variant::Maintenance),
+                (applications, Variant::Applications),
                 (benchmark, Variant::Benchmark),
             ]
             .into_iter()
@@ -214,11 +219,18 @@ async fn test(
     keep: bool,
     from: Option<String>,
 ) -> anyhow::Result<()> {
-    let skipped = stories::skip(&mut steps, Peers::from_environment()?.drbd.is_some());
+    let mut skipped = String::new();
+    if Peers::from_environment()?.drbd.is_none() {
+        skipped += &stories::skip(&mut steps, "strict", "DRBD 9");
+    }
+    if peers::cloudnativepg().is_err() {
+        skipped += &stories::skip(&mut steps, "cnpg-", "CloudNativePG");
+    }
     if from.is_none() {
         let setting = match variant {
             Variant::Storage => peers::storage().map(|_| Some(layout::STORAGE))?,
             Variant::Libvirt => peers::libvirt().map(|_| Some(layout::LIBVIRT))?,
+            Variant::Applications => peers::topolvm().map(|_| Some(layout::APPLICATIONS))?,
             _ => None,
         };
         claim(build.engine).await?;
@@ -233,6 +245,10 @@ async fn test(
         ensure!(
             build.engine == Engine::current(),
             "--from: the running bed is for another engine"
+        );
+        ensure!(
+            (variant == Variant::Applications) == layout::APPLICATIONS.is_set(),
+            "--from: the running bed is for another story"
         );
     }
     let result = interruptible(async {

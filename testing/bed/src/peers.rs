@@ -9,15 +9,13 @@ use crate::shell::run;
 
 const KUBEVIRT: [&str; 2] = ["virt-api", "virt-controller"];
 pub const VELERO: [&str; 3] = ["velero", "velero-restore-helper", "velero-plugin-for-aws"];
-const STORAGE: [&str; 8] = [
+const TOPOLVM: [&str; 6] = [
     "hypertopolvm",
     "csi-provisioner",
     "csi-resizer",
     "csi-snapshotter",
     "snapshot-controller",
     "csi-node-driver-registrar",
-    "virt-controller",
-    "drbd/drbd.ko",
 ];
 pub const RAMEN: [&str; 8] = [
     "registration",
@@ -91,8 +89,13 @@ impl Peers {
         }
         let version = "./velero version --client-only | awk '/Version:/ { print $2 }'";
         let version = run(&velero()?, version).await?;
+        let more = match (layout::APPLICATIONS.is_set(), cloudnativepg().is_ok()) {
+            (true, true) => "; TopoLVM; CloudNativePG",
+            (true, false) => "; TopoLVM",
+            (false, _) => "",
+        };
         Ok(format!(
-            "real Velero {version}, its node agent and its AWS plugin; MinIO; PostgreSQL"
+            "real Velero {version}, its node agent and its AWS plugin; MinIO; PostgreSQL{more}"
         ))
     }
 
@@ -130,8 +133,20 @@ pub fn ramen() -> anyhow::Result<PathBuf> {
 }
 
 /// The folder with TopoLVM and the CSI sidecars.
+pub fn topolvm() -> anyhow::Result<PathBuf> {
+    Peers::from_environment()?.upstream_crds()?;
+    required("this story", &TOPOLVM)
+}
+
+/// The folder with TopoLVM, KubeVirt's controllers and DRBD 9.
 pub fn storage() -> anyhow::Result<PathBuf> {
-    required("the storage story", &STORAGE)
+    topolvm()?;
+    required("the storage story", &["virt-controller", "drbd/drbd.ko"])
+}
+
+/// The folder with CloudNativePG's program and the manifest of its release.
+pub fn cloudnativepg() -> anyhow::Result<PathBuf> {
+    required("this story", &["cloudnative-pg", "cloudnative-pg.yaml"])
 }
 
 /// The folder with the programs that KubeVirt runs on a node.

@@ -5,12 +5,18 @@ use std::fs;
 use anyhow::ensure;
 
 use crate::api::{Api, items};
-use crate::layout::Cluster;
+use crate::layout::{self, Cluster};
 use crate::peers::{self, Peers};
 use crate::shell::{quote, until, user};
 use crate::{crds, daemons, nodes};
 
-pub async fn start(site: Cluster) -> anyhow::Result<()> {
+/// Whether the sites of this bed have it.
+pub fn is_used() -> bool {
+    layout::STORAGE.is_set() || layout::APPLICATIONS.is_set()
+}
+
+/// Creates its CRDs and classes.
+pub async fn install(site: Cluster) -> anyhow::Result<()> {
     let api = Api::new(site, "admin").await?;
     let create = format!(
         "kubectl --context {} create --validate=false -f",
@@ -20,8 +26,13 @@ pub async fn start(site: Cluster) -> anyhow::Result<()> {
     user(&format!("{create} {upstream}/external-snapshotter")).await?;
     crds::complete(&api, &[("topolvm.io", "v1", "*LogicalVolume+")]).await?;
     user(&format!("{create} testing/bed/files/topolvm.yaml")).await?;
+    Ok(())
+}
 
-    let peers = quote(&peers::storage()?);
+/// Starts its programs, also after a power cut.
+pub async fn start(site: Cluster) -> anyhow::Result<()> {
+    let api = Api::new(site, "admin").await?;
+    let peers = quote(&peers::topolvm()?);
     let sidecar = "--kubeconfig admin.kubeconfig --csi-address \"$PWD/csi.sock\" --timeout 3m";
     let controller =
         "topolvm-controller --csi-socket csi.sock --enable-webhooks=false --leader-election=false

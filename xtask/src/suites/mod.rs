@@ -119,6 +119,7 @@ mod tests {
         assert_eq!(selected(Suite::Soak, "seeds"), seeds);
         assert_eq!(selected(Suite::Verify, "bed/slow"), ["bed/slow"]);
         assert_eq!(selected(Suite::Verify, "bed").len(), 7);
+        assert_eq!(selected(Suite::Verify, "bed-testudo").len(), 2);
     }
 
     #[test]

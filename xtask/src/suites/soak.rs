@@ -145,11 +145,17 @@ pub(super) const PARTS: &[Part] = &[
         bed(shell, "site-recovery --upgrade")
     }),
     Part::new(
-        "bed-testudo",
+        "bed-testudo/story",
         "Testudo's story on the test bed, with real Velero",
         |shell| bed(shell, "testudo"),
     )
     .peer(VELERO),
+    Part::new(
+        "bed-testudo/applications",
+        "syncs from TopoLVM's snapshots, a Helm release and CloudNativePG",
+        |shell| bed(shell, "testudo --applications"),
+    )
+    .peer("FARSHORE_PEERS/hypertopolvm"),
     Part::new(
         "bed-ramen",
         "Ramen's story on the test bed, with its real peers and the original",

@@ -7,7 +7,8 @@ pub mod testudo;
 use anyhow::{Context, anyhow, bail};
 use clap::ValueEnum;
 
-use crate::layout::Engine;
+use self::testudo::applications;
+use crate::layout::{self, Engine};
 use crate::shell::progress;
 
 /// Which of an engine's stories.
@@ -20,6 +21,7 @@ pub enum Variant {
     Storage,
     Libvirt,
     Maintenance,
+    Applications,
     Benchmark,
 }
 
@@ -40,6 +42,8 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
         ) => {
             bail!("only Site Recovery has that story")
         }
+        (Engine::Testudo, Variant::Applications) => names(applications::Step::value_variants()),
+        (_, Variant::Applications) => bail!("--applications: only Testudo has that story"),
         (Engine::SiteRecovery, _) => names(site_recovery::steps(variant)),
         (Engine::Ramen, _) => names(ramen::steps(variant == Variant::Benchmark)),
         (Engine::Testudo, _) => names(testudo::Step::value_variants()),
@@ -50,15 +54,16 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
     Ok(names.split_off(first))
 }
 
-/// Removes the step that needs DRBD 9 if that is missing, and returns what the last line says about it.
-pub fn skip(steps: &mut Vec<String>, has_drbd_9: bool) -> &'static str {
-    let all = steps.len();
-    steps.retain(|step| has_drbd_9 || step != "strict");
-    if steps.len() < all {
-        ". SKIPPED 1: strict, which needs DRBD 9 in FARSHORE_PEERS"
-    } else {
-        ""
+/// Removes the steps with this prefix, whose peer is missing, and returns what the last line says about them.
+pub fn skip(steps: &mut Vec<String>, prefix: &str, peer: &str) -> String {
+    let (skipped, kept): (Vec<_>, Vec<_>) =
+        steps.drain(..).partition(|step| step.starts_with(prefix));
+    *steps = kept;
+    if skipped.is_empty() {
+        return String::new();
     }
+    let (count, names) = (skipped.len(), skipped.join(", "));
+    format!(". SKIPPED {count}: {names}, because FARSHORE_PEERS lacks {peer}")
 }
 
 fn names(steps: &[impl ValueEnum]) -> Vec<String> {
@@ -71,6 +76,9 @@ pub async fn run(steps: &[String]) -> anyhow::Result<()> {
         progress(&format!("Step {name}"));
         let taken = match Engine::current() {
             Engine::SiteRecovery => site_recovery::take(step(name)?).await,
+            Engine::Testudo if layout::APPLICATIONS.is_set() => {
+                applications::take(step(name)?).await
+            }
             Engine::Testudo => testudo::take(step(name)?).await,
             Engine::Ramen => ramen::take(step(name)?).await,
         };
@@ -90,8 +98,8 @@ mod tests {
     #[test]
     fn a_skipped_step_is_named_and_not_counted() {
         let mut rest = steps(Engine::SiteRecovery, Variant::Main, Some("strict")).unwrap();
-        assert_eq!((skip(&mut rest, true), rest.len()), ("", 4));
-        assert!(skip(&mut rest, false).contains("SKIPPED 1: strict"));
+        assert_eq!(skip(&mut rest, "cnpg-", "CloudNativePG"), "");
+        assert!(skip(&mut rest, "strict", "DRBD 9").contains("SKIPPED 1: strict"));
         assert_eq!(rest.len(), 3);
     }
 

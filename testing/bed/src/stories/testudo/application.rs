@@ -15,8 +15,16 @@ use crate::shell::{progress, until, user};
 
 pub const SHOP: &str = "shop";
 
+/// What PostgreSQL has found in its volume.
+#[derive(Clone, Copy)]
+pub enum Start {
+    BaseBackup,
+    CleanShutdown,
+    Crash,
+}
+
 pub struct Application {
-    site: Cluster,
+    pub site: Cluster,
     namespace: String,
     /// The connection string, with the password that this site's Secret has.
     pub database: String,
@@ -38,6 +46,17 @@ impl Application {
         })
     }
 
+    /// Waits until the database answers.
+    pub async fn answering(site: Cluster, namespace: &str) -> anyhow::Result<Self> {
+        let api = Api::new(site, "admin").await?;
+        until(&format!("the database on {}", site.name()), async || {
+            let application = Self::find(&api, site, namespace).await?;
+            application.query("SELECT 1").await?;
+            Ok(application)
+        })
+        .await
+    }
+
     /// Waits until the database and the web server answer.
     pub async fn serving(site: Cluster, namespace: &str) -> anyhow::Result<Self> {
         let api = Api::new(site, "admin").await?;
@@ -49,16 +68,15 @@ impl Application {
                 ),
                 "db-0 is not ready"
             );
-            let application = Self::find(&api, site, namespace).await?;
-            application.query("SELECT 1").await?;
             let mut web = TcpStream::connect((address(&api, namespace, "web").await?, 80)).await?;
             web.write_all(b"GET / HTTP/1.0\r\n\r\n").await?;
             let mut page = String::new();
             web.read_to_string(&mut page).await?;
             ensure!(page.ends_with("Welcome to the shop"), "web answers {page}");
-            Ok(application)
+            Ok(())
         })
-        .await
+        .await?;
+        Self::answering(site, namespace).await
     }
 
     async fn query(&self, sql: &str) -> anyhow::Result<String> {
@@ -70,17 +88,20 @@ impl Application {
     }
 
     pub async fn create_tables(&self) -> anyhow::Result<()> {
-        let sql = "CREATE EXTENSION amcheck;
-            CREATE TABLE stock (item int PRIMARY KEY, sold int NOT NULL);
-            CREATE INDEX ON stock (sold);
-            INSERT INTO stock SELECT generate_series(0, 9999), 0;
-            CREATE TABLE orders (id bigint PRIMARY KEY, item int NOT NULL, code text NOT NULL UNIQUE)";
+        let sql = "CREATE EXTENSION IF NOT EXISTS amcheck;
+            CREATE TABLE IF NOT EXISTS stock (item int PRIMARY KEY, sold int NOT NULL);
+            CREATE INDEX IF NOT EXISTS by_sales ON stock (sold);
+            INSERT INTO stock SELECT generate_series(0, 9999), 0 ON CONFLICT DO NOTHING;
+            CREATE TABLE IF NOT EXISTS orders (id bigint PRIMARY KEY, item int NOT NULL, code text NOT NULL UNIQUE)";
         self.query(sql).await?;
         // The templates have two thirds of the files, which emulated nodes take minutes to restore.
         self.query("UPDATE pg_database SET datistemplate = false")
             .await?;
-        self.query("DROP DATABASE template0").await?;
-        self.query("DROP DATABASE template1").await.map(drop)
+        for template in ["template0", "template1"] {
+            self.query(&format!("DROP DATABASE IF EXISTS {template} WITH (FORCE)"))
+                .await?;
+        }
+        Ok(())
     }
 
     /// The IDs of all orders.
@@ -120,27 +141,25 @@ impl Application {
         Ok(())
     }
 
-    /// Checks which way the server's last start took, so that the story is known to cover both.
-    pub async fn started_from_base_backup(&self, expected: bool) -> anyhow::Result<()> {
+    /// Checks which way the server's last start took, so that the story is known to cover each.
+    pub async fn started_from(&self, expected: Start) -> anyhow::Result<()> {
         let log = user(&format!(
             "kubectl --context {} -n {} logs db-0 -c postgres",
             self.site.name(),
             self.namespace
         ))
         .await?;
-        let (recovered, clean) = (
+        let (recovered, clean, crashed) = (
             log.contains("Recovering from the base backup"),
             log.contains("database system was shut down at"),
+            log.contains("automatic recovery in progress"),
         );
-        ensure!(
-            (recovered, clean) == (expected, !expected),
-            "db-0 has not started as expected:\n{log}"
-        );
-        let how = if expected {
-            "the hook's base backup"
-        } else {
-            "a clean shutdown"
+        let (fits, how) = match expected {
+            Start::BaseBackup => (recovered && !clean, "the hook's base backup"),
+            Start::CleanShutdown => (clean && !recovered, "a clean shutdown"),
+            Start::Crash => (crashed && !recovered, "the files of a running server"),
         };
+        ensure!(fits, "db-0 has not started from {how}:\n{log}");
         progress(&format!("  ok  PostgreSQL has started from {how}"));
         Ok(())
     }

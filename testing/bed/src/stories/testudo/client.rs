@@ -12,8 +12,18 @@ use tokio::time::{sleep, timeout};
 use super::application::{Application, SHOP};
 use super::ledger;
 use crate::api::{Api, items, text};
+use crate::daemons;
 use crate::layout::Cluster;
 use crate::packages::POSTGRESQL;
+
+/// Creates the tables, and waits until the client writes to them.
+pub(super) async fn start(application: &Application) -> anyhow::Result<()> {
+    application.create_tables().await?;
+    if !daemons::is_started(Cluster::Hub, "client") {
+        daemons::start(Cluster::Hub, "client", "farshore-bed client")?;
+    }
+    ledger::writes(application.site).await
+}
 
 pub async fn serve() -> anyhow::Result<()> {
     let sites = Cluster::SITES.map(async |site| {

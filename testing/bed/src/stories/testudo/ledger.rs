@@ -20,6 +20,11 @@ pub fn append(event: &str, site: Cluster, subject: &str) -> anyhow::Result<()> {
     Ok(file.write_all(format!("{} {event} {} {subject}\n", now(), site.name()).as_bytes())?)
 }
 
+/// Empties it for another database.
+pub fn clear() -> anyhow::Result<()> {
+    Ok(fs::write(layout::state().join("ledger"), "")?)
+}
+
 /// Waits until the site has acknowledged ten more commits.
 pub async fn writes(site: Cluster) -> anyhow::Result<()> {
     let since = now();

@@ -18,7 +18,16 @@ fn variables() -> String {
 }
 
 pub async fn install() -> anyhow::Result<()> {
-    for (heading, blocks) in numbered_sections().skip(1) {
+    follow(numbered_sections().count()).await
+}
+
+/// Leaves out the last section, which protects a namespace.
+pub async fn install_without_instance() -> anyhow::Result<()> {
+    follow(numbered_sections().count() - 1).await
+}
+
+async fn follow(sections: usize) -> anyhow::Result<()> {
+    for (heading, blocks) in numbered_sections().take(sections).skip(1) {
         progress(&format!("  {heading}"));
         ensure!(
             !blocks.is_empty(),

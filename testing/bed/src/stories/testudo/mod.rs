@@ -3,6 +3,7 @@
 //! The hub is east, which is the standby when west is lost.
 
 mod application;
+pub mod applications;
 pub mod client;
 mod ledger;
 mod manual;
@@ -11,15 +12,15 @@ mod user;
 
 use anyhow::{Context, ensure};
 use clap::ValueEnum;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use self::application::{Application, SHOP};
+use self::application::{Application, SHOP, Start};
 use self::ledger::Ledger;
 use self::user::{INSTANCE, VELERO, command, object, operate, protected_on, time};
 use crate::api::{Api, CORE, holds, is_ready, items, text};
+use crate::clusters;
 use crate::layout::Cluster::{self, East, West};
 use crate::shell::{progress, until};
-use crate::{clusters, daemons};
 
 #[derive(Clone, Copy, ValueEnum)]
 pub enum Step {
@@ -41,12 +42,7 @@ pub(super) async fn take(step: Step) -> anyhow::Result<()> {
     match step {
         Step::StartApp => {
             command("kubectl --context east apply -f examples/testudo/postgresql.yaml").await?;
-            Application::serving(East, SHOP)
-                .await?
-                .create_tables()
-                .await?;
-            daemons::start(Cluster::Hub, "client", "farshore-bed client")?;
-            ledger::writes(East).await
+            client::start(&Application::serving(East, SHOP).await?).await
         }
         Step::Install => {
             manual::install().await?;
@@ -62,18 +58,17 @@ pub(super) async fn take(step: Step) -> anyhow::Result<()> {
         Step::ByHand => timing::by_hand().await,
         Step::Drill => drill().await,
         Step::Failover => planned_failover().await,
-        Step::Reprotect => {
-            user::apply_operation("5-reprotect.yaml", "shop-reprotect").await?;
-            protected_on(West).await?;
-            ledger::writes(West).await
+        Step::Reprotect => reprotect().await,
+        Step::LoseSite => {
+            start_a_backup_on_west().await?;
+            lose_west().await
         }
-        Step::LoseSite => lose_west_during_a_backup().await,
-        Step::ForcedFailover => forced_failover().await,
+        Step::ForcedFailover => forced_failover(&[East, West, East], 2, Start::BaseBackup).await,
         Step::SiteReturns => {
             clusters::power_on(West).await?;
             ledger::writes(West).await?;
             let shop = Application::serving(West, SHOP).await?;
-            shop.started_from_base_backup(true).await?;
+            shop.started_from(Start::BaseBackup).await?;
             shop.holds(
                 &Ledger::read()?.history_of(West),
                 "every row from before the power cut",
@@ -90,7 +85,7 @@ async fn drill() -> anyhow::Result<()> {
     command("kubectl apply -f examples/testudo/6-drill.yaml").await?;
     user::completed("disasterdrills/friday").await?;
     let copy = Application::serving(West, "shop-drill").await?;
-    copy.started_from_base_backup(true).await?;
+    copy.started_from(Start::BaseBackup).await?;
     copy.holds(
         &Ledger::read()?.committed_before(point),
         "every row from before the recovery point",
@@ -117,42 +112,62 @@ async fn planned_failover() -> anyhow::Result<()> {
     let expected = expected.context("the instance has no condition ExpectedDowntime")?;
     progress(&format!("  time  {}", text(expected, "/message")));
     let failover = user::apply_operation("4-failover.yaml", "shop-failover").await?;
-    for condition in ["Lossless", "SourceFenced"] {
-        ensure!(
-            holds(&failover, condition),
-            "the failover does not report {condition}=True"
-        );
-    }
-    ledger::writes(West).await?;
+    nothing_was_lost(&failover, West, &[East, West]).await?;
     let shop = Application::serving(West, SHOP).await?;
     let ledger = Ledger::read()?;
-    ledger.served_in_turn(&[East, West])?;
     ledger.endpoints_before(West, user::step(&failover, "ScaleUpTarget")?.start, 0)?;
-    shop.started_from_base_backup(false).await?;
-    shop.holds(&ledger.history_of(West), "every committed row")
-        .await?;
-    application::stopped(East).await?;
+    shop.started_from(Start::CleanShutdown).await?;
     timing::failover(&failover, ledger.outage(West)?).await
 }
 
-/// The worst moment: a sync is in progress, and the database is between its hooks.
-async fn lose_west_during_a_backup() -> anyhow::Result<()> {
-    user::create_operation("syncdata").await?;
+/// Checks a lossless failover. `turns` has each site that has served so far.
+async fn nothing_was_lost(failover: &Value, to: Cluster, turns: &[Cluster]) -> anyhow::Result<()> {
+    for condition in ["Lossless", "SourceFenced"] {
+        ensure!(
+            holds(failover, condition),
+            "the failover does not report {condition}=True"
+        );
+    }
+    ledger::writes(to).await?;
+    let shop = Application::answering(to, SHOP).await?;
+    let ledger = Ledger::read()?;
+    ledger.served_in_turn(turns)?;
+    let all = ledger.committed_before(ledger::now());
+    shop.holds(&all, "every committed row").await?;
+    application::stopped(to.peer()).await
+}
+
+async fn reprotect() -> anyhow::Result<()> {
+    user::apply_operation("5-reprotect.yaml", "shop-reprotect").await?;
+    protected_on(West).await?;
+    ledger::writes(West).await
+}
+
+/// Returns at the worst moment for a power cut: the database is between its hooks, or its clone is mounted.
+async fn start_a_backup_on_west() -> anyhow::Result<()> {
+    let name = user::create_operation("syncdata").await?;
     let west = Api::new(West, "admin").await?;
-    until("Velero to copy the volume", async || {
+    let status = until("Velero to copy the volume", async || {
+        let status = object(&format!("disasteroperations/{name}")).await?["status"].take();
         let copies = west.list(&format!("{VELERO}/podvolumebackups")).await?;
         let mut phases = copies.iter().map(|copy| text(copy, "/status/phase"));
         let copying = phases.any(|phase| matches!(phase, "Accepted" | "Prepared" | "InProgress"));
-        copying
-            .then_some(())
+        (copying || status["state"] == "Failed")
+            .then_some(status)
             .context("no PodVolumeBackup is in progress")
     })
     .await?;
+    ensure!(status["state"] != "Failed", "{name} has failed: {status}");
+    Ok(())
+}
+
+async fn lose_west() -> anyhow::Result<()> {
     progress("  West loses power: its node and its control plane");
     clusters::power_off(West).await
 }
 
-async fn forced_failover() -> anyhow::Result<()> {
+/// `pods` is how many the application had on east earlier. No pod that held the volumes for a sync may add to them.
+async fn forced_failover(turns: &[Cluster], pods: usize, start: Start) -> anyhow::Result<()> {
     let failover = user::apply_operation("7-source-lost.yaml", "shop-source-lost").await?;
     ensure!(
         !holds(&failover, "SourceFenced"),
@@ -161,10 +176,9 @@ async fn forced_failover() -> anyhow::Result<()> {
     ledger::writes(East).await?;
     let shop = Application::serving(East, SHOP).await?;
     let ledger = Ledger::read()?;
-    ledger.served_in_turn(&[East, West, East])?;
-    // Those of the first start: none of a pod that held the volumes for a sync.
-    ledger.endpoints_before(East, user::step(&failover, "ScaleUpTarget")?.start, 2)?;
-    shop.started_from_base_backup(true).await?;
+    ledger.served_in_turn(turns)?;
+    ledger.endpoints_before(East, user::step(&failover, "ScaleUpTarget")?.start, pods)?;
+    shop.started_from(start).await?;
     let point = time(&failover, "/status/recoveryPoint")?;
     shop.holds(
         &ledger.committed_before(point),

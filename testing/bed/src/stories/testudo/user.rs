@@ -1,8 +1,9 @@
 //! What a user types on the hub, and what Testudo shows in return.
 
 use std::ops::Range;
+use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -112,6 +113,9 @@ pub async fn completed(name: &str) -> anyhow::Result<Value> {
 /// Waits until the instance is protected and recoverable and no sync runs, and then checks that the standby is stopped.
 pub async fn protected_on(primary: Cluster) -> anyhow::Result<()> {
     until("the instance to be protected", async || {
+        if let Some(failure) = failed_run().await? {
+            return Ok(Err(failure));
+        }
         let instance = object(INSTANCE).await?;
         ensure!(
             holds(&instance, "Protected")
@@ -132,17 +136,11 @@ pub async fn protected_on(primary: Cluster) -> anyhow::Result<()> {
                 text(&sync, "/status/message")
             );
         }
-        Ok(())
+        Ok(Ok(()))
     })
-    .await?;
+    .await??;
     for name in SYNCS {
         let sync = object(name).await?;
-        let runs = items(&sync, "/status/history").iter();
-        // Only the loss of west may fail a run. Otherwise a retry would hide a fault.
-        let mut failed = runs.filter(|run| run["status"] == "Failed" && !was_cut_off(run));
-        if let Some(run) = failed.next() {
-            anyhow::bail!("a run of {name} has failed: {run}");
-        }
         for condition in items(&sync, "/status/conditions") {
             let [kind, message] = ["/type", "/message"].map(|field| text(condition, field));
             progress(&format!("  {name} reports {kind}: {message}"));
@@ -153,6 +151,21 @@ pub async fn protected_on(primary: Cluster) -> anyhow::Result<()> {
         primary.name()
     ));
     application::stopped(if primary == East { West } else { East }).await
+}
+
+/// Only the loss of west may fail a run. Otherwise a retry would hide a fault. Runs that ended before a `--from` do not count.
+async fn failed_run() -> anyhow::Result<Option<anyhow::Error>> {
+    let began = shell::now() - Duration::from_secs(shell::elapsed_seconds());
+    for name in SYNCS {
+        let sync = object(name).await?;
+        for run in items(&sync, "/status/history") {
+            let is_old = time(run, "/completionTime").is_ok_and(|end| end < began);
+            if run["status"] == "Failed" && !is_old && !was_cut_off(run) {
+                return Ok(Some(anyhow!("a run of {name} has failed: {run}")));
+            }
+        }
+    }
+    Ok(None)
 }
 
 fn was_cut_off(run: &Value) -> bool {
