@@ -4,7 +4,7 @@ use crate::Tree;
 use crate::filter::glob;
 
 /// What a `CACHEDIR.TAG` must begin with.
-const CACHE_SIGNATURE: &[u8] = b"Signature: 8a477f597d28d172789f06886806bc55";
+pub const CACHE_SIGNATURE: &[u8] = b"Signature: 8a477f597d28d172789f06886806bc55";
 
 /// Whether a file is below a cache directory, or a `.kopiaignore` names it or a directory above it.
 pub fn is_ignored(tree: &Tree, path: &str) -> bool {

@@ -13,7 +13,7 @@ mod discovery;
 pub mod files;
 mod filter;
 mod hooks;
-mod ignore;
+pub mod ignore;
 mod install;
 mod location;
 mod modifiers;

@@ -30,7 +30,7 @@ pub(super) fn rules(contents: &Contents) -> Vec<ResourceModifierRule> {
 
 /// Whether the standby's Job is an earlier one than the backup's unfinished Job of that name. Velero cannot tell: every
 /// update of a Job is refused.
-pub(super) fn is_earlier(live: &Value, saved: &Value) -> bool {
+pub(crate) fn is_earlier(live: &Value, saved: &Value) -> bool {
     let source = annotation(live, SOURCE_UID);
     skeleton::has_ended(live) || (!source.is_empty() && source != uid(saved))
 }

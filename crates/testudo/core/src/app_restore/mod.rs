@@ -20,6 +20,7 @@ mod prepare;
 pub mod prune;
 pub mod queue;
 pub mod recreate;
+pub(crate) mod scan;
 pub mod skeleton;
 #[cfg(test)]
 mod tests;
@@ -32,6 +33,7 @@ use farshore_common::projection::{Claim, Node, Pod};
 use farshore_common::{meta, words};
 use farshore_velero::errors;
 
+pub(crate) use batch::is_earlier;
 pub use differences::is_restored_by;
 use farshore_common::{Cause, Note, Problem, Seen, object};
 use farshore_testudo_api::app_restore::{AppRestore, AppRestoreStatus, Part, RestorePhase, reason};
@@ -39,6 +41,7 @@ use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::{names, velero};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+pub(crate) use plan::takes_kind;
 pub use plan::{Contents, DATA, Plan, ROUTES, digest, takes, takes_namespace, takes_resource};
 use serde_json::Value;
 
@@ -47,6 +50,7 @@ use super::readiness::{Fault, unavailable};
 use super::schedule;
 use super::settings::Settings;
 use crate::application::{FurtherKinds, TrafficlessPod};
+use crate::sync::follow::Record;
 
 /// The shortest and the longest time between looks while pods are waited for, which wake nobody.
 const SOON: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
@@ -109,6 +113,8 @@ pub struct Target {
     pub unserved: Vec<String>,
     /// The metadata of those of [`recreate::objects`] that exist. Read only before the Velero Restore does.
     pub outdated: Vec<(Kind, Value)>,
+    /// What earlier runs of the ResourceSync have created there. Read only when [`recreate::needs_record`].
+    pub record: Record,
     /// AppRestores that have trafficless pods there, and have ended or are gone.
     pub ended_runs: BTreeSet<String>,
     /// Velero's list of what it did to each object. Read only when [`has_warnings`].

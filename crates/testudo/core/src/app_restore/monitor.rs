@@ -243,7 +243,8 @@ impl Pass<'_> {
                 self.out
                     .status
                     .differences
-                    .insert(FILES_IGNORED.into(), ignored);
+                    .entry(FILES_IGNORED.into())
+                    .or_insert(ignored);
             }
             if messages.is_some() {
                 self.note_warnings(velero, warnings);

@@ -231,7 +231,7 @@ pub fn takes_namespace(template: &RestoreSpec, namespace: &str) -> bool {
     )
 }
 
-fn takes_kind(template: &RestoreSpec, kind: Kind) -> bool {
+pub(crate) fn takes_kind(template: &RestoreSpec, kind: Kind) -> bool {
     let short = match kind.kind {
         "Pod" => "po",
         "PersistentVolumeClaim" => "pvc",

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use farshore_common::object::{find, is_deleted, is_owned_by, items, label, name, namespace, text};
-use farshore_testudo_api::app_restore::{Part, RestorePhase, VolumeState, reason};
+use farshore_testudo_api::app_restore::{FILES_IGNORED, Part, RestorePhase, VolumeState, reason};
 use farshore_testudo_api::meta::{MANAGER, labels};
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use farshore_testudo_api::sync::condition;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::held::Held;
 use super::placement::{self, Placements};
 use super::plan::{mapped, only_for, takes};
-use super::{Pass, Plan, Step, Target, batch, drill_copy, endpoints, prune, skeleton};
+use super::{Pass, Plan, Step, Target, batch, drill_copy, endpoints, prune, scan, skeleton};
 use crate::kinds;
 use crate::modifiers::system::{patch, rule};
 use crate::modifiers::{BackedUpPod, Refusal, for_velero, images};
@@ -130,6 +130,10 @@ impl Pass<'_> {
         if let Some(message) = held.as_ref().and_then(not_held) {
             let differences = &mut self.out.status.differences;
             differences.insert(condition::WORKLOADS_NOT_HELD.into(), message);
+        }
+        if let Some(message) = scan::ignored_files(&observed.restore.spec.template, plan) {
+            let differences = &mut self.out.status.differences;
+            differences.insert(FILES_IGNORED.into(), message);
         }
         self.request(held.as_ref(), plan, modifiers);
         Ok(())

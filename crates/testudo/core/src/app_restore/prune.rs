@@ -37,7 +37,7 @@ pub(super) fn may_have_links(volume: &Volume, claims: &[Claim]) -> bool {
 }
 
 /// Every pod's rule holds a copy, and a ConfigMap is small.
-fn compact(script: &str) -> String {
+pub(super) fn compact(script: &str) -> String {
     let lines = script.lines().map(str::trim);
     let code: Vec<&str> = lines
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
@@ -193,6 +193,7 @@ mod tests {
     fn the_scripts_do_the_same_in_busybox() {
         prunes_with(&["busybox", "sh"]);
         unlinks_with(&["busybox", "sh"]);
+        scans_with(&["busybox", "sh"]);
     }
 
     #[test]
@@ -201,6 +202,28 @@ mod tests {
             echo log >a/.kopiaignore; touch b/.kopiaignore; printf 'log\n# testudo: accepted\n' >.kopiaignore";
         let report = Node::with(&["sh"], scene).prune("data=28");
         assert_eq!(Report::parse(&report, "data").unwrap().ignore_files, 1);
+    }
+
+    #[test]
+    fn the_scan_names_markers_in_effect_and_a_search_that_failed() {
+        scans_with(&["sh"]);
+    }
+
+    fn scans_with(shell: &[&str]) {
+        let scene = r"mkdir -p 'v/a/x y' v/b/unsigned v/c; cd v
+            echo 'Signature: 8a477f597d28d172789f06886806bc55' | tee b/CACHEDIR.TAG >'a/x y/CACHEDIR.TAG'
+            echo '# testudo: accepted' | tee b/.kopiaignore >>b/CACHEDIR.TAG
+            echo other >b/unsigned/CACHEDIR.TAG; echo '.*' >c/.kopiaignore";
+        let node = Node::with(shell, scene);
+        let container = crate::app_restore::scan::container(&json!({}));
+        let script = text(&container["command"][2]);
+        for (setup, report) in [
+            ("", "a ./x y/CACHEDIR.TAG\nc ./.kopiaignore"),
+            ("timeout() { return 124; }", "a ?\nc ?"),
+        ] {
+            node.run(&format!("set -- v 60 report\n{setup}\n{script}"));
+            assert_eq!(node.run("cat report"), report);
+        }
     }
 
     fn prunes_with(shell: &[&str]) {

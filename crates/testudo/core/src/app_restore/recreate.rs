@@ -3,6 +3,9 @@
 //! The API server's refusal tells which they are, whatever modifier rules and defaults made of them. They go into
 //! `status.differences`, and the AppRestore returns to Pending. They are deleted last, when nothing else prevents the next
 //! Velero Restore. From then on a failover waits for that Restore.
+//!
+//! Only a copy that a sync has created, or its original on a former primary, is recreated. Any other object stays, and
+//! is named as a refused update.
 
 use std::time::Duration;
 
@@ -15,8 +18,9 @@ use farshore_velero::errors;
 use serde_json::Value;
 
 use super::{Pass, Plan, Step, Target, batch, is_restored_by, skeleton};
-use crate::kinds::{self, JOB, Kind};
+use crate::kinds::{self, JOB, Kind, group_resource};
 use crate::readiness::Fault;
+use crate::sync::follow::Id;
 
 /// The kinds that a restore brings back complete. A Service would lose its addresses, and a custom resource its data.
 const KINDS: [Kind; 7] = [
@@ -59,6 +63,12 @@ pub fn objects(status: &AppRestoreStatus) -> Vec<(Kind, &str, &str)> {
     all.collect()
 }
 
+/// Whether there can be anything to recreate: a Job before the Velero Restore, or a refused update after it.
+pub fn needs_record(target: &Target) -> bool {
+    target.results.is_some()
+        || (target.restore.is_none() && target.workloads.iter().any(|(kind, _)| *kind == JOB))
+}
+
 fn known(kind: &str) -> Option<Kind> {
     KINDS.into_iter().find(|it| it.kind == kind)
 }
@@ -84,6 +94,13 @@ fn immutable(warning: &str) -> Option<(Kind, &str)> {
 fn keeps_dependents(kind: Kind, object: &Value, target: &Target) -> bool {
     let mut of_claims = target.claims.iter().flat_map(|claim| owners(claim));
     ![kinds::DEPLOYMENT, JOB].contains(&kind) || of_claims.any(|owner| owner.uid == uid(object))
+}
+
+/// The entry for an object, if it may be recreated.
+fn own_entry(target: &Target, kind: Kind, path: &str) -> Option<String> {
+    let id = Id::from(format!("{}/{path}", group_resource(kind)));
+    let is_own = target.record.is_copied(&id);
+    is_own.then(|| format!("{}/{path}", kind.kind))
 }
 
 impl Pass<'_> {
@@ -119,7 +136,9 @@ impl Pass<'_> {
         for there in &self.out.status.target_namespaces {
             for warning in errors::warnings(messages, std::slice::from_ref(there)) {
                 let found = immutable(&warning);
-                refused.extend(found.map(|(kind, it)| format!("{}/{there}/{it}", kind.kind)));
+                refused.extend(
+                    found.and_then(|(kind, it)| own_entry(target, kind, &format!("{there}/{it}"))),
+                );
             }
         }
         let again = !self.is_withdrawn() && self.plan_recreation(refused);
@@ -136,8 +155,9 @@ impl Pass<'_> {
         let all = plan.contents.of(JOB).iter().filter_map(|saved| {
             let (key, _) = skeleton::recorded(JOB, saved)?;
             let (_, live) = self.workload(target, &key)?;
+            let entry = own_entry(target, JOB, &path(live))?;
             (updates && plan.replicas.contains_key(&key) && batch::is_earlier(live, saved))
-                .then(|| format!("Job/{}", path(live)))
+                .then_some(entry)
         });
         all.collect()
     }
@@ -148,7 +168,7 @@ impl Pass<'_> {
         let mut left = Vec::from_iter(&target.outdated);
         // Velero restores no owners, so this is a controller on the standby.
         left.retain(|(_, object)| controller(object).is_none());
-        // Velero also labels an object whose update was refused.
+        // Somebody may have replaced it since. Velero also labels an object whose update was refused.
         left.retain(|(_, object)| is_restored_by(&observed.restore.spec, object));
         let jobs = self.earlier_jobs(plan, target);
         // New entries are read in the next pass.
@@ -209,6 +229,12 @@ mod tests {
         restore
     }
 
+    fn created_on(cluster: &str) -> crate::sync::follow::Record {
+        let entry = json!({"createdOn": Vec::from_iter(cluster.split_whitespace())});
+        let objects = json!({"statefulsets.apps/shop/db": entry, "jobs.batch/shop/db": entry});
+        from_value(json!({"objects": objects})).unwrap()
+    }
+
     fn restored_by(backup: &str) -> Value {
         json!({"metadata": {"namespace": "shop", "name": "db", "uid": "1", "labels": {"velero.io/backup-name": backup}}})
     }
@@ -250,19 +276,26 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_object_gets_one_more_restore() {
+    fn a_refused_object_gets_one_more_restore_if_a_sync_has_copied_it() {
         let results = json!({"apps/v1/StatefulSet": ["shop/db(failed)"]});
         let messages = json!({"warnings": {"namespaces": {"shop": [REFUSAL]}}});
-        let target = Target {
+        let mut target = Target {
             restore: Some(json!({"status": {"phase": "Completed", "warnings": 1}})),
             results: Some(Seen::Present(results)),
             messages: Some(Seen::Present(messages)),
             ..Target::default()
         };
-        for (tried, phase) in [
-            (vec![], RestorePhase::Pending),
-            (vec!["StatefulSet/shop/db"], RestorePhase::PartiallyFailed),
+        for (cluster, tried, phase) in [
+            ("west", vec![], RestorePhase::Pending),
+            (
+                "west",
+                vec!["StatefulSet/shop/db"],
+                RestorePhase::PartiallyFailed,
+            ),
+            ("east", vec![], RestorePhase::Pending),
+            ("", vec![], RestorePhase::PartiallyFailed),
         ] {
+            target.record = created_on(cluster);
             let mut restore = in_phase("Restoring", &tried);
             assert_eq!(pass(&mut restore, &Contents::default(), &target), []);
             assert_eq!(restore.phase(), phase);
@@ -299,16 +332,18 @@ mod tests {
             objects: [("jobs", vec![restored_by("")])].into(),
             ..Contents::default()
         };
-        for (source, backup, deleted) in [
-            ("1", "bak-1", false),
-            ("0", "bak-1", true),
-            ("0", "other-1", false),
+        for (source, backup, cluster, deleted) in [
+            ("1", "bak-1", "west", false),
+            ("0", "bak-1", "west", true),
+            ("0", "bak-1", "", false),
+            ("0", "other-1", "west", false),
         ] {
             let mut live = restored_by(backup);
             live["metadata"]["annotations"][SOURCE_UID] = source.into();
             live["spec"]["suspend"] = true.into();
             let (mut restore, mut target) = (in_phase("Pending", &[]), Target::default());
             target.workloads.push((JOB, live.clone()));
+            target.record = created_on(cluster);
             pass(&mut restore, &contents, &target);
             let listed = objects(restore.status.as_ref().unwrap()) == [(JOB, "shop", "db")];
             target.outdated.extend(listed.then_some((JOB, live)));

@@ -100,7 +100,7 @@ pub(super) fn with_mapped_classes(
 }
 
 /// A workload's key in the record, and the replicas that a failover gives it. None for a Job that must not run again.
-pub(super) fn recorded(kind: Kind, workload: &Value) -> Option<(String, i32)> {
+pub(crate) fn recorded(kind: Kind, workload: &Value) -> Option<(String, i32)> {
     if kind.kind == "Job" && must_not_repeat(workload) {
         return None;
     }

@@ -2,13 +2,13 @@
 
 use farshore_common::object::{find, is_deleted, name, phase, text, uid};
 use farshore_common::projection::{ContainerStatus, Pod};
-use farshore_common::{Cause, ObjectRef, Problem, words};
+use farshore_common::{Cause, ObjectRef};
 use farshore_testudo_api::app_restore::{Volume, VolumeState, reason};
 use farshore_testudo_api::velero::{COMPLETED, has_ended};
 
 use super::plan::is_about;
 use super::prune::{self, Report};
-use super::{Pass, Target};
+use super::{Pass, Target, scan};
 use crate::readiness::Fault;
 use crate::volumes::claim_name;
 
@@ -161,10 +161,7 @@ pub(super) fn ignored_files(volumes: &[&Volume], target: &Target) -> Option<Stri
         (report.ignore_files > 0).then(|| claim_name(volume))
     });
     let partial: Vec<String> = partial.collect();
-    let fact = format!("Not all files of {} are copied", words::list(&partial));
-    let problem = Problem::new(fact, "Velero skips what a .kopiaignore in the volume names")
-        .advise("Delete that file, or add the line \"# testudo: accepted\" to it, then sync");
-    (!partial.is_empty()).then(|| problem.to_string())
+    scan::not_copied(&partial)
 }
 
 /// What keeps a volume pending, if its pod or its PVC reports it.

@@ -22,12 +22,13 @@ use serde_json::json;
 
 use super::Action;
 use super::step::{Halt, Outcome, Step, fail, not_found, readable, skip, wait_on};
+use crate::app_restore::takes_kind;
 use crate::instance::{SyncView, Syncs};
-use crate::kinds::NAMESPACE;
+use crate::kinds::{NAMESPACE, SECRET};
 use crate::sync::{follow, templates};
 
 /// The steps of a drill with a custom resource that is stopped only on the standby: its operator would create empty PVCs as
-/// soon as it is restored. Otherwise the resources go first: they decide where PVCs bind, and have the pull secrets.
+/// soon as it is restored. Otherwise the resources go first: they decide where PVCs bind.
 pub(super) const DATA_FIRST: [StepName; 3] = [
     StepName::RestoreData,
     StepName::RestoreResource,
@@ -201,11 +202,29 @@ impl<'a> Step<'a> {
                 return skip("The application has no volumes.");
             }
             if self.out.status.resource_restore_name.is_none() {
-                self.create_namespaces()?;
+                self.restore_secrets(&format!("{name}-secrets"))?;
             }
         }
         self.out.status.data_restore_name = Some(name.clone());
         self.restore(&self.seen.syncs.data, &name, "data")
+    }
+
+    /// Where the data goes first, its pods still need their pull secrets.
+    fn restore_secrets(&mut self, name: &str) -> Outcome<()> {
+        if self.found(name).is_none() {
+            self.create_namespaces()?;
+            let mut restore = self.new_restore(&self.seen.syncs.resources, name, "resource")?;
+            if !takes_kind(&restore.spec.template, SECRET) {
+                return Ok(());
+            }
+            restore.spec.template.included_resources = vec![SECRET.plural.into()];
+            self.out
+                .actions
+                .push(Action::CreateRestore(Box::new(restore)));
+        }
+        // So that it is stopped if the drill is abandoned.
+        self.out.status.data_restore_name = Some(name.into());
+        self.restored(name).map(drop)
     }
 
     /// CronJobs and Jobs stay suspended: a copy must not send the invoices a second time.
@@ -328,11 +347,17 @@ impl<'a> Step<'a> {
     }
 
     fn restore(&mut self, sync: &SyncView, name: &str, restore_type: &str) -> Outcome {
-        let Some(restore) = self.found(name) else {
+        if self.found(name).is_none() {
             let restore = self.new_restore(sync, name, restore_type)?;
             self.out
                 .actions
                 .push(Action::CreateRestore(Box::new(restore)));
+        }
+        self.restored(name)
+    }
+
+    fn restored(&self, name: &str) -> Outcome {
+        let Some(restore) = self.found(name) else {
             return self.wait_for_restore(name, "is running");
         };
         match restore.phase() {

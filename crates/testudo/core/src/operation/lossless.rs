@@ -16,7 +16,7 @@ use farshore_common::object::{
 use farshore_common::projection::Pod;
 use farshore_common::text::shell;
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, meta, words};
-use farshore_testudo_api::app_restore::{Part, VolumeState};
+use farshore_testudo_api::app_restore::{FILES_IGNORED, Part, VolumeState};
 use farshore_testudo_api::operation::condition::{LOSSLESS, SOURCE_FENCED};
 use farshore_testudo_api::operation::{DisasterOperationStatus, StepName, reason};
 use farshore_testudo_api::sync::Run;
@@ -26,6 +26,7 @@ use super::source_pods::{self, OPERATION, Plan, Planner, Source};
 use super::step::{Halt, Outcome, Step, fail, readable, refuse, skip, wait, wait_on};
 use super::syncing::FORCED_SYNC;
 use super::{Action, step_at_work};
+use crate::app_restore::scan;
 use crate::kinds::POD;
 use crate::sync::source_pod::obstacle;
 use crate::sync::{downtime, last};
@@ -193,6 +194,7 @@ impl<'a> Step<'a> {
             sentences.push(format!("PVC {claims} cannot be copied."));
         }
         sentences.extend(self.exclusions().map(|(sentence, _)| sentence));
+        sentences.extend(self.ignored_files());
         Ok(sentences.join(" "))
     }
 
@@ -409,6 +411,11 @@ impl<'a> Step<'a> {
         (!excluded.is_empty()).then_some((sentence, has_hooks))
     }
 
+    fn ignored_files(&self) -> Option<String> {
+        let found = conditions::get(&self.seen.syncs.data.status.conditions, FILES_IGNORED);
+        found.map(|it| it.message.clone())
+    }
+
     fn claims_in(&self, state: VolumeState) -> Vec<String> {
         let volumes = self.seen.syncs.data.status.volumes.iter();
         volumes
@@ -424,7 +431,8 @@ impl<'a> Step<'a> {
             left.retain(|claim| source.claims.contains(&format!("PVC {claim}")));
         }
         let (excluded, may_be_stale) = self.exclusions().unzip();
-        let is_complete = left.is_empty() && may_be_stale != Some(true);
+        let ignored = self.ignored_files();
+        let is_complete = left.is_empty() && ignored.is_none() && may_be_stale != Some(true);
         let mut sentences = vec![format!(
             "The last sync began after the application had stopped on {}.",
             self.source.cluster
@@ -437,6 +445,12 @@ impl<'a> Step<'a> {
             sentences.push(format!("No write{which} was lost."));
         }
         sentences.extend(excluded);
+        if let Some(ignored) = ignored {
+            sentences.push(format!(
+                "Copy skipped files from cluster {} before a reprotect, which deletes them there. {ignored}",
+                self.source.cluster
+            ));
+        }
         let reason = match is_complete {
             true => reason::LAST_SYNC_COMPLETED,
             false => reason::VOLUMES_SKIPPED,
@@ -588,5 +602,7 @@ impl<'a> Step<'a> {
 
 /// Whether our own image is at fault, and not that of an injected init container.
 fn cannot_pull(pod: &Pod) -> bool {
-    (pod.status.container_statuses.first()).is_some_and(|it| it.cannot_pull())
+    let own = pod.container_statuses().filter(|it| it.name == scan::NAME);
+    own.chain(pod.status.container_statuses.first())
+        .any(|it| it.cannot_pull())
 }

@@ -149,6 +149,9 @@ impl<'a> Planner<'a> {
         let spec = &mut probe["spec"];
         spec["restartPolicy"] = "Never".into();
         spec["volumes"] = json!([]);
+        if let Some(fields) = spec.as_object_mut() {
+            fields.remove("initContainers");
+        }
         let container = &mut spec["containers"][0];
         container["command"] = json!(["true"]);
         container["volumeMounts"] = json!([]);

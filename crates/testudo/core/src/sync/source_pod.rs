@@ -13,7 +13,7 @@ use farshore_testudo_api::sync::TrafficlessConfig;
 use serde_json::{Value, json};
 
 use super::{last, templates};
-use crate::app_restore::skeleton;
+use crate::app_restore::{scan, skeleton};
 use crate::application::{EXCLUDED_VOLUMES, excludes};
 use crate::kinds;
 use crate::modifiers::{NOBODY, lacks_user, without_data};
@@ -52,6 +52,7 @@ pub(crate) fn manifest(
         &original["spec"]["containers"][0],
         mounts
     )]);
+    spec["initContainers"] = json!([scan::container(&spec["containers"][0])]);
     spec["securityContext"] = security(&original["spec"]);
     spec["automountServiceAccountToken"] = false.into();
     // `sleep` as the first process ignores SIGTERM.
@@ -75,7 +76,11 @@ pub(crate) fn manifest(
 
 /// Lets a pod run beside the application: it asks for little, and preempts nothing.
 pub(crate) fn shrink(pod: &mut Value) {
-    pod["spec"]["containers"][0]["resources"] = json!({"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"cpu": "100m", "memory": "64Mi"}});
+    for path in ["/spec/initContainers/0", "/spec/containers/0"] {
+        if let Some(container) = pod.pointer_mut(path) {
+            container["resources"] = json!({"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"cpu": "100m", "memory": "64Mi"}});
+        }
+    }
     if let Some(spec) = pod["spec"].as_object_mut() {
         spec.remove("resources");
         spec.remove("priorityClassName");

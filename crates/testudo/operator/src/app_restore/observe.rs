@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 
 use super::import;
 use super::stored::{self, Stored};
+use crate::sync::follow;
 use crate::{ClusterClient, Context, Result, Velero, application};
 
 /// The first Velero that can cancel the copy of a volume.
@@ -141,6 +142,7 @@ async fn target(
                     Seen::Unknown(_) | Seen::Absent => {}
                 }
             }
+            read_record(cx, restore, &mut target).await?;
             read_leftovers(cx, cluster, plan, &mut target).await?;
             read_differences(cluster, spec, plan, &mut target).await?;
         }
@@ -168,6 +170,7 @@ async fn target(
     }
     if status.outcome.is_none() {
         read_results(cx, spec, &name, &mut target).await;
+        read_record(cx, restore, &mut target).await?;
     }
     if !target.volume_restores.is_empty() {
         let registered = cx.unwatched().hub::<Cluster>().get(&spec.cluster).await?;
@@ -187,6 +190,16 @@ async fn target(
         target.busy = is_busy(&cluster.unwatched(), &name, since).await?;
     }
     Ok(target)
+}
+
+async fn read_record(cx: &Context, restore: &AppRestore, target: &mut Target) -> Result<()> {
+    if restore.spec.standby == Some(Part::Resources)
+        && recreate::needs_record(target)
+        && let Some(sync) = restore.labels().get(labels::OWNER_NAME)
+    {
+        target.record = follow::read_record(&cx.unwatched(), sync).await?;
+    }
+    Ok(())
 }
 
 /// Whether this is the restore of a DataSync whose instance has priority.

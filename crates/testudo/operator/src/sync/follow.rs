@@ -87,9 +87,7 @@ async fn follow(
     let velero_restore = names::restore(&restore.name_any());
     let results = stored::results(cx, repository, source, &velero_restore).await;
     let results = results.known()?.unwrap_or_default();
-    // An empty one if it is gone or damaged: then nothing is deleted.
-    let record = cx.record::<Record>(&record_name(sync), "record").await?;
-    let mut record = record.unwrap_or_default();
+    let mut record = read_record(cx, sync.name()).await?;
     record.take(scope(&backup.spec.template), spec, &contents, &results);
     if restore.phase() != RestorePhase::Succeeded {
         return write_record(cx, sync, &record).await.map(|()| None);
@@ -190,11 +188,17 @@ async fn read_standby(
     Ok(())
 }
 
-fn record_name(sync: &AnySync) -> String {
-    names::label(&format!("objects-{}", sync.name()))
+fn record_name(sync: &str) -> String {
+    names::label(&format!("objects-{sync}"))
+}
+
+/// An empty one if it is gone or damaged: then nothing is deleted.
+pub(crate) async fn read_record(cx: &Context, sync: &str) -> crate::Result<Record> {
+    let record = cx.record::<Record>(&record_name(sync), "record").await?;
+    Ok(record.unwrap_or_default())
 }
 
 async fn write_record(cx: &Context, sync: &AnySync, record: &Record) -> Result<(), Cause> {
     let data = json!({"record": json!(record).to_string()});
-    Ok(super::write_record(cx, sync, &record_name(sync), data).await?)
+    Ok(super::write_record(cx, sync, &record_name(sync.name()), data).await?)
 }

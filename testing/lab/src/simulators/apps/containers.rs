@@ -320,6 +320,16 @@ impl State {
                 }
                 ended
             }
+            ("testudo-scan", None) => {
+                let report: String = items(&container["volumeMounts"])
+                    .map(|mount| text(&mount["name"]))
+                    .filter_map(|it| programs::scan(it, &pod.mounts.get(it)?.volume))
+                    .collect();
+                if !report.is_empty() {
+                    ended["terminated"]["message"] = json!(report);
+                }
+                ended
+            }
             ("testudo-prune", None) => {
                 if let Some(report) = self
                     .prune(uid, container)

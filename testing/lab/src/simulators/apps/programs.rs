@@ -2,6 +2,7 @@
 
 use farshore_velero_sim::Volume;
 use farshore_velero_sim::files::{DONE_DIRECTORY, links};
+use farshore_velero_sim::ignore::CACHE_SIGNATURE;
 use jiff::Timestamp;
 
 use crate::rng::Rng;
@@ -72,13 +73,31 @@ pub(super) fn prune(
         for path in &old {
             tree.remove(path);
         }
-        let ignores = tree.iter().filter(|(path, file)| {
-            path.rsplit('/').next() == Some(".kopiaignore")
-                && !file.content.is_empty()
-                && !(file.content.split(|byte| *byte == b'\n'))
-                    .any(|line| line.starts_with(b"# testudo: accepted"))
-        });
+        let ignores = tree
+            .iter()
+            .filter(|(path, file)| hides_files(path, &file.content));
         let (removed, ignores) = (old.len(), ignores.count());
         format!("{name} {files} {bytes} {removed} 0 0 0 {linked} 0 {ignores}\n")
     })
+}
+
+/// Stands in for the script of `testudo-scan` on one volume, and returns its line of the termination message.
+pub(super) fn scan(name: &str, volume: &Volume) -> Option<String> {
+    volume.with(|tree| {
+        let (path, _) = tree
+            .iter()
+            .find(|(path, file)| hides_files(path, &file.content))?;
+        Some(format!("{name} ./{path}\n"))
+    })
+}
+
+/// Whether a file makes Kopia skip others, and is not marked as accepted.
+fn hides_files(path: &str, content: &[u8]) -> bool {
+    let is_marker = match path.rsplit('/').next() {
+        Some(".kopiaignore") => !content.is_empty(),
+        Some("CACHEDIR.TAG") => content.starts_with(CACHE_SIGNATURE),
+        _ => false,
+    };
+    let mut lines = content.split(|byte| *byte == b'\n');
+    is_marker && !lines.any(|line| line.starts_with(b"# testudo: accepted"))
 }

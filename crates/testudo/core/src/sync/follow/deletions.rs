@@ -58,8 +58,7 @@ fn emptied(seen: &Observed) -> BTreeSet<&str> {
 }
 
 fn is_created(seen: &Observed, id: &Id) -> bool {
-    let entry = seen.record.objects.get(id);
-    entry.is_some_and(|entry| entry.created_on.contains(&seen.restore.cluster))
+    seen.record.is_created(id, &seen.restore.cluster)
 }
 
 /// Whether a PVC could go with an object. An operator can delete one through a finalizer, or through a chain of owners.

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use super::namespaces::{is_assigned, metadata};
 use super::record::{ACCOUNTS, Fields, Id, JOBS, actions, list};
 use super::{Decision, Observed, Step};
-use crate::app_restore::{digest, endpoints, skeleton};
+use crate::app_restore::{digest, endpoints, is_earlier, skeleton};
+use crate::kinds::JOB;
 
 const AUTOMOUNT: &str = "automountServiceAccountToken";
 
@@ -41,6 +42,10 @@ pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
             && seen.live(&id).is_some()
         {
             outdated.push(format!("Job {} (its pod template is immutable)", path(job)));
+        } else if skeleton::recorded(JOB, job).is_some()
+            && seen.live(&id).is_some_and(|live| is_earlier(live, job))
+        {
+            outdated.push(format!("Job {} (an earlier one of that name)", path(job)));
         }
     }
     for account in seen.contents.resource(ACCOUNTS) {

@@ -209,6 +209,16 @@ impl Record {
         gone.cloned().collect()
     }
 
+    /// Whether a restore created an object on a cluster. No other object may be deleted there for good.
+    pub(super) fn is_created(&self, id: &Id, cluster: &str) -> bool {
+        (self.objects.get(id)).is_some_and(|entry| entry.created_on.contains(cluster))
+    }
+
+    /// Whether a restore created an object on either cluster. The other then has its original.
+    pub(crate) fn is_copied(&self, id: &Id) -> bool {
+        (self.objects.get(id)).is_some_and(|entry| !entry.created_on.is_empty())
+    }
+
     /// Has an object never deleted.
     pub(super) fn release(&mut self, id: &Id) {
         if let Some(entry) = self.objects.get_mut(id) {

@@ -539,3 +539,19 @@ async fn nothing_is_lost_while_api_servers_are_slow() -> Result<()> {
     assert_eq!(lost(&user, "east", "west"), [] as [&str; 0]);
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_folder_that_kopia_skips_is_named_and_the_failover_is_not_lossless() -> Result<()> {
+    let user = lab().await?;
+    user.protect(&App::shop(), json!({})).await?;
+    let tag = "Signature: 8a477f597d28d172789f06886806bc55";
+    let volume = user.volume("east", "shop", "web")?;
+    volume.write("models/CACHEDIR.TAG", tag, user.lab.clock.now());
+    let status = user.operate("shop", "failover", lossless()).await?;
+    assert_eq!(verdict(&status), "False");
+    assert!(
+        text(&status["message"]).contains("models/CACHEDIR.TAG"),
+        "{status}"
+    );
+    Ok(())
+}

@@ -121,7 +121,21 @@ async fn a_database_that_a_rule_stops_gets_its_data_first_in_a_drill_and_is_name
     let policy = json!({"useUnifiedDirectionResolver": true, "modifierRules": [rule]});
     let database = json!({"apiVersion": "lab.farshore.io/v1", "kind": "Database", "metadata": {"name": "pg"}, "spec": {}});
     protect(&user, database, "pg", json!({"restorePolicy": policy})).await?;
-    drill(&user, "pg").await?;
+    let secrets = |cluster, namespace| user.objects(cluster, "Secret", namespace);
+    secrets("east", "shop")
+        .create(json!({"metadata": {"name": "registry"}}))
+        .await?;
+    user.operate("shop", "synconce", json!({})).await?;
+    // The data cannot arrive until the pull secret has.
+    user.apps("west").refuse_image("busybox:1.36", true);
+    let registry = async {
+        let found = user
+            .until_object(secrets("west", "copy"), "registry", &Value::is_object)
+            .await;
+        user.apps("west").refuse_image("busybox:1.36", false);
+        found
+    };
+    tokio::try_join!(drill(&user, "pg"), registry)?;
     runs(&user, "west", "copy", "pg").await?;
 
     user.fault("east down").await?;

@@ -177,3 +177,21 @@ async fn the_snapshots_of_a_lost_source_are_reported_and_deleted_when_it_returns
         .await?;
     nothing_is_left(&user, 2).await
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_folder_that_kopia_skips_is_named_with_the_pvc_of_the_application() -> Result<()> {
+    let user = lab_with_snapshots().await?;
+    user.protect(&App::new("shop").deployment("web"), on())
+        .await?;
+    let tag = "Signature: 8a477f597d28d172789f06886806bc55";
+    let volume = user.volume("east", "shop", "web")?;
+    volume.write("models/CACHEDIR.TAG", tag, user.lab.clock.now());
+    user.operate("shop", "synconce", json!({})).await?;
+    let sync = user.hub("DataSync").get(SYNC).await?;
+    let message = text(&condition(&sync, "FilesIgnored")["message"]);
+    assert!(
+        message.contains("shop/web") && message.contains("models/"),
+        "{sync}"
+    );
+    Ok(())
+}
