@@ -733,6 +733,55 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              needs:
+                description: "On a primary: what its last capture needs of a cluster. On a secondary: what it has checked its cluster for."
+                nullable: true
+                properties:
+                  apis:
+                    description: The custom resources in the capture.
+                    items:
+                      description: A version of a custom resource.
+                      properties:
+                        group:
+                          description: Its API group.
+                          type: string
+                        plural:
+                          description: The resource.
+                          type: string
+                        version:
+                          description: The version.
+                          type: string
+                      required:
+                      - group
+                      - plural
+                      - version
+                      type: object
+                    type: array
+                  objects:
+                    description: The cluster-scoped objects that it names.
+                    items:
+                      description: A cluster-scoped object.
+                      properties:
+                        essential:
+                          description: Whether a pod cannot start without it.
+                          type: boolean
+                        kind:
+                          description: Its kind.
+                          type: string
+                        name:
+                          description: Its name.
+                          type: string
+                        neededBy:
+                          description: The first objects that name it.
+                          type: string
+                      required:
+                      - essential
+                      - kind
+                      - name
+                      - neededBy
+                      type: object
+                    type: array
+                type: object
               observedEpoch:
                 description: The highest epoch received. A spec with a lower epoch is ignored.
                 format: int64

@@ -56,6 +56,9 @@ spec:
       name: reason
       priority: 2
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Recoverable")].status
+      name: Recoverable
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:

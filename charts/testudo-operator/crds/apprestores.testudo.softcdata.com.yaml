@@ -435,7 +435,8 @@ spec:
                   type: string
                 description: >-
                   Differences between the target and the backup that a restore does not fix,
-                  keyed by the condition type of the sync.
+                  keyed by the condition type of the sync. A key `Recreated/<kind>/<namespace>/<name>`
+                  names an object that cannot be updated, and is deleted and restored.
                 type: object
               lastAction:
                 description: The last action that was processed.

@@ -59,10 +59,40 @@ spec:
                 nullable: true
                 type: string
               holdKinds:
-                description: "Custom resources that are treated as workloads: kept at zero replicas on the standby, and stopped and started by a failover. Some operators delete the PVCs of replicas that are scaled away. Check yours before you list its kind."
+                description: "Custom resources that are treated as workloads: kept stopped on the standby, and stopped and started by a failover. Some operators delete the PVCs of replicas that are scaled away. Check yours before you list its kind."
                 items:
-                  description: A namespaced custom resource with a number of replicas.
+                  description: A namespaced custom resource whose operator runs pods.
                   properties:
+                    fields:
+                      description: >-
+                        The fields that stop its pods, for a kind that cannot scale to zero. A failover
+                        or drill restores their original values. The replicas are then not changed, and
+                        only give the number of pods that must be ready.
+                      items:
+                        description: A field, label or annotation that keeps an operator from running pods.
+                        properties:
+                          path:
+                            description: "A JSON pointer outside any list, such as `/spec/paused`. Write `/` in a key as `~1`: `/metadata/annotations/cnpg.io~1hibernation`."
+                            maxLength: 512
+                            pattern: >-
+                              ^/(spec(/[A-Za-z_][A-Za-z0-9_.~-]*)+|metadata/(annotations|labels)/[A-Za-z0-9_.~-]+)$
+                            type: string
+                          standbyOnly:
+                            description: >-
+                              Marks a field that makes the operator ignore the object. It is set on the
+                              standby, and not to stop the source. At least one field must not have it.
+                            type: boolean
+                          value:
+                            description: "Its value while the object is stopped, as in a modifier rule: `\"true\"` is a boolean, except in a label or annotation. It cannot be an object."
+                            maxLength: 253
+                            pattern: ^([^{\s].*)?$
+                            type: string
+                        required:
+                        - path
+                        - value
+                        type: object
+                      maxItems: 8
+                      type: array
                     replicasPath:
                       description: >-
                         The field with the number of replicas, such as `.spec.size`. By default, that
@@ -841,6 +871,12 @@ spec:
               skipPodReadyCheck:
                 description: Whether a failover completes without waiting for ready pods.
                 nullable: true
+                type: boolean
+              syncFromSnapshots:
+                description: >-
+                  Copies each PVC from a CSI snapshot, so that it is crash-consistent without
+                  hooks. PVCs that no pod mounts are copied too. Their drivers need a
+                  VolumeSnapshotClass with deletionPolicy Delete.
                 type: boolean
               veleroHooks:
                 description: Velero hooks of the data sync.

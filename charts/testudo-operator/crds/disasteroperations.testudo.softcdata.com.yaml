@@ -1001,7 +1001,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "`Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `Lossless`, `VolumesLeftBehind`, `MixedRecoveryPoints` and `StandbyDiffers`."
+                description: "`Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `Lossless`, `VolumesLeftBehind`, `MixedRecoveryPoints`, `WorkloadsNotStarted` and `StandbyDiffers`."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
