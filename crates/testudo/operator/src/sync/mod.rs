@@ -1,7 +1,7 @@
 //! The reconciler of DataSyncs and ResourceSyncs.
 
-mod follow;
 mod later;
+pub(crate) mod follow;
 mod observe;
 mod retention;
 mod snapshots;
