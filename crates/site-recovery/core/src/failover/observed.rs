@@ -90,7 +90,7 @@ pub struct Observed {
     pub known_loss: BTreeMap<VmRef, i64>,
     /// The point of a restore, read before anything is stopped.
     pub point: Seen<Contents>,
-    /// Its undo point, read while that is taken.
+    /// Its undo point: a dry run before anything is stopped, and its record while it is taken.
     pub undo_point: Seen<record::State>,
     /// What stopped the last round of steps, in words.
     pub trouble: Option<String>,

@@ -1,11 +1,14 @@
 //! A point as a test or a restore reads it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use farshore_common::{object, quantity};
-use farshore_site_recovery_api::VmRef;
-use serde_json::Value;
+use farshore_site_recovery_api::{DRBDResource, VmRef};
+use k8s_openapi::api::storage::v1::StorageClass;
+use serde_json::{Value, json};
 
+use super::moment;
 use super::record::{Disk, VmRecord};
 
 /// A point that is ready.
@@ -29,6 +32,15 @@ impl Contents {
             .find(|it| it.volume.name == name)
     }
 
+    /// The names of its disks that a VM no longer has.
+    pub(crate) fn removed(&self, resource: &DRBDResource) -> Vec<&str> {
+        let (then, now) = (self.vms.get(&resource.vm()), &resource.spec.volumes);
+        let all = then.into_iter().flat_map(|it| &it.disks);
+        all.map(|it| it.volume.name.as_str())
+            .filter(|name| now.iter().all(|it| it.name != *name))
+            .collect()
+    }
+
     /// Its snapshot, or why there is none.
     pub(crate) fn snapshot(&self, vm: &VmRef, disk: &Disk) -> Result<&Value, String> {
         let path = format!("{}/{}", vm.namespace, disk.snapshot);
@@ -38,6 +50,29 @@ impl Contents {
             .filter(|it| !object::is_deleted(*it));
         found.ok_or_else(|| format!("VolumeSnapshot {path} is gone"))
     }
+}
+
+/// For each namespace, a VolumeSnapshot like those of an undo point, to create in a dry run.
+///
+/// # Errors
+/// A disk has no VolumeSnapshotClass.
+pub fn undo_probes(
+    resources: &BTreeMap<VmRef, Arc<DRBDResource>>,
+    storage: &[StorageClass],
+    classes: &[Value],
+) -> Result<BTreeMap<String, Value>, String> {
+    let mut all = BTreeMap::new();
+    for (vm, resource) in resources {
+        for volume in &resource.spec.volumes {
+            let of = &volume.storage_class;
+            let class = moment::class(storage, classes, of)
+                .ok_or_else(|| format!("StorageClass {of} has no VolumeSnapshotClass"))?;
+            let metadata = json!({"name": "undo-point", "namespace": vm.namespace});
+            let probe = moment::manifest(metadata, Some(class), volume);
+            all.insert(vm.namespace.clone(), probe);
+        }
+    }
+    Ok(all)
 }
 
 /// The size of a claim from a snapshot. A class may have rounded the replica up, and restores nothing smaller.

@@ -191,6 +191,7 @@ async fn add_points(hub: &Hub, seen: &mut Observed, needs: Needs) {
     let (group, status) = (seen.group_name(), seen.request.status.as_ref());
     if needs.begins {
         seen.point = point_reads::contents(&target, group, point).await;
+        seen.undo_point = point_reads::dry_run(&target, &seen.target).await;
     } else if status.is_some_and(|s| s.state == Some(FailoverState::StartingOnTarget)) {
         let name = seen.undo_point_name();
         seen.undo_point = point_reads::state(&target, group, &name).await;

@@ -4,6 +4,7 @@
 pub mod dry_run;
 
 use std::collections::BTreeMap;
+use std::mem::discriminant;
 
 use farshore_common::{conditions, words};
 use farshore_site_recovery_api::conditions::failover as reason;
@@ -245,13 +246,40 @@ fn discarded(seen: &Observed) -> Option<String> {
         true => "An undo point keeps the present state of its disks",
         false => "No undo point is taken, because disks are half restored",
     };
+    let changed = match &changed_disks(seen)[..] {
+        [] => String::new(),
+        all => format!(" Disks that differ from the point: {}.", words::list(all)),
+    };
     Some(format!(
-        "{}{} discards every write that point {} of {} lacks. {undo}. The VMs keep their present manifests.",
+        "{}{} discards every write that point {} of {} lacks. {undo}. The VMs keep their present manifests.{changed}",
         RISKS[1],
         point.site,
         point.name,
         words::moment(point.time.0)
     ))
+}
+
+/// The disks that were added, enlarged or removed since the point, and what a restore does with each.
+fn changed_disks(seen: &Observed) -> Vec<String> {
+    let mut all = Vec::new();
+    let Some(point) = seen.point.present() else {
+        return all;
+    };
+    for (vm, resource) in seen.target.resources.present().into_iter().flatten() {
+        for volume in resource.spec.all_volumes() {
+            let fate = match point.disk(vm, &volume.name) {
+                None => "not in the point; keeps its data",
+                Some(then) if then.volume.size_bytes < volume.size_bytes => {
+                    "enlarged; keeps its size"
+                }
+                Some(_) => continue,
+            };
+            all.push(format!("{} of {vm} ({fate})", volume.name));
+        }
+        let removed = point.removed(resource).into_iter();
+        all.extend(removed.map(|name| format!("{name} of {vm} (removed; is not restored)")));
+    }
+    all
 }
 
 /// A line of a plan as a user shall read it: with a subject, and as what would happen.
@@ -266,19 +294,7 @@ pub fn for_display(line: &str) -> String {
 /// Whether two steps are told in one sentence: a group has as many role changes as it has VMs.
 fn is_alike(one: &Step, next: &Step) -> bool {
     matches!((one, next), (Step::SetSourceCluster { to: a, .. }, Step::SetSourceCluster { to: b, .. }) if a == b)
-        || matches!(
-            (one, next),
-            (
-                Step::Annotate {
-                    object: Annotated::Resource(..),
-                    ..
-                },
-                Step::Annotate {
-                    object: Annotated::Resource(..),
-                    ..
-                }
-            )
-        )
+        || matches!((one, next), (Step::Annotate { object: a, .. }, Step::Annotate { object: b, .. }) if discriminant(a) == discriminant(b))
 }
 
 /// The VMs of the group in the order in which they do as they are told: a wave begins when the one before it is there.

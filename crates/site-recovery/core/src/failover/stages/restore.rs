@@ -95,12 +95,9 @@ fn advance(stage: &Stage, journal: &mut Journal, reason: &str, message: &str) {
 fn disks(point: &Contents, resource: &DRBDResource, force: bool) -> Result<Vec<Disk>, String> {
     let (vm, mut all) = (resource.vm(), Vec::new());
     let force = force && !is_half_restored(resource);
-    let mut recorded = point.vms.get(&vm).into_iter().flat_map(|it| &it.disks);
-    let has = |name: &str| resource.spec.volumes.iter().any(|it| it.name == name);
-    if let Some(removed) = recorded.find(|it| !force && !has(&it.volume.name)) {
+    if !force && let Some(removed) = point.removed(resource).first() {
         return Err(format!(
-            "VM {vm} no longer has the disk {}. Add a disk of that name. With force: true, the other disks are restored",
-            removed.volume.name
+            "VM {vm} no longer has the disk {removed}. Add a disk of that name. With force: true, the other disks are restored"
         ));
     }
     for volume in resource.spec.all_volumes() {
@@ -138,28 +135,29 @@ fn disks(point: &Contents, resource: &DRBDResource, force: bool) -> Result<Vec<D
 pub(super) fn clone_point(stage: &Stage, journal: &mut Journal) -> Option<Next> {
     let seen = stage.seen;
     let (name, target) = (seen.request.point()?, &seen.target.cluster);
-    let Some(problem) = behind(seen, Phase::Cloned) else {
-        advance(
-            stage,
-            journal,
-            CLONED,
-            &format!("Point {name} is attached on {target}."),
-        );
-        return None;
-    };
     let fact = format!("Cannot restore point {name}");
     let fail =
         |reason, cause: String| Some(stage.fail_or_roll_back(reason, Problem::new(&fact, cause)));
     if let Some((reason, cause)) = interruption(seen) {
         return fail(reason, cause);
     }
-    let point = match &seen.point {
-        Seen::Present(point) => point,
-        Seen::Absent => return fail(POINT_NOT_FOUND, format!("{target} no longer has it")),
-        Seen::Unknown(why) => {
-            let problem = access::unreadable(&seen.zone, target, why).problem(fact.as_str());
-            return Some(stage.wait(reason::CLUSTER_UNREACHABLE, problem, vec![]));
-        }
+    if let Some(why) = seen.point.unknown().or(seen.undo_point.unknown()) {
+        let problem = access::unreadable(&seen.zone, target, why).problem(fact.as_str());
+        return Some(stage.wait(reason::CLUSTER_UNREACHABLE, problem, vec![]));
+    }
+    if let Seen::Present(State::Failed(failure)) = &seen.undo_point
+        && half_restored(seen).is_empty()
+    {
+        let cause = format!("{target} cannot take an undo point: {}", failure.message);
+        return fail(UNDO_POINT_FAILED, cause);
+    }
+    let Some(problem) = behind(seen, Phase::Cloned) else {
+        let message = format!("Point {name} is attached on {target}.");
+        advance(stage, journal, CLONED, &message);
+        return None;
+    };
+    let Some(point) = seen.point.present() else {
+        return fail(POINT_NOT_FOUND, format!("{target} no longer has it"));
     };
     if !seen.vms.iter().any(|m| point.vms.contains_key(&m.vm)) {
         return fail(POINT_INCOMPLETE, "it has no VM of the group".into());
@@ -244,12 +242,8 @@ pub(super) fn write_point(stage: &Stage, journal: &mut Journal) -> Option<Next> 
     let has_begun = journal.reason_of(POINT_RESTORED) == Some(WRITING);
     let ended = |journal: &Journal| {
         let (reason, cause) = interruption(seen)?;
-        Some(end(
-            stage,
-            journal,
-            reason,
-            Problem::new("The restore was aborted", cause),
-        ))
+        let problem = Problem::new("The restore was aborted", cause);
+        Some(end(stage, journal, reason, problem))
     };
     if let Some(end) = ended(journal).filter(|_| !has_begun) {
         return Some(end);
@@ -300,15 +294,9 @@ fn take_undo_point(stage: &Stage, journal: &mut Journal) -> Option<Next> {
             return None;
         }
         Seen::Present(State::Failed(failure)) => {
-            let cause = crate::message::without_command(&failure.message)
-                .trim_end_matches('.')
-                .to_owned();
-            return Some(end(
-                stage,
-                journal,
-                UNDO_POINT_FAILED,
-                Problem::new(fact, cause),
-            ));
+            let cause = crate::message::without_command(&failure.message);
+            let problem = Problem::new(fact, cause.trim_end_matches('.'));
+            return Some(end(stage, journal, UNDO_POINT_FAILED, problem));
         }
         Seen::Unknown(why) => why.clone(),
         _ => {
@@ -324,12 +312,8 @@ fn take_undo_point(stage: &Stage, journal: &mut Journal) -> Option<Next> {
 fn write(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Next> {
     let seen = stage.seen;
     let Some(problem) = behind(seen, Phase::Written) else {
-        advance(
-            stage,
-            journal,
-            POINT_RESTORED,
-            &format!("Point {name} is restored."),
-        );
+        let message = format!("Point {name} is restored.");
+        advance(stage, journal, POINT_RESTORED, &message);
         return None;
     };
     let (mut marks, mut orders, mut done, mut total) = (Vec::new(), Vec::new(), 0_i64, 0_i64);
@@ -344,11 +328,8 @@ fn write(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Next> {
         }
         match seen.source.resource(&resource.vm()) {
             Seen::Present(peer) if !is_half_restored(peer) => {
-                marks.push(annotate(
-                    &seen.source,
-                    Annotated::resource(peer),
-                    mark(peer, Some(name)),
-                ));
+                let object = Annotated::resource(peer);
+                marks.push(annotate(&seen.source, object, mark(peer, Some(name))));
             }
             Seen::Unknown(why) if !unplanned::is(seen) => {
                 let fault = access::unreadable(&seen.zone, &seen.source.cluster, &why);

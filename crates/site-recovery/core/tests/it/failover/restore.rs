@@ -103,12 +103,29 @@ fn a_point_that_does_not_fit_stops_nothing_and_force_accepts_only_a_partial_one(
 }
 
 #[test]
-fn nothing_is_written_without_an_undo_point() {
-    let mut world = restoring(|_| {});
-    world.seen.undo_point = Seen::Present(State::Failed(Default::default()));
-    assert_eq!(world.run(), Failed);
-    assert_eq!(world.condition("Complete").0, UNDO_POINT_FAILED);
-    assert_eq!(marked(&world), Vec::<&str>::new());
+fn the_plan_names_a_disk_that_has_been_removed() {
+    let mut world = restoring(|point| {
+        point.vms.get_mut(&vms()[0]).unwrap().disks[0].volume.name = "archive".into();
+    });
+    world.seen.request.spec.force = true;
+    let told = world.plan();
+    assert!(told.contains("archive"), "{told}");
+}
+
+#[test]
+fn nothing_is_written_without_an_undo_point_and_nothing_stopped_if_that_is_foreseen() {
+    for is_late in [false, true] {
+        let mut world = restoring(|_| {});
+        while is_late && !world.touched_production() && !world.ended() {
+            world.settle();
+            world.round();
+            world.pass(std::time::Duration::from_secs(1));
+        }
+        world.seen.undo_point = Seen::Present(State::Failed(Default::default()));
+        assert_eq!((world.run(), world.touched_production()), (Failed, is_late));
+        assert_eq!(world.condition("Complete").0, UNDO_POINT_FAILED);
+        assert_eq!(marked(&world), Vec::<&str>::new());
+    }
 }
 
 #[test]

@@ -256,7 +256,7 @@ async fn a_point_is_tested_with_its_own_manifest_on_the_standby_and_beside_the_p
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restore_that_cannot_clone_its_point_stops_nothing() {
+async fn a_restore_that_cannot_clone_its_point_or_be_undone_stops_nothing() {
     let shop = Shop::damaged().await;
     let (lab, before) = (&shop.lab, instance_uid(&shop.lab, "east", &shop.vm).await);
     let mut elsewhere = shop.request("back", &shop.point);
@@ -292,6 +292,12 @@ async fn a_restore_that_cannot_clone_its_point_stops_nothing() {
     );
     shop.ends("back", "BudgetExceeded").await;
     shop.clones_go().await;
+    let classes = lab.objects("west", "VolumeSnapshotClass", "");
+    for class in classes.list("").await.unwrap() {
+        classes.delete(name_of(&class)).await.unwrap();
+    }
+    shop.create(&shop.request("again", &shop.point)).await;
+    shop.ends("again", "UndoPointFailed").await;
     assert_eq!(instance_uid(lab, "east", &shop.vm).await, before);
 }
 
@@ -340,12 +346,8 @@ async fn no_vm_starts_on_the_replica_of_half_restored_disks() {
 #[tokio::test(start_paused = true)]
 async fn a_restore_survives_crashes_of_the_manager_and_of_the_site() {
     let shop = Shop::damaged().await;
-    let writes = if super::engine().is_virtual() {
-        1..=24
-    } else {
-        8..=8
-    };
-    for write in writes {
+    // A failover, then a restore in place. The simulation of ransomware has every crash point.
+    for write in [8, 4] {
         for (image, cluster, moment) in [
             (images::TSR_MANAGER, "hub", CrashPoint::AfterApplied),
             (images::WORKLOAD_MANAGER, "west", CrashPoint::AfterApplied),
