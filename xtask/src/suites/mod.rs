@@ -119,7 +119,7 @@ mod tests {
         assert_eq!(selected(Suite::Soak, "seeds"), seeds);
         assert_eq!(selected(Suite::Verify, "bed/slow"), ["bed/slow"]);
         assert_eq!(selected(Suite::Verify, "bed").len(), 8);
-        assert_eq!(selected(Suite::Verify, "bed-testudo").len(), 2);
+        assert_eq!(selected(Suite::Verify, "bed-testudo").len(), 3);
     }
 
     #[test]

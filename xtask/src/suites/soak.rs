@@ -166,6 +166,12 @@ pub(super) const PARTS: &[Part] = &[
     )
     .peer("FARSHORE_PEERS/hypertopolvm"),
     Part::new(
+        "bed-testudo/points",
+        "the restore of an earlier backup",
+        |shell| bed(shell, "testudo --points"),
+    )
+    .peer(VELERO),
+    Part::new(
         "bed-ramen",
         "Ramen's story on the test bed, with its real peers and the original",
         |shell| bed(shell, "ramen"),

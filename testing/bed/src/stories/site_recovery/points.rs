@@ -3,13 +3,14 @@
 use anyhow::{Context, ensure};
 
 use super::disks::{APP, Disk};
-use super::user::{command, output, show};
+use super::user::{ZONE, command, output, reported, show};
 use super::{BOTH, checks, manual};
 use crate::layout::Cluster::{self, East, West};
 use crate::shell::{progress, until};
 use crate::{ledger, nodes};
 
 const DISKS: [Disk; 2] = [APP[0], APP[1]];
+const GROUP: &str = "protectiongroups/shop";
 const KUBECTL: &str = "kubectl -n dr-metro";
 
 pub async fn protect() -> anyhow::Result<()> {
@@ -27,6 +28,8 @@ pub async fn protect() -> anyhow::Result<()> {
         ))
         .await?;
     }
+    // Emulated nodes take minutes to clone a snapshot and attach it.
+    patch(ZONE, r#"{"failover":{"budgetSeconds":1200}}"#).await?;
     command("kubectl --context east apply -f testing/bed/files/points-vm.yaml").await?;
     checks::disks(&DISKS, East, BOTH, &[East]).await?;
     command("pgctl protect shop/app01 --zone metro --source east --wait --timeout 30m").await?;
@@ -36,36 +39,36 @@ pub async fn protect() -> anyhow::Result<()> {
 
 pub async fn restore() -> anyhow::Result<()> {
     let (least, instances) = (counts(|disk| disk.acknowledged)?, checks::instances()?);
-    command(&format!(
-        r#"{KUBECTL} patch protectiongroup shop --type merge -p '{{"spec":{{"recoveryPoints":{{"schedule":"@every 24h","retention":"48h"}}}}}}'"#
-    ))
-    .await?;
-    let first = "jsonpath='{.status.recoveryPoints[0].name}'";
-    command(&format!(
-        "{KUBECTL} wait protectiongroup shop --for {first} --timeout 15m"
-    ))
-    .await?;
+    let settings = r#"{"recoveryPoints":{"schedule":"@every 4m","retention":"48h"}}"#;
+    patch(GROUP, settings).await?;
+    reported(GROUP, "RecoveryPointsCurrent", Some(true), &[]).await?;
     // One more write may be on the disk, and not yet in the ledger.
     let most = counts(|disk| disk.acknowledged + 1)?;
-    let point = output(&format!("{KUBECTL} get protectiongroup shop -o {first}")).await?;
-    until("writes after the point", async || {
-        let now = counts(|disk| disk.acknowledged)?;
-        ensure!(now[1] > most[0] + 5, "the disks have {now:?} blocks");
-        Ok(())
+    // A further point would hold replication while the replicas are checked.
+    patch(GROUP, r#"{"recoveryPoints":null}"#).await?;
+    let first = "jsonpath='{.status.recoveryPoints[0].name}'";
+    let point = output(&format!("{KUBECTL} get {GROUP} -o {first}")).await?;
+    let restore = format!("kubectl dr restore pg/shop --point {point}");
+    until("later writes on west, and the resync's end", async || {
+        for disk in DISKS {
+            checks::holds(West, disk, most[0] + 5).await?;
+        }
+        command(&format!("{restore} --dry-run")).await
     })
     .await?;
-    protected_on(East).await?;
     checks::same_instances(&instances)?;
 
     for (disk, blocks) in DISKS.into_iter().zip(least) {
         ledger::expect_restore(&disk.name(), blocks)?;
     }
-    let point = point.trim();
-    show(&format!(
-        "kubectl dr restore pg/shop --point {point} --yes --wait --timeout 30m"
-    ))
+    show(&format!("{restore} --yes --wait --timeout 30m")).await?;
+    until("the guest to read its disks", async || {
+        // The next read reports a violation, which no waiting undoes.
+        let now = checks::instances().unwrap_or_default();
+        ensure!(!now.contains(&instances[0]), "it has not reported");
+        Ok(())
+    })
     .await?;
-    protected_on(West).await?;
     let found = counts(|disk| disk.found)?;
     ensure!(
         found.iter().zip(&most).all(|(found, most)| found <= most),
@@ -78,8 +81,21 @@ pub async fn restore() -> anyhow::Result<()> {
     progress(&format!(
         "  ok  the disks have every block from before the point and none from after it, and are from one moment: {found:?}"
     ));
-    command("pgctl failback shop --yes --wait").await?;
-    protected_on(East).await
+    for (at, disk) in DISKS.into_iter().enumerate() {
+        let replica = disk.count(&disk.backing(East).await?).await?;
+        let written = counts(|disk| disk.acknowledged + 1)?[at];
+        ensure!(
+            replica <= written,
+            "east was not restored: it has {replica} blocks, and the guest at most {written}"
+        );
+    }
+    reported("protectionrequests/app01", "Recoverable", Some(true), &[]).await?;
+    protected_on(West).await
+}
+
+async fn patch(object: &str, spec: &str) -> anyhow::Result<()> {
+    let patch = format!(r#"'{{"spec":{spec}}}'"#);
+    command(&format!("{KUBECTL} patch {object} --type merge -p {patch}")).await
 }
 
 fn counts(of: fn(&ledger::Disk) -> u64) -> anyhow::Result<Vec<u64>> {
