@@ -20,6 +20,7 @@ use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
+use super::work::held_by_test;
 use crate::digest;
 use crate::drbd::options::Options;
 use crate::drbd::point_due::Due;
@@ -74,6 +75,9 @@ pub(super) fn method(
         let cause =
             "it has several disks in strict mode, so holding its replication would freeze it";
         return Method::Never(group::POINT_NOT_SUPPORTED, cause);
+    }
+    if held_by_test(resource).is_some_and(|until| until > now) {
+        return Method::Wait("a test failover holds its replication");
     }
     let in_sync = status.phase == Some(DRBDResourcePhase::Ready);
     if several && (in_sync || spec.held_until.as_ref().is_some_and(|until| until.0 > now)) {

@@ -75,12 +75,10 @@ pub fn has_points(mirror: &ProtectionGroup) -> bool {
 /// Ends a hold that no point needs, and has the agent wait for points only while they are taken. This is apart from
 /// [`decide`], because it also applies to a VM whose group is gone.
 pub fn mark(resource: &DRBDResource, gets_points: bool, is_holding: bool) -> Option<Step> {
-    let held = meta::annotation(&resource.metadata, HELD);
-    if !held.is_empty() && !is_holding {
-        let until = resource.spec.held_until.as_ref().map(|t| t.0.as_second());
-        return Some(match until == held.parse::<i64>().ok() {
-            true => work::hold(resource, None),
-            false => work::annotate(resource, HELD, None),
+    if !is_holding && !meta::annotation(&resource.metadata, HELD).is_empty() {
+        return Some(match work::held_by_test(resource) {
+            None => work::hold(resource, None),
+            Some(_) => work::annotate(resource, HELD, None),
         });
     }
     let is_on = !meta::annotation(&resource.metadata, ANSWER).is_empty();
@@ -108,8 +106,14 @@ pub fn decide(seen: &Observed, fails_over: bool, now: Timestamp) -> Decision {
                 ..it.clone()
             })
         };
+        let is_wanted = match it.point.reason {
+            PointReason::Scheduled => may_schedule,
+            // After an aborted restore the VMs run again, and the next restore must not wait for this point.
+            PointReason::BeforeRestore => it.point.name == asked,
+            PointReason::BeforeResync | PointReason::BeforeDiscard => true,
+        };
         match &it.state {
-            State::Taking if is_scheduled(it) && !may_schedule => decision.write(expire()),
+            State::Taking if !is_wanted => decision.write(expire()),
             State::Taking => {
                 let (work, holding) = taking::advance(seen, stored, now);
                 decision.work.push(work);

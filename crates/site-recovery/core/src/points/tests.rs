@@ -2,13 +2,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use farshore_common::points::{Point, PointReason};
+use farshore_site_recovery_api::drbd::{DiskState, Role};
+use farshore_site_recovery_api::meta::annotations::OPTIONS;
 use farshore_site_recovery_api::{DRBDResource, VmRef};
 use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
 
 use super::record::{self, Record, State};
 use super::site::decide;
-use super::work::{Observed, Step, Stored};
+use super::work::{HELD, Observed, Step, Stored};
 
 fn at(second: i64) -> Timestamp {
     Timestamp::from_second(second).unwrap()
@@ -62,6 +64,10 @@ fn resource(seen: &mut Observed) -> &mut DRBDResource {
     Arc::make_mut(seen.resources.values_mut().next().unwrap())
 }
 
+fn annotate(seen: &mut Observed, key: &str, value: &str) {
+    resource(seen).metadata.annotations = Some([(key.to_owned(), value.to_owned())].into());
+}
+
 fn steps(seen: &Observed, second: i64) -> Vec<Step> {
     decide(seen, false, at(second)).work.remove(0).steps
 }
@@ -83,6 +89,9 @@ fn held(status: &Value) -> Observed {
     assert!(matches!(steps(&seen, 10)[..], [Step::Patch(..)]));
     let until = Some(farshore_common::meta::time(at(70)));
     resource(&mut seen).spec.held_until = until.clone();
+    // Without the annotation it is a test failover's hold.
+    assert!(decide(&seen, false, at(10)).holding.is_empty());
+    annotate(&mut seen, HELD, "70");
     assert!(steps(&seen, 10).is_empty());
     resource(&mut seen).status.as_mut().unwrap().held_until = until;
     create(&mut seen, status);
@@ -127,6 +136,24 @@ fn a_full_pool_or_a_failover_ends_the_hold() {
     };
     let state = record::read::<Record>(patch).unwrap().state;
     assert!(matches!(state, State::Failed(failure) if failure.message.contains("no space")));
+}
+
+#[test]
+fn a_strict_vm_with_several_disks_gets_an_undo_point_while_its_restore_asks() {
+    let mut seen = standby(2, vec![point("undo", 10, State::Taking)]);
+    annotate(&mut seen, OPTIONS, r#"{"strict":true}"#);
+    assert!(steps(&seen, 10).is_empty());
+    seen.points[0].record.point.reason = PointReason::BeforeRestore;
+    resource(&mut seen).spec.role = Role::Primary;
+    resource(&mut seen).status.as_mut().unwrap().disk_state = Some(DiskState::UpToDate);
+    let mut mirror = json!(*seen.mirror);
+    mirror["spec"]["desiredState"] = json!("stopped");
+    mirror["status"] = json!({"currentState": "stopped"});
+    for (asked, snapshots) in [("undo", 2), ("", 0)] {
+        mirror["metadata"]["annotations"] = json!({record::TAKE: asked});
+        seen.mirror = Arc::new(from_value(mirror.clone()).unwrap());
+        assert_eq!(steps(&seen, 10).len(), snapshots);
+    }
 }
 
 #[test]

@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use super::objects::{self, SNAPSHOT, text};
 use super::{Decision, Failure, Next, SNAPSHOT_LIMIT, Step, TestContext};
 use crate::points::moment::{self, Cut};
+use crate::points::work::held_by_test;
 
 /// Longest time that replication is held for one attempt. A shorter one would not shorten the pause: the hold is
 /// released once the snapshots are cut, and an attempt that expires begins again.
@@ -75,7 +76,7 @@ pub(super) fn let_go(ctx: &TestContext) -> Vec<Step> {
     let held = resources
         .into_iter()
         .flatten()
-        .filter(|(_, r)| r.spec.held_until.is_some());
+        .filter(|(_, r)| held_by_test(r).is_some());
     held.map(|(_, r)| hold(r, None)).collect()
 }
 
@@ -113,7 +114,7 @@ pub(super) fn take(ctx: &TestContext, decision: &mut Decision) -> Next {
                 }
             }
         }
-        if resource.spec.held_until.is_some() {
+        if held_by_test(resource).is_some() {
             steps.push(hold(resource, None));
         }
     }

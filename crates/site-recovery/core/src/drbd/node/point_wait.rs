@@ -14,6 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Finding, Observed, Plan, Step, WAITING, kernel_name, was_up_to_date};
 use crate::drbd::model::ResourceState;
 use crate::drbd::point_due::{ANSWER, Due};
+use crate::drbd::restore::is_half_restored;
 use crate::drbd::skew::{Alignment, is_usable};
 
 /// How long a resync waits for its point. Data is never discarded without one.
@@ -77,7 +78,7 @@ fn of(seen: &Observed, now: Timestamp) -> Wait {
         .is_some_and(|it| it.role != Role::Primary && it.disks == Alignment::Skewed);
     let is_torn =
         |s: &ResourceState| s.disk_state != DiskState::Outdated && !is_usable(s.disk_state, false);
-    if connected > 0 || is_skewed || count(is_torn) > 0 {
+    if connected > 0 || is_skewed || count(is_torn) > 0 || is_half_restored(resource) {
         return Wait::None;
     }
     if states.len() < spec.volumes.len() {
@@ -105,7 +106,7 @@ pub(super) fn waits(seen: &Observed, now: Timestamp, plan: &mut Plan) -> bool {
     match of(seen, now) {
         Wait::Due(BeforeDiscard) => plan.hold(
             "SplitBrain",
-            "Waiting for a recovery point of the data that will be discarded. To discard it without one, remove spec.recoveryPoints from the ProtectionGroup.".into(),
+            "Waiting for a recovery point of the data that will be discarded. The workload manager of this cluster must be running. To discard the data without a point, remove spec.recoveryPoints from the ProtectionGroup.".into(),
         ),
         Wait::Due(_) => plan.again(WAITING),
         // The status must change before the disks can, and is written only when there are no steps.

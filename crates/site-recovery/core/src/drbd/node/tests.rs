@@ -90,6 +90,35 @@ fn cases_are_decided_as_recorded() {
 }
 
 #[test]
+fn a_point_that_is_never_taken_delays_a_resync_for_a_minute_and_no_promotion() {
+    let (mut seen, _) = settled(&base(), now());
+    seen.resource.spec.role = Role::Secondary;
+    let alone = state(&mut seen);
+    (alone.role, alone.connection_state) = (Role::Secondary, ConnectionState::Connecting);
+    let stands_alone =
+        |seen: &Observed| matches!(decide(seen, now()).steps[..], [Step::StandAlone(_)]);
+    assert!(!stands_alone(&seen));
+    let answer = (crate::drbd::point_due::ANSWER.to_owned(), "none".to_owned());
+    seen.resource.metadata.annotations = Some([answer].into());
+    assert!(stands_alone(&seen));
+    state(&mut seen).connection_state = ConnectionState::StandAlone;
+    let (mut seen, _) = settled(&seen, now());
+    let after = |seen: &Observed, seconds: i64| {
+        let at = now() + SignedDuration::from_secs(seconds);
+        assert_eq!(decide(seen, at).steps, [], "the status changes first");
+        decide(&settled(seen, at).0, at).steps
+    };
+    assert_eq!(after(&seen, 59), []);
+    assert!(matches!(after(&seen, 60)[..], [Step::Adjust(_)]));
+    seen.found.epoch = 1;
+    (seen.resource.spec.role, seen.resource.spec.role_epoch) = (Role::Primary, 2);
+    assert!(matches!(
+        after(&seen, 1)[..],
+        [.., Step::Primary { force: false, .. }]
+    ));
+}
+
+#[test]
 fn a_released_primary_is_demoted_and_taken_down_once_it_is_closed() {
     let (mut seen, _) = settled(&base(), now());
     assert!(!roles::must_reconfirm(&seen));

@@ -27,12 +27,12 @@ async fn told(lab: &SiteRecoveryLab, cluster: &str, process: &str) -> Option<Str
     client.request_text(request).await.ok()
 }
 
-const MANAGER: &str = "site-recovery-manager-control-plane";
+pub(super) const MANAGER: &str = "site-recovery-manager-control-plane";
 const WORKLOAD: &str = "site-recovery-workload-control-plane";
 const ZONES: &str = "site-recovery-protectionzone-controller";
 
 /// Waits until a process tells this sample.
-async fn sample(lab: &SiteRecoveryLab, cluster: &str, process: &str, sample: &str) {
+pub(super) async fn sample(lab: &SiteRecoveryLab, cluster: &str, process: &str, sample: &str) {
     eventually(sample, async || {
         let text = told(lab, cluster, process).await.unwrap_or_default();
         Ok(text.lines().any(|line| line == sample).then_some(()))

@@ -11,6 +11,7 @@ use farshore_site_recovery_lab::user::Vm;
 use farshore_site_recovery_lab::{SiteRecoveryLab, points};
 use serde_json::{Value, json};
 
+use super::metrics::{MANAGER, sample};
 use super::{assert_no_data_loss, assert_rule, lab_with_group, pass, request_says, user};
 
 const POLL: (Duration, Duration) = (Duration::from_secs(1), TIMEOUT);
@@ -207,8 +208,11 @@ async fn points_that_are_invalid_refused_or_late_are_reported() {
     );
     set(&lab, "@every 1m", "1h").await.unwrap();
     reports(&lab, "PointsNotPermitted").await;
+    let failing = r#"siterecovery_recovery_point_failing{zone="metro",group="shop"}"#;
+    sample(&lab, "hub", MANAGER, &format!("{failing} 1")).await;
     points::allow(&lab).await.unwrap();
     reports(&lab, "ReplicationHeld").await;
+    sample(&lab, "hub", MANAGER, &format!("{failing} 0")).await;
     lab.set_site("west", false).await.unwrap();
     reports(&lab, "PointLate").await;
     point(&lab, "west", "Scheduled").await;
