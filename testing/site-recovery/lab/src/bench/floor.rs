@@ -17,9 +17,8 @@ use crate::user::User;
 /// Requests at a time, in each stage.
 const AT_ONCE: usize = 32;
 
-/// Waits until all pairs are in sync. Then removes the zone controller, the manager, the workload managers and their webhooks.
-pub(super) async fn prepare(user: &User<'_>, count: usize, groups: &[String]) -> Result<()> {
-    let lab = user.lab;
+/// Waits until all pairs are in sync.
+pub(super) async fn resynced(user: &User<'_>, count: usize) -> Result<()> {
     let requests = user.hub("ProtectionRequest").changes();
     let protected = requests.map(|(request, _)| {
         (
@@ -29,10 +28,12 @@ pub(super) async fn prepare(user: &User<'_>, count: usize, groups: &[String]) ->
     });
     all(protected, count, |_| {})
         .await
-        .context("waiting for the lost site's resync")?;
-    for group in groups {
-        user.group_ready(group).await?;
-    }
+        .context("waiting for the lost site's resync")
+}
+
+/// Removes the zone controller, the manager, the workload managers and their webhooks.
+pub(super) async fn prepare(user: &User<'_>) -> Result<()> {
+    let lab = user.lab;
     for cluster in CLUSTERS {
         for (kind, has_pods) in [
             ("Deployment", true),

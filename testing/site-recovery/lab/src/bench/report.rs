@@ -20,10 +20,10 @@ pub struct Report {
     pub idle: Phase,
     /// A planned failover.
     pub planned: Phase,
-    /// A recovery point of each group.
-    pub point: Phase,
     /// An unplanned one, while requests to the lost site hang.
     pub unplanned: Phase,
+    /// A recovery point of each group.
+    pub point: Phase,
     /// Peak memory of the largest process of each name.
     #[serde(rename = "peakMiB")]
     pub peak_mib: BTreeMap<String, u64>,
@@ -89,8 +89,8 @@ impl Display for Report {
             ("Protect", &self.protect),
             ("Idle", &self.idle),
             ("Planned failover", &self.planned),
-            ("Recovery point", &self.point),
             ("Unplanned failover", &self.unplanned),
+            ("Recovery point", &self.point),
         ];
         for (name, phase) in phases {
             writeln!(f, "{name}, {} VMs: {:.1} s", self.vms, phase.cost.seconds)?;

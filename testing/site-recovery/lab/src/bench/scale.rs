@@ -10,7 +10,7 @@ use farshore_lab::bench::{delayed, operator_program, real_time};
 use farshore_lab::lab::LabOptions;
 use farshore_lab::objects::{items, text};
 use farshore_lab::servers::ServerKind;
-use farshore_lab::topology::node_names;
+use farshore_lab::topology::{SITES, node_names};
 use farshore_lab::wait::TIMEOUT;
 use futures::future::{LocalBoxFuture, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -163,7 +163,12 @@ async fn point_cost(user: &User<'_>, groups: &[String]) -> Result<Cost> {
     before_tick.await;
     let (cost, ()) = Cost::of(user.lab, taken(2)).await?;
     set(Value::Null).await?;
-    sleep(IDLE).await;
+    // It would slow down every write of the floor.
+    for site in SITES {
+        let bindings = (user.lab).objects(site, "ValidatingAdmissionPolicyBinding", "");
+        bindings.delete("site-recovery-points").await?;
+    }
+    sleep(SETTLE).await;
     Ok(cost)
 }
 
@@ -202,9 +207,6 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     all_ready(user, groups).await?;
     note_peaks(lab, &mut peak_mib)?;
 
-    begin("Recovery points");
-    let point = point_cost(user, groups).await?;
-
     begin("Unplanned failover");
     lab.set_site("west", false).await?;
     // A site without power does not refuse a connection: it lets every request wait.
@@ -217,12 +219,19 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     has_every_write(user, "east", vms).await?;
     note_peaks(lab, &mut peak_mib)?;
 
-    // The floor comes last, because it removes the control plane.
-    begin("Resyncing, and measuring the floor");
+    // Points come after the failovers and the peaks of memory, which are those of a zone without them.
+    begin("Resyncing, and taking recovery points");
     lost.set_down(true);
     lost.set_latency(Duration::ZERO);
     lab.set_site("west", true).await?;
-    floor::prepare(user, count, groups).await?;
+    floor::resynced(user, count).await?;
+    all_ready(user, groups).await?;
+    let point = point_cost(user, groups).await?;
+
+    // The floor comes last, because it removes the control plane.
+    begin("Measuring the floor");
+    all_ready(user, groups).await?;
+    floor::prepare(user).await?;
     // Not measured: it includes the backoff of the simulators whose site was down.
     floor::run(user, "east", "west").await?;
     sleep(SETTLE).await;
