@@ -404,6 +404,7 @@ fn estimate(group: &ProtectionGroup, objects: &HubObjects) -> Option<Estimate> {
         let status = request.status.as_ref()?;
         let counts = request.metadata.namespace == group.metadata.namespace
             && request.spec.protection_group_ref.name == name(&group.metadata)
+            && request.point().is_none()
             && status.state == Some(FailoverState::Completed);
         counts.then_some(Measured {
             ended: status.completion_time.as_ref()?.0,

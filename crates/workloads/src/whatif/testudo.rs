@@ -2,6 +2,7 @@
 
 use farshore_api::testudo::instance::{FsmState, StandbyLock, condition};
 use farshore_api::testudo::operation::{OperationState, OperationType, failover_switch};
+use farshore_api::testudo::points::is_restore;
 use farshore_api::testudo::{
     API_VERSION, Cluster, DisasterConfig, DisasterInstance, DisasterOperation,
 };
@@ -154,6 +155,7 @@ fn estimate(instance: &DisasterInstance, objects: &HubObjects) -> Option<Estimat
         let counts = operation.metadata.namespace == instance.metadata.namespace
             && operation.spec.instance_name == instance.metadata.name
             && operation.spec.operation_type == OperationType::Failover
+            && !is_restore(operation)
             && operation.state() == OperationState::Completed;
         let ended = status.completion_time.as_ref()?.0;
         counts.then_some(Measured {
