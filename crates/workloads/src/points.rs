@@ -4,7 +4,7 @@
 use farshore_api::conditions::group;
 use farshore_api::failover_request::FailoverType;
 use farshore_api::ramen::DRPlacementControl;
-use farshore_api::testudo::points::{InstancePoints, RECOVERY_POINTS_CURRENT, restore_spec};
+use farshore_api::testudo::points::{InstancePoints, POINT, RECOVERY_POINTS_CURRENT, restore_spec};
 use farshore_api::testudo::{DisasterInstance, DisasterOperation};
 use farshore_api::{FailoverRequest, ProtectionGroup, restore};
 use farshore_common::points::{Point, newest_before};
@@ -138,6 +138,7 @@ impl Workload {
                 let (namespace, name) = meta::namespace_and_name(&own.metadata);
                 let mut spec = restore_spec(name, &point.name);
                 spec["force"] = json!(!asked.planned);
+                metadata["annotations"][POINT] = json!(point.name);
                 Ok(manifest::<DisasterOperation>(namespace, metadata, spec))
             }
             Self::Application {} => Err(RAMEN),

@@ -1,7 +1,9 @@
 //! The selection of a recovery point, and the assessment of its restore.
 
 use farshore_api::failover_request::plan::{WAITS, WHOLE};
+use farshore_api::testudo::DisasterOperation;
 use farshore_workloads::assess::restore::assess;
+use farshore_workloads::board::operations::OperationRecord;
 use farshore_workloads::points::{Restore, Selection, Workload};
 use serde_json::{Value, json};
 
@@ -58,6 +60,21 @@ fn a_restore_needs_the_site_of_its_point_and_a_planned_one_needs_both() {
         assert!(!is_refused(&own, false, WHOLE, &["east"]));
         assert!(is_refused(&own, false, WHOLE, &["west"]));
     }
+}
+
+#[test]
+fn a_restore_of_testudo_that_has_not_begun_is_no_failover() {
+    let own = workload("DisasterInstance", json!({}));
+    let point = &own.select(Selection::Named("early")).unwrap();
+    let asked = Restore {
+        point,
+        planned: true,
+        force: false,
+        reason: None,
+    };
+    let request = own.restore(asked, json!({"name": "back"})).unwrap();
+    let request: DisasterOperation = serde_json::from_value(request).unwrap();
+    assert!(request.details().unwrap().operation.from_point);
 }
 
 #[test]

@@ -221,7 +221,9 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         if let Some(point) = point {
             let mut spec = points::restore_spec(&at.name, &point.name);
             spec["timeoutMinutes"] = timeout_minutes(cx).into();
-            return Ok(cx.manifest(&key, task, spec));
+            let mut restore = cx.manifest(&key, task, spec);
+            points::name_point(&mut restore, &point.name);
+            return Ok(restore);
         }
         let mut spec = spec(cx, at, "failover");
         spec[operation::failover_switch(task.action == Action::Stop)] = true.into();

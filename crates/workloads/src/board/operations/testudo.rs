@@ -19,12 +19,15 @@ impl OperationRecord for DisasterOperation {
         let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
         let lossless = conditions::get(&status.conditions, operation::condition::LOSSLESS)
             .is_some_and(|result| result.status != "False");
+        // Until it has steps, only the annotation distinguishes a restore from a failover.
+        let from_point =
+            is_restore(self) || (status.steps.is_empty() && self.annotations().contains_key(POINT));
         let (sort, title) = match spec.operation_type {
             // A drill tells of these itself.
             Drill | DrillCleanup if self.metadata.owner_references.is_some() => return None,
             Drill => (Sort::Test, "Drill"),
             DrillCleanup => (Sort::Other, "Drill cleanup"),
-            Failover if is_restore(self) => (Sort::Failover, "Restore"),
+            Failover if from_point => (Sort::Failover, "Restore"),
             Failover if spec.force => (Sort::Failover, "Forced failover"),
             Failover if lossless => (Sort::Failover, "Lossless failover"),
             Failover => (Sort::Failover, "Failover"),
@@ -90,7 +93,7 @@ impl OperationRecord for DisasterOperation {
                 ("Rollback reason", status.auto_cancel_reason),
             ]),
             operation: Operation {
-                from_point: is_restore(self),
+                from_point,
                 unplanned: sort == Sort::Failover && spec.force,
                 source_cluster: status.source_cluster,
                 target_cluster: status.target_cluster,
