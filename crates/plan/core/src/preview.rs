@@ -84,6 +84,10 @@ pub fn preview(
     facts: &Facts,
     now: Timestamp,
 ) -> Result<Preview, String> {
+    // The run could choose later points than those shown here.
+    if before.is_some_and(|time| time > now) {
+        return Err("spec.before is in the future; check its time zone".into());
+    }
     let namespace = meta::namespace(&plan.metadata);
     let resolved = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
     let (chosen, site) =

@@ -81,6 +81,14 @@ fn a_workload_without_a_point_is_left_out_of_a_test_and_blocks_a_restore() {
 }
 
 #[test]
+fn a_dry_run_refuses_a_time_in_the_future() {
+    let world = with_points([step("db", &[], db())]);
+    let (plan, later) = (world.plan(), "2026-01-01T01:00:01Z".parse().ok());
+    let dry = world.decide(|facts| preview(&plan, Mode::Restore, None, later, facts, world.now));
+    assert!(dry.unwrap_err().contains("future"));
+}
+
+#[test]
 fn a_restore_keeps_its_points_and_also_restores_a_group_that_is_on_the_target() {
     let mut world = with_points([step("db", &[], db()), step("web", &["db"], web())]);
     world.put(GROUP, json!({ "status": { "activeCluster": "west" } }));
