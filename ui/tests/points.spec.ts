@@ -1,0 +1,87 @@
+// Recovery points are tested and restored. The engines' scenarios check the data.
+
+import { expect, type Page } from "@playwright/test";
+import { confirm, go, isReadOnly, logIn, look, row, state, test } from "./browser";
+import { Lab } from "./lab";
+
+const lab = new Lab();
+const point = (page: Page, text = "Scheduled") => row(page, "recovery points", text).first();
+
+async function open(page: Page, name: string) {
+  await go(page, "Overview");
+  await row(page, "protected workloads", name).getByRole("link", { name, exact: true }).click();
+}
+
+test.describe.configure({ mode: "serial" });
+test.beforeAll(async () => {
+  test.setTimeout(600_000);
+  await lab.start("--all");
+  await lab.run(`
+    kubectl create namespace dr-metro
+    for site in east west; do
+      kubectl -n dr-metro create secret generic $site-kubeconfig --from-file=kubeconfig=$LAB/zone-$site.kubeconfig
+    done
+    kubectl apply -f examples/site-recovery/1-zone.yaml -f $LAB/testudo.yaml -f examples/testudo/1-config.yaml -f examples/ramen/1-policy.yaml
+    kubectl --context east apply -f examples/testudo/2-shop.yaml -f examples/plans/workloads-east.yaml
+    kubectl --context east -n database wait --for=condition=Ready vm/db01 --timeout=3m
+    kubectl --context east -n shop wait sts/db --for=jsonpath='{.status.readyReplicas}'=2 --timeout=3m
+    kubectl -n dr-metro wait --for=condition=Ready pz/metro --timeout=3m
+    sed 's/config: east-west,/& recoveryPoints: {},/' examples/plans/workloads-hub.yaml | kubectl apply -f -
+    kubectl apply -f examples/plans/shop.yaml
+    kubectl -n dr-plans wait rplan/shop --for=condition=Ready --timeout=5m
+    for site in east west; do kubectl --context $site apply -f charts/zone-points-access.yaml; done
+    kubectl -n dr-metro patch pg/database --type merge -p '{"spec":{"recoveryPoints":{"schedule":"@every 24h","retention":"48h"}}}'`);
+});
+test.afterAll(() => lab.stop());
+
+test("a viewer sees the points, and can neither test nor restore them", async ({ page }) => {
+  await logIn(page, lab, await lab.user("auditor", "farshore-console-viewer"));
+  for (const name of ["database", "shop"]) {
+    await open(page, name);
+    await expect(point(page).getByRole("button")).toHaveCount(2);
+    await isReadOnly(page);
+  }
+});
+
+test("a test verifies its point", async ({ page }) => {
+  await logIn(page, lab);
+  await open(page, "database");
+  await point(page).getByRole("button", { name: "Test failover" }).click();
+  await confirm(page, "Start the test");
+  await expect(state(page)).toHaveText("Running");
+  await open(page, "database");
+  await expect(point(page)).toContainText("ago");
+  await point(page).scrollIntoViewIfNeeded();
+  await look(page, "points");
+  await lab.run("kubectl -n dr-metro delete testfailovers --all");
+});
+
+test("a plan is tested for a time, and not restored while a workload has no point", async ({ page }) => {
+  await logIn(page, lab);
+  await go(page, "Plans and runs");
+  await row(page, "plans", "shop").getByRole("link", { name: "shop", exact: true }).click();
+  await page.getByRole("button", { name: "Recovery points", exact: true }).click();
+  // The browser drops seconds that are zero.
+  const now = new Date().toISOString().replace(/(:00)?\.\d+Z$/, "");
+  await page.getByLabel("Before (UTC)").fill(now);
+  await page.getByRole("radio", { name: "Restore", exact: true }).check();
+  await expect(point(page, "billing")).toContainText("None");
+  await expect(page.getByRole("button", { name: "Restore", exact: true })).toBeDisabled();
+  await page.getByRole("radio", { name: "Test", exact: true }).check();
+  await confirm(page, "Start the test");
+  await expect(state(page)).toHaveText("Completed");
+  await expect(point(page, "db")).toContainText("west-");
+});
+
+test("a restore needs the workload's name, and leaves a point that undoes it", async ({ page }) => {
+  await logIn(page, lab);
+  for (const name of ["database", "shop"]) {
+    await open(page, name);
+    await point(page).getByRole("button", { name: "Restore" }).click();
+    await confirm(page, "Restore", name);
+    await expect(page.getByRole("heading", { name: `Restore of ${name}` })).toBeVisible();
+    await expect(state(page)).toHaveText("Completed");
+    await open(page, name);
+    await expect(point(page, "BeforeRestore")).toBeVisible();
+  }
+});
