@@ -247,6 +247,7 @@ pub fn drill(hub: &Hub, inventory: &Inventory, object: &Object, point: Option<&P
     );
     let mut proposal = Proposal::new(name, format!("Test {name} with a drill"));
     let standby = object.standby_cluster.as_deref().unwrap_or("the standby");
+    let standby = point.map_or(standby, |it| it.site.as_str());
     let backups = point.map_or("its last backups".into(), describe);
     proposal.steps.push(format!(
         "Restore {backups} into {copies} on {standby}, and start that copy."

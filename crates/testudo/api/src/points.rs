@@ -144,16 +144,20 @@ impl InstancePoints {
         })
     }
 
+    /// Whether a restore overwrites the primary, because a failover has left no standby.
+    pub fn restores_in_place(&self) -> bool {
+        self.status.released.standby_lock == Some(StandbyLock::FormerPrimary)
+    }
+
     /// The point of this name, if a restore would accept it. The operation's PreCheck also reads both clusters.
-    pub fn restorable(&self, point: &str) -> Result<&KeptPoint, Refusal> {
+    pub fn restorable(&self, point: &str, force: bool) -> Result<&KeptPoint, Refusal> {
         let (found, status) = (self.testable(point)?, &self.status.released);
         let instance = meta::name(&self.metadata);
-        let message = if status
-            .standby_lock
-            .is_some_and(|it| it != StandbyLock::Failover)
-        {
+        let message = if status.standby_lock == Some(StandbyLock::Undo) {
+            format!("An undo of DisasterInstance {instance} is unfinished. Finish or cancel it first.")
+        } else if self.restores_in_place() && !force {
             format!(
-                "DisasterInstance {instance} has no standby to restore the point on. Reprotect it first."
+                "DisasterInstance {instance} has no standby to restore the point on. Reprotect it first. If the other cluster is lost, stop the application and use an unplanned restore (spec.force), which overwrites its volumes."
             )
         } else if found.scope_hash != status.scope_hash {
             format!(
@@ -182,7 +186,7 @@ pub struct PointRequest {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct PointRequestSpec {
     /// The name of one of the instance's status.recoveryPoints. A drill starts it behind NetworkPolicies. The operation
-    /// `restore` makes it production, on the standby's cluster.
+    /// `restore` makes it production, on the point's site.
     #[schemars(length(min = 1, max = 63))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub point: Option<String>,

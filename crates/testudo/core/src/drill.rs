@@ -79,9 +79,15 @@ pub fn validates(drill: &DisasterDrill) -> bool {
         || (state(drill) == DrillState::Ready && drill.spec.confirmed)
 }
 
-/// The cluster on which an instance is drilled.
-pub fn target<'a>(drill: &'a DisasterDrill, instance: &'a DisasterInstance) -> Option<&'a str> {
-    named_target(drill).or(instance.roles().map(|(_, secondary)| secondary))
+/// The cluster on which an instance is drilled. By default, a point is drilled where it would be restored.
+pub fn target<'a>(
+    drill: &'a DisasterDrill,
+    instance: &'a DisasterInstance,
+    of_point: bool,
+) -> Option<&'a str> {
+    let in_place = of_point && instance.lacks_standby();
+    let roles = instance.roles();
+    named_target(drill).or(roles.map(|(primary, other)| if in_place { primary } else { other }))
 }
 
 fn named_target(drill: &DisasterDrill) -> Option<&str> {
@@ -179,7 +185,7 @@ impl Decision {
             Some(Problem::new("Cannot validate the drill", cause).to_string())
         });
         let validation_error = members.iter().find_map(|(instance, _)| {
-            let cluster = target(drill, instance)?;
+            let cluster = target(drill, instance, seen.point.is_some())?;
             let namespaces = seen
                 .namespaces
                 .get(cluster)

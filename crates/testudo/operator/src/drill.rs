@@ -58,7 +58,7 @@ async fn observe(cx: &Context, drill: DisasterDrill, point: Option<String>) -> R
     };
     let mut namespaces = BTreeMap::new();
     for (instance, _) in members.as_deref().unwrap_or_default() {
-        if let Some(cluster) = target(&drill, instance)
+        if let Some(cluster) = target(&drill, instance, point.is_some())
             && !namespaces.contains_key(cluster)
         {
             namespaces.insert(

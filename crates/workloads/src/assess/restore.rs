@@ -76,8 +76,15 @@ fn of_instance(instance: &InstancePoints, asked: Restore) -> Assessment {
         ],
         ..Assessment::default()
     };
-    if let Err(refusal) = instance.restorable(&asked.point.name) {
+    if let Err(refusal) = instance.restorable(&asked.point.name, !asked.planned) {
         out.add(Refused, refusal.message);
+    } else if instance.restores_in_place() {
+        out.steps = vec![format!(
+            "Overwrite the objects and data on {site} with the point, and start the workloads."
+        )];
+        out.add(Warning, format!(
+            "The instance has no standby, so this restore cannot be undone. It is refused until you have stopped the workloads on {site}."
+        ));
     }
     testudo::check_queue(&mut out, status);
     out

@@ -79,8 +79,11 @@ impl Pass<'_> {
 
     /// Velero restores a retained PV without data as it is. To write to that one later is to write to the source.
     pub(super) fn shared_storage(&self, plan: &Plan, target: &Target) -> Option<Fault> {
-        // A recovery point returns into the volumes that it was taken of.
-        if self.observed.restore.spec.source_cluster.as_deref() == Some(self.cluster()) {
+        // A recovery point returns into the volumes that it was taken of. A drill on that cluster must not.
+        let spec = &self.observed.restore.spec;
+        if spec.source_cluster.as_deref() == Some(self.cluster())
+            && spec.template.namespace_mapping.is_empty()
+        {
             return None;
         }
         self.carried().filter(|_| self.is_data()).find_map(|volume| {

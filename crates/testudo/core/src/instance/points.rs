@@ -8,7 +8,7 @@ use farshore_common::points::{Point, PointReason};
 use farshore_common::verdict::Verdict;
 use farshore_common::{conditions, meta, schedule};
 use farshore_testudo_api::drill::{DisasterDrill, DrillState};
-use farshore_testudo_api::instance::DisasterInstanceStatus;
+use farshore_testudo_api::instance::{DisasterInstanceStatus, StandbyLock};
 use farshore_testudo_api::points::{
     InstancePoints, KeptPoint, PointsStatus, RECOVERY_POINTS_CURRENT, is_restore, reason,
 };
@@ -77,8 +77,12 @@ pub fn with_points(
         conditions::remove(&mut status.conditions, RECOVERY_POINTS_CURRENT);
     }
     all.retain(|it| kept.contains(&it.summary.name));
+    let site = match status.standby_lock {
+        Some(StandbyLock::FormerPrimary) => &status.primary_cluster,
+        _ => &status.secondary_cluster,
+    };
     for point in &mut all {
-        point.summary.site = status.secondary_cluster.clone().unwrap_or_default();
+        point.summary.site = site.clone().unwrap_or_default();
     }
     PointsStatus {
         released: status,

@@ -126,15 +126,17 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
             return wait_in_queue(seen, instance, out, now);
         }
         let point = seen.point.as_ref().map(|point| match kind {
-            OperationType::Failover => seen.points.restorable(point),
+            OperationType::Failover => seen.points.restorable(point, spec.force),
             _ => seen.points.testable(point),
         });
         if let Some(Err(refusal)) = point {
             return out.fail(refusal.reason, refusal.message, now);
         }
         let status = instance.status.clone().unwrap_or_default();
-        let Some((primary, secondary)) = instance.roles().filter(|_| queue::allows(&status, kind))
-        else {
+        let in_place =
+            kind == OperationType::Failover && seen.point.is_some() && instance.lacks_standby();
+        let is_allowed = in_place || queue::allows(&status, kind);
+        let Some((primary, secondary)) = instance.roles().filter(|_| is_allowed) else {
             let message = format!(
                 "Cannot {kind}: DisasterInstance {name} is {}. {}",
                 instance.state(),
@@ -157,6 +159,7 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
             OperationType::Drill => (primary, drill_target.unwrap_or(secondary)),
             _ => (primary, secondary),
         };
+        let (source, target) = if in_place { (target, source) } else { (source, target) };
         out.status.source_cluster = Some(source.into());
         out.status.target_cluster = Some(target.into());
         out.status.schedules_were_paused = seen.syncs.paused();

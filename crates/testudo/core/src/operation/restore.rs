@@ -1,6 +1,9 @@
 //! The restore of a recovery point: a failover whose standby goes back to the point before the source stops.
 //!
 //! The source's volumes are not touched until a reprotect. That follows by itself only if the present is in a point.
+//!
+//! After a failover there is no standby. A forced restore then resumes that failover, with the primary as its target.
+//! Nothing could roll that back, so the user stops the application.
 
 use farshore_common::{ObjectRef, conditions, meta, words};
 use farshore_testudo_api::app_restore::Part;
@@ -53,7 +56,7 @@ impl<'a> Step<'a> {
 
     fn point(&self, name: &str) -> Outcome<&'a KeptPoint> {
         let all: &'a InstancePoints = &self.seen.points;
-        all.restorable(name)
+        all.restorable(name, self.spec.force)
             .or_else(|why| fail(why.reason, why.message))
     }
 
@@ -63,7 +66,7 @@ impl<'a> Step<'a> {
         let standby = self.reach(self.target, "The point cannot be restored there.")?;
         if let Some(workload) = standby.running().next() {
             return refuse(format!(
-                "{workload} runs on cluster {target}. Stop it there, then restore again."
+                "{workload} runs on cluster {target}, whose volumes the restore overwrites. Save what you need, stop the application there, then restore again."
             ));
         }
         if !self.spec.force {
@@ -82,10 +85,7 @@ impl<'a> Step<'a> {
         match self.present_point(name) {
             Err(Halt::Skip(why) | Halt::Fail(_, why)) => {
                 self.out.actions.clear();
-                skip(format!(
-                    "The present state stays only on cluster {}. {why}",
-                    self.source.cluster
-                ))
+                skip(format!("The present state is not kept as a point. {why}"))
             }
             outcome => outcome,
         }
@@ -123,7 +123,8 @@ impl<'a> Step<'a> {
     /// The sync reads from this operation what to restore, for as long as the step runs.
     fn go_back(&mut self, name: &str, sync: &SyncView) -> Outcome {
         self.point(name)?;
-        self.set_lock(Some(StandbyLock::Failover))?;
+        let (source, target) = (self.source.cluster, self.target.cluster);
+        self.set_roles(source, target, Some(StandbyLock::Failover))?;
         let trigger = queue::point_trigger(&self.seen.operation, sync.part).unwrap_or_default();
         match sync.status.answer_to(&trigger) {
             None => return self.wait_for(sync, &format!("is restoring point {name}")),
@@ -146,10 +147,7 @@ impl<'a> Step<'a> {
             );
             return fail(reason::STANDBY_INCOMPLETE, message);
         }
-        Ok(format!(
-            "{sync} restored point {name} on {}.",
-            self.target.cluster
-        ))
+        Ok(format!("{sync} restored point {name} on {target}."))
     }
 
     fn switch_and_reprotect(&mut self) -> Outcome {
@@ -160,7 +158,7 @@ impl<'a> Step<'a> {
             .and_then(|step| step.message.clone());
         let Some(kept) = kept.filter(|_| scaling::source_was_stopped(status)) else {
             return Ok(format!(
-                "{switched} It has no standby: only cluster {} has the state from before the restore. To overwrite that, create a reprotect operation. To return to it, create an undo operation.",
+                "{switched} It has no standby: cluster {} may have data that is in no point. To overwrite that, create a reprotect operation. To return to it, create an undo operation.",
                 self.source.cluster
             ));
         };

@@ -16,6 +16,7 @@ use farshore_common::object::name;
 use farshore_common::{meta, words};
 use farshore_testudo_api::hub_copy::{CLAIM, EPOCH, LABEL, RECOVERING, name_of};
 use farshore_testudo_api::instance::StandbyLock;
+use farshore_testudo_api::points::InstancePoints;
 use farshore_testudo_api::{Cluster, DisasterInstance, crds, names};
 use serde_json::json;
 
@@ -136,8 +137,9 @@ fn hold(
         (copied.objects.iter().cloned()).partition(|it| it.kind == CLUSTER);
     steps.extend(clusters.iter().map(|it| hold(it, takes_over)));
     steps.push(Step::Create("Testudo's settings", shared));
-    let existing: Vec<DisasterInstance> =
-        facts.list(&Place::Hub.all(INSTANCE, &copied.namespace), "")?;
+    let all = Place::Hub.all(INSTANCE, &copied.namespace);
+    let existing: Vec<DisasterInstance> = facts.list(&all, "")?;
+    let settings: Vec<InstancePoints> = facts.list(&all, "")?;
     for instance in &copied.instances {
         let own = name(&instance.object.manifest);
         if let Some(known) = meta::named(&existing, own)
@@ -151,6 +153,16 @@ fn hold(
                     "the roles and syncs of instance {own}, which has another config on this hub"
                 ));
                 continue;
+            }
+            let kept = &instance.object.manifest["spec"]["recoveryPoints"];
+            if kept.is_object()
+                && meta::named(&settings, own).is_some_and(|it| it.spec.recovery_points.is_none())
+            {
+                plan.refuse(format!(
+                    "instance {own} has no spec.recoveryPoints on this hub, so its points would be deleted. Run: kubectl -n {} patch disasterinstance {own} --type merge -p '{}'",
+                    copied.namespace,
+                    json!({"spec": {"recoveryPoints": kept}})
+                ));
             }
         }
         steps.push(hold(&instance.object, takes_over));

@@ -54,8 +54,12 @@ impl Pass<'_> {
         match self.record_volumes(&run, &restore.volumes) {
             // A PVC without data in the point was accepted when that was taken. The operation warns of it.
             _ if self.observed.points.wants(&run) => {
-                let is_deleted =
-                    |v: &Volume| v.state == VolumeState::Gone && points::is_later(v, &run);
+                let before = &self.observed.sync.status.volumes;
+                let is_deleted = |v: &Volume| {
+                    v.state == VolumeState::Gone
+                        && entry(before, &v.namespace, &v.pvc)
+                            .is_some_and(|was| points::is_deletable(was, &run))
+                };
                 self.out.status.volumes.retain(|v| !is_deleted(v));
                 self.succeed(run, RunResult::Completed)
             }

@@ -2,7 +2,7 @@
 //!
 //! That restore is a run like a repair. So the sync's status describes the standby as ever, and a failover's checks apply.
 
-use farshore_testudo_api::app_restore::{Part, Volume};
+use farshore_testudo_api::app_restore::{Part, Volume, VolumeState};
 use farshore_testudo_api::operation::DisasterOperation;
 use farshore_testudo_api::points::InstancePoints;
 use farshore_testudo_api::sync::Run;
@@ -64,6 +64,11 @@ impl Observed {
         let answer = self.sync.status.answer_to(wanted.manual.as_ref()?);
         answer.is_none().then_some(wanted)
     }
+}
+
+/// Whether the run of a point that lacks this PVC deletes it. One that has left the backups has data that no point holds.
+pub(super) fn is_deletable(volume: &Volume, run: &Run) -> bool {
+    is_later(volume, run) && !matches!(volume.state, VolumeState::Excluded | VolumeState::Gone)
 }
 
 /// Whether the standby's PVC has data from after the backup of this run.

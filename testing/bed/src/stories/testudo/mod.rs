@@ -37,14 +37,15 @@ pub enum Step {
     SiteReturns,
     Undo,
     Schedule,
+    FirstPoint,
     Point,
 }
 
 /// The steps of the story of recovery points, or of the main one.
 pub(super) fn steps(points: bool) -> &'static [Step] {
     match points {
-        true => &[Step::StartApp, Step::Install, Step::Point],
-        false => &Step::value_variants()[..Step::Point as usize],
+        true => &[Step::StartApp, Step::FirstPoint, Step::Point],
+        false => &Step::value_variants()[..Step::FirstPoint as usize],
     }
 }
 
@@ -87,6 +88,7 @@ pub(super) async fn take(step: Step) -> anyhow::Result<()> {
         }
         Step::Undo => undo().await,
         Step::Schedule => timing::shortest_interval().await,
+        Step::FirstPoint => point::take_first().await,
         Step::Point => point::restore().await,
     }
 }

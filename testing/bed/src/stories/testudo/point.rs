@@ -5,36 +5,39 @@ use serde_json::json;
 
 use super::application::{Application, SHOP};
 use super::ledger::{self, Ledger};
-use super::user::{INSTANCE, command, completed, object, operate, protected_on, time};
+use super::manual;
+use super::user::{INSTANCE, command, completed, object, protected_on, time};
 use crate::api::items;
 use crate::layout::Cluster::{East, West};
-use crate::shell::{progress, until};
+use crate::shell::progress;
 
 const IN_DB: &str = "-n shop exec db-0 -c postgres --";
 
-pub async fn restore() -> anyhow::Result<()> {
-    let patch = json!({"spec": {"recoveryPoints": {}}});
-    command(&format!(
-        "kubectl -n disaster-system patch {INSTANCE} --type merge -p '{patch}'"
-    ))
-    .await?;
+/// The first sync yields the point. The instance has no schedule, so no other sync runs.
+pub async fn take_first() -> anyhow::Result<()> {
     let shop = Application::serving(East, SHOP).await?;
     shop.query("CREATE TABLE IF NOT EXISTS customers AS SELECT 1 AS id")
         .await?;
-    let began = time(&operate("synconce").await?, "/status/startTime")?;
-    let point = until("the recovery point", async || {
-        let instance = object(INSTANCE).await?;
-        let newest = items(&instance, "/status/recoveryPoints")
-            .last()
-            .context("there is none")?;
-        ensure!(time(newest, "/time")? >= began, "the newest is {newest}");
-        Ok(newest.clone())
-    })
-    .await?;
+    manual::install_without_instance().await?;
+    let instance = json!({
+        "apiVersion": "testudo.softcdata.com/v1", "kind": "DisasterInstance",
+        "metadata": {"name": SHOP, "namespace": "disaster-system"},
+        "spec": {"config": "east-west", "namespaces": [SHOP], "recoveryPoints": {}},
+    });
+    command(&format!("kubectl apply -f - <<<'{instance}'")).await?;
+    protected_on(East).await
+}
+
+pub async fn restore() -> anyhow::Result<()> {
+    let instance = object(INSTANCE).await?;
+    let point = items(&instance, "/status/recoveryPoints")
+        .first()
+        .context("the first sync has yielded no recovery point")?;
+    let shop = Application::serving(East, SHOP).await?;
 
     // The restore's own final sync copies this to the standby.
-    shop.query("DROP TABLE customers").await?;
-    command("kubectl --context east -n shop create configmap later").await?;
+    shop.query("DROP TABLE IF EXISTS customers").await?;
+    command("kubectl --context east -n shop create configmap later --dry-run=client -o yaml | kubectl --context east apply -f -").await?;
     command(&format!(
         "kubectl --context east {IN_DB} touch /volume/later"
     ))
@@ -52,7 +55,7 @@ pub async fn restore() -> anyhow::Result<()> {
 
     ledger::writes(West).await?;
     let shop = Application::serving(West, SHOP).await?;
-    let rows = Ledger::read()?.committed_before(time(&point, "/time")?);
+    let rows = Ledger::read()?.committed_before(time(point, "/time")?);
     shop.holds(&rows, "every row from before the point").await?;
     ensure!(
         shop.query("SELECT id FROM customers").await? == "1",

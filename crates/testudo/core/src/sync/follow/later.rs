@@ -1,7 +1,7 @@
 //! The objects that were created after a restored point. Velero deletes none, and any of them may be the damage.
 //!
 //! They are deleted on the standby before it starts, and on the former primary by the first sync to it. Until then the sync
-//! keeps them in an annotation, which the sites' copies carry. Only what a sync has backed up is ever deleted.
+//! keeps them in an annotation, which the sites' copies carry. Only what a sync has copied is ever deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::record::{self, Id, NAMESPACES, Record};
 use crate::app_restore::Contents;
 use crate::kinds::PERSISTENT_VOLUME_CLAIM as CLAIM;
-use crate::sync::points::is_later;
+use crate::sync::points::is_deletable;
 
 /// How far a cluster's clock may be behind the hub's.
 const SKEW: Duration = Duration::from_mins(1);
@@ -30,9 +30,11 @@ pub struct Later {
     pub cluster: String,
     /// The time of the point's backup.
     after: Time,
-    /// The apiVersion and kind of each object.
-    objects: BTreeMap<Id, (String, String)>,
+    objects: BTreeMap<Id, Entry>,
 }
+
+/// An object's apiVersion and kind, and whether a sync has copied it. A tuple, because an annotation is small.
+type Entry = (String, String, bool);
 
 fn claim(volume: &Volume) -> Id {
     Id {
@@ -51,8 +53,9 @@ impl Later {
     /// For the run of a point, with the sync's `volumes`. An earlier attempt may have deleted its objects on the standby.
     pub fn new(sync: &ObjectMeta, primary: &str, run: &Run, volumes: &[Volume]) -> Self {
         let mut objects = Self::of(sync).map(|it| it.objects).unwrap_or_default();
-        for volume in volumes.iter().filter(|it| is_later(it, run)) {
-            objects.insert(claim(volume), (CLAIM.api_version.into(), CLAIM.kind.into()));
+        for volume in volumes.iter().filter(|it| is_deletable(it, run)) {
+            let entry = (CLAIM.api_version.into(), CLAIM.kind.into(), true);
+            objects.insert(claim(volume), entry);
         }
         Self {
             cluster: primary.into(),
@@ -63,12 +66,15 @@ impl Later {
 
     /// Adds what the syncs have restored. A rebuilt hub has no record, and knows only the `latest` backup.
     pub fn add(&mut self, mut record: Record, restore: &AppRestoreSpec, latest: &Contents) {
+        let before = record.clone();
         record.take(String::new(), restore, latest, &Value::Null);
         for (id, entry) in record.objects {
             // An operator's own bookkeeping, which no credential is expected to reach.
             let is_derived = id.is_custom() && entry.controller.is_some();
             if id.resource != NAMESPACES && !is_derived {
-                self.objects.insert(id, (entry.api_version, entry.kind));
+                let entry = (entry.api_version, entry.kind, before.is_copied(&id));
+                // The record forgets what an earlier attempt has deleted.
+                self.objects.entry(id).or_insert(entry);
             }
         }
     }
@@ -82,7 +88,7 @@ impl Later {
 
     /// Each object, with enough of its manifest to address it.
     pub fn objects(&self) -> Vec<(Id, Value)> {
-        let all = self.objects.iter().map(|(id, (version, kind))| {
+        let all = self.objects.iter().map(|(id, (version, kind, _))| {
             let manifest = json!({"apiVersion": version, "kind": kind, "metadata": {"namespace": id.namespace}});
             (id.clone(), manifest)
         });
@@ -99,6 +105,8 @@ impl Later {
         let has_owner = id.resource != CLAIM.plural && !owners(&live).is_empty();
         if is_older || has_owner || is_deleted(&live) {
             Ok(None)
+        } else if matches!(self.objects.get(id), Some((_, _, false))) {
+            Err("no sync is known to have created it".into())
         } else if id.is_custom() && !finalizers(&live).is_empty() {
             Err("its finalizer could delete what both clusters share".into())
         } else {
@@ -130,9 +138,10 @@ mod tests {
     use crate::typed;
 
     #[test]
-    fn an_object_from_before_the_point_or_with_an_owner_or_an_operators_finalizer_stays() {
+    fn an_object_stays_if_it_is_older_or_not_copied_or_has_an_owner_or_an_operators_finalizer() {
+        let objects = json!({"secrets/shop/foreign": ["v1", "Secret", false]});
         let later: Later =
-            typed(json!({"cluster": "east", "after": "2027-01-01T12:00:00Z", "objects": {}}));
+            typed(json!({"cluster": "east", "after": "2027-01-01T12:00:00Z", "objects": objects}));
         let deletes = |id: &str, metadata: Value| {
             let judged = later.judge(&Id::from(id.to_owned()), Seen::Present(typed(metadata)));
             judged.ok().map(|uid| uid.is_some())
@@ -140,6 +149,7 @@ mod tests {
         let created = |hour: u8| json!({"creationTimestamp": format!("2027-01-01T{hour}:00:00Z")});
         let owned = json!({"ownerReferences": [{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "1"}]});
         assert_eq!(deletes("secrets/shop/a", created(13)), Some(true));
+        assert_eq!(deletes("secrets/shop/foreign", created(13)), None);
         assert_eq!(deletes("secrets/shop/a", created(11)), Some(false));
         assert_eq!(deletes("secrets/shop/a", owned.clone()), Some(false));
         assert_eq!(deletes("persistentvolumeclaims/shop/a", owned), Some(true));

@@ -121,13 +121,24 @@ async fn a_point_from_snapshots_is_restored_without_its_cluster_and_a_failback_r
     let point = protect(&user, &App::shop(), spec).await?;
     let good = user.files("east", "shop");
     damage(&user).await?;
+    let damaged = newest(&user).await?;
     user.fault("east down").await?;
-    user.operate(
-        "shop",
-        "restore",
-        json!({"point": point["name"], "force": true}),
-    )
-    .await?;
+    let forced = |point: &Value| json!({"point": point["name"], "force": true});
+    user.operate("shop", "restore", forced(&damaged)).await?;
+
+    // Now there is no standby, and only a stopped application is overwritten.
+    let refused = user.begin("shop", "restore", forced(&point)).await?;
+    assert_eq!(user.ended(&refused).await?["reason"], "InvalidState");
+    for (kind, name) in [
+        ("StatefulSet", "db"),
+        ("Deployment", "web"),
+        ("Deployment", "later"),
+    ] {
+        user.objects("west", kind, "shop")
+            .patch(name, json!({"spec": {"replicas": 0}}))
+            .await?;
+    }
+    user.operate("shop", "restore", forced(&point)).await?;
     assert_eq!(user.files("west", "shop")["web"], good["web"]);
 
     user.fault("east up").await?;
