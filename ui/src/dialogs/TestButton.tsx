@@ -74,6 +74,7 @@ function Drill({ instance, point }: { instance: Schema["Instance"]; point?: Sche
   const [namespaceMapping, setMapping] = useState(
     Object.fromEntries(instance.namespaces.map((name) => [name, `${name}-drill`])),
   );
+  const site = point?.site ?? instance.standbyCluster;
   const backups = point ? "point's" : "latest";
   const isolation = point ? "isolated if the cluster enforces NetworkPolicies" : "not isolated from the network";
   return (
@@ -90,7 +91,7 @@ function Drill({ instance, point }: { instance: Schema["Instance"]; point?: Sche
       }
     >
       <p>
-        The {backups} backups are restored into new namespaces on {instance.standbyCluster} and started there. The drill
+        The {backups} backups are restored into new namespaces on {site} and started there. The drill
         is {isolation}, and runs until you clean it up.
       </p>
       {Object.entries(namespaceMapping).map(([from, to]) => (

@@ -84,7 +84,7 @@ impl Restore {
             proposal.warnings.append(&mut proposal.blockers);
         }
         proposal.writes.push(Write::Create(request));
-        let undo = "To undo this, look for a new point with the reason BeforeRestore.";
+        let undo = "If there is a new point with the reason BeforeRestore, it undoes this.";
         proposal.next = self
             .waiting
             .wait
