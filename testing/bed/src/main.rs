@@ -238,7 +238,9 @@ async fn test(
     }
     if from.is_none() {
         let setting = match variant {
-            Variant::Points | Variant::Storage => peers::storage().map(|_| Some(layout::STORAGE))?,
+            Variant::Points | Variant::Storage => {
+                peers::storage().map(|_| Some(layout::STORAGE))?
+            }
             Variant::Libvirt => peers::libvirt().map(|_| Some(layout::LIBVIRT))?,
             Variant::Applications => peers::topolvm().map(|_| Some(layout::APPLICATIONS))?,
             _ => None,

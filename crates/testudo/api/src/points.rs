@@ -154,7 +154,9 @@ impl InstancePoints {
         let (found, status) = (self.testable(point)?, &self.status.released);
         let instance = meta::name(&self.metadata);
         let message = if status.standby_lock == Some(StandbyLock::Undo) {
-            format!("An undo of DisasterInstance {instance} is unfinished. Finish or cancel it first.")
+            format!(
+                "An undo of DisasterInstance {instance} is unfinished. Finish or cancel it first."
+            )
         } else if self.restores_in_place() && !force {
             format!(
                 "DisasterInstance {instance} has no standby to restore the point on. Reprotect it first. If the other cluster is lost, stop the application and use an unplanned restore (spec.force), which overwrites its volumes."

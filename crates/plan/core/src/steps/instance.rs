@@ -85,7 +85,7 @@ pub(super) fn point_check(scope: &Scope, at: &ObjectRef, point: &str) -> Finding
     };
     let usable = match scope.mode {
         Mode::Test => instance.testable(point),
-        _ => instance.restorable(point),
+        _ => instance.restorable(point, false),
     };
     match usable {
         Ok(_) => passed("Point"),

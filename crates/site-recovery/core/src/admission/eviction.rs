@@ -241,7 +241,10 @@ fn refusal(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
     } else if !was_up_to_date(resource) {
         (wait, format!("the first sync of {vm} is in progress"))
     } else if spec.held_until.is_some() {
-        (wait, format!("a recovery point or a test failover is taking snapshots of {vm}"))
+        (
+            wait,
+            format!("a recovery point or a test failover is taking snapshots of {vm}"),
+        )
     } else if is_standby && serves_primary {
         (
             wait,

@@ -159,7 +159,11 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
             OperationType::Drill => (primary, drill_target.unwrap_or(secondary)),
             _ => (primary, secondary),
         };
-        let (source, target) = if in_place { (target, source) } else { (source, target) };
+        let (source, target) = if in_place {
+            (target, source)
+        } else {
+            (source, target)
+        };
         out.status.source_cluster = Some(source.into());
         out.status.target_cluster = Some(target.into());
         out.status.schedules_were_paused = seen.syncs.paused();

@@ -34,7 +34,12 @@ impl Step<'_> {
     }
 
     /// Waits until the instance, which the syncs go by, has taken them over.
-    pub(super) fn set_roles(&mut self, primary: &str, secondary: &str, lock: Option<StandbyLock>) -> Outcome {
+    pub(super) fn set_roles(
+        &mut self,
+        primary: &str,
+        secondary: &str,
+        lock: Option<StandbyLock>,
+    ) -> Outcome {
         self.out.status.role_status = Some(RoleStatus {
             primary_cluster: primary.into(),
             secondary_cluster: secondary.into(),
