@@ -20,6 +20,7 @@ mod operation;
 mod policy;
 mod probe;
 mod recoverable;
+mod restored_objects;
 mod runtime_config;
 mod statistics;
 mod storage;

@@ -50,7 +50,6 @@ use super::readiness::{Fault, unavailable};
 use super::schedule;
 use super::settings::Settings;
 use crate::application::{FurtherKinds, TrafficlessPod};
-use crate::sync::follow::Record;
 
 /// The shortest and the longest time between looks while pods are waited for, which wake nobody.
 const SOON: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
@@ -113,8 +112,8 @@ pub struct Target {
     pub unserved: Vec<String>,
     /// The metadata of those of [`recreate::objects`] that exist. Read only before the Velero Restore does.
     pub outdated: Vec<(Kind, Value)>,
-    /// What earlier runs of the ResourceSync have created there. Read only when [`recreate::needs_record`].
-    pub record: Record,
+    /// What earlier runs of the ResourceSync have copied, as `resource/namespace/name`. Read only when [`recreate::needs_record`].
+    pub copied: BTreeSet<String>,
     /// AppRestores that have trafficless pods there, and have ended or are gone.
     pub ended_runs: BTreeSet<String>,
     /// Velero's list of what it did to each object. Read only when [`has_warnings`].

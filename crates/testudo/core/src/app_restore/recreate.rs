@@ -20,7 +20,6 @@ use serde_json::Value;
 use super::{Pass, Plan, Step, Target, batch, is_restored_by, skeleton};
 use crate::kinds::{self, JOB, Kind, group_resource};
 use crate::readiness::Fault;
-use crate::sync::follow::Id;
 
 /// The kinds that a restore brings back complete. A Service would lose its addresses, and a custom resource its data.
 const KINDS: [Kind; 7] = [
@@ -98,8 +97,8 @@ fn keeps_dependents(kind: Kind, object: &Value, target: &Target) -> bool {
 
 /// The entry for an object, if it may be recreated.
 fn own_entry(target: &Target, kind: Kind, path: &str) -> Option<String> {
-    let id = Id::from(format!("{}/{path}", group_resource(kind)));
-    let is_own = target.record.is_copied(&id);
+    let id = format!("{}/{path}", group_resource(kind));
+    let is_own = target.copied.contains(&id);
     is_own.then(|| format!("{}/{path}", kind.kind))
 }
 
@@ -229,12 +228,6 @@ mod tests {
         restore
     }
 
-    fn created_on(cluster: &str) -> crate::sync::follow::Record {
-        let entry = json!({"createdOn": Vec::from_iter(cluster.split_whitespace())});
-        let objects = json!({"statefulsets.apps/shop/db": entry, "jobs.batch/shop/db": entry});
-        from_value(json!({"objects": objects})).unwrap()
-    }
-
     fn restored_by(backup: &str) -> Value {
         json!({"metadata": {"namespace": "shop", "name": "db", "uid": "1", "labels": {"velero.io/backup-name": backup}}})
     }
@@ -285,17 +278,19 @@ mod tests {
             messages: Some(Seen::Present(messages)),
             ..Target::default()
         };
-        for (cluster, tried, phase) in [
-            ("west", vec![], RestorePhase::Pending),
+        for (is_copied, tried, phase) in [
+            (true, vec![], RestorePhase::Pending),
             (
-                "west",
+                true,
                 vec!["StatefulSet/shop/db"],
                 RestorePhase::PartiallyFailed,
             ),
-            ("east", vec![], RestorePhase::Pending),
-            ("", vec![], RestorePhase::PartiallyFailed),
+            (false, vec![], RestorePhase::PartiallyFailed),
         ] {
-            target.record = created_on(cluster);
+            target.copied = is_copied
+                .then(|| "statefulsets.apps/shop/db".into())
+                .into_iter()
+                .collect();
             let mut restore = in_phase("Restoring", &tried);
             assert_eq!(pass(&mut restore, &Contents::default(), &target), []);
             assert_eq!(restore.phase(), phase);
@@ -332,18 +327,20 @@ mod tests {
             objects: [("jobs", vec![restored_by("")])].into(),
             ..Contents::default()
         };
-        for (source, backup, cluster, deleted) in [
-            ("1", "bak-1", "west", false),
-            ("0", "bak-1", "west", true),
-            ("0", "bak-1", "", false),
-            ("0", "other-1", "west", false),
+        for (source, backup, is_copied, deleted) in [
+            ("1", "bak-1", true, false),
+            ("0", "bak-1", true, true),
+            ("0", "bak-1", false, false),
+            ("0", "other-1", true, false),
         ] {
             let mut live = restored_by(backup);
             live["metadata"]["annotations"][SOURCE_UID] = source.into();
             live["spec"]["suspend"] = true.into();
             let (mut restore, mut target) = (in_phase("Pending", &[]), Target::default());
             target.workloads.push((JOB, live.clone()));
-            target.record = created_on(cluster);
+            target
+                .copied
+                .extend(is_copied.then(|| "jobs.batch/shop/db".into()));
             pass(&mut restore, &contents, &target);
             let listed = objects(restore.status.as_ref().unwrap()) == [(JOB, "shop", "db")];
             target.outdated.extend(listed.then_some((JOB, live)));

@@ -23,8 +23,7 @@ use serde_json::{Value, json};
 
 use super::import;
 use super::stored::{self, Stored};
-use crate::sync::follow;
-use crate::{ClusterClient, Context, Result, Velero, application};
+use crate::{ClusterClient, Context, Result, Velero, application, restored_objects};
 
 /// The first Velero that can cancel the copy of a volume.
 const CANCELS_SINCE: [u32; 3] = [1, 17, 0];
@@ -197,7 +196,8 @@ async fn read_record(cx: &Context, restore: &AppRestore, target: &mut Target) ->
         && recreate::needs_record(target)
         && let Some(sync) = restore.labels().get(labels::OWNER_NAME)
     {
-        target.record = follow::read_record(&cx.unwatched(), sync).await?;
+        let record = restored_objects::read_record(&cx.unwatched(), sync).await?;
+        target.copied = record.copied();
     }
     Ok(())
 }

@@ -18,6 +18,7 @@ use kube::ResourceExt;
 use serde_json::json;
 
 use crate::app_restore::stored::{self, Stored};
+use crate::restored_objects::{read_record, record_name};
 use crate::{ClusterClient, Context};
 
 /// Runs when the restore of a ResourceSync has ended, and adds what still differs to that restore's differences. It fails
@@ -186,16 +187,6 @@ async fn read_standby(
         seen.standby.insert(id, found);
     }
     Ok(())
-}
-
-fn record_name(sync: &str) -> String {
-    names::label(&format!("objects-{sync}"))
-}
-
-/// An empty one if it is gone or damaged: then nothing is deleted.
-pub(crate) async fn read_record(cx: &Context, sync: &str) -> crate::Result<Record> {
-    let record = cx.record::<Record>(&record_name(sync), "record").await?;
-    Ok(record.unwrap_or_default())
 }
 
 async fn write_record(cx: &Context, sync: &AnySync, record: &Record) -> Result<(), Cause> {

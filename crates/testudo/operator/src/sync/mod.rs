@@ -1,6 +1,6 @@
 //! The reconciler of DataSyncs and ResourceSyncs.
 
-pub(crate) mod follow;
+mod follow;
 mod observe;
 mod retention;
 mod snapshots;

@@ -214,9 +214,13 @@ impl Record {
         (self.objects.get(id)).is_some_and(|entry| entry.created_on.contains(cluster))
     }
 
-    /// Whether a restore created an object on either cluster. The other then has its original.
-    pub(crate) fn is_copied(&self, id: &Id) -> bool {
-        (self.objects.get(id)).is_some_and(|entry| !entry.created_on.is_empty())
+    /// The objects that a restore created on either cluster. The other then has their originals.
+    pub fn copied(self) -> BTreeSet<String> {
+        let created = self
+            .objects
+            .into_iter()
+            .filter(|(_, it)| !it.created_on.is_empty());
+        created.map(|(id, _)| id.into()).collect()
     }
 
     /// Has an object never deleted.
