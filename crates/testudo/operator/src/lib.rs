@@ -22,6 +22,7 @@ mod points;
 mod policy;
 mod probe;
 mod recoverable;
+mod restored_objects;
 mod runtime_config;
 mod statistics;
 mod storage;

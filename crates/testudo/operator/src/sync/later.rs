@@ -16,7 +16,7 @@ use farshore_testudo_core::sync::follow::later::{Later, left};
 use farshore_testudo_core::sync::{AnySync, Observed};
 use serde_json::{Value, json};
 
-use super::follow::read_record;
+use crate::restored_objects::read_record;
 use crate::app_restore::stored::Stored;
 use crate::{ClusterClient, Context, Result};
 

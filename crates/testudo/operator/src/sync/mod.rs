@@ -1,7 +1,7 @@
 //! The reconciler of DataSyncs and ResourceSyncs.
 
-pub(crate) mod follow;
 mod later;
+mod follow;
 mod observe;
 mod retention;
 mod snapshots;

@@ -66,13 +66,13 @@ impl Later {
 
     /// Adds what the syncs have restored. A rebuilt hub has no record, and knows only the `latest` backup.
     pub fn add(&mut self, mut record: Record, restore: &AppRestoreSpec, latest: &Contents) {
-        let before = record.clone();
+        let copied = record.clone().copied();
         record.take(String::new(), restore, latest, &Value::Null);
         for (id, entry) in record.objects {
             // An operator's own bookkeeping, which no credential is expected to reach.
             let is_derived = id.is_custom() && entry.controller.is_some();
             if id.resource != NAMESPACES && !is_derived {
-                let entry = (entry.api_version, entry.kind, before.is_copied(&id));
+                let entry = (entry.api_version, entry.kind, copied.contains(&String::from(id.clone())));
                 // The record forgets what an earlier attempt has deleted.
                 self.objects.entry(id).or_insert(entry);
             }
