@@ -50,8 +50,8 @@ fn is_failover_in(operation: &DisasterOperation, wanted: StepName) -> bool {
         && steps.any(|step| step.name == wanted && step.state == StepState::Running)
 }
 
-/// The one trigger that a sync may answer while the standby is locked: that of a lossless failover which has stopped the
-/// source, and still waits for its last sync.
+/// The one trigger that a sync may answer while the standby is locked: that of a lossless failover or restore which has
+/// stopped the source, and still waits for its last sync.
 pub fn last_sync_trigger(holder: &DisasterOperation) -> Option<String> {
     let result = conditions::get(&holder.status.as_ref()?.conditions, condition::LOSSLESS);
     let is_open = result.is_none_or(|result| result.status == "Unknown");

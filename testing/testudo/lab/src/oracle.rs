@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use farshore_lab::lab::Lab;
-use farshore_lab::objects::{name_of, text};
+use farshore_lab::objects::{items, name_of, text};
 use farshore_lab::simulators::apps::{Apps, Contents};
 use farshore_velero_sim::{S3, Tree};
 use serde_json::Value;
@@ -173,7 +173,11 @@ impl Oracle {
             .memory()
             .syncs
             .insert(text(&object["spec"]["instance"]).into(), sync.clone());
-        if sync.state == "Ready" && before.as_ref() != Some(&sync) {
+        // The backup of a restore's stopped source claims nothing of the target, where the application already writes.
+        let only_backed_up = items(&status["history"])
+            .next_back()
+            .is_some_and(|run| run["restoreName"].is_null() && *run != status["lastSuccess"]);
+        if sync.state == "Ready" && !only_backed_up && before.as_ref() != Some(&sync) {
             self.compare(&format!("DataSync {} is Ready", name_of(object)), &sync);
         }
     }

@@ -91,12 +91,17 @@ pub fn with_points(
     }
 }
 
-/// The point that the last successes of both syncs make.
+/// The point that the last successes of both syncs make, or their backups of the source that a restore has stopped.
 fn latest(seen: &Observed, status: &PointsStatus) -> Option<KeptPoint> {
     let (syncs, since) = (&seen.syncs, status.recovery_points_since.as_ref()?);
-    let data = syncs.data.current_success(&status.released)?;
-    let resources = syncs.resources.current_success(&status.released)?;
-    let leading = syncs.leading().status.last_success.as_ref()?;
+    let restore = queue::holder(&seen.instance, &seen.operations).filter(|it| is_restore(it));
+    let undo = restore.and_then(queue::last_sync_trigger);
+    let [data, resources] = [&syncs.data, &syncs.resources].map(|sync| match &undo {
+        Some(trigger) => sync.status.answer_to(trigger).filter(|run| run.succeeded()),
+        None => sync.current_success(&status.released),
+    });
+    let (data, resources) = (data?, resources?);
+    let leading = data.backup_name.as_ref().map_or(resources, |_| data);
     let is_unfit = |run: &Run| run.backup_time < *since || run.is_of_point();
     if is_unfit(leading)
         || is_unfit(resources)
@@ -105,11 +110,7 @@ fn latest(seen: &Observed, status: &PointsStatus) -> Option<KeptPoint> {
     {
         return None;
     }
-    let restore = queue::holder(&seen.instance, &seen.operations).filter(|it| is_restore(it));
-    let why = match restore.and_then(queue::trigger) {
-        Some(trigger) if leading.manual.as_ref() == Some(&trigger) => PointReason::BeforeRestore,
-        _ => PointReason::Scheduled,
-    };
+    let why = undo.map_or(PointReason::Scheduled, |_| PointReason::BeforeRestore);
     let time = leading.backup_time.0;
     let mut summary = Point::new(&time.strftime("%Y%m%d-%H%M%S").to_string(), time, why, "");
     // A backup reads files for as long as it runs. Only the end of its sync is by the hub's clock.

@@ -5,6 +5,8 @@
 //!
 //! The standby stays locked. The syncs answer this one trigger all the same, for as long as the condition `Lossless` is
 //! Unknown ([`crate::queue::last_sync_trigger`]). So the step first settles that condition, and then sees the syncs idle.
+//!
+//! A restore uses the same pods and trigger to back up its stopped source.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,6 +33,7 @@ use crate::kinds::POD;
 use crate::sync::source_pod::obstacle;
 use crate::sync::{downtime, last};
 use crate::velero_install::grant;
+use crate::volumes::entry;
 
 /// How long a probe may fail to pull its image.
 const PULL_LIMIT: Duration = Duration::from_secs(30);
@@ -352,7 +355,7 @@ impl<'a> Step<'a> {
         }
         // Half of the step's time is left for what follows.
         let limit = FORCED_SYNC.min(self.timeout / 2);
-        let why = match self.await_last_runs() {
+        let why = match self.await_last_runs().and_then(|()| self.check_copied()) {
             Err(Halt::Fail(_, why)) if self.spec.force => why,
             Err(Halt::Fail(reason, why))
                 if self.seen.syncs.data.is_torn_on(self.target.cluster) =>
@@ -459,7 +462,7 @@ impl<'a> Step<'a> {
     }
 
     /// Has both syncs run from a source that is stopped, and stays so.
-    fn await_last_runs(&mut self) -> Outcome<()> {
+    pub(super) fn await_last_runs(&mut self) -> Outcome<()> {
         if let Some(source) = self.source.seen.present() {
             let workloads = source.running().map(ToString::to_string);
             let pods = source.pods.iter().chain(&source.unmanaged_pods).cloned();
@@ -490,8 +493,43 @@ impl<'a> Step<'a> {
             _ => {}
         }
         self.sync_except(Some(Part::Resources))?;
-        resources?;
-        // A pod that was evicted takes its PVC out of the backup, and the run need not fail for that.
+        resources.map(drop)
+    }
+
+    /// For a restore, which goes on even if no source pod will start.
+    pub(super) fn record_source_pods(&mut self) -> Outcome<()> {
+        let Ok(source) = self.source_contents() else {
+            return Ok(());
+        };
+        let recorded = &self.seen.lossless.recorded;
+        let plan = self.planner()?.plan(source, true, recorded);
+        self.record(&plan)
+    }
+
+    /// The PVCs that a reprotect may overwrite, and that no source pod has mounted throughout the backup. None is created
+    /// after the trigger, so one that runs now has.
+    pub(super) fn unmounted_claims(&self) -> Outcome<Vec<String>> {
+        let (planner, source) = (self.planner()?, self.source_contents()?);
+        let plan = planner.plan(source, false, &self.seen.lossless.recorded);
+        let mut claims = plan.left_behind;
+        for pod in &plan.pods {
+            let found = find(&source.contents.pods, namespace(pod), name(pod));
+            if !found.is_some_and(|pod| phase(pod) == "Running" && !is_deleted(pod)) {
+                claims.extend(source_pods::copied_claims(pod));
+            }
+        }
+        claims.retain(|claim| {
+            let (namespace, name) = claim.split_once('/').unwrap_or_default();
+            entry(&self.seen.syncs.data.status.volumes, namespace, name)
+                .is_none_or(|v| v.state != VolumeState::NotMounted || v.backup_time.is_some())
+        });
+        Ok(claims)
+    }
+
+    /// A pod that was evicted takes its PVC out of the backup, and the run need not fail for that.
+    fn check_copied(&self) -> Outcome<()> {
+        let data = &self.seen.syncs.data;
+        let answer = data.status.answer_to(&self.trigger());
         let copied = |claim: &String| {
             data.status.volumes.iter().any(|v| {
                 *claim == format!("{}/{}", v.namespace, v.pvc)

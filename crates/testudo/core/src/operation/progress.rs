@@ -503,6 +503,8 @@ fn can_roll_back(status: &DisasterOperationStatus, failed: StepName) -> bool {
                         ) && step.state == StepState::Completed
                     })
             }
+            // A restore's target already serves clients, so no hold may expire here.
+            StepName::Sync => !status.restores_backups(),
             StepName::SwitchRoles => false,
             _ => true,
         }

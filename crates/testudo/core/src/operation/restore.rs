@@ -1,10 +1,12 @@
 //! The restore of a recovery point: a failover whose standby goes back to the point before the source stops.
 //!
-//! The source's volumes are not touched until a reprotect. That follows by itself only if the present is in a point.
+//! The source's volumes are not touched until a reprotect. That follows by itself only if their last state is in a point.
+//! The step `Sync` takes that point from the stopped source once the target runs, so it adds no downtime.
 //!
 //! After a failover there is no standby. A forced restore then resumes that failover, with the primary as its target.
 //! Nothing could roll that back, so the user stops the application.
 
+use farshore_common::points::Point;
 use farshore_common::{ObjectRef, conditions, meta, words};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::instance::StandbyLock;
@@ -13,7 +15,7 @@ use farshore_testudo_api::names;
 use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationSpec, OperationType, StepName, StepState, reason,
 };
-use farshore_testudo_api::points::{InstancePoints, KeptPoint};
+use farshore_testudo_api::points::{InstancePoints, KeptPoint, is_restore};
 use farshore_testudo_api::sync::condition::{LATER_OBJECTS, STALE_FILES};
 
 use super::step::{Halt, Outcome, Step, fail, refuse, skip, wait_on};
@@ -24,7 +26,7 @@ use crate::sync::points::is_later;
 use crate::volumes::{claim_name, left_behind};
 
 /// The resources go first: they decide where new PVCs bind.
-pub(super) const STEPS: [StepName; 9] = [
+pub(super) const STEPS: [StepName; 10] = [
     StepName::PreCheck,
     StepName::PauseSchedules,
     StepName::FinalSync,
@@ -33,8 +35,16 @@ pub(super) const STEPS: [StepName; 9] = [
     StepName::ScaleDownSource,
     StepName::ScaleUpTarget,
     StepName::CheckReplicas,
+    StepName::Sync,
     StepName::SwitchRoles,
 ];
+
+/// Whether it is a restore that backs up its stopped source. Only a final sync shows that such a backup can be restored.
+pub fn takes_undo_point(operation: &DisasterOperation) -> bool {
+    let mut steps = operation.status.iter().flat_map(|status| &status.steps);
+    is_restore(operation)
+        && steps.any(|step| step.name == StepName::FinalSync && step.state == StepState::Completed)
+}
 
 impl<'a> Step<'a> {
     /// The outcome of a step that a restore does in its own way.
@@ -49,6 +59,10 @@ impl<'a> Step<'a> {
             StepName::FinalSync => self.keep_present(name),
             StepName::RestoreResource => self.go_back(name, &seen.syncs.resources),
             StepName::RestoreData => self.go_back(name, &seen.syncs.data),
+            StepName::ScaleDownSource => self
+                .record_source_pods()
+                .and_then(|()| self.scale_down_source()),
+            StepName::Sync => self.keep_last_writes(),
             StepName::SwitchRoles => self.switch_and_reprotect(),
             _ => return None,
         })
@@ -97,16 +111,7 @@ impl<'a> Step<'a> {
             return skip("The instance has no spec.recoveryPoints.");
         }
         self.final_sync()?;
-        let answer = seen.syncs.leading().status.answer_to(&self.trigger());
-        let since = answer.map(|run| &run.backup_time);
-        let Some(present) = seen.points.summaries().find(|it| Some(&it.time) == since) else {
-            let instance = ObjectRef::new(
-                "DisasterInstance",
-                self.namespace(),
-                meta::name(&seen.points.metadata),
-            );
-            return wait_on(instance, "is keeping the present state as a point");
-        };
+        let present = self.new_point()?;
         let point = self.point(name)?.run(Part::Data, "");
         let mut lacking = left_behind(&seen.syncs.data.status.volumes);
         lacking.retain(|volume| is_later(volume, &point));
@@ -114,10 +119,56 @@ impl<'a> Step<'a> {
             let claims = words::list_by(&lacking, |volume| claim_name(volume));
             return skip(format!("Point {} lacks {claims}.", present.name));
         }
-        Ok(format!(
-            "The state before the restore is point {}.",
-            present.name
-        ))
+        Ok(format!("The final sync is point {}.", present.name))
+    }
+
+    /// The point that the instance makes of this step's runs.
+    fn new_point(&self) -> Outcome<&'a Point> {
+        let (seen, trigger) = (self.seen, self.trigger());
+        let leading = [&seen.syncs.data, &seen.syncs.resources]
+            .into_iter()
+            .filter_map(|sync| sync.status.answer_to(&trigger))
+            .find(|run| run.backup_name.is_some());
+        let time = leading.map(|run| &run.backup_time);
+        if let Some(point) = seen.points.summaries().find(|it| Some(&it.time) == time) {
+            return Ok(point);
+        }
+        let instance = meta::name(&seen.points.metadata);
+        let instance = ObjectRef::new("DisasterInstance", self.namespace(), instance);
+        wait_on(instance, "is keeping the backups as a point")
+    }
+
+    /// Never fails: the target serves clients by now, and without a reprotect the source keeps its data.
+    fn keep_last_writes(&mut self) -> Outcome {
+        let why = match self.undo_point() {
+            Err(Halt::Skip(why) | Halt::Fail(_, why)) => why,
+            Err(Halt::Wait(cause, _) | Halt::Blocked(cause, _))
+                if self.age >= self.timeout
+                    || self.force_skips(self.source, self.age, self.timeout) =>
+            {
+                format!("Timed out: {cause}.")
+            }
+            outcome => return outcome,
+        };
+        self.out.actions.clear();
+        skip(format!("No point can fully undo the restore. {why}"))
+    }
+
+    fn undo_point(&mut self) -> Outcome {
+        if !takes_undo_point(&self.seen.operation) {
+            return skip("FinalSync was skipped.");
+        }
+        if !scaling::source_was_stopped(&self.out.status) {
+            return skip("The source was not stopped.");
+        }
+        self.await_last_runs()?;
+        let point = &self.new_point()?.name;
+        let lacking = self.unmounted_claims()?;
+        if !lacking.is_empty() {
+            let claims = words::list(&lacking);
+            return skip(format!("Point {point} may lack PVC {claims}."));
+        }
+        Ok(format!("The state before the restore is point {point}."))
     }
 
     /// The sync reads from this operation what to restore, for as long as the step runs.
@@ -154,9 +205,9 @@ impl<'a> Step<'a> {
         let switched = self.switch_roles()?;
         let status = &self.out.status;
         let kept = (status.steps.iter())
-            .find(|step| step.name == StepName::FinalSync && step.state == StepState::Completed)
+            .find(|step| step.name == StepName::Sync && step.state == StepState::Completed)
             .and_then(|step| step.message.clone());
-        let Some(kept) = kept.filter(|_| scaling::source_was_stopped(status)) else {
+        let Some(kept) = kept else {
             return Ok(format!(
                 "{switched} It has no standby: cluster {} may have data that is in no point. To overwrite that, create a reprotect operation. To return to it, create an undo operation.",
                 self.source.cluster

@@ -9,7 +9,7 @@ use farshore_testudo_api::app_backup::{
 };
 use farshore_testudo_api::app_restore::reason::RESTORE_FAILED;
 use farshore_testudo_api::app_restore::{AppRestore, Part};
-use farshore_testudo_api::sync::{Cause, Run, reason};
+use farshore_testudo_api::sync::{Cause, Run, RunResult, reason};
 
 use super::{Pass, Step, last, points, templates};
 use crate::readiness::Fault;
@@ -40,6 +40,11 @@ impl Pass<'_> {
             }
             None if self.is_superseded(&run) => self.supersede(run),
             None if run.is_of_point() && run.backup_name.is_none() => self.restored_no_volumes(run),
+            None if observed.only_backs_up(&run) => match self.is_backed_up(&run) {
+                Ok(true) => self.succeed(run, RunResult::Completed),
+                Ok(false) => self.keep_running(run),
+                Err(fault) => self.fail(run, fault.reason, &fault.cause.to_string()),
+            },
             None => match self.request(&mut run, name) {
                 Ok(()) => self.keep_running(run),
                 Err(fault) => self.fail(run, fault.reason, &fault.cause.to_string()),

@@ -207,7 +207,11 @@ impl Pass<'_> {
         self.set(condition::NO_DATA_VOLUMES, true, reason::NO_PVC_FOUND, &why);
     }
 
-    fn succeed(&mut self, run: Run, result: RunResult) {
+    pub(super) fn succeed(&mut self, run: Run, result: RunResult) {
+        // The last success describes the standby, which such a run has not changed.
+        if self.observed.only_backs_up(&run) {
+            return self.end(run, result, None);
+        }
         // A run each minute would drown all other events.
         if self.out.status.consecutive_failures > 0 || self.out.status.last_success.is_none() {
             let news = format!(

@@ -20,6 +20,8 @@ pub struct Points {
     pub are_kept: bool,
     /// The backups of the points.
     pub backups: Vec<String>,
+    /// Whether a restore operation has locked the standby.
+    pub is_restoring: bool,
     /// The run that a restore operation waits for.
     pub wanted: Option<Run>,
     /// After a run's restore: names the objects from after a restored point that could not be deleted.
@@ -46,6 +48,7 @@ impl Points {
             backups: points
                 .filter_map(|it| it.run(part, "").backup_name)
                 .collect(),
+            is_restoring: restore.is_some(),
             wanted,
             left: None,
         }
@@ -58,6 +61,11 @@ impl Points {
 }
 
 impl Observed {
+    /// Whether a run is the last sync of a restore, whose target already runs the point.
+    pub(super) fn only_backs_up(&self, run: &Run) -> bool {
+        self.points.is_restoring && self.is_last_sync(&run.manual)
+    }
+
     /// The run that a restore operation waits for, unless it has ended.
     pub(super) fn point_to_restore(&self) -> Option<&Run> {
         let wanted = self.points.wanted.as_ref()?;

@@ -1,4 +1,4 @@
-//! What a lossless failover reads, records and leaves to be cleaned up.
+//! What the last sync of a lossless failover or a restore reads, records and leaves to be cleaned up.
 
 use std::time::Duration;
 
@@ -8,9 +8,9 @@ use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_api::operation_settings::OperationSettings;
 use farshore_testudo_core::kinds;
-use farshore_testudo_core::operation::Observed;
 use farshore_testudo_core::operation::lossless::{self, Refusal, Stage};
 use farshore_testudo_core::operation::source_pods::{OPERATION, Planner, Source};
+use farshore_testudo_core::operation::{Observed, takes_undo_point};
 use farshore_testudo_core::queue;
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
@@ -38,12 +38,15 @@ pub(super) async fn observe(cx: &Context, seen: &Observed) -> Result<lossless::O
     let (Some(stage), Some(cluster)) = (Stage::of(status), &status.source_cluster) else {
         return Ok(out);
     };
-    if !out.wanted || operation.spec.operation_type != OperationType::Failover {
+    let is_lossless = out.wanted && operation.spec.operation_type == OperationType::Failover;
+    if !is_lossless && !takes_undo_point(operation) {
         return Ok(out);
     }
     let pods: Option<Vec<Value>> = cx.record(&record_name(operation), "pods").await?;
     out.recorded = pods.unwrap_or_default();
+    // A restore checks its pods again after the backup.
     if stage == Stage::Stopped
+        && (is_lossless || seen.syncs.data.status.run.is_some())
         && seen.syncs.data.trigger.manual == queue::last_sync_trigger(operation)
     {
         return Ok(out);
@@ -141,7 +144,7 @@ pub(super) async fn hold(cx: &Context, operation: &mut DisasterOperation) -> Res
     if operation.spec.operation_type == OperationType::Failover
         && operation.spec.instance_name.is_some()
         && operation.metadata.deletion_timestamp.is_none()
-        && is_wanted(cx, operation).await?
+        && (takes_undo_point(operation) || is_wanted(cx, operation).await?)
     {
         cx.add_finalizer(operation, finalizers::COMMON).await?;
     }

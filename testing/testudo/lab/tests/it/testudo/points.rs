@@ -82,14 +82,25 @@ async fn a_restore_survives_crashes_removes_what_is_later_and_can_be_undone_in_v
     let point = protect(&user, &App::shop(), on()).await?;
     let good = user.files("east", "shop");
     damage(&user).await?;
-    user.volume("east", "shop", "web")?
-        .write("unsynced", "x", user.clock.now());
-    let present = user.files("east", "shop");
 
     user.testudo.kill_at_each_write(true);
-    let done = user
-        .operate("shop", "restore", json!({"point": point["name"]}))
+    let restore = user
+        .begin("shop", "restore", json!({"point": point["name"]}))
         .await?;
+    // The last step before the stop. No sync to the standby has these writes.
+    let is_late = |it: &Value| it["currentStep"] == "RestoreData";
+    user.until("DisasterOperation", &restore, is_late).await?;
+    assert_eq!(user.places("shop"), ["east"]);
+    for claim in ["web", "later"] {
+        user.volume("east", "shop", claim)?
+            .write("last", "x", user.clock.now());
+    }
+    let present = user.files("east", "shop");
+    let backs_up = |it: &Value| it["currentStep"] == "Sync";
+    user.until("DisasterOperation", &restore, backs_up).await?;
+    assert_eq!(user.places("shop"), ["west"]);
+    let done = user.ended(&restore).await?;
+    assert_eq!(done["state"], "Completed", "{done}");
     assert!(user.testudo.kill_at_each_write(false) > 30);
     assert_eq!(done["recoveryPoint"], point["time"]);
     let status = protected_on(&user, "west").await?;
