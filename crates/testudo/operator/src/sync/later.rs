@@ -16,8 +16,8 @@ use farshore_testudo_core::sync::follow::later::{Later, left};
 use farshore_testudo_core::sync::{AnySync, Observed};
 use serde_json::{Value, json};
 
-use crate::restored_objects::read_record;
 use crate::app_restore::stored::Stored;
+use crate::restored_objects::read_record;
 use crate::{ClusterClient, Context, Result};
 
 /// Runs when a run's restore has succeeded. Updates the sync's metadata, and returns the message about what is left.

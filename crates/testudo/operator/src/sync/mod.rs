@@ -1,7 +1,7 @@
 //! The reconciler of DataSyncs and ResourceSyncs.
 
-mod later;
 mod follow;
+mod later;
 mod observe;
 mod retention;
 mod snapshots;

@@ -72,7 +72,11 @@ impl Later {
             // An operator's own bookkeeping, which no credential is expected to reach.
             let is_derived = id.is_custom() && entry.controller.is_some();
             if id.resource != NAMESPACES && !is_derived {
-                let entry = (entry.api_version, entry.kind, copied.contains(&String::from(id.clone())));
+                let entry = (
+                    entry.api_version,
+                    entry.kind,
+                    copied.contains(&String::from(id.clone())),
+                );
                 // The record forgets what an earlier attempt has deleted.
                 self.objects.entry(id).or_insert(entry);
             }
