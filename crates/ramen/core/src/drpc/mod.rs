@@ -338,6 +338,9 @@ struct Pass<'a> {
 
 impl Pass<'_> {
     /// Begins a new epoch. It is the time, so that it also exceeds those of a lost hub or an earlier DRPC.
+    ///
+    /// A rollback only takes the next number. A hub that is cut off rolls back unasked, and must not outrank the failover that
+    /// its successor has made meanwhile.
     fn promote(&mut self, cluster: &str, action: Option<Action>) {
         let known = self
             .status
@@ -345,7 +348,13 @@ impl Pass<'_> {
             .as_ref()
             .map_or(0, |primary| primary.epoch)
             .max(recover::latest_epoch(self.o));
-        let epoch = known.saturating_add(1).max(self.report.now.as_second());
+        let next = known.saturating_add(1);
+        let rolls_back =
+            known > 0 && action == Some(Action::Relocate) && cluster == self.last_placed();
+        let epoch = match rolls_back {
+            true => next,
+            false => next.max(self.report.now.as_second()),
+        };
         self.status.primary = Some(Primary {
             cluster: cluster.into(),
             epoch,

@@ -328,6 +328,27 @@ fn a_relocation_that_is_called_off_at_any_moment_ends_where_it_began() {
 }
 
 #[test]
+fn a_rollback_does_not_outrank_an_earlier_failover_by_another_hub() {
+    let epoch = |env: &DrpcEnv| env.o.primary().unwrap().epoch;
+    let mut successor = DrpcEnv::deployed();
+    successor.lose("east");
+    successor.ask(FAILOVER, "west");
+    successor.run();
+
+    let mut cut_off = DrpcEnv::deployed();
+    let deployed = epoch(&cut_off);
+    cut_off.deaf.push("east");
+    cut_off.ask(RELOCATE, "west");
+    cut_off.run();
+    cut_off.deaf.clear();
+    cut_off.lose("west");
+    cut_off.ask(RELOCATE, "east");
+    cut_off.run();
+    assert_eq!(cut_off.o.placement.active(), ["east"]);
+    assert!(deployed < epoch(&cut_off) && epoch(&cut_off) < epoch(&successor));
+}
+
+#[test]
 fn the_view_of_an_earlier_time_as_primary_places_nothing() {
     let mut env = DrpcEnv::deployed();
     env.ask(FAILOVER, "west");
