@@ -205,6 +205,7 @@ spec:
                         - Unplanned
                         - Failback
                         - Test
+                        - Restore
                         type: string
                       type: array
                     name:
@@ -214,7 +215,7 @@ spec:
                       description: >-
                         What a failure does. Abort ends the run, SkipDependents leaves out the steps
                         that depend on this one, and Continue runs them too. The default is Abort in a
-                        planned run or failback, and SkipDependents otherwise.
+                        planned run, failback or restore, and SkipDependents otherwise.
                       enum:
                       - Abort
                       - SkipDependents
@@ -283,8 +284,8 @@ spec:
                       type: boolean
                     testWithoutIsolation:
                       description: >-
-                        Tests the workload without network isolation. A Testudo workload is tested only
-                        with this.
+                        Tests the workload without network isolation. The present state of a Testudo
+                        workload is tested only with this. A recovery point is always isolated.
                       type: boolean
                     timeoutSeconds:
                       default: 900
@@ -305,6 +306,11 @@ spec:
                   the spec.
                 nullable: true
                 properties:
+                  newestPoints:
+                    description: >-
+                      Tests each workload's newest recovery point instead of its present state, and
+                      marks the point as verified.
+                    type: boolean
                   schedule:
                     description: Five cron fields, a descriptor such as `@weekly`, or `@every 12h`.
                     type: string

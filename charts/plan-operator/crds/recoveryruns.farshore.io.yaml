@@ -70,15 +70,24 @@ spec:
                   - step
                   type: object
                 type: array
+              before:
+                description: >-
+                  Each workload starts from its newest recovery point before this time. A restore
+                  needs it, and a test may have it.
+                format: date-time
+                nullable: true
+                type: string
               mode:
                 description: >-
                   Planned and Failback stop the workloads first and lose no data. Unplanned does
-                  not wait for the source. Test starts copies.
+                  not wait for the source. Test starts copies. Restore stops the workloads, and
+                  starts them from recovery points.
                 enum:
                 - Planned
                 - Unplanned
                 - Failback
                 - Test
+                - Restore
                 type: string
               paused:
                 description: >-
@@ -142,7 +151,8 @@ spec:
               targetCluster:
                 description: >-
                   One of the plan's sites. The default is the primary for a failback, the standby
-                  for a test, and else the recovery site.
+                  for a test, and else the recovery site. With `before`, it is the site of the
+                  recovery points.
                 nullable: true
                 type: string
             required:
@@ -434,6 +444,7 @@ spec:
                             - Unplanned
                             - Failback
                             - Test
+                            - Restore
                             type: string
                           type: array
                         name:
@@ -443,7 +454,7 @@ spec:
                           description: >-
                             What a failure does. Abort ends the run, SkipDependents leaves out the steps
                             that depend on this one, and Continue runs them too. The default is Abort in a
-                            planned run or failback, and SkipDependents otherwise.
+                            planned run, failback or restore, and SkipDependents otherwise.
                           enum:
                           - Abort
                           - SkipDependents
@@ -512,8 +523,8 @@ spec:
                           type: boolean
                         testWithoutIsolation:
                           description: >-
-                            Tests the workload without network isolation. A Testudo workload is tested only
-                            with this.
+                            Tests the workload without network isolation. The present state of a Testudo
+                            workload is tested only with this. A recovery point is always isolated.
                           type: boolean
                         timeoutSeconds:
                           default: 900
@@ -534,6 +545,11 @@ spec:
                       the spec.
                     nullable: true
                     properties:
+                      newestPoints:
+                        description: >-
+                          Tests each workload's newest recovery point instead of its present state, and
+                          marks the point as verified.
+                        type: boolean
                       schedule:
                         description: Five cron fields, a descriptor such as `@weekly`, or `@every 12h`.
                         type: string
@@ -548,6 +564,24 @@ spec:
                 - primary
                 - recovery
                 - steps
+                type: object
+              points:
+                additionalProperties:
+                  description: The recovery point that a step's workload starts from.
+                  properties:
+                    name:
+                      description: Its name.
+                      type: string
+                    time:
+                      description: When it was taken.
+                      format: date-time
+                      type: string
+                  required:
+                  - name
+                  - time
+                  type: object
+                description: "With `spec.before`: the recovery point of each step that has one, chosen when the run began."
+                nullable: true
                 type: object
               prediction:
                 description: The prediction when the run began.
@@ -606,6 +640,7 @@ spec:
                       - Reprotect
                       - Rollback
                       - Cleanup
+                      - Verify
                       type: string
                     cancelTime:
                       description: "Of a Job or probe: when its deletion began, after an abort or its timeout."

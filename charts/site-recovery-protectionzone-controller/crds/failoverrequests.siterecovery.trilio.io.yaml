@@ -380,7 +380,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete. Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, and `Hook.pre-N` and `Hook.post-N` for each hook that has started."
+                description: "Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete. Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, PointRestored, and `Hook.pre-N` and `Hook.post-N` for each hook that has started."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -475,6 +475,12 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              point:
+                description: >-
+                  The recovery point that is restored, from the annotation
+                  `siterecovery.trilio.io/point`.
+                nullable: true
+                type: string
               resumable:
                 description: "After Failed: whether a new request to the same target continues this one."
                 nullable: true
@@ -591,6 +597,12 @@ spec:
                   - state
                   type: object
                 type: array
+              undoPoint:
+                description: >-
+                  The recovery point that holds the state from before this restore. Restore it to
+                  undo this one.
+                nullable: true
+                type: string
               vmStatuses:
                 description: Progress of each VM.
                 items:

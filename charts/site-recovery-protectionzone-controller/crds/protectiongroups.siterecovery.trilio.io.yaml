@@ -214,6 +214,26 @@ spec:
                     rule: has(self.protectionRequestRef) != has(self.vmRef)
                 minItems: 1
                 type: array
+              recoveryPoints:
+                description: >-
+                  Keeps earlier states of the VMs as snapshots on the standby's cluster. Both
+                  clusters need `charts/zone-points-access.yaml`.
+                nullable: true
+                properties:
+                  retention:
+                    description: >-
+                      How long each point is kept, such as `48h`. A change applies only to later
+                      points. The last point never expires.
+                    type: string
+                  schedule:
+                    description: >-
+                      A cron expression in UTC, such as `0 * * * *`, or `@every 4h`. The first point
+                      is taken at once.
+                    type: string
+                required:
+                - retention
+                - schedule
+                type: object
               sla:
                 default:
                   rpoTargetSeconds: 0
@@ -232,7 +252,7 @@ spec:
           status:
             description: >-
               Observed state of the group. A mirror has only currentState,
-              observedGeneration, vms, readyVMs, totalVMs and conditions.
+              observedGeneration, vms, readyVMs, totalVMs, recoveryPoints, pointsOnSite and conditions.
             nullable: true
             properties:
               activeCluster:
@@ -279,7 +299,7 @@ spec:
                   type: object
                 type: array
               conditions:
-                description: "Conditions: Synced, MembersProtected, Recoverable, RunStateKept, Adopted, Ready, FailoverInProgress."
+                description: "Conditions: Synced, MembersProtected, Recoverable, RunStateKept, Adopted, Ready, FailoverInProgress, RecoveryPointsCurrent."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -350,6 +370,29 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              pointsOnSite:
+                description: How this cluster takes them (mirror only).
+                nullable: true
+                properties:
+                  failure:
+                    description: Why its last point has failed, or lacks a VM.
+                    nullable: true
+                    properties:
+                      message:
+                        description: The cause.
+                        type: string
+                      reason:
+                        description: A reason of the condition RecoveryPointsCurrent.
+                        type: string
+                    required:
+                    - message
+                    - reason
+                    type: object
+                  held:
+                    default: false
+                    description: Whether it holds replication for them.
+                    type: boolean
+                type: object
               readyVMs:
                 description: Number of running VMs.
                 format: int32
@@ -357,6 +400,55 @@ spec:
                 minimum: -2147483648.0
                 nullable: true
                 type: integer
+              recoveryPoints:
+                description: >-
+                  The points that can be tested and restored, oldest first. A mirror has those of
+                  its own cluster.
+                items:
+                  description: An earlier state of a workload that can be tested and restored.
+                  properties:
+                    completedAt:
+                      description: It holds no write from after this time. By default, `time`.
+                      format: date-time
+                      nullable: true
+                      type: string
+                    name:
+                      description: Its name, unique within the workload.
+                      type: string
+                    oneMoment:
+                      default: false
+                      description: Whether all members of the workload are from one moment.
+                      type: boolean
+                    partial:
+                      description: Whether it lacks some members of the workload.
+                      type: boolean
+                    reason:
+                      description: Why it was taken.
+                      enum:
+                      - Scheduled
+                      - BeforeResync
+                      - BeforeDiscard
+                      - BeforeRestore
+                      type: string
+                    site:
+                      description: The cluster on which it can be tested and restored.
+                      type: string
+                    time:
+                      description: When it was begun.
+                      format: date-time
+                      type: string
+                    verifiedAt:
+                      description: When a test last verified it.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - name
+                  - reason
+                  - site
+                  - time
+                  type: object
+                type: array
               replicationStatusRef:
                 description: Name of the ReplicationGroupStatus (hub only).
                 nullable: true

@@ -231,6 +231,12 @@ spec:
                 - null
                 nullable: true
                 type: string
+              point:
+                description: >-
+                  The recovery point that is tested, from the annotation
+                  `siterecovery.trilio.io/point`.
+                nullable: true
+                type: string
               snapshots:
                 description: >-
                   The VolumeSnapshots behind the test VMs, as namespace/name. Those of one VM are

@@ -68,6 +68,15 @@ spec:
                   Maps each protected namespace to a namespace for the drill, which must not
                   exist yet. On the instance's own clusters, every protected namespace needs an entry.
                 type: object
+              point:
+                description: >-
+                  The name of one of the instance's status.recoveryPoints. A drill starts it
+                  behind NetworkPolicies. The operation `restore` makes it production, on the point's
+                  site.
+                maxLength: 63
+                minLength: 1
+                nullable: true
+                type: string
               restorePolicy:
                 description: Overrides the instance's policy, except for its rules with `drill` in `applyTo`.
                 nullable: true
@@ -780,6 +789,10 @@ spec:
             x-kubernetes-validations:
             - message: set exactly one of spec.instanceName and spec.groupName
               rule: has(self.instanceName) != has(self.groupName)
+            - message: "spec.point needs spec.instanceName: a group has no recovery points"
+              rule: "!has(self.point) || has(self.instanceName)"
+            - message: "spec.point is immutable: create another object"
+              rule: "has(self.point) ? has(oldSelf.point) && self.point == oldSelf.point : !has(oldSelf.point)"
           status:
             description: Progress of a drill.
             nullable: true

@@ -181,6 +181,21 @@ spec:
                   Deletes an object on the standby when it is deleted on the primary. Only
                   objects that a sync has created are deleted, and never a PVC or a namespace.
                 type: boolean
+              recoveryPoints:
+                description: >-
+                  Keeps the backups of successful syncs as recovery points, which you can drill
+                  and restore. Velero does not expire them. Removing this field discards the points.
+                nullable: true
+                properties:
+                  retention:
+                    description: >-
+                      How far the points reach back from the newest, in hours. Default `48h`. One is
+                      kept for each hour of the last two days, and one for each day before. The 10
+                      newest always stay.
+                    nullable: true
+                    pattern: ^[1-9][0-9]{0,3}h$
+                    type: string
+                type: object
               resourceSyncPolicy:
                 description: DisasterPolicy of the resource sync. Overrides the config's.
                 nullable: true
@@ -1050,6 +1065,85 @@ spec:
                 type: string
               reason:
                 description: Why the instance is not protected, in CamelCase.
+                nullable: true
+                type: string
+              recoveryPoints:
+                description: The recovery points, oldest first.
+                items:
+                  description: A recovery point and its backups.
+                  properties:
+                    completedAt:
+                      description: It holds no write from after this time. By default, `time`.
+                      format: date-time
+                      nullable: true
+                      type: string
+                    dataBackup:
+                      description: The Velero Backup of the volumes. Absent if there were none.
+                      nullable: true
+                      type: string
+                    name:
+                      description: Its name, unique within the workload.
+                      type: string
+                    oneMoment:
+                      default: false
+                      description: Whether all members of the workload are from one moment.
+                      type: boolean
+                    partial:
+                      description: Whether it lacks some members of the workload.
+                      type: boolean
+                    reason:
+                      description: Why it was taken.
+                      enum:
+                      - Scheduled
+                      - BeforeResync
+                      - BeforeDiscard
+                      - BeforeRestore
+                      type: string
+                    resourceBackup:
+                      description: The Velero Backup of the other objects.
+                      type: string
+                    resourceTime:
+                      description: When that backup was requested.
+                      format: date-time
+                      type: string
+                    scopeHash:
+                      description: The instance's status.scopeHash at the time.
+                      nullable: true
+                      type: string
+                    site:
+                      description: The cluster on which it can be tested and restored.
+                      type: string
+                    sourceCluster:
+                      description: The Cluster that was backed up.
+                      type: string
+                    storageRepository:
+                      description: The StorageRepository that holds both backups.
+                      type: string
+                    time:
+                      description: When it was begun.
+                      format: date-time
+                      type: string
+                    verifiedAt:
+                      description: When a test last verified it.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - name
+                  - reason
+                  - resourceBackup
+                  - resourceTime
+                  - site
+                  - sourceCluster
+                  - storageRepository
+                  - time
+                  type: object
+                type: array
+              recoveryPointsSince:
+                description: >-
+                  When spec.recoveryPoints was set. Earlier backups become no points, because
+                  Velero expires them.
+                format: date-time
                 nullable: true
                 type: string
               resourceSyncName:

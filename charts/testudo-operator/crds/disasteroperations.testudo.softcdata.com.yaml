@@ -807,6 +807,16 @@ spec:
                 - syncresource
                 - drill
                 - drill-cleanup
+                - restore
+                type: string
+              point:
+                description: >-
+                  The name of one of the instance's status.recoveryPoints. A drill starts it
+                  behind NetworkPolicies. The operation `restore` makes it production, on the point's
+                  site.
+                maxLength: 63
+                minLength: 1
+                nullable: true
                 type: string
               retryPolicy:
                 description: Retries of failed steps.
@@ -858,6 +868,18 @@ spec:
               rule: has(self.instanceName) != has(self.groupName)
             - message: "operationType, instanceName and groupName are immutable: create another DisasterOperation"
               rule: "self.operationType == oldSelf.operationType && (has(self.instanceName) ? has(oldSelf.instanceName) && self.instanceName == oldSelf.instanceName : has(self.groupName) && has(oldSelf.groupName) && self.groupName == oldSelf.groupName)"
+            - message: "spec.point needs spec.instanceName: a group has no recovery points"
+              rule: "!has(self.point) || has(self.instanceName)"
+            - message: "spec.point is immutable: create another object"
+              rule: "has(self.point) ? has(oldSelf.point) && self.point == oldSelf.point : !has(oldSelf.point)"
+            - message: >-
+                spec.point is required for operationType restore, and otherwise allowed only
+                for drill
+              rule: >-
+                self.operationType == 'drill' || (self.operationType == 'restore') ==
+                has(self.point)
+            - message: spec.lossless cannot be combined with spec.point
+              rule: "!has(self.point) || !has(self.lossless) || !self.lossless"
           status:
             description: Progress of an operation.
             nullable: true
