@@ -5,6 +5,7 @@ use farshore_common::{Seen, meta};
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Action, GivenApproval, RecoveryRunSpec, State, User};
 use farshore_plan_api::{ABORTED_BY, AUTHOR, RESTORED, RecoveryPlan, RecoveryRun};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
@@ -80,6 +81,24 @@ fn annotate(object: &ObjectMeta, key: &str, value: &str) -> Option<Value> {
     let mut annotations = object.annotations.clone().unwrap_or_default();
     let before = annotations.insert(key.into(), value.into());
     (before.unwrap_or_default() != value).then(|| add("/metadata/annotations", json!(annotations)))
+}
+
+/// The webhook of runs: [`run()`], and the rule that needs a clock.
+pub fn run_at(
+    change: &Change<RecoveryRun>,
+    user: &User,
+    operator: &str,
+    facts: &Facts,
+    now: Timestamp,
+) -> Admission {
+    // A scheduled test may have its time from another replica's clock.
+    if let Change::Create { new } = change
+        && user.username != operator
+    {
+        let before = new.spec.before.as_ref().map(|time| time.0);
+        points::require_past(before, now).map_err(|why| invalid(&why.field, why.why))?;
+    }
+    run(change, user, operator, facts)
 }
 
 /// Records who creates, approves or aborts a run, and keeps the record from being changed. `operator` is the operator's user name.

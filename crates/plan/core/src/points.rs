@@ -44,6 +44,12 @@ pub(crate) fn workload(step: &Step) -> Option<Key> {
     group.or_else(|| Some(Key::of(INSTANCE, step.disaster_instance.as_ref()?)))
 }
 
+/// A time in the future would choose the newest points, which may hold the damage.
+pub(crate) fn require_past(before: Option<Timestamp>, now: Timestamp) -> Result<(), Invalid> {
+    let why = "is in the future; check its time zone";
+    require(before.is_none_or(|time| time <= now), "spec.before", why)
+}
+
 /// The points of a run, and the site that holds them all, if one does. A run without a time has neither.
 pub(crate) fn choose<'a>(
     plan: &'a RecoveryPlanSpec,

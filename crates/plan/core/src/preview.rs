@@ -84,10 +84,7 @@ pub fn preview(
     facts: &Facts,
     now: Timestamp,
 ) -> Result<Preview, String> {
-    // The run could choose later points than those shown here.
-    if before.is_some_and(|time| time > now) {
-        return Err("spec.before is in the future; check its time zone".into());
-    }
+    points::require_past(before, now).map_err(|why| why.to_string())?;
     let namespace = meta::namespace(&plan.metadata);
     let resolved = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
     let (chosen, site) =

@@ -24,9 +24,9 @@ pub fn all(frame: &Frame) -> Webhooks {
             })
         })
         .mutating("/recoveryruns", move |asked: Asked<RecoveryRun>, user| {
-            let operator = operator.clone();
+            let (operator, now) = (operator.clone(), for_runs.now());
             admit(for_runs.clone(), user, move |user, facts| {
-                admission::run(&asked.change, user, &operator, facts)
+                admission::run_at(&asked.change, user, &operator, facts, now)
             })
         })
 }

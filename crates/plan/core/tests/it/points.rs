@@ -167,16 +167,20 @@ fn a_scheduled_test_is_for_a_time_only_if_the_plan_asks() {
 }
 
 #[test]
-fn a_restore_needs_a_time_and_a_failover_takes_none() {
+fn a_restore_needs_a_past_time_and_a_failover_takes_none() {
     let world = with_points([step("db", &[], db())]);
-    for (mode, before) in [("Restore", None), ("Planned", Some(BEFORE))] {
+    for (mode, before) in [
+        ("Restore", None),
+        ("Restore", Some("2026-01-01T01:00:01Z")),
+        ("Planned", Some(BEFORE)),
+    ] {
         let spec = json!({ "planRef": { "name": "shop" }, "mode": mode, "before": before });
         let new =
             serde_json::from_value(json!({ "metadata": { "namespace": "plans" }, "spec": spec }))
                 .unwrap();
         let change = Change::Create { new };
         let admitted =
-            world.decide(|facts| admission::run(&change, &User::default(), "operator", facts));
+            world.decide(|facts| admission::run_at(&change, &User::default(), "operator", facts, world.now));
         assert_eq!(admitted.unwrap_err().field.as_deref(), Some("spec.before"));
     }
 }
