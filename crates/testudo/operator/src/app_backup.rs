@@ -235,7 +235,8 @@ async fn finalize(cx: &Context, mut app: AppBackup, deadline: Timestamp) -> Resu
     }
     if !left.is_empty() {
         let message = format!(
-            "Backups remain on cluster {clusters} until their ttl expires. Delete any Velero Schedule of this AppBackup manually."
+            "Backups remain on cluster {clusters} until their ttl expires: ten years for recovery points. Delete them with velero, and any Schedule of this AppBackup. List them on that cluster. Run: {}",
+            manifests::list_command(&[app.name_any()])
         );
         cx.warn(&app, "CleanupIncomplete", message).await;
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_common::{Seen, conditions};
+use farshore_common::{Seen, conditions, meta};
 use farshore_runtime::metrics::{self, Application, Figures};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::config::DisasterConfig;
@@ -13,7 +13,7 @@ use farshore_testudo_api::operation::{DisasterOperation, OperationState};
 use farshore_testudo_api::sync::{DataSync, ResourceSync};
 use farshore_testudo_api::{DisasterDrill, DisasterPolicy, names};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
-use farshore_testudo_core::instance::points::with_points;
+use farshore_testudo_core::instance::points::{discarded, with_points};
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
 use farshore_testudo_core::instance::{Action, Observed, Syncs, decide};
 use farshore_testudo_core::{kinds, queue};
@@ -46,6 +46,10 @@ pub(crate) async fn reconcile(cx: &Context, read: WithPoints) -> Result<Requeue>
             .is_some_and(|op| op.state() == OperationState::Running);
         let forced = in_use::is_forced(&instance.metadata);
         if !busy || forced {
+            if meta::has_finalizer(&instance.metadata, finalizers::INSTANCE) {
+                let note = discarded(&before, true);
+                cx.publish(&instance, note.as_slice()).await;
+            }
             cx.remove_finalizer(&mut instance, finalizers::INSTANCE)
                 .await?;
             return Ok(Requeue::Change);
@@ -53,7 +57,8 @@ pub(crate) async fn reconcile(cx: &Context, read: WithPoints) -> Result<Requeue>
     }
     let seen = Box::pin(observe(cx, instance, operations)).await?;
     let requests = Box::pin(points::requests(cx, &before)).await?;
-    let decision = decide(&seen, cx.now());
+    let mut decision = decide(&seen, cx.now());
+    decision.notes.extend(discarded(&before, false));
     let status = with_points(&seen, &before, &requests, decision.status, cx.now());
     let instance = seen.instance;
     points::write_status(cx, &instance, &before.status, &status).await?;

@@ -174,9 +174,12 @@ impl Oracle {
             .syncs
             .insert(text(&object["spec"]["instance"]).into(), sync.clone());
         // The backup of a restore's stopped source claims nothing of the target, where the application already writes.
-        let only_backed_up = items(&status["history"])
-            .next_back()
-            .is_some_and(|run| run["restoreName"].is_null() && *run != status["lastSuccess"]);
+        // It is the one run that directly follows the restore of the point.
+        let only_backed_up = matches!(items(&status["history"]).as_slice(), [.., point, run]
+            if *point == status["lastSuccess"]
+                && text(&point["manual"]).starts_with("restore-")
+                && run["status"] != "Failed"
+                && run["restoreName"].is_null());
         if sync.state == "Ready" && !only_backed_up && before.as_ref() != Some(&sync) {
             self.compare(&format!("DataSync {} is Ready", name_of(object)), &sync);
         }

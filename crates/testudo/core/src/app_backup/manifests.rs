@@ -22,6 +22,16 @@ pub fn selector(app: &AppBackup, cluster: &str) -> String {
     )
 }
 
+/// The command that lists the Backups of the AppBackups with these names, whichever hub had them.
+pub fn list_command(apps: &[String]) -> String {
+    let values = Vec::from_iter(apps.iter().map(|name| names::label(name)));
+    format!(
+        "kubectl get backups.velero.io -A -l '{} in ({})'",
+        labels::APP_BACKUP_NAME,
+        values.join(",")
+    )
+}
+
 /// Refuses what Velero would take, and do harm with.
 pub(super) fn validate(app: &AppBackup) -> Result<(), String> {
     let template = &app.spec.template;

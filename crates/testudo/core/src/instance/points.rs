@@ -6,9 +6,10 @@ use std::collections::BTreeSet;
 
 use farshore_common::points::{Point, PointReason};
 use farshore_common::verdict::Verdict;
-use farshore_common::{conditions, meta, schedule};
+use farshore_common::{Note, conditions, meta, schedule};
 use farshore_testudo_api::drill::{DisasterDrill, DrillState};
 use farshore_testudo_api::instance::{DisasterInstanceStatus, StandbyLock};
+use farshore_testudo_api::names;
 use farshore_testudo_api::points::{
     InstancePoints, KeptPoint, PointsStatus, RECOVERY_POINTS_CURRENT, is_restore, reason,
 };
@@ -16,6 +17,7 @@ use farshore_testudo_api::sync::{Cause, Run};
 use jiff::Timestamp;
 
 use super::Observed;
+use crate::app_backup::manifests::list_command;
 use crate::{queue, readiness};
 
 const HOUR: i64 = 3600;
@@ -89,6 +91,24 @@ pub fn with_points(
         recovery_points: all,
         recovery_points_since: since,
     }
+}
+
+/// The event for an instance that stops keeping points. Velero expires none of the backups that Testudo cannot delete.
+pub fn discarded(before: &InstancePoints, is_deleted: bool) -> Option<Note> {
+    before.status.recovery_points_since.as_ref()?;
+    let left = match (is_deleted, &before.spec.recovery_points) {
+        (true, _) => "Backups of an unreachable cluster or an earlier hub stay for ten years, unless you delete them with velero",
+        (false, None) => "Their backups stay for ten years, unless later syncs delete them",
+        (false, Some(_)) => return None,
+    };
+    let instance = meta::name(&before.metadata);
+    let command = list_command(&[
+        names::data_backup(&names::data_sync(instance)),
+        names::resource_backup(&names::resource_sync(instance)),
+    ]);
+    let message =
+        format!("The recovery points are discarded. {left}. Check both clusters. Run: {command}");
+    Some(Note::warning("PointsDiscarded", message))
 }
 
 /// The point that the last successes of both syncs make, or their backups of the source that a restore has stopped.

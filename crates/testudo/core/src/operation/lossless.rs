@@ -526,6 +526,19 @@ impl<'a> Step<'a> {
         Ok(claims)
     }
 
+    /// The source pods' reports of files that Kopia may skip. A backup that is not restored sets no `FilesIgnored`.
+    pub(super) fn scan_findings(&self) -> Outcome<Vec<String>> {
+        let (planner, source) = (self.planner()?, self.source_contents()?);
+        let pods = source.contents.pods.iter().map(|pod| &**pod);
+        let own = pods.filter(|pod| label(pod, OPERATION) == planner.operation);
+        let findings = own.filter_map(|pod| {
+            let status = pod.container_statuses().find(|it| it.name == scan::NAME)?;
+            let report = status.state.terminated.as_ref()?.message.trim();
+            (!report.is_empty()).then(|| format!("pod {} reports {report:?}", path(pod)))
+        });
+        Ok(findings.collect())
+    }
+
     /// A pod that was evicted takes its PVC out of the backup, and the run need not fail for that.
     fn check_copied(&self) -> Outcome<()> {
         let data = &self.seen.syncs.data;

@@ -105,11 +105,17 @@ impl<'a> Step<'a> {
         }
     }
 
-    fn present_point(&mut self, name: &str) -> Outcome {
-        let seen = self.seen;
-        if seen.points.spec.recovery_points.is_none() {
+    /// The field can be removed during the restore. No new point would then ever be listed.
+    fn check_keeps_points(&self) -> Outcome<()> {
+        if self.seen.points.spec.recovery_points.is_none() {
             return skip("The instance has no spec.recoveryPoints.");
         }
+        Ok(())
+    }
+
+    fn present_point(&mut self, name: &str) -> Outcome {
+        let seen = self.seen;
+        self.check_keeps_points()?;
         self.final_sync()?;
         let present = self.new_point()?;
         let point = self.point(name)?.run(Part::Data, "");
@@ -161,12 +167,20 @@ impl<'a> Step<'a> {
         if !scaling::source_was_stopped(&self.out.status) {
             return skip("The source was not stopped.");
         }
+        self.check_keeps_points()?;
         self.await_last_runs()?;
         let point = &self.new_point()?.name;
         let lacking = self.unmounted_claims()?;
         if !lacking.is_empty() {
             let claims = words::list(&lacking);
             return skip(format!("Point {point} may lack PVC {claims}."));
+        }
+        let findings = self.scan_findings()?;
+        if !findings.is_empty() {
+            return skip(format!(
+                "Point {point} may lack files, because the search for CACHEDIR.TAG and .kopiaignore found one or was incomplete: {}.",
+                words::list(&findings)
+            ));
         }
         Ok(format!("The state before the restore is point {point}."))
     }

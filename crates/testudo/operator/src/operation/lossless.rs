@@ -84,7 +84,8 @@ async fn read_source(
         }
     }
     let source = Source { contents, volumes };
-    if stage == Stage::Stopped {
+    // A restore continues whatever a dry run answers.
+    if stage == Stage::Stopped || !out.wanted {
         return Ok(source);
     }
     let plan = planner.plan(&source, true, &out.recorded);

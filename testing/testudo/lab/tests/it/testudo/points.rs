@@ -287,3 +287,47 @@ async fn only_backups_after_the_opt_in_are_points_and_a_pause_is_reported() -> R
     user.operate("shop", "pause", json!({})).await?;
     reports("PointLate").await.map(drop)
 }
+
+#[tokio::test(start_paused = true)]
+async fn no_reprotect_deletes_files_that_the_undo_point_lacks() -> Result<()> {
+    let user = lab().await?;
+    let point = protect(&user, &App::shop(), on()).await?;
+    let tag = "Signature: 8a477f597d28d172789f06886806bc55";
+    user.volume("east", "shop", "web")?
+        .write("models/CACHEDIR.TAG", tag, user.clock.now());
+    let done = user
+        .operate("shop", "restore", json!({"point": point["name"]}))
+        .await?;
+    let step = items(&done["steps"]).find(|it| it["name"] == "Sync");
+    let why = text(&step.unwrap()["message"]);
+    assert!(why.contains("models/CACHEDIR.TAG"), "{done}");
+    let all = user.hub("DisasterOperation").list("").await?;
+    let is_reprotect = |it: &Value| it["spec"]["operationType"] == "reprotect";
+    assert!(!all.iter().any(is_reprotect));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn discarding_the_points_is_announced_and_a_deletion_removes_their_backups() -> Result<()> {
+    for turns_off in [true, false] {
+        let user = lab().await?;
+        protect(&user, &App::shop(), on()).await?;
+        if turns_off {
+            user.change(INSTANCE, "shop", json!({"recoveryPoints": null}))
+                .await?;
+        } else {
+            user.delete(INSTANCE, "shop").await?;
+            until("the backups to be deleted", async || {
+                let left = user.objects("east", "Backup", "velero").list("").await?;
+                Ok(left.is_empty())
+            })
+            .await?;
+        }
+        until("the event", async || {
+            let events = user.hub("Event").list("").await?;
+            Ok(events.iter().any(|it| it["reason"] == "PointsDiscarded"))
+        })
+        .await?;
+    }
+    Ok(())
+}
