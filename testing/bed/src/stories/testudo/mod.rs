@@ -39,12 +39,13 @@ pub enum Step {
     Schedule,
     FirstPoint,
     Point,
+    PointReprotect,
 }
 
 /// The steps of the story of recovery points, or of the main one.
 pub(super) fn steps(points: bool) -> &'static [Step] {
     match points {
-        true => &[Step::StartApp, Step::FirstPoint, Step::Point],
+        true => &[Step::StartApp, Step::FirstPoint, Step::Point, Step::PointReprotect],
         false => &Step::value_variants()[..Step::FirstPoint as usize],
     }
 }
@@ -90,6 +91,7 @@ pub(super) async fn take(step: Step) -> anyhow::Result<()> {
         Step::Schedule => timing::shortest_interval().await,
         Step::FirstPoint => point::take_first().await,
         Step::Point => point::restore().await,
+        Step::PointReprotect => point::reprotected().await,
     }
 }
 

@@ -7,8 +7,8 @@ use super::application::{Application, SHOP};
 use super::ledger::{self, Ledger};
 use super::manual;
 use super::user::{INSTANCE, command, completed, object, protected_on, time};
-use crate::api::items;
-use crate::layout::Cluster::{East, West};
+use crate::api::{items, text};
+use crate::layout::Cluster::{self, East, West};
 use crate::shell::progress;
 
 const IN_DB: &str = "-n shop exec db-0 -c postgres --";
@@ -51,7 +51,7 @@ pub async fn restore() -> anyhow::Result<()> {
         "kubectl create -o jsonpath={{.metadata.name}} -f - <<<'{operation}'"
     ))
     .await?;
-    completed(&format!("disasteroperations/{name}")).await?;
+    let done = completed(&format!("disasteroperations/{name}")).await?;
 
     ledger::writes(West).await?;
     let shop = Application::serving(West, SHOP).await?;
@@ -62,20 +62,42 @@ pub async fn restore() -> anyhow::Result<()> {
         "the dropped table is empty"
     );
     command(&format!(
-        "kubectl --context west {IN_DB} test ! -e /volume/later"
+        "kubectl --context west {IN_DB} sh -c 'test ! -e /volume/later'"
     ))
     .await?;
-    protected_on(West).await?;
-    for site in ["east", "west"] {
-        let left = command(&format!(
-            "kubectl --context {site} -n shop get configmap later --ignore-not-found"
-        ))
-        .await?;
-        ensure!(
-            left.is_empty(),
-            "{site} still has the ConfigMap from after the point"
-        );
-    }
+    lacks_later_object(West).await?;
     progress("  ok  the dropped table is back, and the later file and ConfigMap are gone");
+
+    // A restore also completes without an undo point, and then no reprotect follows.
+    for step in items(&done, "/status/steps") {
+        ensure!(step["state"] == "Completed", "a step was skipped: {step}");
+    }
+    progress("  ok  the stopped source is kept as a point");
+    Ok(())
+}
+
+/// Follows the reprotect that the restore has created.
+pub async fn reprotected() -> anyhow::Result<()> {
+    let all = object("disasteroperations").await?;
+    let reprotect = items(&all, "/items")
+        .iter()
+        .find(|it| it["spec"]["operationType"] == "reprotect")
+        .context("the restore has created no reprotect")?;
+    let name = text(reprotect, "/metadata/name");
+    completed(&format!("disasteroperations/{name}")).await?;
+    protected_on(West).await?;
+    lacks_later_object(East).await
+}
+
+async fn lacks_later_object(site: Cluster) -> anyhow::Result<()> {
+    let site = site.name();
+    let left = command(&format!(
+        "kubectl --context {site} -n shop get configmap later --ignore-not-found"
+    ))
+    .await?;
+    ensure!(
+        left.is_empty(),
+        "{site} still has the ConfigMap from after the point"
+    );
     Ok(())
 }
