@@ -69,6 +69,13 @@ fn watch(read: &Collection) -> Option<Watch> {
         "ConfigMap" if read.namespace == record::NAMESPACE => {
             Some(Watch::cache(read.clone()).labels(labels::PROTECTION_GROUP))
         }
+        // Those of ready points are only counted.
+        "VolumeSnapshot" => Some(all.labels(record::POINT).text_only().without(&[
+            "/metadata/finalizers",
+            "/spec/source",
+            "/spec/volumeSnapshotClassName",
+            "/status/boundVolumeSnapshotContentName",
+        ])),
         // Any pod may use a backing PVC.
         "Pod" => Some(all.without(&[
             "/spec/containers",

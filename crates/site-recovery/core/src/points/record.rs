@@ -69,6 +69,9 @@ pub struct Record {
     pub state: State,
     /// Fixed when it is begun, so that a shorter retention deletes nothing early.
     pub expires_at: Timestamp,
+    /// How many snapshots it had when it became ready.
+    #[serde(default)]
+    pub snapshots: usize,
     /// Why a partial point lacks a VM that it should have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lacks: Option<PointFailure>,

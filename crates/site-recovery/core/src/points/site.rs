@@ -1,12 +1,12 @@
 //! Which points a site begins, keeps and expires. It needs neither the hub nor the other site.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use farshore_common::kind::CONFIG_MAP;
 use farshore_common::meta;
 use farshore_common::object::{annotation, name};
 use farshore_common::points::{Point, PointReason};
-use farshore_site_recovery_api::conditions::group::TOO_MANY_POINTS;
+use farshore_site_recovery_api::conditions::group::{POINT_FAILED, TOO_MANY_POINTS};
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, labels};
 use farshore_site_recovery_api::recovery_points::{PointFailure, PointsOnSite};
@@ -23,7 +23,7 @@ use crate::drbd::point_due::{ANSWER, Due};
 const MOST: usize = 500;
 /// Retention of a point before a restore, if the group has no settings.
 const DEFAULT_RETENTION: SignedDuration = SignedDuration::from_hours(24);
-/// Longest pause after a scheduled point has failed.
+/// Longest pause after a scheduled point has failed, or has lost snapshots.
 const RETRY: SignedDuration = SignedDuration::from_mins(15);
 /// The same for the point that a split brain's resolution waits for.
 const RETRY_DISCARD: SignedDuration = SignedDuration::from_mins(1);
@@ -50,6 +50,17 @@ impl Decision {
             self.next = Some(self.next.map_or(time, |next| next.min(time)));
         }
         time <= now
+    }
+
+    /// Whether a ready point is past its retention and its pins, and an intact later one takes its place.
+    fn has_expired(&mut self, stored: &Stored, later: &[&Stored], now: Timestamp) -> bool {
+        let it = &stored.record;
+        let is_replaced = later.iter().any(|l| {
+            l.is_listed() && !l.has_lost_snapshots() && (is_complete(&l.record) || !is_complete(it))
+        });
+        let end = record::pinned_until(&stored.object)
+            .map_or(it.expires_at, |pin| pin.max(it.expires_at));
+        is_replaced && self.has_come(end, now)
     }
 
     fn write(&mut self, step: Step) {
@@ -100,12 +111,6 @@ pub fn decide(seen: &Observed, fails_over: bool, now: Timestamp) -> Decision {
     for (at, stored) in all.iter().enumerate() {
         let (it, id) = (&stored.record, name(&stored.object));
         let mut later = all[at + 1..].iter().map(|later| &later.record);
-        let expire = || {
-            stored.write(&Record {
-                state: State::Deleting,
-                ..it.clone()
-            })
-        };
         let is_wanted = match it.point.reason {
             PointReason::Scheduled => may_schedule,
             // After an aborted restore the VMs run again, and the next restore must not wait for this point.
@@ -113,16 +118,13 @@ pub fn decide(seen: &Observed, fails_over: bool, now: Timestamp) -> Decision {
             PointReason::BeforeResync | PointReason::BeforeDiscard => true,
         };
         match &it.state {
-            State::Taking if !is_wanted => decision.write(expire()),
+            State::Taking if !is_wanted => decision.work.push(stored.delete()),
             State::Taking => {
                 let (work, holding) = taking::advance(seen, stored, now);
                 decision.work.push(work);
                 decision.holding.extend(holding);
             }
-            State::Deleting => decision.work.push(Work {
-                steps: stored.discard_all_but(&BTreeMap::new()),
-                then: Some(work::delete_record(id)),
-            }),
+            State::Deleting => decision.work.push(stored.delete()),
             State::Failed(_) => {
                 let is_replaced = later.any(|l| {
                     has_ended(l) && (is_scheduled(l) || l.point.reason == it.point.reason)
@@ -132,19 +134,16 @@ pub fn decide(seen: &Observed, fails_over: bool, now: Timestamp) -> Decision {
                 }
             }
             State::Ready => {
-                let is_last =
-                    !later.any(|l| l.state == State::Ready && (is_complete(l) || !is_complete(it)));
-                let end = record::pinned_until(&stored.object)
-                    .map_or(it.expires_at, |pin| pin.max(it.expires_at));
-                if !is_last && it.point.name != asked && decision.has_come(end, now) {
-                    decision.write(expire());
-                } else {
+                if it.point.name != asked && decision.has_expired(stored, &all[at + 1..], now) {
+                    decision.work.push(stored.delete());
+                } else if stored.is_listed() {
                     let verified_at = annotation(&stored.object, VERIFIED)
                         .parse()
                         .ok()
                         .map(meta::time);
                     decision.points.push(Point {
                         verified_at,
+                        partial: it.point.partial || stored.has_lost_snapshots(),
                         ..it.point.clone()
                     });
                 }
@@ -157,15 +156,29 @@ pub fn decide(seen: &Observed, fails_over: bool, now: Timestamp) -> Decision {
     let mut ended = all
         .iter()
         .rev()
-        .map(|it| &it.record)
-        .filter(|it| reports && has_ended(it));
-    let scheduled = ended.clone().find(|it| is_scheduled(it));
+        .copied()
+        .filter(|it| reports && has_ended(&it.record));
+    let scheduled = ended.clone().find(|it| is_scheduled(&it.record));
     let failure = refusal
-        .or(ended.next().and_then(failure_of))
-        .or(scheduled.and_then(failure_of));
-    let held = !decision.holding.is_empty() || scheduled.is_some_and(|it| it.held);
+        .or(ended.next().and_then(|it| failure_of(&it.record)))
+        .or(scheduled.and_then(|it| loss_of(it).or(failure_of(&it.record))));
+    let held = !decision.holding.is_empty() || scheduled.is_some_and(|it| it.record.held);
     let has_any = !all.is_empty() || !decision.work.is_empty();
     decision.report = has_any.then_some(PointsOnSite { failure, held });
+    decision
+}
+
+/// Expires the points of a group that has no mirror any more.
+pub fn decide_orphans(points: &[Stored], now: Timestamp) -> Decision {
+    let mut decision = Decision::default();
+    let mut all = Vec::from_iter(points);
+    all.sort_by_key(|it| it.record.point.time.0);
+    for (at, stored) in all.iter().enumerate() {
+        if stored.record.state != State::Ready || decision.has_expired(stored, &all[at + 1..], now)
+        {
+            decision.work.push(stored.delete());
+        }
+    }
     decision
 }
 
@@ -189,6 +202,19 @@ fn failure_of(record: &Record) -> Option<PointFailure> {
     }
 }
 
+fn loss_of(stored: &Stored) -> Option<PointFailure> {
+    let (point, total) = (&stored.record.point, stored.record.snapshots);
+    stored.has_lost_snapshots().then(|| PointFailure {
+        reason: POINT_FAILED.into(),
+        message: format!(
+            "Point {} on {} has lost {} of {total} VolumeSnapshots: they were deleted, or are no longer ready.",
+            point.name,
+            point.site,
+            total - stored.usable
+        ),
+    })
+}
+
 /// Begins the points that are due, one at a time for each reason. Returns why one cannot be begun.
 fn begin(
     seen: &Observed,
@@ -210,15 +236,12 @@ fn begin(
         (BeforeDiscard, "-discarded"),
         (BeforeRestore, ""),
     ] {
-        let same = Vec::from_iter(
-            all.iter()
-                .map(|it| &it.record)
-                .filter(|it| it.point.reason == reason),
-        );
-        let last = same.last();
-        let failed = last
-            .filter(|it| matches!(it.state, State::Failed(_)))
-            .map(|it| it.point.time.0);
+        let same = Vec::from_iter(all.iter().filter(|it| it.record.point.reason == reason));
+        let last = same.last().map(|it| &it.record);
+        let failed = same
+            .last()
+            .filter(|it| matches!(it.record.state, State::Failed(_)) || it.has_lost_snapshots())
+            .map(|it| it.record.point.time.0);
         let is_awaited = seen
             .resources
             .values()
@@ -265,6 +288,7 @@ fn begin(
                 + settings
                     .as_ref()
                     .map_or(DEFAULT_RETENTION, |it| it.retention),
+            snapshots: 0,
             lacks: None,
             held: false,
         });

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::meta;
 use farshore_common::object::{creation_time, is_deleted, name, path, text};
 use farshore_common::points::PointReason;
 use farshore_common::snapshot::SNAPSHOT;
+use farshore_common::{conditions, meta};
 use farshore_site_recovery_api::conditions::group::{POINT_FAILED, POINT_NOT_SUPPORTED};
+use farshore_site_recovery_api::conditions::resource::CONNECTED;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::recovery_points::PointFailure;
@@ -21,12 +22,15 @@ use super::work::{self, Observed, Step, Stored, Work};
 use crate::drbd::options::Options;
 use crate::drbd::point_due::{ANSWER, Due};
 
-/// The longest hold, should this process die.
-const HOLD: SignedDuration = SignedDuration::from_secs(60);
+/// The longest hold, should this process die. It includes the time that the agent takes to disconnect.
+const HOLD: SignedDuration = SignedDuration::from_secs(120);
 /// Most VMs of a group that are held at a time. More would wait for each other's snapshots, unprotected.
 const HELD_AT_ONCE: usize = 32;
-/// How long a snapshot may have an error, or keep replication held. Errors before that are often conflicts.
+/// How long a snapshot may be refused, or have an error. Errors before that are often conflicts.
 const PATIENCE: SignedDuration = SignedDuration::from_secs(30);
+/// How long a snapshot without an error may keep replication held. TopoLVM cuts a node's snapshots one after the other, and
+/// polls for each at intervals of up to 10 s.
+const SLOWEST_CUT: SignedDuration = SignedDuration::from_secs(90);
 /// How long a point waits for further VMs to disconnect: their connections time out one by one.
 const GATHER: SignedDuration = SignedDuration::from_secs(30);
 /// An agent that is alive so long after a snapshot was cut has reported what happened before.
@@ -144,7 +148,7 @@ impl<'a> Taking<'a> {
                     format!("VolumeSnapshot {} was deleted", disk.snapshot),
                 ));
             };
-            if snapshot["status"]["readyToUse"] != true {
+            if !work::is_usable(snapshot) {
                 return Err(self.pending(snapshot, false));
             }
         }
@@ -157,8 +161,9 @@ impl<'a> Taking<'a> {
             "" => format!("VolumeSnapshot {} is not ready", name(snapshot)),
             error => format!("VolumeSnapshot {} has failed: {error}", name(snapshot)),
         };
-        let is_old = creation_time(snapshot).is_some_and(|at| self.now >= at + PATIENCE);
-        match is_old && (holds || !error.is_empty()) {
+        let is_older =
+            |age: SignedDuration| creation_time(snapshot).is_some_and(|at| self.now >= at + age);
+        match (holds && is_older(SLOWEST_CUT)) || (!error.is_empty() && is_older(PATIENCE)) {
             true => Lack::Failed(POINT_FAILED, cause),
             false => Lack::Yet(cause),
         }
@@ -262,11 +267,12 @@ impl<'a> Taking<'a> {
         if matches!(cut, Cut::Done(_)) {
             return None;
         }
-        let is_old = resource
-            .spec
-            .held_until
-            .as_ref()
-            .is_some_and(|until| until.0 <= self.now + HOLD - PATIENCE);
+        // No snapshot is requested until the agent has disconnected.
+        let asked = resource.spec.held_until.as_ref().map(|it| it.0 - HOLD);
+        let status = resource.status.as_ref();
+        let connected = status.and_then(|it| conditions::get(&it.conditions, CONNECTED));
+        let since = asked.max(connected.map(|it| it.last_transition_time.0));
+        let is_old = since.is_some_and(|at| self.now >= at + PATIENCE);
         if is_old && matches!(cut, Cut::Create(_)) {
             return Some(Lack::Failed(
                 POINT_FAILED,
@@ -337,6 +343,7 @@ impl<'a> Taking<'a> {
         record.point.partial = kept.len() < self.seen.mirror.spec.members.len();
         Record {
             state: State::Ready,
+            snapshots: kept.values().map(|vm| vm.disks.len()).sum(),
             lacks: failure,
             held: kept.values().any(|vm| vm.held),
             ..record

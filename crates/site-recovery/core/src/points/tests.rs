@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
 
 use super::record::{self, Record, State};
-use super::site::decide;
+use super::site::{decide, decide_orphans};
 use super::work::{HELD, Observed, Step, Stored};
 
 fn at(second: i64) -> Timestamp {
@@ -25,11 +25,13 @@ fn point(name: &str, second: i64, state: State) -> Stored {
             point,
             state,
             expires_at: at(second + 100),
+            snapshots: 2,
             lacks: None,
             held: false,
         },
         vms: BTreeMap::new(),
         snapshots: Vec::new(),
+        usable: 2,
     }
 }
 
@@ -87,11 +89,11 @@ fn create(seen: &mut Observed, status: &Value) {
 fn held(status: &Value) -> Observed {
     let mut seen = standby(2, vec![point("a", 10, State::Taking)]);
     assert!(matches!(steps(&seen, 10)[..], [Step::Patch(..)]));
-    let until = Some(farshore_common::meta::time(at(70)));
+    let until = Some(farshore_common::meta::time(at(130)));
     resource(&mut seen).spec.held_until = until.clone();
     // Without the annotation it is a test failover's hold.
     assert!(decide(&seen, false, at(10)).holding.is_empty());
-    annotate(&mut seen, HELD, "70");
+    annotate(&mut seen, HELD, "130");
     assert!(steps(&seen, 10).is_empty());
     resource(&mut seen).status.as_mut().unwrap().held_until = until;
     create(&mut seen, status);
@@ -174,4 +176,49 @@ fn neither_a_pinned_point_nor_the_last_complete_one_expires() {
     assert_eq!(left(100), ["old", "pinned", "last", "partial"]);
     assert_eq!(left(200), ["pinned", "last", "partial"]);
     assert_eq!(left(300), ["last", "partial"]);
+}
+
+#[test]
+fn a_slow_agent_and_slow_storage_each_have_their_own_timeout() {
+    let holds = |seen: &Observed, second: i64| !decide(seen, false, at(second)).holding.is_empty();
+    let mut seen = held(&json!({}));
+    assert!(holds(&seen, 99) && !holds(&seen, 100));
+    seen.points[0].snapshots.clear();
+    let status = resource(&mut seen).status.as_mut().unwrap();
+    status.conditions[0].last_transition_time.0 = at(50);
+    assert!(holds(&seen, 79) && !holds(&seen, 80));
+}
+
+#[test]
+fn a_point_that_has_lost_snapshots_is_reported_and_replaces_no_other() {
+    for (usable, listed) in [
+        (1, vec![("old", false), ("new", true)]),
+        (0, vec![("old", false)]),
+    ] {
+        let mut all = vec![point("old", 1, State::Ready), point("new", 2, State::Ready)];
+        all[1].usable = usable;
+        let decision = decide(&standby(2, all), false, at(500));
+        let found = decision.points.iter().map(|p| (p.name.as_str(), p.partial));
+        assert_eq!(Vec::from_iter(found), listed);
+        assert!(decision.work.is_empty());
+        let failure = decision.report.unwrap().failure.unwrap();
+        assert_eq!(failure.reason, "PointFailed");
+    }
+}
+
+#[test]
+fn without_a_group_an_unfinished_point_goes_at_once_and_the_last_one_never() {
+    let all = [
+        point("old", 1, State::Ready),
+        point("last", 2, State::Ready),
+        point("begun", 3, State::Taking),
+    ];
+    for (second, deleted) in [(100, vec!["begun"]), (500, vec!["old", "begun"])] {
+        let work = decide_orphans(&all, at(second)).work;
+        let marked = work.iter().map(|it| match &it.then {
+            Some(Step::Patch(_, patch)) => record::read::<Record>(patch).unwrap().point.name,
+            other => panic!("{other:?}"),
+        });
+        assert_eq!(Vec::from_iter(marked), deleted);
+    }
 }

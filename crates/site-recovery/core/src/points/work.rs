@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::storage::v1::StorageClass;
 use serde_json::{Value, json};
 
-use super::record::{self, Record, VmRecord};
+use super::record::{self, Record, State, VmRecord};
 use crate::kinds::DRBD_RESOURCE;
 
 /// Annotation of a DRBDResource: the `spec.heldUntil` that a point has set, in seconds. Another is a test failover's.
@@ -52,6 +52,13 @@ pub struct Stored {
     pub vms: BTreeMap<String, VmRecord>,
     /// Its VolumeSnapshots.
     pub snapshots: Vec<Value>,
+    /// Once it is ready: how many of them are [usable](is_usable).
+    pub usable: usize,
+}
+
+/// Whether a VolumeSnapshot can be cloned. It stops being ready when its content is gone.
+pub fn is_usable(snapshot: &Value) -> bool {
+    snapshot["status"]["readyToUse"] == true && !is_deleted(snapshot)
 }
 
 /// One write. Each may be repeated.
@@ -77,6 +84,34 @@ pub struct Work {
 }
 
 impl Stored {
+    /// Whether it is ready, and has any snapshot left.
+    pub(super) fn is_listed(&self) -> bool {
+        self.record.state == State::Ready && self.usable > 0
+    }
+
+    /// This is never recorded, because a snapshot may become ready again.
+    pub(super) fn has_lost_snapshots(&self) -> bool {
+        self.record.state == State::Ready && self.usable < self.record.snapshots
+    }
+
+    /// The next writes of its deletion.
+    pub(super) fn delete(&self) -> Work {
+        if self.record.state == State::Deleting {
+            return Work {
+                steps: self.discard_all_but(&BTreeMap::new()),
+                then: Some(delete_record(name(&self.object))),
+            };
+        }
+        let marked = Record {
+            state: State::Deleting,
+            ..self.record.clone()
+        };
+        Work {
+            steps: Vec::new(),
+            then: Some(self.write(&marked)),
+        }
+    }
+
     /// Replaces the record, unless the point has changed since it was read, as by a pin.
     pub(super) fn write(&self, new: &Record) -> Step {
         let version = &self.object["metadata"]["resourceVersion"];

@@ -335,7 +335,10 @@ fn trouble(ctx: &RequestContext, health: &Health, epoch: i64) -> Option<Degradat
         };
         return Some(Degradation::new(condition::NOT_PRIMARY, cause, s, ""));
     }
-    if let Some(until) = t.status().and_then(|s| s.held_until.as_ref()) {
+    // Only the agent ends a hold.
+    if let Some(until) = t.status().and_then(|s| s.held_until.as_ref())
+        && !is_agent_down(t)
+    {
         let cause = format!(
             "replication to {target} is held for the snapshots of a TestFailover or a recovery point"
         );

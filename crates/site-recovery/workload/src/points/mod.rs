@@ -4,6 +4,7 @@
 
 mod act;
 mod observe;
+mod orphans;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -42,17 +43,21 @@ struct Outcome {
     enrolled: Vec<VmRef>,
     holding: BTreeSet<VmRef>,
     again: Option<Duration>,
+    /// Whether its records could be read.
+    is_permitted: bool,
 }
 
 /// Never ends.
 pub(crate) async fn follow(cx: &Context) {
     // An earlier process may have left marks.
     let mut has_marks = true;
+    // Unknown is not absent. Without the permission, that costs only a refused watch.
+    let mut is_permitted = orphans::is_permitted(cx).await.unwrap_or(true);
     loop {
         sleep(PAUSE).await;
         let (frame, changed) = cx.following("recovery points");
         let frame = frame.with_manager(managers::PROTECTION_GROUP);
-        let again = round(&frame, &cx.config.cluster, &mut has_marks).await;
+        let again = round(&frame, &cx.config.cluster, &mut has_marks, &mut is_permitted).await;
         let again = again.unwrap_or_else(|error| {
             if !error.is_conflict() {
                 tracing::warn!(%error, "cannot reconcile the recovery points; retrying");
@@ -68,6 +73,7 @@ async fn round(
     frame: &Frame,
     cluster: &str,
     has_marks: &mut bool,
+    is_permitted: &mut bool,
 ) -> Result<Duration, ReconcileError> {
     let mirrors = frame.cached().own::<ProtectionGroup>("").shared();
     let mirrors = mirrors.wake_on(&["/metadata/annotations", "/metadata/generation"]);
@@ -75,12 +81,11 @@ async fn round(
     if !(mirrors.is_cached() && resources.is_cached()) {
         return Ok(PAUSE);
     }
-    let mirrors = mirrors.list(&mirror_selector()).await?;
-    let groups = mirrors
-        .into_iter()
-        .filter(|mirror| site::has_points(mirror));
-    let groups = Vec::from_iter(groups.map(|mirror| reconcile(frame, cluster, mirror)));
-    if groups.is_empty() && !*has_marks {
+    let mut mirrors = mirrors.list(&mirror_selector()).await?;
+    mirrors.retain(|mirror| site::has_points(mirror));
+    let mirrored = BTreeSet::from_iter(mirrors.iter().map(|mirror| mirror.name_any()));
+    let groups = Vec::from_iter(mirrors.into_iter().map(|it| reconcile(frame, cluster, it)));
+    if groups.is_empty() && !*has_marks && !*is_permitted {
         return Ok(IDLE);
     }
     let outcomes: Vec<Outcome> = futures::stream::iter(groups)
@@ -88,6 +93,7 @@ async fn round(
         .collect()
         .await;
     *has_marks = true;
+    *is_permitted |= outcomes.iter().any(|it| it.is_permitted);
     let enrolled = BTreeSet::from_iter(outcomes.iter().flat_map(|it| &it.enrolled));
     let holding = BTreeSet::from_iter(outcomes.iter().flat_map(|it| &it.holding));
     let mut steps = Vec::new();
@@ -104,10 +110,15 @@ async fn round(
         return Ok(Duration::ZERO);
     }
     *has_marks = !outcomes.is_empty();
+    // Last, so that it delays the end of no hold.
+    let expiry = match *is_permitted {
+        true => orphans::expire(frame, &mirrored).await?,
+        false => IDLE,
+    };
     Ok(outcomes
         .iter()
         .filter_map(|it| it.again)
-        .fold(IDLE, Duration::min))
+        .fold(expiry, Duration::min))
 }
 
 async fn reconcile(frame: &Frame, cluster: &str, mirror: Arc<ProtectionGroup>) -> Outcome {
@@ -138,6 +149,7 @@ async fn reconcile(frame: &Frame, cluster: &str, mirror: Arc<ProtectionGroup>) -
                 } = site::decide(&seen, fails_over, frame.now());
                 let acted = act::work(frame, &work).await;
                 outcome.holding = holding;
+                outcome.is_permitted = true;
                 outcome.again = match work.is_empty() {
                     true => next.map(|at| schedule::until(at, frame.now())),
                     false => Some(Duration::ZERO),

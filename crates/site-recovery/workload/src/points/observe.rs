@@ -12,7 +12,7 @@ use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, labels};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef, names};
 use farshore_site_recovery_core::points::record::{self, Record, State, VmRecord};
-use farshore_site_recovery_core::points::work::{Observed, Stored};
+use farshore_site_recovery_core::points::work::{Observed, Stored, is_usable};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::ResourceExt;
@@ -45,6 +45,18 @@ pub(super) async fn resources(
 }
 
 /// The records come from a cache: each write of one carries its resourceVersion.
+pub(super) async fn points(frame: &Frame, group: &str) -> Result<Vec<Stored>, ReconcileError> {
+    let records = frame.cached().local::<Value>(CONFIG_MAP, record::NAMESPACE);
+    let mut points = Vec::new();
+    for object in records.list(&record::of_group(group)).await? {
+        // A damaged record is left alone, with its snapshots.
+        if let Some(record) = record::read::<Record>(&object) {
+            points.push(stored(frame, group, object, record).await?);
+        }
+    }
+    Ok(points)
+}
+
 pub(super) async fn observe(
     frame: &Frame,
     cluster: &str,
@@ -52,14 +64,7 @@ pub(super) async fn observe(
     cached: Resources,
 ) -> Result<Observed, ReconcileError> {
     let (group, live) = (mirror.name_any(), frame.live().unwatched());
-    let records = frame.cached().local::<Value>(CONFIG_MAP, record::NAMESPACE);
-    let mut points = Vec::new();
-    for object in records.list(&record::of_group(&group)).await? {
-        // A damaged record is left alone, with its snapshots.
-        if let Some(record) = record::read::<Record>(&object) {
-            points.push(stored(&live, &group, object, record).await?);
-        }
-    }
+    let points = points(frame, &group).await?;
     let is_taking = points.iter().any(|it| it.record.state == State::Taking);
     let mut seen = Observed {
         cluster: cluster.into(),
@@ -104,14 +109,19 @@ pub(super) async fn observe(
 }
 
 async fn stored(
-    live: &Frame,
+    frame: &Frame,
     group: &str,
     object: Value,
     record: Record,
 ) -> Result<Stored, ReconcileError> {
-    let (mut vms, mut snapshots) = (BTreeMap::new(), Vec::new());
-    if matches!(record.state, State::Taking | State::Deleting) {
-        let selector = record::selector(group, &record.point.name);
+    let (mut vms, mut snapshots, mut usable) = (BTreeMap::new(), Vec::new(), 0);
+    let selector = record::selector(group, &record.point.name);
+    if record.state == State::Ready {
+        let cached = frame.cached().local::<Value>(SNAPSHOT, "");
+        let count = |found: Value| is_usable(&found).then_some(());
+        usable = cached.filter_map_if_served(&selector, count).await?.len();
+    } else if matches!(record.state, State::Taking | State::Deleting) {
+        let live = frame.live().unwatched();
         let brief = |found: Value| {
             let vm = VmRecord {
                 manifest: Value::Null,
@@ -131,5 +141,6 @@ async fn stored(
         record,
         vms,
         snapshots,
+        usable,
     })
 }

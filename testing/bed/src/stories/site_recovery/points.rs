@@ -46,8 +46,11 @@ pub async fn restore() -> anyhow::Result<()> {
     let most = counts(|disk| disk.acknowledged + 1)?;
     // A further point would hold replication while the replicas are checked.
     patch(GROUP, r#"{"recoveryPoints":null}"#).await?;
-    let first = "jsonpath='{.status.recoveryPoints[0].name}'";
-    let point = output(&format!("{KUBECTL} get {GROUP} -o {first}")).await?;
+    // A hold that has failed may have left a point with the reason BeforeResync.
+    let scheduled = r#"jsonpath='{.status.recoveryPoints[?(@.reason=="Scheduled")].name}'"#;
+    let points = output(&format!("{KUBECTL} get {GROUP} -o {scheduled}")).await?;
+    let point = points.split_whitespace().next();
+    let point = point.context("the group lists no scheduled point")?;
     let restore = format!("kubectl dr restore pg/shop --point {point}");
     until("later writes on west, and the resync's end", async || {
         for disk in DISKS {
@@ -83,7 +86,8 @@ pub async fn restore() -> anyhow::Result<()> {
     ));
     for (at, disk) in DISKS.into_iter().enumerate() {
         let replica = disk.count(&disk.backing(East).await?).await?;
-        let written = counts(|disk| disk.acknowledged + 1)?[at];
+        // The guest may still be booting, and have written nothing.
+        let written = counts(|disk| disk.acknowledged.max(disk.found) + 1)?[at];
         ensure!(
             replica <= written,
             "east was not restored: it has {replica} blocks, and the guest at most {written}"

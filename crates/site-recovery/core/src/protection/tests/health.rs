@@ -851,3 +851,30 @@ fn a_vm_that_runs_where_its_role_is_not_is_stopped_by_its_group_or_without_one()
         assert_eq!(steps.iter().any(stops), alone, "{grouped:?}: {steps:?}");
     }
 }
+
+#[test]
+fn a_hold_whose_agent_is_down_is_a_disconnection() {
+    let mut world = World::new(observed());
+    world.settle();
+    let now = farshore_common::meta::time(world.now);
+    for (ready, reason) in [("True", "HeldForSnapshots"), ("False", "PeerDisconnected")] {
+        for cluster in [EAST, WEST] {
+            let mut resource = json!(world.resource(cluster).unwrap());
+            let status = &mut resource["status"];
+            status["connectionState"] = json!(ConnectionState::StandAlone);
+            for volume in status["volumes"].as_array_mut().unwrap() {
+                volume["connectionState"] = json!(ConnectionState::StandAlone);
+            }
+            if cluster == WEST {
+                status["heldUntil"] = json!(now);
+                let all = status["conditions"].as_array_mut().unwrap();
+                all.retain(|it| it["type"] != "AgentReady");
+                all.push(json!({"type": "AgentReady", "status": ready, "reason": "", "message": "", "lastTransitionTime": now}));
+            }
+            world.side(cluster).resource = Seen::Present(serde_json::from_value(resource).unwrap());
+        }
+        let status = decide(&world.seen, world.now).status;
+        let synced = conditions::get(&status.conditions, "Synced").unwrap();
+        assert_eq!((&*synced.status, &*synced.reason), ("False", reason));
+    }
+}

@@ -6,6 +6,7 @@ use farshore_lab::objects::{Objects, condition, items, name_of, text};
 use farshore_lab::processes::account_token;
 use farshore_lab::wait::TIMEOUT;
 use farshore_site_recovery_api::meta::annotations::RESOLVE_SPLIT_BRAIN;
+use farshore_site_recovery_api::meta::images::WORKLOAD_MANAGER;
 use farshore_site_recovery_core::points::record::{self, VmRecord};
 use farshore_site_recovery_lab::user::Vm;
 use farshore_site_recovery_lab::{SiteRecoveryLab, points};
@@ -216,4 +217,34 @@ async fn points_that_are_invalid_refused_or_late_are_reported() {
     lab.set_site("west", false).await.unwrap();
     reports(&lab, "PointLate").await;
     point(&lab, "west", "Scheduled").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_point_whose_snapshots_were_deleted_is_reported_and_replaced() {
+    let (lab, _, first) = with_point("@every 24h", "48h").await;
+    let objects = lab.objects("west", "VolumeSnapshot", "shop");
+    for snapshot in snapshots(&lab, "west", &first).await {
+        objects.delete(name_of(&snapshot)).await.unwrap();
+    }
+    reports(&lab, "PointFailed").await;
+    pass(15 * 60).await;
+    reports(&lab, "ReplicationHeld").await;
+    assert_ne!(point(&lab, "west", "Scheduled").await, first);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_points_of_a_deleted_group_expire_but_for_the_last_also_after_a_restart() {
+    let (lab, _, first) = with_point("@every 1m", "4m").await;
+    pass(70).await;
+    let groups = user(&lab).hub("ProtectionGroup");
+    groups.delete("shop").await.unwrap();
+    pass(30).await;
+    let restarted = lab.processes.restart_on(WORKLOAD_MANAGER, "west");
+    assert!(!restarted.is_empty());
+    pass(60).await;
+    assert_eq!(snapshots(&lab, "west", &first).await.len(), 3);
+    pass(240).await;
+    assert!(snapshots(&lab, "west", &first).await.is_empty());
+    let left = lab.objects("west", "VolumeSnapshot", "shop");
+    assert_eq!(left.list(record::POINT).await.unwrap().len(), 3);
 }
