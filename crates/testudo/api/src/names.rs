@@ -1,10 +1,9 @@
 //! Names of what the operator creates: pure functions of their owners' names. What Velero or the operator puts into a
 //! label has at most 63 characters.
 
-use farshore_common::LABEL_LIMIT;
+pub use farshore_velero::label_value as label;
 use jiff::Timestamp;
 use md5::{Digest as _, Md5};
-use sha2::{Digest, Sha256};
 
 /// Secret in Velero's namespace with one key for each StorageRepository.
 pub const CREDENTIALS_SECRET: &str = "disaster-s3-credentials";
@@ -23,16 +22,6 @@ fn md5(text: &str) -> String {
 fn head(name: &str, length: usize) -> String {
     let head: String = name.chars().take(length).collect();
     head.trim_end_matches('.').into()
-}
-
-/// A name as the value of a label: itself if it fits, else its first 57 characters and 6 hex digits of its SHA-256.
-/// Velero does the same, so this also gives the values of `velero.io/backup-name` and `velero.io/restore-name`.
-pub fn label(name: &str) -> String {
-    if name.len() <= LABEL_LIMIT {
-        return name.into();
-    }
-    let head: String = name.chars().take(LABEL_LIMIT - 6).collect();
-    head + &hex6(&Sha256::digest(name))
 }
 
 /// DataSync of an instance.

@@ -8,10 +8,9 @@ use farshore_ramen_api::config::S3Profile;
 use farshore_ramen_api::meta::{annotations, labels};
 use farshore_velero::kinds::{BACKUP, BACKUP_STORAGE_LOCATION, RESTORE};
 use farshore_velero::location::{Location, unavailable};
-use farshore_velero::{COMPLETED, errors, has_ended};
+use farshore_velero::{COMPLETED, errors, has_ended, label_value};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 use super::super::{Observed, Pass};
 use super::{CAPTURE_ERROR, Step, Unprotected, last_capture, unprotected};
@@ -404,15 +403,6 @@ pub(super) fn update_leftovers(
     let all = &mut request["spec"]["labelSelector"]["matchExpressions"];
     *all = items(all).cloned().chain([restored]).collect();
     Some(request)
-}
-
-/// A name as Velero writes it into a label.
-fn label_value(name: &str) -> String {
-    if name.len() <= 63 {
-        return name.into();
-    }
-    let digest = format!("{:x}", Sha256::digest(name));
-    format!("{name:.57}{digest:.6}")
 }
 
 /// The warnings of a complete Restore. They name the objects that keep their old content.
