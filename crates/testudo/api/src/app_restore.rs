@@ -44,7 +44,8 @@ pub const BACKUP_IMPORT_FORBIDDEN: &str = "BackupImportForbidden";
 pub const RESTORE_WARNINGS: &str = "RestoreWarnings";
 /// Further keys of `status.differences`, which become conditions of the sync.
 pub const NOTICES: [&str; 2] = [BACKUP_IMPORT_FORBIDDEN, RESTORE_WARNINGS];
-/// Key of `status.differences`, and condition of a DataSync: a volume has a `.kopiaignore` that is not marked as accepted.
+/// Key of `status.differences`, and condition of a DataSync: a volume has a `.kopiaignore` or `CACHEDIR.TAG` that is not
+/// marked as accepted, or the search for them was incomplete. Only a sync from snapshots and a last sync search for the tag.
 pub const FILES_IGNORED: &str = "FilesIgnored";
 /// Start of the keys of `status.differences` that name an object to recreate.
 pub const RECREATED: &str = "Recreated/";

@@ -210,16 +210,18 @@ mod tests {
     }
 
     fn scans_with(shell: &[&str]) {
-        let scene = r"mkdir -p 'v/a/x y' v/b/unsigned v/c; cd v
-            echo 'Signature: 8a477f597d28d172789f06886806bc55' | tee b/CACHEDIR.TAG >'a/x y/CACHEDIR.TAG'
+        let scene = r"mkdir -p 'v/a/x y' v/b/nested v/c v/d v/e/unsigned v/e/cache; cd v
+            echo 'Signature: 8a477f597d28d172789f06886806bc55' | tee b/CACHEDIR.TAG b/nested/CACHEDIR.TAG >'a/x y/CACHEDIR.TAG'
             echo '# testudo: accepted' | tee b/.kopiaignore >>b/CACHEDIR.TAG
-            echo other >b/unsigned/CACHEDIR.TAG; echo '.*' >c/.kopiaignore";
+            { head -c 43 b/CACHEDIR.TAG; cat b/.kopiaignore; } >e/cache/CACHEDIR.TAG
+            echo log >d/rules; ln -s rules d/.kopiaignore; ln -s ../b/nested/CACHEDIR.TAG e/CACHEDIR.TAG
+            echo other >e/unsigned/CACHEDIR.TAG; echo '.*' >c/.kopiaignore";
         let node = Node::with(shell, scene);
         let container = crate::app_restore::scan::container(&json!({}));
         let script = text(&container["command"][2]);
         for (setup, report) in [
-            ("", "a ./x y/CACHEDIR.TAG\nc ./.kopiaignore"),
-            ("timeout() { return 124; }", "a ?\nc ?"),
+            ("", "a ./x y/CACHEDIR.TAG\nc ./.kopiaignore\nd ./.kopiaignore"),
+            ("timeout() { return 124; }", "a ?\nc ?\nd ?\ne ?"),
         ] {
             node.run(&format!("set -- v 60 report\n{setup}\n{script}"));
             assert_eq!(node.run("cat report"), report);

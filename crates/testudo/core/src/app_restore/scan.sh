@@ -5,18 +5,28 @@
 # The kubelet rewrites two dollar signs in a row: do not use them.
 export accepted='^# testudo: accepted'
 
-in_effect='for path; do
-    if [ "${path##*/}" = CACHEDIR.TAG ] && [ -r "$path" ]; then
-      [ "$(head -c 43 "$path")" = "Signature: 8a477f597d28d172789f06886806bc55" ] || continue
-    fi
-    grep -qs "$accepted" "$path" || printf "%s\n" "$path"
+in_effect='is_tag() {
+    [ -f "$1" ] && [ ! -L "$1" ] || return 1
+    [ ! -r "$1" ] || [ "$(head -c 43 "$1")" = "Signature: 8a477f597d28d172789f06886806bc55" ]
+  }
+  case $1 in
+    */CACHEDIR.TAG) is_tag "$1" ;;
+    # Kopia follows a link with this name.
+    *) [ -f "$1" ] && [ -s "$1" ] && ! grep -qs "$accepted" "$1" ;;
+  esac || exit 1
+  # Nothing below an accepted tag matters. A tag may end without a newline, so what you append need not begin a line.
+  folder=$1
+  while [ "$folder" != . ]; do
+    folder=${folder%/*}
+    if is_tag "$folder/CACHEDIR.TAG" && grep -qs "${accepted#?}" "$folder/CACHEDIR.TAG"; then exit 1; fi
   done'
 
+# No -xdev: Kopia also enters subvolumes and nested exports.
 for volume in "$1"/*; do
   [ -d "$volume" ] || continue
   found=$({
-    cd "$volume" && timeout "$2" find . -xdev -path ./lost+found -prune -o \
-      \( -name CACHEDIR.TAG -o -name .kopiaignore \) -type f -size +0 -exec sh -c "$in_effect" sh {} ';' ||
+    cd "$volume" && timeout "$2" find . -path ./lost+found -prune -o \
+      \( -name CACHEDIR.TAG -o -name .kopiaignore \) -exec sh -c "$in_effect" sh {} ';' -print -quit ||
       grep -qs "$accepted" .kopiaignore || echo '?'
   } | head -n 1 | cut -c 1-120)
   [ -z "$found" ] || printf '%s %s\n' "${volume##*/}" "$found"
