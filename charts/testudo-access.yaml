@@ -198,6 +198,10 @@ rules:
   - apiGroups: ["velero.io"]
     resources: ["datauploads", "datadownloads"]
     verbs: ["list"]
+  # Only the node agents' logs name the folders that a backup has skipped.
+  - apiGroups: [""]
+    resources: ["pods/log"]
+    verbs: ["get"]
   # Whether Velero runs.
   - apiGroups: ["apps"]
     resources: ["deployments", "daemonsets"]

@@ -1,6 +1,7 @@
 //! What Testudo and Ramen both know of Velero: its kinds and phases, storage locations, the files in a bucket, and its
 //! error messages. Velero's objects are handled as JSON, and nothing here sends a request.
 
+pub mod agent_log;
 pub mod errors;
 pub mod kinds;
 pub mod location;

@@ -17,7 +17,7 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{Layer, Registry};
 
 /// Lines that are kept of one life of a container.
-const LINES: usize = 5000;
+pub(crate) const LINES: usize = 5000;
 
 /// Lines with the time at which each was written, oldest first.
 pub(crate) type Lines = VecDeque<(Timestamp, String)>;

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::api::{self, Result};
 use crate::discovery::{CLAIMS, PODS};
 use crate::files::size;
-use crate::ignore::is_ignored;
+use crate::ignore::{excluded_directories, is_ignored};
 use crate::object::{Object, named, sha256};
 use crate::process::{
     AGENT_PODS, Controller, LOCATIONS, Process, RESTORED_PODS, SECRETS, VOLUME_BACKUPS,
@@ -266,6 +266,17 @@ impl Transfer<'_> {
         )
     }
 
+    fn log(&self, message: &str) {
+        let agent = self.agent;
+        let is_here = |pod: &Value| pod.text("spec.nodeName") == self.place.node;
+        for pod in agent.select(AGENT_PODS, &is_here) {
+            let line = format!("level=info msg={message:?} PVB={}", self.copy.name());
+            agent
+                .nodes
+                .log(pod.namespace(), pod.name(), (agent.now)(), line);
+        }
+    }
+
     /// Lets the time for one file pass.
     async fn advance(&mut self, done: u64, total: u64) -> Result {
         if self.reported.elapsed() >= PROGRESS_INTERVAL {
@@ -289,6 +300,12 @@ impl Transfer<'_> {
         let present = self.volume()?.tree();
         let mut listed = present.clone();
         listed.retain(|path, _| !is_ignored(&present, path));
+        self.log("Starting backup");
+        if self.agent.version() > Version::V1_14 {
+            for directory in excluded_directories(&present, &listed) {
+                self.log(&format!("Excluded dir {directory}"));
+            }
+        }
         let (mut snapshot, mut done, total) = (Tree::new(), 0, size(&listed));
         let directory = self
             .place
@@ -314,6 +331,7 @@ impl Transfer<'_> {
                 repository::encode(&snapshot),
             )
             .await?;
+        self.log(&format!("Created snapshot with root k{id} and ID {id} in 0s"));
         status["snapshotID"] = id.into();
         status["progress"] = progress(done, done);
         if self.agent.switches().version > Version::V1_17 {

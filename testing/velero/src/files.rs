@@ -153,6 +153,9 @@ pub trait Nodes: Send + Sync {
     /// power fails the copy halfway.
     fn volume(&self, volume: &PodVolume) -> Option<Volume>;
 
+    /// Adds a line to the log of a pod.
+    fn log(&self, _namespace: &str, _pod: &str, _at: Timestamp, _line: String) {}
+
     /// Runs the command of a hook in a container. The error is what the command printed. Unless this is overridden,
     /// `false` fails and every other command succeeds without effect.
     fn exec(

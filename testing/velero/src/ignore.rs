@@ -1,4 +1,6 @@
-//! The files that Kopia leaves out of a snapshot without a word.
+//! The files that Kopia leaves out of a snapshot.
+
+use std::collections::BTreeSet;
 
 use crate::Tree;
 use crate::filter::glob;
@@ -39,6 +41,17 @@ pub fn is_ignored(tree: &Tree, path: &str) -> bool {
         ignored
     };
     directories.iter().any(is_cache) || directories.iter().chain([&path]).any(is_named)
+}
+
+/// The topmost directories that are left out. The volume's root is `.`.
+pub(crate) fn excluded_directories<'a>(tree: &'a Tree, kept: &Tree) -> BTreeSet<&'a str> {
+    let left_out = tree.keys().filter(|path| !kept.contains_key(*path));
+    let topmost = left_out.filter_map(|path| {
+        let above = path.match_indices('/').map(|(at, _)| &path[..=at]);
+        let found = std::iter::once("").chain(above).find(|it| is_ignored(tree, it))?;
+        Some(found.strip_suffix('/').unwrap_or("."))
+    });
+    topmost.collect()
 }
 
 /// A pattern as in `.gitignore`. The entry is relative to the file of rules, and ends in a slash if it is a directory.

@@ -296,6 +296,8 @@ impl DisasterInstance {
 
 /// Annotation "true" on an instance: an autoscaler adds the nodes that its pods need, so the standby's are not checked.
 pub const NODES_ON_DEMAND: &str = "testudo.softcdata.com/nodes-on-demand";
+/// Annotation of an instance: the folders that Velero may skip, as `namespace/pvc/folder` with commas. `*` matches any text.
+pub const ACCEPT_SKIPPED: &str = "testudo.softcdata.com/accept-skipped";
 
 /// Types of its conditions.
 pub mod condition {

@@ -149,7 +149,7 @@ async fn read_details(cx: &Context, remote: &ClusterClient, seen: &mut Observed)
     Ok(())
 }
 
-async fn volumes_of(remote: &ClusterClient, backup: &str) -> Result<Vec<Value>> {
+pub(crate) async fn volumes_of(remote: &ClusterClient, backup: &str) -> Result<Vec<Value>> {
     let of_backup = format!("{}={}", velero::BACKUP_NAME, names::label(backup));
     let all = remote.velero(kinds::POD_VOLUME_BACKUP);
     all.wake_on(&["/status/phase"]).list(&of_backup).await

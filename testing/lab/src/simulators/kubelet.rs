@@ -104,6 +104,7 @@ impl Kubelet {
                 format!("previous terminated container {container:?} in pod {pod:?} not found");
             return (StatusCode::BAD_REQUEST, why.into());
         }
+        let lines = lines.or_else(|| sim.apps.as_ref()?.log_of(namespace, pod));
         match select(lines.unwrap_or_default(), &query, sim.clock.now()) {
             Ok(text) => (StatusCode::OK, text),
             Err(error) => (StatusCode::BAD_REQUEST, error.to_string().into()),

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::{Frame, Own};
 use crate::connection::{Connection, lock};
+use crate::failure;
 use crate::frame::Result;
 use crate::frame::object::Readable;
 use crate::frame::objects::Objects;
@@ -344,5 +345,20 @@ impl ClusterClient {
     /// What the API server has at a path, such as `/version`, live.
     pub async fn at(&self, path: &str) -> Result<Option<Value>, Cause> {
         self.requests(Collection::default()).at(path).await
+    }
+
+    /// The log of a pod in [`Self::namespace`]. A kubelet serves it, so a failure does not count against the connection:
+    /// one dead node would make all other requests to the cluster fail.
+    pub async fn pod_log(&self, pod: &str, query: &str, limit: Duration) -> Result<String, Cause> {
+        let connection = self.connection.as_ref()?;
+        let namespace = &self.namespace;
+        let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}/log?{query}");
+        let request = http::Request::get(path).body(Vec::new());
+        let request = request.map_err(|why| why.to_string())?;
+        let response = Box::pin(connection.client.request_text(request));
+        match tokio::time::timeout(limit, response).await {
+            Ok(log) => log.map_err(|error| failure::cause_of(&error)),
+            Err(_) => Err(failure::timed_out(limit)),
+        }
     }
 }

@@ -211,7 +211,7 @@ fn takes_any(template: &RestoreSpec, names: &[&str]) -> bool {
     )
 }
 
-fn fits(pattern: &str, name: &str) -> bool {
+pub(crate) fn fits(pattern: &str, name: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern.eq_ignore_ascii_case(name),
         Some((head, tail)) => name.strip_prefix(head).is_some_and(|rest| {

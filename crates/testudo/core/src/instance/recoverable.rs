@@ -78,8 +78,10 @@ pub(super) fn evaluate(
         }
         (None, Some(report)) => {
             let (truth, why) = report.verdict();
-            let fine = || format!("The application would start on cluster {standby}.");
-            (truth, why, report.lines(|_| true).unwrap_or_else(fine))
+            let fine = (why == reason::CHECKS_PASSED)
+                .then(|| format!("The application would start on cluster {standby}."));
+            let lines = Vec::from_iter(fine.into_iter().chain(report.lines(|_| true)));
+            (truth, why, lines.join("\n"))
         }
     };
     let mut all = readiness::Report::new(&mut status.conditions, &instance.metadata, now);

@@ -10,6 +10,7 @@
 //! | `launch` | pods that admission refuses |
 //! | `quota` | ResourceQuotas that all replicas together exceed |
 //! | `nodes` | pods that fit no node |
+//! | `skipped` | folders that Kopia left out of the backup |
 
 mod launch;
 mod needs;
@@ -17,6 +18,7 @@ mod nodes;
 mod quota;
 mod references;
 mod report;
+pub mod skipped;
 #[cfg(test)]
 mod tests;
 
@@ -114,6 +116,7 @@ pub fn assess(seen: &Observed, standby: Result<&Standby, &Cause>) -> Report {
         let fact = "Cannot check for bindings, CRDs and Services that the standby lacks";
         report.add(Severity::Unread, Problem::new(fact, why));
     }
+    skipped::judge(seen, &mut report);
     report
 }
 

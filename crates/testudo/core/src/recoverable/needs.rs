@@ -16,6 +16,7 @@ use farshore_testudo_api::instance::DisasterInstance;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::skipped::Skipped;
 use super::{Objects, Observed, Report, Severity, Standby, is_restoring};
 use crate::app_restore::{Contents, Plan, takes, takes_resource};
 use crate::kinds;
@@ -31,6 +32,7 @@ pub struct Needs {
     pub cluster: String,
     pub source: Option<SourceNeeds>,
     pub backup: Option<BackupNeeds>,
+    pub skipped: Skipped,
 }
 
 /// What was read from the source.

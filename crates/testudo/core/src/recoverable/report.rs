@@ -28,6 +28,8 @@ pub enum Severity {
     Unread,
     /// A credential lacks the permission for a check.
     Denied,
+    /// A check is unavailable, as it can be on a healthy cluster.
+    Note,
 }
 
 impl Severity {
@@ -41,6 +43,7 @@ impl Severity {
             Self::Differs => (Truth::False, reason::STANDBY_DIFFERS),
             Self::Unreachable | Self::Unread => (Truth::Unknown, reason::CHECK_FAILED),
             Self::Denied => (Truth::Unknown, reason::PERMISSION_MISSING),
+            Self::Note => (Truth::True, reason::CHECKS_PASSED),
         }
     }
 }

@@ -407,3 +407,34 @@ fn a_missing_permission_is_unknown_and_hides_no_finding() {
     case.standby.nodes = Some(Vec::new());
     assert_eq!(case.report().verdict().1, "StandbyIncomplete");
 }
+
+#[test]
+fn only_a_complete_log_clears_a_skipped_folder_and_an_unread_one_is_noted() {
+    let mut case = Case::new();
+    let volume =
+        json!({"namespace": "shop", "pvc": "web", "state": "Verified", "snapshotID": "s"});
+    case.synced.volumes = vec![serde_json::from_value(volume).unwrap()];
+    case.standby.objects.claims =
+        typed([json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {"storageClassName": ""}})]);
+    let copies =
+        [json!({"metadata": {"name": "b-1"}, "spec": {"node": "a"}, "status": {"snapshotID": "s"}})];
+    let log = |middle: &str| {
+        let line = |text: &str| format!("level=info msg=\"{text}\" PVB=b-1\n");
+        Ok(line("Starting backup") + &line(middle) + &line("Created snapshot s"))
+    };
+    let failed = || Err(farshore_common::Cause::from("timed out"));
+    for (log, expected) in [
+        (failed(), Some(Severity::Note)),
+        (log("Excluded dir models"), Some(Severity::LeftOut)),
+        (failed(), Some(Severity::LeftOut)),
+        (Ok(String::new()), Some(Severity::LeftOut)),
+        (log("Forcing full snapshot"), None),
+        (Ok(String::new()), Some(Severity::Note)),
+    ] {
+        let record = &mut case.needs.skipped;
+        let uploads = record.begin("b", &case.synced.volumes, &copies);
+        record.note(&case.instance, &uploads["a"][0], log.as_deref());
+        let found = case.report().findings;
+        assert_eq!(found.first().map(|it| it.severity), expected, "{found:?}");
+    }
+}

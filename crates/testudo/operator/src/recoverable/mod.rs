@@ -2,6 +2,7 @@
 
 mod needs;
 mod reader;
+mod skipped;
 mod standby;
 
 use std::time::Duration;

@@ -13,6 +13,7 @@ use kube::ResourceExt;
 use serde_json::json;
 
 use super::reader::Reader;
+use super::skipped;
 use crate::app_restore::stored::unpack;
 use crate::context::owned_by;
 use crate::{Context, Result};
@@ -87,6 +88,11 @@ pub(super) async fn load(
             Ok(read) => needs.source = Some(SourceNeeds { runs, ..read }),
             Err(why) => unread = Some(unavailable(source, &why)),
         }
+    }
+    if refresh == Refresh::Outdated && unread.is_none() {
+        let read = skipped::update(cx, instance, &syncs.data.status, source, &mut needs.skipped);
+        let failure = Box::pin(read).await.err();
+        unread = failure.map(|why| unavailable(source, &why));
     }
     // Also a run that failed: what it could not restore is what is missing.
     let status = &syncs.resources.status;

@@ -20,6 +20,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::Sim;
+use crate::logs::{LINES, Lines};
 
 /// The image of an application that creates, changes and deletes files in its volumes, from whichever registry.
 pub const WRITER: &str = "farshore/lab-writer:1";
@@ -118,6 +119,8 @@ struct State {
     refused_images: BTreeSet<String>,
     nodes_down: BTreeSet<String>,
     resting: bool,
+    /// What Velero's pods have logged, by namespace and name.
+    logs: BTreeMap<(String, String), Lines>,
 }
 
 #[derive(Default)]
@@ -185,6 +188,11 @@ impl Apps {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn log_of(&self, namespace: &str, pod: &str) -> Option<Lines> {
+        let key = (namespace.to_owned(), pod.to_owned());
+        self.state().logs.get(&key).cloned()
     }
 
     /// The files of each bound claim of a namespace.
@@ -280,6 +288,15 @@ impl Nodes for Apps {
             .get(&wanted.pod_uid)
             .filter(|pod| !state.nodes_down.contains(&pod.node))?;
         Some(pod.mounts.get(&wanted.volume)?.volume.clone())
+    }
+
+    fn log(&self, namespace: &str, pod: &str, at: Timestamp, line: String) {
+        let mut state = self.state();
+        let lines = state.logs.entry((namespace.into(), pod.into())).or_default();
+        if lines.len() == LINES {
+            lines.pop_front();
+        }
+        lines.push_back((at, line));
     }
 }
 

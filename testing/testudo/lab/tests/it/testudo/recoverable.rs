@@ -139,6 +139,42 @@ async fn a_volume_with_a_kopiaignore_is_named_until_that_is_accepted() -> Result
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_folder_that_a_default_sync_skips_is_named_until_that_is_accepted() -> Result<()> {
+    let user = lab().await?;
+    user.protect(&App::shop(), json!({})).await?;
+    let tag = "Signature: 8a477f597d28d172789f06886806bc55";
+    let volume = user.volume("east", "shop", "web")?;
+    volume.write("models/CACHEDIR.TAG", tag, user.lab.clock.now());
+    user.operate("shop", "synconce", json!({})).await?;
+    let seen = rechecked(&user).await?;
+    says(&seen, "PartlyProtected", "shop/web/models");
+
+    let accepted = json!({"testudo.softcdata.com/accept-skipped": "shop/db/tmp, shop/*/models"});
+    let patch = json!({"metadata": {"annotations": accepted}});
+    user.hub(INSTANCE).patch("shop", patch).await?;
+    let seen = rechecked(&user).await?;
+    assert_eq!(seen["reason"], "ChecksPassed");
+    assert!(!text(&seen["message"]).contains("CACHEDIR.TAG"), "{seen}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_credential_that_may_not_read_logs_syncs_and_gets_the_command_to_search() -> Result<()> {
+    let user = lab().await?;
+    user.protect(&App::shop(), json!({})).await?;
+    user.testudo.allow_forbidden(true);
+    let roles = user.objects("east", "Role", "velero");
+    let role = roles.get("testudo").await?;
+    let kept = Vec::from_iter(items(&role["rules"]).filter(|it| it["resources"][0] != "pods/log"));
+    roles.patch("testudo", json!({"rules": kept})).await?;
+    user.operate("shop", "synconce", json!({})).await?;
+    let seen = rechecked(&user).await?;
+    says(&seen, "ChecksPassed", "pods/log");
+    says(&seen, "ChecksPassed", "-name CACHEDIR.TAG");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_need_that_arrives_with_the_final_sync_is_found_before_the_source_stops() -> Result<()> {
     let user = lab().await?;
     user.protect(&stateless("shop", json!({})), json!({}))
