@@ -331,7 +331,9 @@ impl Transfer<'_> {
                 repository::encode(&snapshot),
             )
             .await?;
-        self.log(&format!("Created snapshot with root k{id} and ID {id} in 0s"));
+        self.log(&format!(
+            "Created snapshot with root k{id} and ID {id} in 0s"
+        ));
         status["snapshotID"] = id.into();
         status["progress"] = progress(done, done);
         if self.agent.switches().version > Version::V1_17 {

@@ -48,7 +48,9 @@ pub(crate) fn excluded_directories<'a>(tree: &'a Tree, kept: &Tree) -> BTreeSet<
     let left_out = tree.keys().filter(|path| !kept.contains_key(*path));
     let topmost = left_out.filter_map(|path| {
         let above = path.match_indices('/').map(|(at, _)| &path[..=at]);
-        let found = std::iter::once("").chain(above).find(|it| is_ignored(tree, it))?;
+        let found = std::iter::once("")
+            .chain(above)
+            .find(|it| is_ignored(tree, it))?;
         Some(found.strip_suffix('/').unwrap_or("."))
     });
     topmost.collect()

@@ -716,6 +716,161 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/points/{kind}/{namespace}/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the recovery points of a workload, newest first */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    kind: string;
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description List the recovery points of a workload, newest first */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["RecoveryPoints"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/points/{kind}/{namespace}/{name}/plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Plan the restore of a recovery point */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    kind: string;
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["NewRestore"];
+                };
+            };
+            responses: {
+                /** @description Plan the restore of a recovery point */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Plan"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/points/{kind}/{namespace}/{name}/restore": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Restore a recovery point */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    kind: string;
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["NewRestore"];
+                };
+            };
+            responses: {
+                /** @description Accepted by the hub */
+                201: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/ramen/actions": {
         parameters: {
             query?: never;
@@ -3062,7 +3217,7 @@ export interface components {
             /** @description A bearer token of the hub. */
             token: string;
         };
-        /** @description The writes of one step's workload that an unplanned run would lose. */
+        /** @description The writes of one step's workload that the run would lose. */
         DataAtRisk: {
             message: string;
             /**
@@ -3142,6 +3297,8 @@ export interface components {
             namespaceMapping: {
                 [key: string]: string;
             };
+            /** @description A recovery point to start, in isolation, instead of the last backups. */
+            point?: string | null;
         };
         /** @description What a run would do if it started now. The operator checks everything again when it starts. */
         DryRun: {
@@ -3151,19 +3308,27 @@ export interface components {
             cautions: string[];
             /** @description The checks that do not pass, the worst first. */
             checks: components["schemas"]["Check"][];
-            /** @description Only an unplanned run has any. */
+            /** @description Only an unplanned run or a restore has any. */
             dataAtRisk: components["schemas"]["DataAtRisk"][];
             /** @description Whether it can lose data. The console then asks you to type the plan's name. */
             destructive: boolean;
             mode: components["schemas"]["Mode"];
             /** Format: int64 */
             planGeneration: number;
+            /** @description With `before`: the recovery point of each step that has one. */
+            points: {
+                [key: string]: components["schemas"]["StepPoint"];
+            };
             prediction: components["schemas"]["Prediction"];
             steps: components["schemas"]["RunStep"][];
             targetCluster: string;
+            /** @description With `before`: the steps whose workload has none. */
+            withoutPoint: string[];
         };
         /** @description The run to preview. */
         DryRunRequest: {
+            /** @description For a test or restore: each workload starts from its newest recovery point before this time. */
+            before?: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             mode: components["schemas"]["Mode"];
             /**
              * @description One of the plan's sites. The default is the primary for a failback, the standby for a test, and else the recovery site.
@@ -3399,7 +3564,7 @@ export interface components {
          * @description The kind of a run.
          * @enum {string}
          */
-        Mode: "Planned" | "Unplanned" | "Failback" | "Test";
+        Mode: "Planned" | "Unplanned" | "Failback" | "Test" | "Restore";
         /** @description A failover or relocation of an application and its group. */
         Move: {
             action: components["schemas"]["Action"];
@@ -3440,8 +3605,27 @@ export interface components {
             /** @description Name of a DisasterPolicy of the type ResourceSync. */
             resourceSyncPolicy: string;
         };
+        /** @description The restore of a recovery point. */
+        NewRestore: {
+            /**
+             * @description Site Recovery: overrides the safety check, and lets VMs and disks that the point lacks keep their data.
+             * @default false
+             */
+            force: boolean;
+            /** @description The point's name. */
+            point: string;
+            /** @description Site Recovery: the reason, recorded for audits. */
+            reason?: string | null;
+            /**
+             * @description Needs only the point's site.
+             * @default false
+             */
+            unplanned: boolean;
+        };
         /** @description A run to start. */
         NewRun: {
+            /** @description For a test or restore: each workload starts from its newest recovery point before this time. */
+            before?: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             mode: components["schemas"]["Mode"];
             /**
              * Format: int64
@@ -3610,6 +3794,33 @@ export interface components {
             /** @description The ids of its workloads. */
             workloads: string[];
         };
+        /** @description An earlier state of a workload that can be tested and restored. */
+        Point: {
+            /** @description It holds no write from after this time. By default, `time`. */
+            completedAt?: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /** @description Its name, unique within the workload. */
+            name: string;
+            /**
+             * @description Whether all members of the workload are from one moment.
+             * @default false
+             */
+            oneMoment: boolean;
+            /** @description Whether it lacks some members of the workload. */
+            partial?: boolean;
+            /** @description Why it was taken. */
+            reason: components["schemas"]["PointReason"];
+            /** @description The cluster on which it can be tested and restored. */
+            site: string;
+            /** @description When it was begun. */
+            time: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
+            /** @description When a test last verified it. */
+            verifiedAt?: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+        };
+        /**
+         * @description Why a point was taken. BeforeDiscard holds the side of a split brain that was discarded.
+         * @enum {string}
+         */
+        PointReason: "Scheduled" | "BeforeResync" | "BeforeDiscard" | "BeforeRestore";
         /**
          * @description What a policy schedules.
          * @enum {string}
@@ -3695,6 +3906,13 @@ export interface components {
             verdict: components["schemas"]["Verdict"];
             /** @description The result of its last test, and whether that still applies. */
             verification: components["schemas"]["Verdict"];
+        };
+        /** @description The recovery points of a workload. */
+        RecoveryPoints: {
+            /** @description Why it has none, or why no new ones are taken. */
+            message: string | null;
+            /** @description The newest first. */
+            points: components["schemas"]["Point"][];
         };
         /** @description The audit report of an operation: what was done, by whom, when, and with what result. */
         Report: {
@@ -3834,6 +4052,10 @@ export interface components {
             namespace: string;
             /** @description The id of its plan. */
             plan: string;
+            /** @description The recovery point that each step starts from, if the run is for a time. */
+            points: {
+                [key: string]: components["schemas"]["StepPoint"];
+            };
             /** @description The prediction when it began. */
             prediction: components["schemas"]["Prediction"] | null;
             reason: string | null;
@@ -3885,6 +4107,10 @@ export interface components {
             namespace: string;
             /** @description The id of its plan. */
             plan: string;
+            /** @description The recovery point that each step starts from, if the run is for a time. */
+            points: {
+                [key: string]: components["schemas"]["StepPoint"];
+            };
             /** @description The prediction when it began. */
             prediction: components["schemas"]["Prediction"] | null;
             /** @description The Ed25519 key that checks the signatures, in base64; absent if the console has none. */
@@ -4015,6 +4241,13 @@ export interface components {
             startTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             state: components["schemas"]["StepState"];
         };
+        /** @description The recovery point that a step's workload starts from. */
+        StepPoint: {
+            /** @description Its name. */
+            name: string;
+            /** @description When it was taken. */
+            time: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
+        };
         /**
          * @description The state of a step.
          * @enum {string}
@@ -4060,6 +4293,8 @@ export interface components {
         Test: {
             /** @description Default: `Isolated`. */
             networkIsolation?: components["schemas"]["NetworkIsolation"] | null;
+            /** @description A recovery point to start instead of the present state. */
+            point?: string | null;
             /**
              * Format: int32
              * @description Seconds until the test is cleaned up automatically. Default: one hour.

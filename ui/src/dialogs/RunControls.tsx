@@ -26,6 +26,7 @@ function control({ namespace, name, mode }: Run, which: Schema["RunControl"]) {
         Unplanned: "No further step starts. Failovers that have begun continue, and nothing returns to the source.",
         Planned: ROLLBACK,
         Failback: ROLLBACK,
+        Restore: "Restored workloads stay restored. The others start again with their present data.",
       }[mode],
       send: () => api.DELETE("/runs/{namespace}/{name}", { params }),
     },

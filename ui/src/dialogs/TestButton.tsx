@@ -91,8 +91,8 @@ function Drill({ instance, point }: { instance: Schema["Instance"]; point?: Sche
       }
     >
       <p>
-        The {backups} backups are restored into new namespaces on {site} and started there. The drill
-        is {isolation}, and runs until you clean it up.
+        The {backups} backups are restored into new namespaces on {site} and started there. The drill is {isolation},
+        and runs until you clean it up.
       </p>
       {Object.entries(namespaceMapping).map(([from, to]) => (
         <Field

@@ -179,8 +179,9 @@ fn a_restore_needs_a_past_time_and_a_failover_takes_none() {
             serde_json::from_value(json!({ "metadata": { "namespace": "plans" }, "spec": spec }))
                 .unwrap();
         let change = Change::Create { new };
-        let admitted =
-            world.decide(|facts| admission::run_at(&change, &User::default(), "operator", facts, world.now));
+        let admitted = world.decide(|facts| {
+            admission::run_at(&change, &User::default(), "operator", facts, world.now)
+        });
         assert_eq!(admitted.unwrap_err().field.as_deref(), Some("spec.before"));
     }
 }

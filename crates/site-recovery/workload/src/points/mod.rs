@@ -57,7 +57,13 @@ pub(crate) async fn follow(cx: &Context) {
         sleep(PAUSE).await;
         let (frame, changed) = cx.following("recovery points");
         let frame = frame.with_manager(managers::PROTECTION_GROUP);
-        let again = round(&frame, &cx.config.cluster, &mut has_marks, &mut is_permitted).await;
+        let again = round(
+            &frame,
+            &cx.config.cluster,
+            &mut has_marks,
+            &mut is_permitted,
+        )
+        .await;
         let again = again.unwrap_or_else(|error| {
             if !error.is_conflict() {
                 tracing::warn!(%error, "cannot reconcile the recovery points; retrying");

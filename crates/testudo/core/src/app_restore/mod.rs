@@ -41,8 +41,8 @@ use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::{names, velero};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-pub(crate) use plan::takes_kind;
 pub(crate) use plan::fits;
+pub(crate) use plan::takes_kind;
 pub use plan::{Contents, DATA, Plan, ROUTES, digest, takes, takes_namespace, takes_resource};
 use serde_json::Value;
 

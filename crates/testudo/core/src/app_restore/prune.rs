@@ -220,7 +220,10 @@ mod tests {
         let container = crate::app_restore::scan::container(&json!({}));
         let script = text(&container["command"][2]);
         for (setup, report) in [
-            ("", "a ./x y/CACHEDIR.TAG\nc ./.kopiaignore\nd ./.kopiaignore"),
+            (
+                "",
+                "a ./x y/CACHEDIR.TAG\nc ./.kopiaignore\nd ./.kopiaignore",
+            ),
             ("timeout() { return 124; }", "a ?\nc ?\nd ?\ne ?"),
         ] {
             node.run(&format!("set -- v 60 report\n{setup}\n{script}"));

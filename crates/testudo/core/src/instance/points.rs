@@ -97,7 +97,9 @@ pub fn with_points(
 pub fn discarded(before: &InstancePoints, is_deleted: bool) -> Option<Note> {
     before.status.recovery_points_since.as_ref()?;
     let left = match (is_deleted, &before.spec.recovery_points) {
-        (true, _) => "Backups of an unreachable cluster or an earlier hub stay for ten years, unless you delete them with velero",
+        (true, _) => {
+            "Backups of an unreachable cluster or an earlier hub stay for ten years, unless you delete them with velero"
+        }
         (false, None) => "Their backups stay for ten years, unless later syncs delete them",
         (false, Some(_)) => return None,
     };

@@ -92,7 +92,12 @@ impl Skipped {
     }
 
     /// Takes a node's log. Only one that has the entire upload clears what an earlier one named.
-    pub fn note(&mut self, instance: &DisasterInstance, upload: &Upload, log: Result<&str, &Cause>) {
+    pub fn note(
+        &mut self,
+        instance: &DisasterInstance,
+        upload: &Upload,
+        log: Result<&str, &Cause>,
+    ) {
         let claim = &upload.claim;
         let found = agent_log::upload(log.unwrap_or_default(), &upload.name);
         if let Err(why) = log {

@@ -411,13 +411,14 @@ fn a_missing_permission_is_unknown_and_hides_no_finding() {
 #[test]
 fn only_a_complete_log_clears_a_skipped_folder_and_an_unread_one_is_noted() {
     let mut case = Case::new();
-    let volume =
-        json!({"namespace": "shop", "pvc": "web", "state": "Verified", "snapshotID": "s"});
+    let volume = json!({"namespace": "shop", "pvc": "web", "state": "Verified", "snapshotID": "s"});
     case.synced.volumes = vec![serde_json::from_value(volume).unwrap()];
-    case.standby.objects.claims =
-        typed([json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {"storageClassName": ""}})]);
-    let copies =
-        [json!({"metadata": {"name": "b-1"}, "spec": {"node": "a"}, "status": {"snapshotID": "s"}})];
+    case.standby.objects.claims = typed([
+        json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {"storageClassName": ""}}),
+    ]);
+    let copies = [
+        json!({"metadata": {"name": "b-1"}, "spec": {"node": "a"}, "status": {"snapshotID": "s"}}),
+    ];
     let log = |middle: &str| {
         let line = |text: &str| format!("level=info msg=\"{text}\" PVB=b-1\n");
         Ok(line("Starting backup") + &line(middle) + &line("Created snapshot s"))

@@ -45,7 +45,12 @@ pub enum Step {
 /// The steps of the story of recovery points, or of the main one.
 pub(super) fn steps(points: bool) -> &'static [Step] {
     match points {
-        true => &[Step::StartApp, Step::FirstPoint, Step::Point, Step::PointReprotect],
+        true => &[
+            Step::StartApp,
+            Step::FirstPoint,
+            Step::Point,
+            Step::PointReprotect,
+        ],
         false => &Step::value_variants()[..Step::FirstPoint as usize],
     }
 }

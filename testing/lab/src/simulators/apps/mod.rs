@@ -292,7 +292,10 @@ impl Nodes for Apps {
 
     fn log(&self, namespace: &str, pod: &str, at: Timestamp, line: String) {
         let mut state = self.state();
-        let lines = state.logs.entry((namespace.into(), pod.into())).or_default();
+        let lines = state
+            .logs
+            .entry((namespace.into(), pod.into()))
+            .or_default();
         if lines.len() == LINES {
             lines.pop_front();
         }
