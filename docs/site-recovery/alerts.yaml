@@ -63,6 +63,17 @@ spec:
       expr: increase(siterecovery_failover_total{result=~"Failed|Blocked"}[15m]) > 0
       labels:
         severity: critical
+    - alert: SiteRecoveryPointFailing
+      annotations:
+        description: >-
+          See the group's condition RecoveryPointsCurrent. A full storage pool also stops
+          replication.
+        runbook_url: docs/operations/monitoring.md#a-recovery-point-has-failed
+        summary: A recovery point of ProtectionGroup {{ $labels.group }} has failed or is late
+      expr: siterecovery_recovery_point_failing == 1
+      for: 5m
+      labels:
+        severity: warning
     - alert: SiteRecoveryZoneNotValidated
       annotations:
         description: See the zone's condition ClustersValidated.
