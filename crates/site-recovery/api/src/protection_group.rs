@@ -6,7 +6,6 @@ use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
 use crate::VmRef;
-use crate::recovery_points::PointsOnSite;
 use crate::replication_group_status::RpoStatus;
 
 /// The VMs that fail over together. Create the group on the hub, in the zone's namespace. Each workload cluster gets a
@@ -200,6 +199,26 @@ pub struct ProtectionGroupStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// How a cluster takes the recovery points of a group.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct PointsOnSite {
+    /// Why its last point has failed, or lacks a VM.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<PointFailure>,
+    /// Whether it holds replication for them.
+    #[serde(default)]
+    pub held: bool,
+}
+
+/// Why a cluster has not taken its last recovery point.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct PointFailure {
+    /// A reason of the condition RecoveryPointsCurrent.
+    pub reason: String,
+    /// The cause.
+    pub message: String,
 }
 
 /// State of one VM of a group.

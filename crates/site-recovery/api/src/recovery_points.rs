@@ -36,23 +36,3 @@ pub struct PointSettings {
     /// How long each point is kept, such as `48h`. A change applies only to later points. The last point never expires.
     pub retention: String,
 }
-
-/// How a cluster takes the recovery points of a group.
-#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct PointsOnSite {
-    /// Why its last point has failed, or lacks a VM.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failure: Option<PointFailure>,
-    /// Whether it holds replication for them.
-    #[serde(default)]
-    pub held: bool,
-}
-
-/// Why a cluster has not taken its last recovery point.
-#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct PointFailure {
-    /// A reason of the condition RecoveryPointsCurrent.
-    pub reason: String,
-    /// The cause.
-    pub message: String,
-}

@@ -4,7 +4,7 @@ use farshore_common::kind::CONFIG_MAP;
 use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CLASS};
 use farshore_common::{Cause, CauseKind, Seen, object};
 use farshore_runtime::frame::{ClusterClient, Objects};
-use farshore_site_recovery_api::recovery_points::PointFailure;
+use farshore_site_recovery_api::protection_group::PointFailure;
 use farshore_site_recovery_api::restore::UNDO_POINT_FAILED;
 use farshore_site_recovery_core::failover::Side;
 use farshore_site_recovery_core::points::contents::{Contents, undo_probes};

@@ -7,7 +7,7 @@ use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::names;
-use farshore_site_recovery_api::recovery_points::PointFailure;
+use farshore_site_recovery_api::protection_group::PointFailure;
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -9,7 +9,7 @@ use farshore_common::points::{Point, PointReason};
 use farshore_site_recovery_api::conditions::group::{POINT_FAILED, TOO_MANY_POINTS};
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, labels};
-use farshore_site_recovery_api::recovery_points::{PointFailure, PointsOnSite};
+use farshore_site_recovery_api::protection_group::{PointFailure, PointsOnSite};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef, names};
 use jiff::{SignedDuration, Timestamp};
 

@@ -10,7 +10,7 @@ use farshore_site_recovery_api::conditions::group::{POINT_FAILED, POINT_NOT_SUPP
 use farshore_site_recovery_api::conditions::resource::CONNECTED;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
-use farshore_site_recovery_api::recovery_points::PointFailure;
+use farshore_site_recovery_api::protection_group::PointFailure;
 use farshore_site_recovery_api::{DRBDResource, VmRef, names};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};

@@ -15,7 +15,7 @@ use farshore_runtime::frame::Frame;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::conditions::group::{POINT_FAILED, POINTS_NOT_PERMITTED};
 use farshore_site_recovery_api::meta::managers;
-use farshore_site_recovery_api::recovery_points::{PointFailure, PointsOnSite};
+use farshore_site_recovery_api::protection_group::{PointFailure, PointsOnSite};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef};
 use farshore_site_recovery_core::group::hub::FAILOVER;
 use farshore_site_recovery_core::group::mirror_selector;
