@@ -1,7 +1,6 @@
 //! Names of what the operator creates: pure functions of their owners' names. What Velero or the operator puts into a
 //! label has at most 63 characters.
 
-pub use farshore_velero::label_value as label;
 use jiff::Timestamp;
 use md5::{Digest as _, Md5};
 
@@ -22,6 +21,11 @@ fn md5(text: &str) -> String {
 fn head(name: &str, length: usize) -> String {
     let head: String = name.chars().take(length).collect();
     head.trim_end_matches('.').into()
+}
+
+/// A name as the value of a label, shortened as Velero does it.
+pub fn label(name: &str) -> String {
+    farshore_velero::label_value(name)
 }
 
 /// DataSync of an instance.
