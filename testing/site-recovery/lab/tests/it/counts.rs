@@ -3,8 +3,8 @@
 
 use farshore_site_recovery_lab::bench::scale::{Scale, in_virtual_time};
 
-/// The limits are requests and writes: protecting, an idle minute, a planned and an unplanned failover.
-async fn stays_within(scale: Scale, limits: [(f64, f64); 4]) {
+/// The limits are requests and writes: protecting, an idle minute, a planned and an unplanned failover, a recovery point.
+async fn stays_within(scale: Scale, limits: [(f64, f64); 5]) {
     let report = in_virtual_time(scale).await.unwrap();
     println!("{report}");
     let phases = [
@@ -12,6 +12,7 @@ async fn stays_within(scale: Scale, limits: [(f64, f64); 4]) {
         ("idle", &report.idle),
         ("planned", &report.planned),
         ("unplanned", &report.unplanned),
+        ("point", &report.point),
     ];
     // Virtual time, so the same in every run.
     assert!(report.unplanned.cost.seconds <= report.planned.cost.seconds + 10.0);
@@ -23,12 +24,24 @@ async fn stays_within(scale: Scale, limits: [(f64, f64); 4]) {
 
 #[tokio::test(start_paused = true)]
 async fn twenty_vms_in_one_group_stay_within_their_requests() {
-    let limits = [(160.0, 72.0), (7.0, 0.0), (26.0, 13.0), (51.0, 15.0)];
+    let limits = [
+        (160.0, 72.0),
+        (7.0, 0.0),
+        (26.0, 13.0),
+        (51.0, 15.0),
+        (17.0, 3.0),
+    ];
     stays_within(Scale { vms: 20, groups: 1 }, limits).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn twenty_vms_in_groups_of_five_stay_within_their_requests() {
-    let limits = [(160.0, 72.0), (7.0, 0.0), (35.0, 19.0), (63.0, 22.0)];
+    let limits = [
+        (160.0, 72.0),
+        (7.0, 0.0),
+        (35.0, 19.0),
+        (63.0, 22.0),
+        (21.0, 3.5),
+    ];
     stays_within(Scale { vms: 20, groups: 4 }, limits).await;
 }
