@@ -12,12 +12,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+pub use super::operation_type::RESTORE;
 use crate::app_restore::Part;
 use crate::drill::reason::BACKUP_UNAVAILABLE;
 use crate::instance::{DisasterInstance, DisasterInstanceStatus, StandbyLock};
 use crate::operation::reason::INVALID_STATE;
 use crate::operation::{DisasterOperation, OperationType};
-pub use crate::operation_type::RESTORE;
 use crate::sync::{Cause, Run};
 
 /// Annotation of a DisasterDrill that repeats `spec.point`. The drill fails if its CRD has dropped that field.
