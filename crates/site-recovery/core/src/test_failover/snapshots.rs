@@ -1,6 +1,6 @@
 //! Snapshots of the standby's disks that show one moment of each VM.
 //!
-//! Replication is held for them, by the rule of [`crate::points::moment`].
+//! Replication is held for them, by the rule of `points::moment`.
 //!
 //! Each hold is one attempt, and its end is in the names of its snapshots. Those of a failed attempt stay until the test
 //! is cleaned up: deleting a snapshot that is still being cut can take longer than the test.
