@@ -5,10 +5,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The stories and lists that a release lacks, because it had no such part. Anything else that is missing is an error.
-const LACKING: [(&str, &[&str]); 1] = [(
-    "0.1.0",
-    &["plans", "metrics-plans", "reasons-plans", "outputs-dr"],
-)];
+const LACKING: [(&str, &[&str]); 3] = [
+    (
+        "0.1.0",
+        &["plans", "metrics-plans", "reasons-plans", "outputs-dr"],
+    ),
+    ("0.1.0", POINTS),
+    ("0.1.0-0d3af974", POINTS),
+];
+const POINTS: &[&str] = &["site-recovery-points", "testudo-points"];
 
 fn root() -> PathBuf {
     let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();

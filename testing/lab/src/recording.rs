@@ -7,7 +7,7 @@
 //! | `system`, `time` | the engine, and when it was recorded |
 //! | `<cluster>/api/…` | the API server's dump, without Events and default roles |
 //! | `definitions/<name>` | the spec of a CRD, once for all clusters and without descriptions |
-//! | `<cluster>/volumes/<pv>`, `<cluster>/guests/<vm>`, `acknowledged/<vm>`, `drbd/…` | disks, running VMs and DRBD |
+//! | `<cluster>/volumes/<pv or snapshot handle>`, `<cluster>/guests/<vm>`, `acknowledged/<vm>`, `drbd/…` | disks, running VMs and DRBD |
 //! | `<cluster>/apps/…`, `array/…` | files, containers and the storage array |
 //! | `stores/<store>/<key>` | an object in S3 |
 

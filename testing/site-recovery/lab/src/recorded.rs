@@ -1,4 +1,4 @@
-//! Records and restores the disks of VMs, DRBD, and the running guests.
+//! Records and restores the disks of VMs, their snapshots, DRBD, and the running guests.
 
 use std::collections::BTreeMap;
 
@@ -26,6 +26,16 @@ pub(crate) fn record(recording: &mut Recording, storage: &Storage, drbd: &Drbd, 
         for pv in recording.objects(cluster, "PersistentVolume") {
             if let Some(volume) = storage.volume(cluster, name_of(pv)) {
                 entries.push((format!("{cluster}/volumes/{}", name_of(pv)), dump(&volume)));
+            }
+        }
+        for content in recording.objects(cluster, "VolumeSnapshotContent") {
+            let handle = text(&content["status"]["snapshotHandle"]);
+            if let Some(snapshot) = storage.volume(cluster, handle) {
+                // A copy lacks the snapshot driver's state, which `dump` would read as DRBD's metadata.
+                entries.push((
+                    format!("{cluster}/volumes/{handle}"),
+                    dump(&snapshot.copy()),
+                ));
             }
         }
         for vm in recording

@@ -14,5 +14,6 @@ mod simulators;
 mod slow;
 mod upgrade {
     mod node;
+    mod points;
     mod site_recovery;
 }

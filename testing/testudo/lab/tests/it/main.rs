@@ -4,5 +4,6 @@
 
 mod testudo;
 mod upgrade {
+    mod points;
     mod testudo;
 }

@@ -1,6 +1,8 @@
 //! The public items of the two library crates, read from their source. Constants count with their values, so this
 //! also keeps every condition type, reason, label and annotation.
 //!
+//! A type that callers can build or match in full has a line with all its members, so one more member is a change too.
+//!
 //! Types are compared as they are written. Generated items and the bodies of functions are not seen.
 
 use std::collections::BTreeSet;
@@ -10,16 +12,16 @@ use farshore_lab::scenario::repository;
 use farshore_lab::upgrade::recorded;
 use quote::ToTokens;
 use syn::punctuated::Punctuated;
-use syn::{Attribute, FnArg, ImplItem, Item, Signature, Token, UseTree, Visibility};
+use syn::{Attribute, Fields, FnArg, ImplItem, Item, Signature, Token, UseTree, Visibility};
 
 #[test]
 fn every_public_item_of_the_api_is_kept() {
-    recorded::assert_kept("farshore-api", &of_crate("crates/api"));
+    assert_compatible("farshore-api", &of_crate("crates/api"));
 }
 
 #[test]
 fn every_public_item_of_the_api_server_is_kept() {
-    recorded::assert_kept("farshore-apiserver", &of_crate("testing/apiserver"));
+    assert_compatible("farshore-apiserver", &of_crate("testing/apiserver"));
 }
 
 /// The crate of plans is no public library, but its condition types and reasons are promised.
@@ -28,6 +30,99 @@ fn every_condition_and_reason_of_plans_is_kept() {
     let mut lines = of_crate("crates/plan/api");
     lines.retain(|line| line.contains("::condition::") || line.contains("::reason::"));
     recorded::assert_kept("reasons-plans", &lines);
+}
+
+#[test]
+fn a_released_type_grows_only_if_no_caller_can_list_its_members() {
+    let is_kept = |released: &str, today: &str| of_source(released).is_subset(&of_source(today));
+    for (released, today) in [
+        (
+            "pub struct S { pub a: u8 }",
+            "pub struct S { pub a: u8, pub b: u8 }",
+        ),
+        (
+            "pub struct S { pub a: u8 }",
+            "pub struct S { pub a: u8, b: u8 }",
+        ),
+        ("pub struct S(pub u8);", "pub struct S(pub u8, pub u8);"),
+        ("pub struct S;", "pub struct S { pub a: u8 }"),
+        ("pub enum E { A }", "pub enum E { A, B }"),
+    ] {
+        assert!(!is_kept(released, today), "{today}");
+        let marked = [released, today].map(|source| format!("#[non_exhaustive] {source}"));
+        assert!(is_kept(&marked[0], &marked[1]), "{}", marked[1]);
+        assert!(!is_kept(released, &marked[0]), "{}", marked[0]);
+    }
+    for (released, today, expected) in [
+        ("A(u8)", "A(u8, u8)", false),
+        ("A { a: u8 }", "A { a: u8, b: u8 }", false),
+        ("A { a: u8 }", "A { b: u8 }", false),
+        ("A", "#[non_exhaustive] A", false),
+        (
+            "#[non_exhaustive] A { a: u8 }",
+            "#[non_exhaustive] A { a: u8, b: u8 }",
+            true,
+        ),
+        (
+            "#[non_exhaustive] A { a: u8 }",
+            "#[non_exhaustive] A { b: u8 }",
+            false,
+        ),
+    ] {
+        let [released, today] =
+            [released, today].map(|it| format!("#[non_exhaustive] pub enum E {{ {it} }}"));
+        assert_eq!(is_kept(&released, &today), expected, "{today}");
+    }
+    assert!(is_kept(
+        "pub struct S { a: u8 }",
+        "pub struct S { a: u8, b: u8 }"
+    ));
+    assert!(!is_kept(
+        r#"string_enum! { pub enum E { A = "a" } }"#,
+        r#"farshore_common::string_enum! { pub enum E { A = "a", B = "b" } }"#
+    ));
+}
+
+#[test]
+fn a_new_type_must_be_non_exhaustive() {
+    let today = of_source(
+        r#"pub struct Released; pub struct New; struct Private; #[non_exhaustive] pub struct Marked;
+        pub mod inner { farshore_common::string_enum! { pub enum Marked { A = "a" } } }"#,
+    );
+    let released = of_source("pub struct Released;");
+    assert_eq!(
+        new_exhaustive_types(&released, &today),
+        ["New", "inner::Marked"]
+    );
+}
+
+#[track_caller]
+fn assert_compatible(name: &str, today: &BTreeSet<String>) {
+    recorded::assert_kept(name, today);
+    let releases = recorded::releases().into_iter();
+    let released = BTreeSet::from_iter(releases.flat_map(|release| recorded::list(&release, name)));
+    let types = new_exhaustive_types(&released, today);
+    assert!(
+        types.is_empty(),
+        "new public types of {name} need #[non_exhaustive]: {types:?}"
+    );
+}
+
+fn new_exhaustive_types(released: &BTreeSet<String>, today: &BTreeSet<String>) -> Vec<String> {
+    let new = today.difference(released);
+    new.filter_map(|line| Some(line.split_once(" is a public ")?.0.to_owned()))
+        .filter(|name| !today.contains(&format!("{name} is non-exhaustive")))
+        .collect()
+}
+
+fn of_source(source: &str) -> BTreeSet<String> {
+    let module = Module {
+        items: syn::parse_file(source).unwrap().items,
+        folder: PathBuf::new(),
+    };
+    let mut lines = BTreeSet::new();
+    module.describe("", &mut lines);
+    lines
 }
 
 fn of_crate(folder: &str) -> BTreeSet<String> {
@@ -154,20 +249,25 @@ fn described(item: &Item) -> Vec<String> {
         Item::Struct(s) if is_public(&s.vis) => {
             let fields = s.fields.iter().filter(|field| is_public(&field.vis));
             let fields = fields.map(|f| format!("{}.{}: {}", s.ident, code(&f.ident), code(&f.ty)));
-            fields
-                .chain(declared("struct", &s.ident, &s.attrs))
-                .collect()
+            let mut lines = declared("struct", &s.ident, &s.attrs);
+            lines.extend(fields);
+            if is_exhaustive(&s.attrs) && s.fields.iter().all(|field| is_public(&field.vis)) {
+                lines.push(format!("{} has exactly {}", s.ident, all_fields(&s.fields)));
+            }
+            lines
         }
         Item::Enum(e) if is_public(&e.vis) => {
-            let variants = e.variants.iter().map(|variant| {
-                let types = Vec::from_iter(variant.fields.iter().map(|field| code(&field.ty)));
-                format!("{}::{}({})", e.ident, variant.ident, types.join(", "))
-            });
-            variants
-                .chain(declared("enum", &e.ident, &e.attrs))
-                .collect()
+            let mut lines = declared("enum", &e.ident, &e.attrs);
+            for variant in &e.variants {
+                lines.extend(described_variant(&e.ident, variant));
+            }
+            if is_exhaustive(&e.attrs) {
+                let names = sorted(e.variants.iter().map(|variant| code(&variant.ident)));
+                lines.push(format!("{} has exactly the variants {names}", e.ident));
+            }
+            lines
         }
-        Item::Macro(call) if call.mac.path.is_ident("string_enum") => {
+        Item::Macro(call) if code(&call.mac.path).ends_with("string_enum") => {
             described(&call.mac.parse_body().unwrap())
         }
         Item::Impl(block) => {
@@ -192,9 +292,53 @@ fn described(item: &Item) -> Vec<String> {
     }
 }
 
+fn described_variant(owner: &syn::Ident, variant: &syn::Variant) -> Vec<String> {
+    let (name, fields) = (format!("{owner}::{}", variant.ident), &variant.fields);
+    if is_exhaustive(&variant.attrs) {
+        let types = Vec::from_iter(fields.iter().map(|field| code(&field.ty)));
+        return vec![
+            format!("{name}({})", types.join(", ")),
+            format!("{name} has exactly {}", all_fields(fields)),
+        ];
+    }
+    let mut lines = vec![format!("{name} is non-exhaustive")];
+    for (member, field) in fields.members().zip(fields.iter()) {
+        lines.push(format!("{name}.{}: {}", code(&member), code(&field.ty)));
+    }
+    lines
+}
+
+/// What a literal, or a pattern without `..`, must list.
+fn all_fields(fields: &Fields) -> String {
+    match fields {
+        Fields::Named(_) => {
+            let names = sorted(fields.iter().map(|field| code(&field.ident)));
+            format!("the fields {{{names}}}")
+        }
+        Fields::Unnamed(_) => {
+            let types = Vec::from_iter(fields.iter().map(|field| code(&field.ty)));
+            format!("the fields ({})", types.join(", "))
+        }
+        Fields::Unit => "no fields".into(),
+    }
+}
+
+fn sorted(names: impl Iterator<Item = String>) -> String {
+    Vec::from_iter(BTreeSet::from_iter(names)).join(", ")
+}
+
+fn is_exhaustive(attributes: &[Attribute]) -> bool {
+    !attributes
+        .iter()
+        .any(|a| a.path().is_ident("non_exhaustive"))
+}
+
 /// The type itself, and the traits that it derives.
 fn declared(keyword: &str, name: &syn::Ident, attributes: &[Attribute]) -> Vec<String> {
     let mut lines = vec![format!("{name} is a public {keyword}")];
+    if !is_exhaustive(attributes) {
+        lines.push(format!("{name} is non-exhaustive"));
+    }
     for derive in attributes.iter().filter(|a| a.path().is_ident("derive")) {
         let paths = derive.parse_args_with(Punctuated::<syn::Path, Token![,]>::parse_terminated);
         for path in paths.unwrap() {

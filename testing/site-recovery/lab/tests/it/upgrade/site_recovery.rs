@@ -107,8 +107,8 @@ fn sites(state: &Recording) -> [&'static str; 2] {
     }
 }
 
-/// Upgrades the zone controller's chart as docs/install/upgrade.md describes, and returns the state that this leads to.
-async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
+/// Upgrades the zone controller's chart as docs/install/upgrade.md describes.
+pub(super) async fn upgrade_chart(user: &User<'_>, before: &Recording) -> Result<()> {
     let release = Release {
         name: "site-recovery".into(),
         namespace: SYSTEM_NAMESPACE.into(),
@@ -119,7 +119,12 @@ async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
         user.apply("hub", &manifest).await?;
     }
     rolled_out(user.lab, before, &CLUSTERS).await?;
-    user.zone_condition("Ready", "True").await?;
+    user.zone_condition("Ready", "True").await
+}
+
+/// Upgrades a resumed lab, and returns the state that this leads to.
+async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
+    upgrade_chart(user, before).await?;
     let [primary, standby] = sites(before);
     if primary == "west" {
         let status = json!(user.failover_ended("to-west").await?.status);
@@ -193,7 +198,7 @@ async fn ensure_data(user: &User<'_>, site: &str) -> Result<()> {
 }
 
 /// The generation identifiers on each metadata volume. Any resync changes them, and so does new metadata.
-fn generations(state: &Recording) -> BTreeMap<&str, &Value> {
+pub(super) fn generations(state: &Recording) -> BTreeMap<&str, &Value> {
     let volumes = SITES.map(|site| state.below(&format!("{site}/volumes")));
     let all = volumes.into_iter().flatten();
     all.filter_map(|(pv, volume)| Some((pv, volume["metadata"].get("generations")?)))

@@ -21,13 +21,19 @@ use farshore_lab::upgrade::{
 const ENGINE: &str = "testudo";
 const FAILOVER: &str = "hub/api/disasteroperations.testudo.softcdata.com/disaster-system/to-west";
 
-async fn resume(state: &Recording) -> Result<User> {
+pub(super) async fn resume(state: &Recording) -> Result<User> {
     User::start(
         LabOptions::resuming(state)?,
         Options::default(),
         CancellationToken::new(),
     )
     .await
+}
+
+/// Velero is not upgraded with Farshore, but a resumed one starts anew and fails what was in progress.
+pub(super) fn is_velero_idle(state: &Recording) -> bool {
+    let mut all = state.objects_of(&["Backup", "Restore"]).into_iter();
+    all.all(|(_, _, object)| object["status"]["phase"] != "InProgress")
 }
 
 async fn record(release: &Path) -> Result<()> {
@@ -48,14 +54,8 @@ async fn record(release: &Path) -> Result<()> {
 
     let spec = json!({ "instanceName": "shop", "operationType": "failover" });
     user.create("DisasterOperation", "to-west", spec).await?;
-    // Velero is not upgraded with Farshore, but a resumed one starts anew and fails what was in progress.
     let is_at = |state: &Recording, step: &str| {
-        let velero = [
-            state.objects("east", "Backup"),
-            state.objects("west", "Restore"),
-        ];
-        let idle = (velero.iter().flatten()).all(|o| o["status"]["phase"] != "InProgress");
-        idle && state.get(FAILOVER)["status"]["currentStep"] == step
+        is_velero_idle(state) && state.get(FAILOVER)["status"]["currentStep"] == step
     };
     let volume_backups = |state: &Recording| state.objects("east", "PodVolumeBackup").len();
     let earlier = volume_backups(&recorder.last);
