@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   name: protectionzone-controller
   namespace: site-recovery-system
 ---
@@ -24,7 +24,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   name: site-recovery-protectionzone-controller
 rules:
 - apiGroups:
@@ -223,7 +223,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   name: site-recovery-crd-reader
 rules:
 - apiGroups:
@@ -244,7 +244,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   name: site-recovery-viewer
 rules:
 - apiGroups:
@@ -295,7 +295,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   name: site-recovery-operator
 rules:
 - apiGroups:
@@ -367,7 +367,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   name: site-recovery-admin
 rules:
 - apiGroups:
@@ -457,7 +457,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   name: site-recovery-zone-admin
 rules:
 - apiGroups:
@@ -582,7 +582,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   name: site-recovery-protectionzone-controller
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -601,7 +601,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   name: site-recovery-crd-reader
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -620,7 +620,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   name: protectionzone-controller
   namespace: site-recovery-system
 spec:
@@ -638,7 +638,7 @@ spec:
         app.kubernetes.io/instance: site-recovery
         app.kubernetes.io/name: site-recovery-protectionzone-controller
         app.kubernetes.io/part-of: site-recovery
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.3.0"
     spec:
       containers:
       - env:
@@ -660,11 +660,11 @@ spec:
           value: |
             image:
               registry: "registry.example/farshore"
-              tag: "0.2.0"
+              tag: "0.3.0"
               pullPolicy: IfNotPresent
         - name: METRICS_ADDRESS
           value: 0.0.0.0:8080
-        image: registry.example/farshore/protectionzone:0.2.0
+        image: registry.example/farshore/protectionzone:0.3.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 10
@@ -721,7 +721,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   name: site-recovery-force
 spec:
   failurePolicy: Fail
@@ -751,7 +751,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   name: site-recovery-force
 spec:
   policyName: site-recovery-force
