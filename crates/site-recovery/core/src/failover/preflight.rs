@@ -311,9 +311,22 @@ fn stoppable(seen: &FailoverContext) -> Option<Obstacle> {
             format!("VM {} does not exist there", words::list(&gone)),
         )
         .advise("Recreate the VM from its disks, or delete its ProtectionRequest and remove it from the group")
+        .advise(unplanned_instead(seen))
         .run(format!("kubectl --context {source} get vm -A"));
         Obstacle::new(reason::MEMBERS_NOT_PROTECTED, problem)
     })
+}
+
+/// The way out of a planned request whose source is damaged.
+fn unplanned_instead(seen: &FailoverContext) -> String {
+    let action = match seen.request.point() {
+        Some(_) => "restore the point",
+        None => "start the replicas",
+    };
+    format!(
+        "To {action} on {} without {}, use a new request with failoverType unplanned (--type unplanned)",
+        seen.target.cluster, seen.source.cluster
+    )
 }
 
 /// Every member has a ProtectionRequest, and it is Protected. One that a failover to this target
@@ -352,11 +365,15 @@ fn protected(seen: &FailoverContext) -> Option<Obstacle> {
         bad.push("the group has no members".into());
     }
     let others = seen.members.len() + seen.unresolved.len() > bad.len();
-    let way_out = match unplanned::is(seen) && others {
-        true => {
-            "A VM without a consistent replica cannot fail over. Remove it from spec.members of the group to fail over the others"
+    let mut phases = seen.members.iter().filter_map(|m| m.status.as_ref()?.phase);
+    let restores_degraded =
+        seen.request.point().is_some() && phases.any(|phase| phase == ProtectionPhase::Degraded);
+    let way_out = match unplanned::is(seen) {
+        true if others => {
+            "A VM without a consistent replica cannot fail over. Remove it from spec.members of the group to fail over the others".into()
         }
-        false => "",
+        false if restores_degraded => unplanned_instead(seen),
+        _ => String::new(),
     };
     (!bad.is_empty()).then(|| {
         let problem = Problem::new("Not every member is Protected", words::list(&bad))

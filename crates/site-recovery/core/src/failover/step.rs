@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use farshore_common::{Note, meta};
-use farshore_site_recovery_api::failover_request::FailoverRequestStatus;
+use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverType};
 use farshore_site_recovery_api::protection_group::DesiredState;
-use farshore_site_recovery_api::{DRBDResource, VmRef};
+use farshore_site_recovery_api::{DRBDResource, FailoverRequest, VmRef};
 use k8s_openapi::api::coordination::v1::LeaseSpec;
 use k8s_openapi::api::core::v1::Taint;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
@@ -73,6 +73,16 @@ pub enum Step {
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         consistent_only: bool,
     },
+}
+
+impl Step {
+    /// Whether the steps after this one are left out if it is refused. An unplanned failover that has continued without
+    /// its source keeps telling that to stop. The target's start rests on the observed roles, not on that write.
+    pub fn blocks_later_steps(&self, request: &FailoverRequest) -> bool {
+        let stops_source = matches!(self, Self::SetDesiredState { cluster, desired: DesiredState::Stopped, .. }
+            if *cluster != request.spec.target_cluster);
+        !(stops_source && request.spec.failover_type == FailoverType::Unplanned)
+    }
 }
 
 /// What a restore annotates.

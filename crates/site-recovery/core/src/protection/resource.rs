@@ -188,6 +188,16 @@ pub(crate) fn changes(
             continue;
         };
         if live.metadata.deletion_timestamp.is_some() {
+            // On a lost node it never goes, and the promotion waits until it has been told its role.
+            if declared && which == Which::Target && live.spec.role_epoch < epoch {
+                let mut spec = live.spec.clone();
+                (spec.role, spec.role_epoch) = (Role::Secondary, epoch);
+                let (cluster, demotion) = (
+                    cluster.into(),
+                    patch(live, &spec, BTreeMap::new(), Vec::new()),
+                );
+                steps.extend(demotion.map(|patch| Step::PatchResource { cluster, patch }));
+            }
             continue;
         }
         let mut spec = live.spec.clone();

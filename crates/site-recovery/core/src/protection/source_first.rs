@@ -2,11 +2,13 @@
 
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::drbd::{DiskState, Role};
+use farshore_site_recovery_api::meta::labels::PROTECTION_REQUEST_UID;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
 use serde_json::Value;
 
 use super::context::RequestContext;
-use super::{Side, Step, disks, downtime, health, is_rolled_back, staging};
+use super::{Side, Step, disks, downtime, health, is_rolled_back, roles, staging};
+use crate::drbd::is_promoted;
 use crate::vm;
 
 /// Whether we keep the VM down, and every step until it runs again can be decided without the standby.
@@ -42,13 +44,79 @@ fn keeps_its_data(cluster: &str, source: &Side, machine: &Value) -> bool {
         && (is_healthy || disks::is_restored(machine))
 }
 
-/// Puts first the write that confirms the role of a restarted node, or ends strict mode. No step runs after one that has
-/// failed, and both are needed just when the standby's nodes are down, with its webhook.
+/// How soon a step of an established pair runs.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Urgency {
+    /// The VM waits for this write on its own site.
+    Start,
+    /// The promotion waits until the old primary has confirmed it.
+    Demotion,
+    /// Everything else, and so any step that is added later.
+    Housekeeping,
+}
+
+/// Puts first the writes that the VM waits for. A step that fails holds up those after it, and these are needed just when
+/// the other site refuses writes: its namespace is gone, or its nodes are down with its webhooks. The order never
+/// justifies a promotion; only what [`roles::may_promote`] has observed does.
 pub(super) fn order(ctx: &RequestContext, steps: &mut [Step]) {
-    let ends_strict = ctx.s.options().strict && (ctx.allows_single_site() || !ctx.seen.strict);
-    let is_awaited = |step: &Step| {
-        matches!(step, Step::PatchResource { cluster, patch }
-            if cluster == ctx.source && (ends_strict || patch["spec"]["roleConfirmedFor"].is_string()))
+    steps.sort_by_key(|step| urgency(ctx, step));
+    if !steps.iter().any(adopts_claim) {
+        return;
+    }
+    // The claims are recognized by the DRBDResource's old label, so a write that has overtaken them leaves that in place.
+    for step in steps.iter_mut() {
+        if urgency(ctx, step) != Urgency::Housekeeping
+            && let Step::PatchResource { patch, .. } = step
+            && let Some(metadata) = patch["metadata"].as_object_mut()
+        {
+            metadata.remove("labels");
+        }
+    }
+}
+
+fn adopts_claim(step: &Step) -> bool {
+    matches!(step, Step::LabelPvc { labels, .. } if labels.get(PROTECTION_REQUEST_UID).is_some())
+}
+
+fn urgency(ctx: &RequestContext, step: &Step) -> Urgency {
+    let sets = |patch: &Value, field: &str| !patch["spec"][field].is_null();
+    let sets_role = |patch: &Value| sets(patch, "role") || sets(patch, "roleEpoch");
+    let is_awaited = match step {
+        Step::PatchResource { cluster, patch } if cluster == ctx.source => {
+            let ends_strict =
+                ctx.s.options().strict && (ctx.allows_single_site() || !ctx.seen.strict);
+            // A second request may add force to a promotion that the agent has refused.
+            let resource = ctx.s.resource.present();
+            let is_promoting =
+                resource.is_some_and(|r| r.spec.role == Role::Primary && !is_promoted(r));
+            sets_role(patch) || sets(patch, "roleConfirmedFor") || is_promoting || ends_strict
+        }
+        Step::PatchResource { patch, .. } if sets_role(patch) => return Urgency::Demotion,
+        // KubeVirt finds the TPM and EFI state by a label.
+        Step::LabelPvc { cluster, .. } => cluster == ctx.source && !adopts_claim(step),
+        // The VM gets its run strategy once, when the epoch begins.
+        Step::PatchVm { cluster, .. } => {
+            let epoch_with = |source| roles::epoch_with(&ctx.seen.request, source);
+            cluster == ctx.source && epoch_with(ctx.source) > epoch_with(ctx.target)
+        }
+        _ => false,
     };
-    steps.sort_by_key(|step| !is_awaited(step));
+    match is_awaited {
+        true => Urgency::Start,
+        false => Urgency::Housekeeping,
+    }
+}
+
+impl Step {
+    /// Whether the steps after this one are left out if it fails.
+    pub fn blocks_later_steps(&self, request: &ProtectionRequest) -> bool {
+        use ProtectionPhase::{Degraded, FailingOver, Protected};
+        let phase = request.status.as_ref().and_then(|status| status.phase);
+        match self {
+            Self::CopyNeed { .. } => false,
+            // A later step recreates the namespace that the Secret lacks. A new pair must not begin without its Secret.
+            Self::ShareSecret => !matches!(phase, Some(Protected | Degraded | FailingOver)),
+            _ => true,
+        }
+    }
 }

@@ -29,15 +29,22 @@ pub(super) async fn act(
 ) -> Result<(), ReconcileError> {
     let independent =
         |step: &Step| matches!(step, Step::SetSourceCluster { .. } | Step::PowerOff { .. });
+    let mut outcome = Ok(());
     for chunk in steps.chunk_by(|a, b| independent(a) && independent(b)) {
         // By index: a closure over references would keep the future from being Send.
-        stream::iter(0..chunk.len())
+        let done = stream::iter(0..chunk.len())
             .map(|at| run(hub, seen, request.clone(), &chunk[at]))
             .buffered(AT_ONCE)
             .try_collect::<()>()
-            .await?;
+            .await;
+        match done {
+            Err(error) if !error.is_conflict() && !chunk[0].blocks_later_steps(&seen.request) => {
+                outcome = outcome.and(Err(error));
+            }
+            done => done?,
+        }
     }
-    Ok(())
+    outcome
 }
 
 async fn run(

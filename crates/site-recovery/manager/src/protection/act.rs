@@ -25,7 +25,7 @@ use crate::needs;
 /// Key of the shared secret in its Secret.
 const SECRET_KEY: &str = "secret";
 
-/// Runs the steps until one fails; a dependency that is refused holds up no other step. `request` is the request's metadata as last written.
+/// Runs the steps until one fails that [`Step::blocks_later_steps`]. `request` is the request's metadata as last written.
 pub async fn act(
     hub: &Hub,
     clusters: &Clusters,
@@ -39,15 +39,16 @@ pub async fn act(
         seen,
         resource: names::drbd_resource(&seen.zone_namespace_uid, &seen.request.vm()),
     };
-    let mut copied = Ok(());
+    let mut outcome = Ok(());
     for step in steps {
         let done = actor.run(step, &mut request).await;
-        match step {
-            Step::CopyNeed { .. } => copied = copied.and(done),
-            _ => done?,
+        if step.blocks_later_steps(&seen.request) {
+            done?;
+        } else {
+            outcome = outcome.and(done);
         }
     }
-    copied
+    outcome
 }
 
 struct Actor<'a> {
@@ -364,6 +365,10 @@ impl Actor<'_> {
             match found {
                 Some(found) => {
                     content = content.or(found["data"][SECRET_KEY].as_str().map(str::to_owned))
+                }
+                // The primary's comes first: its promotion may need it, and the other site may refuse.
+                None if *cluster == self.seen.request.spec.source_cluster => {
+                    lacking.insert(0, secrets)
                 }
                 None => lacking.push(secrets),
             }

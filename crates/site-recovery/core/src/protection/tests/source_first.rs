@@ -91,3 +91,52 @@ fn a_vm_that_has_left_an_unreachable_site_has_not_lost_its_node() {
         assert_eq!(world.says("NodeLost").is_some(), is_lost, "{source}");
     }
 }
+
+#[test]
+fn the_role_change_needs_no_write_to_the_old_primary_but_its_demotion() {
+    type Damage = fn(&mut crate::protection::Side);
+    let damages: [(&str, Damage); 3] = [
+        ("only the Secret is gone", |_| {}),
+        ("the namespace is gone", |side| {
+            (side.namespace, side.resource, side.vm) = (Seen::Absent, Seen::Absent, Seen::Absent);
+        }),
+        ("the namespace terminates on a lost node", |side| {
+            side.node_lost = true;
+            if let Seen::Present(resource) = &mut side.resource {
+                resource.metadata.deletion_timestamp = Some(Time(jiff::Timestamp::UNIX_EPOCH));
+            }
+        }),
+    ];
+    for (case, damage) in damages {
+        let mut world = World::new(observed());
+        world.settle();
+        super::world::stop_both(&mut world);
+        world.side(EAST).secret = Seen::Absent;
+        damage(world.side(EAST));
+        world.seen.request.spec.source_cluster = WEST.into();
+        let notes = world
+            .seen
+            .request
+            .metadata
+            .annotations
+            .get_or_insert_default();
+        notes.insert(annotations::FORCE_PRIMARY.into(), "2".into());
+        for _ in 0..5 {
+            let mut decision = decide(&world.seen, world.now);
+            let refused = decision
+                .steps
+                .iter()
+                .position(|step| *step == Step::ShareSecret);
+            decision.steps.truncate(refused.unwrap_or(usize::MAX));
+            world.act(&decision, usize::MAX);
+            if !world.side(EAST).node_lost {
+                world.agent(EAST);
+            }
+        }
+        assert_eq!(
+            world.resource(WEST).unwrap().spec.role,
+            Role::Primary,
+            "{case}"
+        );
+    }
+}

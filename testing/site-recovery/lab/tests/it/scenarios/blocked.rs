@@ -332,3 +332,51 @@ async fn a_request_from_a_backup_or_from_git_starts_no_failover() {
     user.fail_over("go", "shop", "west").await.unwrap();
     assert_no_data_loss(&lab, "west", &vms).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_group_fails_over_from_a_deleted_namespace_and_is_protected_again() {
+    let (lab, vms) = lab_with_group().await;
+    lab.objects("east", "Namespace", "")
+        .delete("shop")
+        .await
+        .unwrap();
+    pass(90).await;
+    begin(&lab, "planned", json!({})).await;
+    assert_refused(
+        &ended(&lab, "planned").await,
+        "MembersNotProtected",
+        "failoverType unplanned",
+    );
+    begin(
+        &lab,
+        "unplanned",
+        json!({"failoverType": "unplanned", "force": true}),
+    )
+    .await;
+    let request = ended(&lab, "unplanned").await;
+    assert_eq!(request["status"]["state"], "Completed", "{request}");
+    for vm in &vms {
+        user(&lab).vm_runs("west", vm).await.unwrap();
+        user(&lab).protected(vm).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_site_whose_webhook_is_down_with_its_nodes_does_not_hold_up_the_start() {
+    let (lab, vms) = lab_with_group().await;
+    let mut webhook = broken_webhook("*");
+    webhook["webhooks"][0]["rules"] = json!([{
+        "apiGroups": ["*"], "apiVersions": ["*"], "operations": ["*"],
+        "resources": ["protectiongroups", "virtualmachines", "secrets"],
+    }]);
+    lab.apply("east", &webhook).await.unwrap();
+    for node in ["east-1", "east-2"] {
+        lab.set_node("east", node, false).await.unwrap();
+    }
+    pass(90).await;
+    user(&lab)
+        .fail_over_unplanned("lost", "shop", "west")
+        .await
+        .unwrap();
+    assert_no_data_loss(&lab, "west", &vms).await;
+}
