@@ -86,7 +86,7 @@ webhooks:
         resources: ["virtualmachinesnapshotcontents"]
         operations: ["CREATE"]
         scope: Namespaced
-  # Creates the snapshot for the clone of a protected VM. KubeVirt reports a pending clone only once, unless that write fails.
+  # Creates the snapshot for a stored clone of a protected VM. KubeVirt reports a pending clone only once, unless that write fails.
   - name: pending.virtualmachineclones.siterecovery.trilio.io
     failurePolicy: Fail
     timeoutSeconds: 15

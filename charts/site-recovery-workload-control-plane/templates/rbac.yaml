@@ -45,6 +45,11 @@ rules:
   - apiGroups: ["snapshot.kubevirt.io"]
     resources: ["virtualmachinesnapshots"]
     verbs: ["get", "create"]
+  {{- if .Values.webhook.clones }}
+  - apiGroups: ["clone.kubevirt.io"]
+    resources: ["virtualmachineclones"]
+    verbs: ["get"]
+  {{- end }}
   - apiGroups: ["cdi.kubevirt.io"]
     resources: ["storageprofiles"]
     verbs: ["list"]

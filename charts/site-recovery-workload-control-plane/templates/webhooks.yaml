@@ -108,8 +108,7 @@ webhooks:
   - name: evictions.siterecovery.trilio.io
     failurePolicy: Ignore
     timeoutSeconds: 15
-    # It marks an evicted VM that KubeVirt would not restart.
-    sideEffects: NoneOnDryRun
+    sideEffects: None
     matchPolicy: Equivalent
     admissionReviewVersions: ["v1"]
     # Also in this namespace: a drain must not take the pod that answers before those that it guards.

@@ -362,9 +362,7 @@ fn a_webhook_that_is_down_stops_only_people_and_deletions_that_wait_for_it_anywa
                 _ => 15,
             };
             assert_eq!(webhook["timeoutSeconds"], limit);
-            let writes = webhook["clientConfig"]["service"]["path"] == "/evictions";
-            let effects = if writes { "NoneOnDryRun" } else { "None" };
-            assert_eq!(webhook["sideEffects"], effects);
+            assert_eq!(webhook["sideEffects"], "None");
             assert_eq!(webhook["admissionReviewVersions"], json!(["v1"]));
             assert!(webhook["namespaceSelector"].is_object(), "{webhook}");
             match webhook["failurePolicy"].as_str().unwrap() {

@@ -7,6 +7,8 @@ farshore_common::kinds! {
     INSTANCE = "kubevirt.io/v1" "VirtualMachineInstance" "virtualmachineinstances";
     MIGRATION = "kubevirt.io/v1" "VirtualMachineInstanceMigration" "virtualmachineinstancemigrations";
     VM_SNAPSHOT = "snapshot.kubevirt.io/v1beta1" "VirtualMachineSnapshot" "virtualmachinesnapshots";
+    VM_CLONE = "clone.kubevirt.io/v1beta1" "VirtualMachineClone" "virtualmachineclones";
+    VM_CLONE_ALPHA = "clone.kubevirt.io/v1alpha1" "VirtualMachineClone" "virtualmachineclones";
     SNAPSHOT_CLASS = "snapshot.storage.k8s.io/v1" "VolumeSnapshotClass" "volumesnapshotclasses";
     STORAGE_PROFILE = "cdi.kubevirt.io/v1beta1" "StorageProfile" "storageprofiles";
     DRBD_RESOURCE = "siterecovery.trilio.io/v1alpha1" "DRBDResource" "drbdresources";

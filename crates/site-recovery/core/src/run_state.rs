@@ -24,7 +24,7 @@ const ONCE: &str = "Once";
 const RERUN: &str = "RerunOnFailure";
 /// In the annotation, in place of a choice and before a time.
 const EVICTED: &str = "evicted:";
-/// If the instance still runs after this time, a disruption budget or another webhook has refused its eviction.
+/// An instance that runs after this time is not the evicted one. Release 0.2.0 also recorded evictions that were then refused.
 const EVICTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(120);
 
 /// What the instance of a VM is doing.
@@ -265,9 +265,9 @@ pub fn finish_start(machine: &mut Value, guest: Guest) -> bool {
     true
 }
 
-/// Records that a drain is about to shut the VM down, if KubeVirt would take that for the guest's own choice.
+/// Records that a drain is shutting the VM down, if KubeVirt would take that for the guest's own choice.
 pub fn record_eviction(machine: &mut Value, now: Timestamp) {
-    if needs_restart(machine) {
+    if needs_restart(machine) && evicted_at(machine).is_none() {
         let text = format!("{EVICTED}{now}");
         vm::annotate(machine, annotations::RUN_STRATEGY, Some(&text));
     }

@@ -96,6 +96,11 @@ async fn terminate(sim: &Sim, pod: &Pod) -> Requeue {
             uid: pod.uid(),
             resource_version: None,
         });
+    } else if pod.labels().contains_key("kubevirt.io/created-by")
+        && crate::objects::condition(&pod.data, "DisruptionTarget")["status"] == "True"
+    {
+        // An evicted launcher stays while its guest shuts down.
+        tokio::time::sleep(Duration::from_secs(1)).await;
     }
     stop(sim, pod);
     let namespace = pod.namespace().unwrap_or_default();

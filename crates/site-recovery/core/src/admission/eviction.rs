@@ -26,6 +26,7 @@ use crate::drbd::node::was_up_to_date;
 use crate::drbd::options::Options;
 use crate::group::hub::FAILOVER;
 use crate::placement::{Node, reasons, vm_of_launcher};
+use crate::run_state::Guest;
 
 /// What an eviction depends on.
 #[derive(Clone, Debug)]
@@ -53,15 +54,38 @@ impl Facts {
         let all = self.resources.present().into_iter().flatten();
         all.filter(|r| is_guarded(r)).filter(concerns).collect()
     }
+}
 
-    /// The VM that the eviction shuts down. With the strategy External, its owner's controller does that instead.
-    pub fn evicted_vm(&self) -> Option<VmRef> {
-        let name = vm_of_launcher(&self.pod.present()?.metadata)?;
-        let mut concerned = self.concerned().into_iter();
-        let resource = concerned.find(|r| r.spec.vm_ref.name == name)?;
-        let instance = self.drain.present()?.instance(resource)?;
-        let is_external = instance.eviction_strategy.as_deref() == Some("External");
-        (!instance.deleting && !is_external).then(|| resource.vm())
+/// A launcher pod that the API server has evicted.
+#[derive(Clone, Debug)]
+pub struct EvictedLauncher {
+    /// Its VM.
+    pub vm: VmRef,
+    instance_uid: String,
+}
+
+impl EvictedLauncher {
+    /// None for any other pod. The condition alone is no proof, because the deletion that follows it can fail.
+    pub fn from_pod(pod: &Pod) -> Option<Self> {
+        pod.metadata.deletion_timestamp.as_ref()?;
+        let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+        let disruption =
+            conditions.find(|c| c.type_ == "DisruptionTarget" && c.status == "True")?;
+        let mut owners = pod.metadata.owner_references.iter().flatten();
+        let owner = owners.find(|o| o.kind == "VirtualMachineInstance")?;
+        (disruption.reason.as_deref() == Some("EvictionByEvictionAPI")).then(|| Self {
+            vm: VmRef::new(meta::namespace(&pod.metadata), &owner.name),
+            instance_uid: owner.uid.clone(),
+        })
+    }
+
+    /// Whether the eviction is what shuts this instance of a protected VM down. A drain also evicts the pods of guests
+    /// that have ended, or that their owner is stopping.
+    pub fn shuts_down(&self, instance: &Value, resource: &DRBDResource) -> bool {
+        is_guarded(resource)
+            && resource.spec.role == Role::Primary
+            && instance["metadata"]["uid"] == self.instance_uid
+            && matches!(Guest::of(Some(instance)), Guest::Alive | Guest::Terminating)
     }
 }
 

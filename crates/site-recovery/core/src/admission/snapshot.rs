@@ -21,6 +21,11 @@ pub fn subject(asked: &Asked<Value>) -> Option<(&str, &str)> {
     let (Change::Create { new } | Change::Update { new, .. }) = &asked.change else {
         return None;
     };
+    vm_named_by(new)
+}
+
+/// The same for the object itself.
+pub fn vm_named_by(new: &Value) -> Option<(&str, &str)> {
     let named = new["spec"].get("source").or(new["spec"].get("target"))?;
     let name = match named["kind"] == "VirtualMachine" {
         true => text(&named["name"]),
@@ -155,6 +160,27 @@ fn backup(content: &Value, volume: &str, claim: &Value) -> Value {
         "volumeSnapshotName": format!("{}-{volume}", object::name(content)),
         "persistentVolumeClaim": {"metadata": metadata, "spec": claim["spec"]},
     })
+}
+
+/// The stored clone that a review is about, if that still waits for its snapshot. Otherwise the answer. Anyone can send
+/// a review, so it only names the object to read.
+pub fn pending_clone(reviewed: &Value, stored: Seen<Value>) -> Result<Value, Verdict> {
+    let is_pending = |clone: &Value| {
+        let status = &clone["status"];
+        text(&status["phase"]).is_empty() && status["snapshotName"].is_null()
+    };
+    match stored {
+        Seen::Present(clone)
+            if object::uid(&clone) == object::uid(reviewed) && is_pending(&clone) =>
+        {
+            Ok(clone)
+        }
+        // Without the permission, a protected VM's clone is refused at its creation. Other clones must not be held up.
+        Seen::Unknown(why) if why.kind != CauseKind::Forbidden => {
+            Err(refuse(&Obstacle::Unknown(why)))
+        }
+        _ => Err(Verdict::default()),
+    }
 }
 
 /// The VirtualMachineSnapshot for a pending clone. KubeVirt creates none for a VM on frontends, but goes on with one that the

@@ -8,6 +8,8 @@ use serde_json::Value;
 
 /// The resource of the anchors' priority.
 pub const PRIORITY_CLASSES: &str = "priorityclasses";
+/// The resource that a site reads before it takes a clone's snapshot.
+pub const CLONES: &str = "virtualmachineclones";
 /// The resources that the sites' mutating webhooks need.
 pub const MUTATING_WEBHOOKS: [&str; 3] = [
     "mutatingwebhookconfigurations",
@@ -43,7 +45,7 @@ impl Permission {
         }
     }
 
-    /// What does not work without it, if a zone can do without: a credential of release 0.1.0 lacks these.
+    /// What does not work without it, if a zone can do without: a credential of an earlier release lacks these.
     pub fn optional_for(&self) -> Option<&'static str> {
         Some(match (&*self.resource, &*self.subresource, &*self.verb) {
             ("virtualmachines", "status", _) => "cancelling a standby VM's pending start",
@@ -58,6 +60,7 @@ impl Permission {
             (resource, ..) if MUTATING_WEBHOOKS.contains(&resource) => {
                 "GitOps, snapshots and clones of protected VMs"
             }
+            (CLONES, ..) => "cloning a protected VM",
             ("lvmclusters", ..) => "checking that LVMS takes no protected disk",
             _ => return None,
         })

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::network::Cidr;
 use super::nodes::Node;
-use super::permissions::{MUTATING_WEBHOOKS, PRIORITY_CLASSES};
+use super::permissions::{CLONES, MUTATING_WEBHOOKS, PRIORITY_CLASSES};
 use super::{Cluster, Observed, hand_over};
 
 /// The PriorityClass that the workload chart creates for anchors.
@@ -99,6 +99,8 @@ pub fn values(observed: &Observed, cluster: &Cluster) -> Value {
     };
     if !MUTATING_WEBHOOKS.into_iter().all(may_create) {
         values["webhook"]["mutating"] = json!(false);
+    } else if !may_create(CLONES) {
+        values["webhook"]["clones"] = json!(false);
     }
     let class = anchor
         .priority_class_name

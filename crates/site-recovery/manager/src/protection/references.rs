@@ -7,6 +7,7 @@ use farshore_site_recovery_api::conditions::zone::PERMISSIONS_COMPLETE;
 use farshore_site_recovery_core::digest;
 use farshore_site_recovery_core::needs::{self, Need};
 use farshore_site_recovery_core::protection::{Observed, Revision, Side, revisions, site_values};
+use farshore_site_recovery_core::zone::permissions::Permission;
 use futures::future::join_all;
 use serde_json::Value;
 
@@ -29,8 +30,10 @@ pub async fn observe(seen: &mut Observed, clusters: &Clusters) {
         return;
     };
     let status = seen.zone.as_ref().and_then(|zone| zone.status.as_ref());
-    let limited =
-        status.is_some_and(|s| conditions::get(&s.conditions, PERMISSIONS_COMPLETE).is_some());
+    let lacking = status.and_then(|s| conditions::get(&s.conditions, PERMISSIONS_COMPLETE));
+    // The zone's status lists the missing permissions nowhere else. A credential of release 0.2.0 lacks only others.
+    let needed = Permission::new("", "services", "list").to_string();
+    let limited = lacking.is_some_and(|condition| condition.message.contains(&needed));
     let services = match limited && !client.json(SERVICE, namespace).unwatched().is_cached() {
         // The list would be refused again and again.
         true => Seen::Unknown(Cause::new(

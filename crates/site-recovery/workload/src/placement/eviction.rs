@@ -1,4 +1,4 @@
-//! Reads what the eviction of a pod depends on, live, and records that of a VM.
+//! Reads what the eviction of a pod depends on, live.
 //! Only the searches among all objects of a kind use the cache.
 
 use std::collections::BTreeSet;
@@ -13,12 +13,11 @@ use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef};
 use farshore_site_recovery_core::admission::eviction::{
     Drain, Facts, is_workload_manager, judge, lacks_drbd,
 };
-use farshore_site_recovery_core::admission::{Asked, Change, Reason, Refusal, Verdict};
+use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
 use farshore_site_recovery_core::group::local::Instance;
 use farshore_site_recovery_core::group::mirror_selector;
-use farshore_site_recovery_core::kinds::{INSTANCE, VM};
+use farshore_site_recovery_core::kinds::INSTANCE;
 use farshore_site_recovery_core::placement::Node;
-use farshore_site_recovery_core::{run_state, vm};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::{self as core, Pod};
 use serde_json::Value;
@@ -32,10 +31,7 @@ pub async fn evict(frame: &Frame, asked: Asked<Value>) -> Verdict {
         without_drbd: Seen::Absent,
         drain: Seen::Absent,
     };
-    let mut dry_run = asked.dry_run;
     if let Change::Create { new } = &asked.change {
-        // Admission does not report a dry run that only the body asks for, as that of kubectl does.
-        dry_run |= new["deleteOptions"]["dryRun"][0].is_string();
         let (namespace, name) = (object::namespace(new), object::name(new));
         if namespace == WORKLOAD_NAMESPACE {
             facts.pod = frame.own(namespace).look(name).await;
@@ -64,36 +60,7 @@ pub async fn evict(frame: &Frame, asked: Asked<Value>) -> Verdict {
             };
         }
     }
-    let mut verdict = judge(&asked, &facts);
-    let evicted = facts
-        .evicted_vm()
-        .filter(|_| verdict.is_allowed() && !dry_run);
-    if let Some(evicted) = evicted
-        && let Err(error) = record(frame, &evicted).await
-    {
-        verdict.refusal = Some(Refusal {
-            reason: Reason::TooManyRequests,
-            message: format!(
-                "cannot record that VirtualMachine {evicted} restarts after the drain: {error}"
-            ),
-            field: None,
-        });
-    }
-    verdict
-}
-
-/// Afterwards, nothing would distinguish the eviction from a shutdown by the guest, or from a crash.
-async fn record(frame: &Frame, evicted: &VmRef) -> Result<(), ReconcileError> {
-    let machines = frame.local::<Value>(VM, &evicted.namespace);
-    let Some(old) = machines.get(&evicted.name).await? else {
-        return Ok(());
-    };
-    let mut new = old.clone();
-    run_state::record_eviction(&mut new, frame.now());
-    if let Some(patch) = vm::patch(&old, &new) {
-        machines.merge(&evicted.name, &patch).await?;
-    }
-    Ok(())
+    judge(&asked, &facts)
 }
 
 /// What is on a node, if it is cordoned.

@@ -41,7 +41,7 @@ impl Inner {
         })
     }
 
-    /// A Manual VM stays off if no webhook recorded its eviction: afterwards that looks like the guest's own shutdown.
+    /// A Manual VM stays off if its eviction was not recorded: afterwards that looks like the guest's own shutdown.
     pub(super) fn note_eviction(&mut self, cluster: &str, instance: &Value) {
         let vm = key(instance);
         let machine = self.model.get(cluster, "VirtualMachine", &vm);

@@ -215,6 +215,12 @@ fn the_mutating_webhook_is_off_where_it_cannot_be_created() {
     )];
     assert!(values(&observed, 0)["webhook"].is_null());
     assert_eq!(values(&observed, 1)["webhook"], json!({"mutating": false}));
+    observed.clusters[1].details.lacking = vec![Permission::new(
+        "clone.kubevirt.io",
+        "virtualmachineclones",
+        "get",
+    )];
+    assert_eq!(values(&observed, 1)["webhook"], json!({"clones": false}));
 }
 
 #[test]

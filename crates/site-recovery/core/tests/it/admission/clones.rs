@@ -123,3 +123,27 @@ fn a_snapshot_that_lacks_the_tpm_state_is_not_restored() {
     let unchecked = snapshot::judge_restore(&Seen::Unknown("timed out".into()));
     assert!(unchecked.is_allowed() && unchecked.warnings.len() == 1);
 }
+
+#[test]
+fn only_a_stored_clone_that_is_pending_gets_a_snapshot() {
+    let clone = |uid: &str, vm: &str, status: Value| json!({"metadata": {"uid": uid}, "spec": {"source": {"name": vm}}, "status": status});
+    let answer = |stored| snapshot::pending_clone(&clone("1", "db01", json!({})), stored);
+    let of_another_vm = clone("1", "web01", Value::Null);
+    assert_eq!(
+        answer(Seen::Present(of_another_vm.clone())),
+        Ok(of_another_vm)
+    );
+    for stored in [
+        Seen::Absent,
+        Seen::Present(clone("2", "db01", Value::Null)),
+        Seen::Present(clone("1", "db01", json!({"phase": "Succeeded"}))),
+        Seen::Present(clone("1", "db01", json!({"snapshotName": "s"}))),
+    ] {
+        assert_eq!(answer(stored), Err(Verdict::default()));
+    }
+    assert!(
+        !answer(Seen::Unknown("timed out".into()))
+            .unwrap_err()
+            .is_allowed()
+    );
+}

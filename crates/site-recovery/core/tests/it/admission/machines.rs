@@ -342,3 +342,27 @@ fn a_protected_vm_is_not_migrated() {
         "VirtualMachine shop/db01"
     ));
 }
+
+#[test]
+fn only_a_launcher_that_was_evicted_with_its_guest_running_counts_as_evicted() {
+    use farshore_site_recovery_core::admission::eviction::EvictedLauncher;
+    let owner = json!({"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "name": "db01", "uid": "1"});
+    let (evicted, deleted) = ("EvictionByEvictionAPI", Some("2026-01-01T00:00:00Z"));
+    for (reason, deletion, uid, phase, expected) in [
+        (evicted, deleted, "1", "Running", true),
+        (evicted, None, "1", "Running", false),
+        ("DeletionByTaintManager", deleted, "1", "Running", false),
+        (evicted, deleted, "2", "Running", false),
+        (evicted, deleted, "1", "Succeeded", false),
+    ] {
+        let pod = json!({
+            "metadata": {"deletionTimestamp": deletion, "ownerReferences": [owner]},
+            "status": {"conditions": [{"type": "DisruptionTarget", "status": "True", "reason": reason}]},
+        });
+        let instance = json!({"metadata": {"uid": uid}, "status": {"phase": phase}});
+        let launcher = EvictedLauncher::from_pod(&serde_json::from_value(pod.clone()).unwrap());
+        let found =
+            launcher.is_some_and(|it| it.shuts_down(&instance, &resource("Primary", &[7000])));
+        assert_eq!(found, expected, "{pod} {instance}");
+    }
+}
