@@ -13,6 +13,7 @@ mod liveness;
 mod node;
 mod observed;
 pub mod reasons;
+pub mod selinux;
 mod sizing;
 mod step;
 mod users;

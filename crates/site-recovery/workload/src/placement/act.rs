@@ -15,7 +15,7 @@ use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde_json::{Value, json};
 
-use super::manifests;
+use super::{manifests, users};
 use crate::context::Context;
 
 /// Runs the steps in order; stops at the first that fails, and returns it. An object that exists already is read by the
@@ -93,11 +93,13 @@ async fn run(
                 .await
         }
         Step::CreateAnchor(new) => {
+            let others = Box::pin(users::sharing_mounts(cx, &namespace, new)).await?;
+            let variants = manifests::anchors(resource, new, &cx.config);
             create(
                 cx,
                 resource,
                 &pods,
-                manifests::anchors(resource, new, &cx.config),
+                manifests::with_selinux(variants, &others),
             )
             .await
         }

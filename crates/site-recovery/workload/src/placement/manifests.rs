@@ -4,7 +4,8 @@ use farshore_common::{quantity, words};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::{annotations, components, labels};
 use farshore_site_recovery_core::placement::{
-    Mount, NewAnchor, NewClaim, REQUESTED_BYTES, SELECTED_NODE, inherited_labels, sizes_to_try,
+    Mount, NewAnchor, NewClaim, REQUESTED_BYTES, SELECTED_NODE, inherited_labels, selinux,
+    sizes_to_try,
 };
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
@@ -91,6 +92,24 @@ pub fn anchors(resource: &DRBDResource, new: &NewAnchor, config: &Config) -> Vec
         }
         all.push(Variant { object, what });
     }
+    all
+}
+
+/// The variants of an anchor pod with the SELinux settings of the pods whose claims it shares, then without. Pod security
+/// may refuse those settings, and only some storage needs them.
+pub fn with_selinux(variants: Vec<Variant>, others: &[Value]) -> Vec<Variant> {
+    let (mut all, mut plain) = (Vec::new(), Vec::new());
+    for mut variant in variants {
+        if let Some(object) = selinux::matching(&variant.object, others) {
+            all.push(Variant {
+                object,
+                what: variant.what.clone(),
+            });
+            variant.what += " and without the VM's SELinux settings";
+        }
+        plain.push(variant);
+    }
+    all.extend(plain);
     all
 }
 

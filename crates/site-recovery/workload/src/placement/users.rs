@@ -12,7 +12,9 @@ use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::drbd::options::Options;
 use farshore_site_recovery_core::kinds::INSTANCE;
-use farshore_site_recovery_core::placement::{Observed, User, UserKind, origin_claim};
+use farshore_site_recovery_core::placement::{
+    Mount, NewAnchor, Observed, User, UserKind, origin_claim,
+};
 use kube::ResourceExt;
 use serde::Deserialize;
 use serde_json::Value;
@@ -25,6 +27,8 @@ use crate::findings::Key;
 const REST_FOR_EACH: Duration = Duration::from_millis(100);
 const LONGEST_REST: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_secs(10);
+/// How many of the pods with one claim are read for their SELinux settings.
+const MOST_SHARING: usize = 3;
 
 type Candidates = BTreeSet<(UserKind, String)>;
 
@@ -122,6 +126,44 @@ fn pods(frame: &Frame, namespace: &str) -> Objects<PodUses> {
 fn instances(frame: &Frame, namespace: &str) -> Objects<InstanceUses> {
     let fields = &["/status/phase", "/status/nodeName", "/spec/volumes"];
     frame.local(INSTANCE, namespace).wake_on(fields)
+}
+
+/// The pods on a new anchor's node that have one of its Filesystem claims. Those that run come first, because they have
+/// the mount. They are read live: the cache has no containers.
+pub async fn sharing_mounts(
+    frame: &Frame,
+    namespace: &str,
+    new: &NewAnchor,
+) -> Result<Vec<Value>, ReconcileError> {
+    let is_filesystem = |mount: &Mount| *mount != Mount::ReadOnlyBlock;
+    if !new.mounts.values().any(is_filesystem) {
+        return Ok(Vec::new());
+    }
+    let shares = |user: &User| {
+        new.mounts.get(&user.claim).is_some_and(is_filesystem)
+            && user.node.as_ref().is_none_or(|node| *node == new.node)
+    };
+    let frame = frame.unwatched();
+    let cached = pods(&frame.cached(), namespace).shared();
+    let sharing = |pod: Arc<PodUses>| {
+        Some(Vec::from_iter(
+            pod.0.iter().filter(|it| shares(it)).cloned(),
+        ))
+    };
+    let users = cached.filter_map("", sharing).await?.concat();
+    let mut names = BTreeSet::new();
+    for claim in new.mounts.keys() {
+        // Any number of VMs may share a read-only disk.
+        let of_claim = users.iter().filter(|user| user.claim == *claim);
+        names.extend(of_claim.take(MOST_SHARING).map(|user| user.name.clone()));
+    }
+    let live = frame.live().local::<Value>(POD, namespace);
+    let mut found: Vec<Value> = Vec::new();
+    for name in names {
+        found.extend(live.get(&name).await?);
+    }
+    found.sort_by_key(|pod| pod["status"]["phase"] != "Running");
+    Ok(found)
 }
 
 /// The users of each PVC in a namespace.

@@ -213,3 +213,27 @@ async fn the_disk_of_a_vm_that_once_was_a_standby_is_never_recreated() {
     );
     assert_eq!(reason(&cluster, "BackingReady").await, "Attached");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_anchor_gets_the_selinux_settings_of_the_launcher_whose_claim_it_shares() {
+    let cluster = Cluster::new().await;
+    own_claim(&cluster, DATA, "5Gi", FILESYSTEM).await;
+    instance(&cluster, "db01", "n2", DATA).await;
+    let security =
+        json!({"seLinuxOptions": {"level": "s0:c1,c2"}, "seLinuxChangePolicy": "Recursive"});
+    let launcher = json!({
+        "metadata": {"name": "virt-launcher-db01", "labels": {"kubevirt.io": "virt-launcher"}},
+        "spec": {
+            "nodeName": "n2", "securityContext": security,
+            "containers": [{"name": "compute", "image": "launcher", "volumeMounts": [{"name": "root", "mountPath": "/disk"}]}],
+            "volumes": [{"name": "root", "persistentVolumeClaim": {"claimName": DATA}}],
+        },
+    });
+    cluster.create(&cluster.api::<Pod>(), launcher).await;
+    stage(&cluster, "Primary", "Filesystem", json!({})).await;
+    settle(&cluster).await;
+    let anchor = pod(&cluster, ANCHOR).await;
+    for field in ["seLinuxOptions", "seLinuxChangePolicy"] {
+        assert_eq!(anchor["spec"]["securityContext"][field], security[field]);
+    }
+}
