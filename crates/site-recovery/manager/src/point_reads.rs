@@ -1,15 +1,17 @@
 //! Reads a recovery point on the site that holds it.
 
-use farshore_common::kind::CONFIG_MAP;
+use farshore_common::kind::{CONFIG_MAP, PERSISTENT_VOLUME_CLAIM};
 use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CLASS};
 use farshore_common::{Cause, CauseKind, Seen, object};
 use farshore_runtime::frame::{ClusterClient, Objects};
 use farshore_site_recovery_api::protection_group::PointFailure;
 use farshore_site_recovery_api::restore::UNDO_POINT_FAILED;
 use farshore_site_recovery_core::failover::Side;
-use farshore_site_recovery_core::points::contents::{Contents, undo_probes};
+use farshore_site_recovery_core::points::contents::{Contents, Match, undo_probes};
 use farshore_site_recovery_core::points::record::{self, Record, State, VmRecord};
+use futures::future::join_all;
 use k8s_openapi::api::storage::v1::StorageClass;
+use kube::api::ObjectMeta;
 use serde_json::Value;
 
 /// The ConfigMaps of a site's points.
@@ -61,6 +63,61 @@ pub async fn contents(cluster: &ClusterClient, group: &str, point: &str) -> Seen
     seen(read(cluster, group, point).await)
 }
 
+/// A point to restore on `side`, with the claims that identify its present disks. `peer` is asked only for those that the
+/// claims of `own` do not.
+pub async fn to_restore(
+    own: &ClusterClient,
+    peer: Option<&ClusterClient>,
+    side: &Side,
+    group: &str,
+    name: &str,
+) -> Seen<Contents> {
+    let mut point = match contents(own, group, name).await {
+        Seen::Present(point) => point,
+        other => return other,
+    };
+    for cluster in [Some(own), peer] {
+        let mut reads = Vec::new();
+        for (vm, resource) in side.resources.present().into_iter().flatten() {
+            for volume in resource.spec.all_volumes() {
+                if matches!(
+                    point.find(name, vm, volume),
+                    Match::Replaced | Match::Unknown
+                ) {
+                    for wanted in point.identifying_claims(vm, volume) {
+                        reads.push(claim(cluster, &vm.namespace, wanted));
+                    }
+                }
+            }
+        }
+        for (path, found) in join_all(reads).await {
+            // A site that is reachable is asked again.
+            if let (Some(_), Some(cause)) = (cluster, found.unknown()) {
+                return Seen::Unknown(cause.clone());
+            }
+            point.claims.entry(path).or_default().push(found);
+        }
+    }
+    Seen::Present(point)
+}
+
+async fn claim(
+    cluster: Option<&ClusterClient>,
+    namespace: &str,
+    name: String,
+) -> (String, Seen<ObjectMeta>) {
+    let found = match cluster {
+        Some(cluster) => {
+            cluster
+                .json(PERSISTENT_VOLUME_CLAIM, namespace)
+                .look_metadata(&name)
+                .await
+        }
+        None => Seen::Unknown("its cluster is unreachable".into()),
+    };
+    (format!("{namespace}/{name}"), found)
+}
+
 fn seen<T>(read: Result<Option<T>, Cause>) -> Seen<T> {
     read.map_or_else(Seen::Unknown, |it| it.map_or(Seen::Absent, Seen::Present))
 }
@@ -82,6 +139,7 @@ async fn read(
     let snapshots = snapshots.look_some(&selector, by_path).await.known()?;
     Ok(Some(Contents {
         config_map,
+        claims: Default::default(),
         vms: vms.into_iter().flatten().collect(),
         snapshots: snapshots.into_iter().flatten().collect(),
     }))

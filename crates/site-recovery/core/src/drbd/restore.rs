@@ -66,6 +66,9 @@ pub enum Phase {
 pub struct Disk {
     /// Its present index.
     pub index: i32,
+    /// The claim that is overwritten. Release 0.2.0 did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<Target>,
     /// The volume as the point has it.
     pub volume: DRBDVolumeSpec,
     /// The VolumeSnapshot.
@@ -74,6 +77,38 @@ pub struct Disk {
     pub claim_bytes: i64,
     /// Up to here the device equals the clone, and is flushed.
     pub offset: i64,
+}
+
+impl Disk {
+    /// Whether its index still leads to the claim for which it was ordered. An added disk reuses a removed one's index.
+    fn has_target(&self, resource: &DRBDResource) -> bool {
+        let mut all = resource.spec.all_volumes();
+        let Some(volume) = all.find(|it| it.index == self.index) else {
+            return false;
+        };
+        match &self.target {
+            Some(target) => *target == Target::behind(resource, volume),
+            None => volume.pvc_name == self.volume.pvc_name,
+        }
+    }
+}
+
+/// The backing claim of a disk.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Target {
+    claim: String,
+    uid: Option<String>,
+}
+
+impl Target {
+    /// The claim that DRBD has attached for a volume.
+    pub(crate) fn behind(resource: &DRBDResource, volume: &DRBDVolumeSpec) -> Self {
+        let status = resource.status.as_ref();
+        Self {
+            claim: volume.pvc_name.clone(),
+            uid: status.and_then(|it| it.backing_uids.get(&volume.pvc_name).cloned()),
+        }
+    }
 }
 
 /// The restore of one VM.
@@ -102,9 +137,14 @@ impl Restore {
         serde_json::from_str(meta::entry(&resource.metadata.annotations, ANNOTATION)?).ok()
     }
 
-    /// The same, while it needs its clones.
+    /// Whether one of its disks was removed or replaced before it was written. It then writes nothing more.
+    pub(crate) fn has_lost_a_disk(&self, resource: &DRBDResource) -> bool {
+        self.phase < Phase::Written && !self.disks.iter().all(|it| it.has_target(resource))
+    }
+
+    /// The last restore, while it needs its clones. The agent writes for no other.
     pub fn active(resource: &DRBDResource, now: Timestamp) -> Option<Self> {
-        let restore = Self::of(resource)?;
+        let restore = Self::of(resource).filter(|it| !it.has_lost_a_disk(resource))?;
         let goes_on = match restore.phase {
             Phase::Cloning | Phase::Cloned => now < restore.until,
             // Without the mark, or on the other site, a VM may have started.

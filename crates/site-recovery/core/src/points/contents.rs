@@ -3,13 +3,31 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use farshore_common::{object, quantity};
+use farshore_common::{Seen, meta, object, quantity};
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::{DRBDResource, VmRef};
 use k8s_openapi::api::storage::v1::StorageClass;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::moment;
 use super::record::{Disk, VmRecord};
+use crate::drbd::options::Origin;
+
+/// Annotation of a PVC: the name of a point that may overwrite it with the disk whose place it has taken.
+pub const RESTORE_FROM: &str = "siterecovery.trilio.io/restore-from";
+
+/// What a point has for one of a VM's present disks.
+pub enum Match<'a> {
+    /// Its earlier state.
+    Same(&'a Disk),
+    /// Only another disk, whose name it has taken.
+    Replaced,
+    /// One of those two. The claim that would show which could not be read.
+    Unknown,
+    /// Nothing.
+    Added,
+}
 
 /// A point that is ready.
 #[derive(Clone, Debug)]
@@ -20,10 +38,12 @@ pub struct Contents {
     pub vms: BTreeMap<VmRef, VmRecord>,
     /// Its VolumeSnapshots, by `namespace/name`.
     pub snapshots: BTreeMap<String, Value>,
+    /// For a restore: the [`Self::identifying_claims`] of the sites that were asked, by `namespace/name`.
+    pub claims: BTreeMap<String, Vec<Seen<ObjectMeta>>>,
 }
 
 impl Contents {
-    /// A disk, by its name in the VM. Indexes are reused.
+    /// A disk, by the name that it had in the VM.
     pub(crate) fn disk(&self, vm: &VmRef, name: &str) -> Option<&Disk> {
         self.vms
             .get(vm)?
@@ -32,13 +52,73 @@ impl Contents {
             .find(|it| it.volume.name == name)
     }
 
-    /// The names of its disks that a VM no longer has.
+    fn on_claim(&self, vm: &VmRef, claim: &str) -> Option<&Disk> {
+        let mut all = self.vms.get(vm)?.disks.iter();
+        all.find(|it| it.volume.pvc_name == claim)
+    }
+
+    /// The claims that show which disk a volume is. Each protection recreates a copy, so its origin counts too.
+    pub fn identifying_claims(&self, vm: &VmRef, volume: &DRBDVolumeSpec) -> Vec<String> {
+        let mut all = vec![volume.pvc_name.clone()];
+        if let Some(disk) = self.on_claim(vm, &volume.pvc_name)
+            && let Some(Origin::ReadOnly { claim } | Origin::State { claim, .. }) =
+                &disk.options.origin
+        {
+            all.push(claim.clone());
+        }
+        all
+    }
+
+    /// Finds a present disk in this point, whose name is `point`.
+    ///
+    /// Indexes and names are reused. But a name has one claim at a time, so a claim that is older than the snapshot is the
+    /// very one that the disk had then. That of one site is enough, because a move to another node recreates a replica.
+    pub fn find(&self, point: &str, vm: &VmRef, volume: &DRBDVolumeSpec) -> Match<'_> {
+        let on_claim = self.on_claim(vm, &volume.pvc_name);
+        let Some(disk) = on_claim.or_else(|| self.disk(vm, &volume.name)) else {
+            return Match::Added;
+        };
+        let names = self.identifying_claims(vm, volume);
+        let read = names
+            .iter()
+            .filter_map(|name| self.claims.get(&format!("{}/{name}", vm.namespace)));
+        let read = Vec::from_iter(read.flatten());
+        let present = || read.iter().filter_map(|it| it.present());
+        if present().any(|it| meta::annotation(it, RESTORE_FROM) == point) {
+            return Match::Same(disk);
+        }
+        if on_claim.is_none() {
+            return Match::Replaced;
+        }
+        // A restore reports the lost snapshot instead.
+        let Ok(snapshot) = self.snapshot(vm, disk) else {
+            return Match::Same(disk);
+        };
+        let taken = object::creation_time(snapshot);
+        if present().any(|it| it.creation_timestamp.as_ref().map(|at| at.0) <= taken) {
+            Match::Same(disk)
+        } else if read.is_empty() || read.iter().any(|it| it.unknown().is_some()) {
+            Match::Unknown
+        } else {
+            Match::Replaced
+        }
+    }
+
+    /// The names of its disks that a VM no longer has, and whose place no other has taken.
     pub(crate) fn removed(&self, resource: &DRBDResource) -> Vec<&str> {
         let (then, now) = (self.vms.get(&resource.vm()), &resource.spec.volumes);
-        let all = then.into_iter().flat_map(|it| &it.disks);
-        all.map(|it| it.volume.name.as_str())
-            .filter(|name| now.iter().all(|it| it.name != *name))
-            .collect()
+        let all = Vec::from_iter(
+            then.into_iter()
+                .flat_map(|it| &it.disks)
+                .map(|it| &it.volume),
+        );
+        let is_new = |new: &DRBDVolumeSpec| all.iter().all(|old| old.pvc_name != new.pvc_name);
+        let is_left = |old: &DRBDVolumeSpec| {
+            now.iter()
+                .any(|it| it.pvc_name == old.pvc_name || (it.name == old.name && is_new(it)))
+        };
+        let removed = all.iter().copied().filter(|old| !is_left(old));
+        removed.map(|old| old.name.as_str()).collect()
     }
 
     /// Its snapshot, or why there is none.

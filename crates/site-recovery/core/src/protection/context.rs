@@ -244,6 +244,12 @@ impl<'a> RequestContext<'a> {
         self.is_told(annotations::REUSE_STANDBY)
     }
 
+    /// Whether a restore has planned with the disks that the pair has.
+    pub fn is_restoring(&self) -> bool {
+        self.resources()
+            .any(|it| crate::drbd::restore::Restore::active(it, self.now).is_some())
+    }
+
     /// Whether strict mode is lifted for now.
     pub fn allows_single_site(&self) -> bool {
         self.is_told(annotations::ALLOW_SINGLE_SITE)

@@ -189,6 +189,9 @@ fn begin(
     if replace_node::is_due(ctx.seen) {
         return Some("its sync starts when the move to another node has ended".into());
     }
+    if ctx.is_restoring() {
+        return Some("its sync starts when the restore has ended".into());
+    }
     if !health.in_sync || health.trouble.is_some() {
         return Some("its sync starts when the other disks are in sync".into());
     }

@@ -63,8 +63,8 @@ pub(super) fn decide(
         decision.patch_vm(ctx.target, standby, &after, purpose);
         return false;
     }
-    // A move has planned with the claims that the pair has.
-    if replace_node::is_due(ctx.seen) {
+    // A move or a restore has planned with the claims that the pair has.
+    if replace_node::is_due(ctx.seen) || ctx.is_restoring() {
         return false;
     }
     // A copy cannot wait for the VM's restart: the end of protection would delete it.

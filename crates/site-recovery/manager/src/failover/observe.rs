@@ -190,7 +190,9 @@ async fn add_points(hub: &Hub, seen: &mut Observed, needs: Needs) {
     };
     let (group, status) = (seen.group_name(), seen.request.status.as_ref());
     if needs.begins {
-        seen.point = point_reads::contents(&target, group, point).await;
+        let source = reachable(hub, seen, &seen.source).await;
+        seen.point =
+            point_reads::to_restore(&target, source.as_ref(), &seen.target, group, point).await;
         seen.undo_point = point_reads::dry_run(&target, &seen.target).await;
     } else if status.is_some_and(|s| s.state == Some(FailoverState::StartingOnTarget)) {
         let name = seen.undo_point_name();

@@ -21,6 +21,7 @@ use super::step::Annotated;
 use super::{LockPurpose, Observed, Step, decide, grace, readiness, unplanned};
 use crate::drbd::restore::MARK;
 use crate::message;
+use crate::points::contents::Match;
 
 /// Rounds after which a plan that still moves is given up: more than any failover takes.
 const ROUNDS: usize = 100;
@@ -267,12 +268,13 @@ fn changed_disks(seen: &Observed) -> Vec<String> {
     };
     for (vm, resource) in seen.target.resources.present().into_iter().flatten() {
         for volume in resource.spec.all_volumes() {
-            let fate = match point.disk(vm, &volume.name) {
-                None => "not in the point; keeps its data",
-                Some(then) if then.volume.size_bytes < volume.size_bytes => {
+            let fate = match point.find(seen.request.point().unwrap_or_default(), vm, volume) {
+                Match::Added => "not in the point; keeps its data",
+                Match::Replaced => "replaced; keeps its data",
+                Match::Same(then) if then.volume.size_bytes < volume.size_bytes => {
                     "enlarged; keeps its size"
                 }
-                Some(_) => continue,
+                Match::Same(_) | Match::Unknown => continue,
             };
             all.push(format!("{} of {vm} ({fate})", volume.name));
         }

@@ -14,14 +14,14 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
 use super::{Next, Stage, set_desired_state, timed_out};
-use crate::drbd::restore::{Disk, Phase, Restore, is_half_restored, mark};
+use crate::drbd::restore::{Disk, Phase, Restore, Target, is_half_restored, mark};
 use crate::failover::context::FailoverContext;
 use crate::failover::evidence::{all_primary, group_reports, half_restored};
 use crate::failover::journal::{Failure, Journal};
 use crate::failover::observed::{Observed, Side};
 use crate::failover::step::{Annotated, Step};
 use crate::failover::unplanned;
-use crate::points::contents::{Contents, clone_bytes};
+use crate::points::contents::{Contents, Match, RESTORE_FROM, clone_bytes};
 use crate::points::record::{self, State};
 use crate::zone::access;
 
@@ -29,6 +29,7 @@ use crate::zone::access;
 const MARGIN: SignedDuration = SignedDuration::from_mins(5);
 /// How long the point is kept from expiring: the longest timeout. A clone that exists no longer needs it.
 const PIN: SignedDuration = SignedDuration::from_hours(1);
+const NO_ORDER: &str = "it has no clones of its present disks";
 
 fn annotate(side: &Side, object: Annotated, patch: serde_json::Value) -> Step {
     let cluster = side.cluster.clone();
@@ -47,12 +48,17 @@ fn store(seen: &Observed, resource: &DRBDResource, restore: &Restore) -> Step {
     )
 }
 
-/// The members' resources on the target, each with its restore if that is this request's.
+/// The members' resources on the target, each with its restore if that is this request's and still has its disks.
 fn restores<'a>(seen: &'a FailoverContext) -> Vec<(&'a DRBDResource, Option<Restore>)> {
     let all = seen.vms.iter();
     let all = all.filter_map(|m| seen.target.resource(&m.vm).present().copied());
-    all.map(|it| (it, Restore::of(it).filter(|r| r.request == seen.uid())))
-        .collect()
+    all.map(|it| {
+        (
+            it,
+            Restore::of(it).filter(|r| r.request == seen.uid() && !r.has_lost_a_disk(it)),
+        )
+    })
+    .collect()
 }
 
 /// Why the first VM that has not reached a phase is behind.
@@ -65,7 +71,7 @@ fn behind(seen: &FailoverContext, phase: Phase) -> Option<Problem> {
         _ => format!("The point of VM {vm} is not attached"),
     };
     let Some(restore) = restore else {
-        return Some(Problem::new(fact, "it has no clones"));
+        return Some(Problem::new(fact, NO_ORDER));
     };
     let describe = format!("describe pod {}", restore.pod(resource));
     let cause = restore.clone_error.or(restore.agent_error);
@@ -92,31 +98,52 @@ fn advance(stage: &Stage, journal: &mut Journal, reason: &str, message: &str) {
 }
 
 /// The disks of a VM that the point restores, or why it cannot.
-fn disks(point: &Contents, resource: &DRBDResource, force: bool) -> Result<Vec<Disk>, String> {
+fn disks(
+    point: &Contents,
+    point_name: &str,
+    resource: &DRBDResource,
+    force: bool,
+) -> Result<Vec<Disk>, String> {
     let (vm, mut all) = (resource.vm(), Vec::new());
-    let force = force && !is_half_restored(resource);
     if !force && let Some(removed) = point.removed(resource).first() {
         return Err(format!(
             "VM {vm} no longer has the disk {removed}. Add a disk of that name. With force: true, the other disks are restored"
         ));
     }
+    let may_keep_data = force && !is_half_restored(resource);
     for volume in resource.spec.all_volumes() {
-        let name = &volume.name;
-        match point.disk(&vm, name) {
-            None if force => {}
-            None => {
+        let (name, claim) = (&volume.name, &volume.pvc_name);
+        let consent = format!(
+            "To overwrite it, annotate that PVC on {} with {RESTORE_FROM}={point_name}",
+            resource.spec.cluster
+        );
+        match point.find(point_name, &vm, volume) {
+            Match::Added | Match::Replaced if may_keep_data => {}
+            Match::Replaced => {
+                return Err(format!(
+                    "the disk {name} of VM {vm} is now on PVC {claim}, which is not the claim that it had then. {consent}. With force: true, it keeps its present data, unless that is half restored"
+                ));
+            }
+            Match::Unknown => {
+                return Err(format!(
+                    "PVC {claim} of VM {vm} is newer than the point, and {} cannot confirm that it holds the same disk. {consent}",
+                    resource.spec.peer_cluster
+                ));
+            }
+            Match::Added => {
                 return Err(format!(
                     "it lacks the disk {name} of VM {vm}. With force: true, what it lacks keeps its present data, unless that is half restored"
                 ));
             }
-            Some(disk) if disk.volume.size_bytes > volume.size_bytes => {
+            Match::Same(disk) if disk.volume.size_bytes > volume.size_bytes => {
                 return Err(format!(
                     "the disk {name} of VM {vm} is now smaller. Enlarge it to {}",
                     words::bytes(disk.volume.size_bytes)
                 ));
             }
-            Some(disk) => all.push(Disk {
+            Match::Same(disk) => all.push(Disk {
                 index: volume.index,
+                target: Some(Target::behind(resource, volume)),
                 volume: disk.volume.clone(),
                 snapshot: disk.snapshot.clone(),
                 claim_bytes: clone_bytes(
@@ -164,7 +191,7 @@ pub(super) fn clone_point(stage: &Stage, journal: &mut Journal) -> Option<Next> 
     }
     let mut steps = Vec::new();
     for (resource, _) in restores(seen).into_iter().filter(|(_, it)| it.is_none()) {
-        let disks = match disks(point, resource, seen.request.spec.force) {
+        let disks = match disks(point, name, resource, seen.request.spec.force) {
             Ok(disks) => disks,
             Err(cause) => return fail(POINT_INCOMPLETE, cause),
         };
@@ -264,6 +291,13 @@ pub(super) fn write_point(stage: &Stage, journal: &mut Journal) -> Option<Next> 
     // An abort must not leave some VMs with the order to write, and others without.
     if let Some(end) = ended(journal).filter(|_| steps.is_empty()) {
         return Some(end);
+    }
+    if has_begun
+        && steps.is_empty()
+        && let Some((resource, _)) = restores(seen).iter().find(|(_, it)| it.is_none())
+    {
+        let problem = Problem::new(format!("VM {} is not restored", resource.vm()), NO_ORDER);
+        return Some(end(stage, journal, POINT_INCOMPLETE, problem));
     }
     // A lost source may return meanwhile.
     steps.extend(set_desired_state(&seen.source, DesiredState::Stopped));

@@ -395,3 +395,25 @@ fn a_status_needs_no_field_of_disk_changes_until_there_is_one() {
     let indexes = request.volumes().iter().map(|v| request.index_of(v));
     assert_eq!(Vec::from_iter(indexes), [0, 1]);
 }
+
+#[test]
+fn disks_are_neither_added_nor_removed_until_a_restore_has_ended() {
+    let mut removing = World::new(observed());
+    removing.settle();
+    remove_root(&mut removing, EAST);
+    for (mut world, after) in [(removing, 1), (with_new_disk(), 3)] {
+        for (phase, count) in [("Cloned", 2), ("Written", after)] {
+            let record = json!({"request": "r", "point": "noon", "phase": phase, "until": "2100-01-01T00:00:00Z", "disks": []});
+            let Seen::Present(resource) = &mut world.side(WEST).resource else {
+                panic!("no DRBDResource")
+            };
+            let notes = resource.metadata.annotations.get_or_insert_default();
+            notes.insert(crate::drbd::restore::ANNOTATION.into(), record.to_string());
+            (0..20).for_each(|_| step(&mut world));
+            assert_eq!(
+                [EAST, WEST].map(|it| disks(&world, it)),
+                [(count, false); 2]
+            );
+        }
+    }
+}

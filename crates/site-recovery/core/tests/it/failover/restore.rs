@@ -1,5 +1,7 @@
 //! A FailoverRequest that names a recovery point.
 
+use std::sync::Arc;
+
 use farshore_common::Seen;
 use farshore_common::points::{Point, PointReason};
 use farshore_site_recovery_api::failover_request::FailoverState::{Completed, Failed};
@@ -7,16 +9,23 @@ use farshore_site_recovery_api::failover_request::plan::Line;
 use farshore_site_recovery_api::restore::{
     POINT, POINT_INCOMPLETE, POINT_NOT_FOUND, POINT_RESTORED, UNDO_POINT_FAILED,
 };
-use farshore_site_recovery_core::drbd::restore::MARK;
+use farshore_site_recovery_core::drbd::restore::{ANNOTATION, MARK, Restore};
 use farshore_site_recovery_core::failover::Step;
 use farshore_site_recovery_core::failover::plan::plan;
-use farshore_site_recovery_core::points::contents::Contents;
+use farshore_site_recovery_core::points::contents::{Contents, RESTORE_FROM};
 use farshore_site_recovery_core::points::record::{Disk, State};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
 use super::world::{World, vms};
 
-fn restoring(change: fn(&mut Contents)) -> World {
+/// A claim that was created at this hour. The point is from noon.
+fn claim_from(hour: u8, restore_from: &str) -> Seen<ObjectMeta> {
+    let metadata = json!({"creationTimestamp": format!("2026-01-01T{hour}:00:00Z"), "annotations": {RESTORE_FROM: restore_from}});
+    Seen::Present(serde_json::from_value(metadata).unwrap())
+}
+
+fn restoring(change: impl FnOnce(&mut Contents)) -> World {
     let mut world = World::new();
     let seen = &mut world.seen;
     seen.request.metadata.annotations = Some([(POINT.into(), "noon".into())].into());
@@ -41,8 +50,17 @@ fn restoring(change: fn(&mut Contents)) -> World {
     let mut point = Contents {
         config_map: json!({}),
         vms: records.collect(),
-        snapshots: [("shop/root".into(), json!({}))].into(),
+        snapshots: [(
+            "shop/root".into(),
+            json!({"metadata": {"creationTimestamp": "2026-01-01T12:00:00Z"}}),
+        )]
+        .into(),
+        claims: Default::default(),
     };
+    for record in point.vms.values() {
+        let path = format!("shop/{}", record.disks[0].volume.pvc_name);
+        point.claims.insert(path, vec![claim_from(11, "")]);
+    }
     change(&mut point);
     seen.point = Seen::Present(point);
     world
@@ -105,7 +123,8 @@ fn a_point_that_does_not_fit_stops_nothing_and_force_accepts_only_a_partial_one(
 #[test]
 fn the_plan_names_a_disk_that_has_been_removed() {
     let mut world = restoring(|point| {
-        point.vms.get_mut(&vms()[0]).unwrap().disks[0].volume.name = "archive".into();
+        let then = &mut point.vms.get_mut(&vms()[0]).unwrap().disks[0].volume;
+        (then.name, then.pvc_name) = ("archive".into(), "archive".into());
     });
     world.seen.request.spec.force = true;
     let told = world.plan();
@@ -135,4 +154,76 @@ fn a_restore_stays_one_when_its_annotation_is_removed() {
     world.seen.request.metadata.annotations = None;
     assert_eq!(world.run(), Completed);
     assert_eq!(world.condition(POINT_RESTORED).0, POINT_RESTORED);
+}
+
+#[test]
+fn a_point_is_written_only_to_the_claim_that_it_was_taken_of_or_with_consent() {
+    let (old, new) = (|| claim_from(11, ""), || claim_from(13, ""));
+    let lost = Seen::Unknown("unreachable".into());
+    // Whether the claim has another name, that claim on both sites, whether it is written, and the end with force.
+    for (is_renamed, claims, is_written, forced) in [
+        (false, [new(), old()], true, Completed),
+        (false, [new(), new()], false, Completed),
+        (false, [new(), lost], false, Failed),
+        (false, [claim_from(13, "noon"), new()], true, Completed),
+        (false, [claim_from(13, "dawn"), new()], false, Completed),
+        (true, [old(), old()], false, Completed),
+        (true, [claim_from(11, "noon"), old()], true, Completed),
+    ] {
+        for (force, end) in [
+            (false, if is_written { Completed } else { Failed }),
+            (true, forced),
+        ] {
+            let mut world = restoring(|point| {
+                point
+                    .claims
+                    .values_mut()
+                    .for_each(|it| *it = claims.to_vec());
+                if is_renamed {
+                    for record in point.vms.values_mut() {
+                        record.disks[0].volume.pvc_name = "earlier".into();
+                    }
+                }
+            });
+            world.seen.request.spec.force = force;
+            assert_eq!(world.run(), end, "{claims:?} {force}");
+            assert_eq!(world.touched_production(), end == Completed);
+            assert_eq!(!marked(&world).is_empty(), is_written, "{claims:?} {force}");
+        }
+    }
+}
+
+#[test]
+fn a_claim_that_is_replaced_during_a_restore_ends_it_before_anything_is_written() {
+    let mut world = restoring(|_| {});
+    while !world.touched_production() && !world.ended() {
+        world.settle();
+        world.round();
+        world.pass(std::time::Duration::from_secs(1));
+    }
+    let resources = World::resources(&mut world.seen.target);
+    let resource = Arc::make_mut(resources.get_mut(&vms()[0]).unwrap());
+    let uids = &mut resource.status.as_mut().unwrap().backing_uids;
+    uids.insert(resource.spec.volumes[0].pvc_name.clone(), "another".into());
+    assert_eq!(world.run(), Failed);
+    assert_eq!(world.condition("Complete").0, POINT_INCOMPLETE);
+    assert_eq!(marked(&world), Vec::<&str>::new());
+}
+
+#[test]
+fn an_order_of_release_0_2_is_carried_out_unless_its_index_has_another_claim() {
+    let mut world = World::new();
+    let mut resource = (*World::resources(&mut world.seen.source)[&vms()[0]]).clone();
+    let disk = json!({"index": 0, "volume": resource.spec.volumes[0], "snapshot": "root", "claimBytes": 1, "offset": 0});
+    let order = json!({"request": "r", "point": "noon", "phase": "Writing", "until": world.now, "disks": [disk]});
+    resource.metadata.annotations = Some(
+        [
+            (ANNOTATION.into(), order.to_string()),
+            (MARK.into(), "noon".into()),
+        ]
+        .into(),
+    );
+    assert!(Restore::active(&resource, world.now).is_some());
+    resource.spec.volumes[0].pvc_name = "archive".into();
+    assert_eq!(Restore::active(&resource, world.now), None);
 }
