@@ -15,6 +15,8 @@ use crate::vm::{self, Source};
 /// A deletion of a claim, with the DRBDResources of its namespace.
 pub fn deleted(claim: &dyn Object, resources: &Seen<Vec<DRBDResource>>) -> Verdict {
     let all = resources.present().into_iter().flatten();
+    // A standby that waits for a node has no data yet, and an old claim may be what ties it to a lost one.
+    let all = all.filter(|r| r.spec.node_name.is_some() || r.spec.initial_source);
     // A lost claim has no volume left to keep.
     let mut staying = all.filter(|r| !r.is_leaving() && phase(claim) != "Lost");
     let Some((resource, part)) = staying.find_map(|r| Some((r, part(claim, r)?))) else {

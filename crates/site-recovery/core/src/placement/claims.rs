@@ -27,12 +27,22 @@ pub(super) fn backing(seen: &Observed) -> BTreeMap<String, String> {
             let name = volume.pvc_name.clone();
             // Without metadata everything is copied: then any volume will do.
             let fresh = claims.metadata.is_none() || !known.contains_key(&name);
-            if fresh || is_new(seen, volume) || (seen.is_blank() && is_ours(seen, volume, claim)) {
+            if fresh || is_new(seen, volume) || replaces_nothing(seen, volume, claim) {
                 known.insert(name, claim.uid.clone());
             }
         }
     }
     known
+}
+
+/// Whether placement created a claim before this side held any data. A recreated standby may have seen the claim of the
+/// replica before it under that name.
+fn replaces_nothing(seen: &Observed, volume: &DRBDVolumeSpec, claim: &Claim) -> bool {
+    let resource = &seen.resource;
+    let is_new_standby = !resource.spec.initial_source
+        && resource.spec.role != Role::Primary
+        && !node::was_up_to_date(resource);
+    (seen.is_blank() || is_new_standby) && is_ours(seen, volume, claim)
 }
 
 /// Whether a disk joins the others and DRBD has not taken it up yet. What is there of it is of one that had its place before.
@@ -230,7 +240,7 @@ fn look_at_data(
         return ClaimState::Provisioning(Some(wanted.new));
     };
     if backing(seen).get(name).is_some_and(|uid| *uid != claim.uid)
-        && !(seen.is_blank() && is_ours(seen, volume, claim))
+        && !replaces_nothing(seen, volume, claim)
     {
         let message = lost(
             seen,

@@ -197,7 +197,10 @@ impl<'a> Replica<'a> {
                 }
                 // The replica would be discarded for nothing. Placement waits for the end of other causes.
                 (_, Err(misfits)) if misfits.iter().any(lacks_port) => self.no_node(misfits),
-                _ => Ok(Plan::Abandon),
+                (_, Err(_)) => Ok(Plan::Abandon),
+                (_, Ok(_)) => self
+                    .choose_with_originals(Vec::new())
+                    .map(|_| Plan::Abandon),
             };
         }
         if self.is_silent() {
@@ -222,45 +225,53 @@ impl<'a> Replica<'a> {
     }
 
     /// New claims need the names of the old ones, and only those that were created for this request are ours to delete.
+    fn is_original(&self, name: &str) -> bool {
+        self.side.claim(name).is_some_and(|claim| {
+            let mut owners = claim.metadata.owner_references.iter().flatten();
+            !backing::made(self.ctx, claim)
+                && claim.metadata.deletion_timestamp.is_none()
+                && !owners.any(|it| it.uid == meta::uid(&self.resource.metadata))
+        })
+    }
+
+    /// The best other node that can also attach the VM's original claims.
+    fn choose_with_originals(&self, mut limits: Vec<Topology>) -> Result<Place, Obstacle> {
+        limits.extend(self.topologies(|name| self.is_original(name)));
+        if let Ok(to) = self.choose(&limits) {
+            return Ok(to);
+        }
+        let (ctx, mut originals) = (self.ctx, claims(self.side));
+        originals.retain(|name| self.is_original(name));
+        let (key, uid) = (
+            labels::PROTECTION_REQUEST_UID,
+            meta::uid(&ctx.seen.request.metadata),
+        );
+        let label = format!("label --overwrite pvc {} {key}={uid}", originals.join(" "));
+        let problem = self
+            .problem(format!(
+                "PVC {} must be recreated on another node, and is the VM's original",
+                words::list(&originals)
+            ))
+            .advise("To let Site Recovery delete and recreate it, label it and try again")
+            .run(words::kubectl(ctx.target, &ctx.vm.namespace, &label));
+        Err(Obstacle::Refuse(problem))
+    }
+
     fn resync(&self) -> Result<Plan, Obstacle> {
         let (ctx, resource) = (self.ctx, self.resource);
-        let is_owners = |name: &str| {
-            self.side.claim(name).is_some_and(|claim| {
-                let mut owners = claim.metadata.owner_references.iter().flatten();
-                !backing::made(ctx, claim)
-                    && !owners.any(|it| it.uid == meta::uid(&resource.metadata))
-            })
-        };
         let classes = resource
             .spec
             .volumes
             .iter()
             .map(|it| it.storage_class.clone());
         let classes = classes.chain(self.side.options().metadata_class);
-        let mut limits =
-            Vec::from_iter(classes.filter_map(|it| self.site.classes.get(&it).cloned()));
+        let limits = Vec::from_iter(classes.filter_map(|it| self.site.classes.get(&it).cloned()));
         if let Err(misfits) = self.choose(&limits) {
             return self.no_node(misfits);
         }
-        limits.extend(self.topologies(is_owners));
-        let (owners, ours): (Vec<String>, Vec<String>) = claims(self.side)
-            .into_iter()
-            .partition(|name| is_owners(name));
-        let Ok(to) = self.choose(&limits) else {
-            let (key, uid) = (
-                labels::PROTECTION_REQUEST_UID,
-                meta::uid(&ctx.seen.request.metadata),
-            );
-            let label = format!("label --overwrite pvc {} {key}={uid}", owners.join(" "));
-            let problem = self
-                .problem(format!(
-                    "PVC {} must be recreated on another node, and is the VM's original",
-                    words::list(&owners)
-                ))
-                .advise("To let Site Recovery delete and recreate it, label it and try again")
-                .run(words::kubectl(ctx.target, &ctx.vm.namespace, &label));
-            return Err(Obstacle::Refuse(problem));
-        };
+        let to = self.choose_with_originals(limits)?;
+        let mut ours = claims(self.side);
+        ours.retain(|name| !self.is_original(name));
         let volumes = ours
             .iter()
             .filter_map(|name| self.site.deleted_with_claim.get(name).cloned());

@@ -129,3 +129,13 @@ fn nothing_writes_below_drbd_once_the_vm_has_switched() {
     let stopped = update(&machine(), |vm| vm["spec"]["runStrategy"] = json!("Halted"));
     assert_eq!(claim::taken(&stopped), None);
 }
+
+#[test]
+fn the_old_claim_of_a_standby_without_a_node_may_go() {
+    let mut standby = resource("Secondary", &[7000]);
+    for node in [Some("n1"), None] {
+        standby.spec.node_name = node.map(Into::into);
+        let verdict = claim::deleted(&named("root"), &Seen::Present(vec![standby.clone()]));
+        assert_eq!(verdict.is_allowed(), node.is_none());
+    }
+}

@@ -5,6 +5,7 @@ use std::time::Duration;
 use farshore_lab::objects::{condition, text};
 use farshore_lab::wait::TIMEOUT;
 use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
+use farshore_site_recovery_api::meta::labels::PROTECTION_REQUEST_UID;
 use farshore_site_recovery_lab::user::Vm;
 use serde_json::{Value, json};
 
@@ -121,6 +122,27 @@ async fn a_standby_on_local_storage_keeps_its_old_volumes_until_it_has_resynced(
         .await
         .unwrap();
     assert_no_data_loss(&lab, "west", &vms).await;
+
+    // The standby is now on the VM's original claim, which goes with a lost node only after its owner's consent.
+    let (lost, instance) = (
+        node(&lab, "east").await,
+        instance_uid(&lab, "west", &vms[0]).await,
+    );
+    lab.set_node("east", &lost, false).await.unwrap();
+    request_says(&lab, "db01", ("NodeLost", "True"), &lost).await;
+    replace(&lab, &lost).await;
+    let is_dropped = |request: &Value| request["metadata"]["annotations"][REPLACE_NODE].is_null();
+    let requests = user(&lab).hub("ProtectionRequest");
+    let refused = requests.until("db01", POLL, &is_dropped).await.unwrap();
+    assert_eq!(node(&lab, "east").await, lost);
+    let consent =
+        json!({"metadata": {"labels": {PROTECTION_REQUEST_UID: refused["metadata"]["uid"]}}});
+    let claims = lab.objects("east", "PersistentVolumeClaim", "shop");
+    claims.patch("db01-0", consent).await.unwrap();
+    replace(&lab, &lost).await;
+    ended(&lab).await;
+    assert_ne!(node(&lab, "east").await, lost);
+    assert_eq!(instance_uid(&lab, "west", &vms[0]).await, instance);
 }
 
 #[tokio::test(start_paused = true)]
