@@ -5,9 +5,11 @@ use farshore_common::meta;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_core::binding;
 use farshore_site_recovery_core::placement::{NODE_LABEL, node_label};
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt;
+use kube::api::ObjectMeta;
 use serde_json::json;
 
 use crate::context::Agent;
@@ -38,6 +40,41 @@ pub(crate) async fn label(agent: &Agent, resource: &DRBDResource) {
             tracing::warn!(%error, "cannot label a PVC with its node");
         }
     }
+}
+
+/// The name of a claim's volume, if that fails a rule of [`binding`].
+pub(crate) async fn foreign_volume(
+    agent: &Agent,
+    claim: &PersistentVolumeClaim,
+    is_intended: fn(&ObjectMeta, &ObjectMeta) -> bool,
+) -> Result<Option<String>, ReconcileError> {
+    let name = claim
+        .spec
+        .as_ref()
+        .and_then(|it| it.volume_name.as_deref())
+        .unwrap_or_default();
+    if name.is_empty() || binding::is_named_after(name, meta::uid(&claim.metadata)) {
+        return Ok(None);
+    }
+    Ok(match agent.own::<PersistentVolume>("").get(name).await? {
+        Some(volume) if is_intended(&volume.metadata, &claim.metadata) => None,
+        _ => Some(name.into()),
+    })
+}
+
+/// Why a claim that placement has created must not get its first write.
+pub(crate) async fn refusal(
+    agent: &Agent,
+    resource: &DRBDResource,
+    claim: &PersistentVolumeClaim,
+) -> Result<Option<String>, ReconcileError> {
+    // The replica of an earlier request may have become the VM's own disk.
+    let request = labels::PROTECTION_REQUEST_UID;
+    if !is_ours(claim, resource) || claim.labels().get(request) != resource.labels().get(request) {
+        return Ok(None);
+    }
+    let foreign = foreign_volume(agent, claim, binding::may_overwrite).await?;
+    Ok(foreign.map(|volume| binding::needs_consent(meta::name(&claim.metadata), &volume)))
 }
 
 fn is_ours(claim: &PersistentVolumeClaim, resource: &DRBDResource) -> bool {

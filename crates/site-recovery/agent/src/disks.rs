@@ -8,6 +8,7 @@ use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::drbd::{DiskState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
 use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_core::binding;
 use farshore_site_recovery_core::drbd::model::Disk;
 use farshore_site_recovery_core::drbd::node::{Anchor, Observed, VolumeSeen, kernel_name};
 use farshore_site_recovery_core::drbd::options::{Options, Origin};
@@ -102,8 +103,8 @@ pub(crate) fn owner(resource: &DRBDResource, kernel_resource: &str) -> Owner {
     }
 }
 
-/// The volume of a claim in a pod with an anchor's labels, once that runs.
-pub(crate) async fn in_pod(
+/// The volume of a snapshot's clone in a pod with an anchor's labels, once that runs.
+pub(crate) async fn clone_in_pod(
     agent: &Agent,
     resource: &DRBDResource,
     kernel_resource: &str,
@@ -115,8 +116,15 @@ pub(crate) async fn in_pod(
     let Some(pod) = pod.filter(|pod| pod.anchor.running) else {
         return Ok(None);
     };
-    let claim = claims::get(agent, resource, claim).await?;
-    let Some(attached) = claim.and_then(|claim| attachment(claim, &pod.uid)) else {
+    let found = claims::get(agent, resource, claim).await?;
+    let Some(found) = found.filter(|it| claims::owned(it, resource)) else {
+        return Ok(None);
+    };
+    if let Some(volume) = claims::foreign_volume(agent, &found, binding::is_provisioned_for).await?
+    {
+        return Err(ReconcileError::new(binding::not_a_clone(claim, &volume)));
+    }
+    let Some(attached) = attachment(found, &pod.uid) else {
         return Ok(None);
     };
     let owner = owner(resource, kernel_resource);
@@ -141,6 +149,7 @@ pub(crate) async fn find(
         anchor,
         known,
         probes,
+        is_unused: seen.is_unused(volume),
         unattached: None,
     };
     let status = resource.status.as_ref();
@@ -200,6 +209,8 @@ struct Search<'a> {
     anchor: &'a Pod,
     known: &'a mut VolumeSeen,
     probes: &'a mut Probes,
+    /// Whether the claims have yet to get their first write.
+    is_unused: bool,
     /// The last claim that is bound, but not in an anchor pod.
     unattached: Option<Attachment>,
 }
@@ -214,6 +225,13 @@ impl Search<'_> {
         let (agent, (namespace, name)) = (self.agent, key(self.resource));
         let found = claims::get(agent, self.resource, claim).await?;
         let ours = found.filter(|c| uid.is_none() || c.metadata.uid.as_ref() == uid);
+        if self.is_unused
+            && let Some(new) = &ours
+            && let Some(why) = claims::refusal(agent, self.resource, new).await?
+        {
+            self.known.error.get_or_insert(why);
+            return Ok(None);
+        }
         let Some(mut attachment) = ours.and_then(|c| attachment(c, &self.anchor.uid)) else {
             return Ok(None);
         };

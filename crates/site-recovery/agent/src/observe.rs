@@ -15,10 +15,10 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 
 use crate::context::Agent;
-use crate::disks;
 use crate::frontend::{self, Frontend};
 use crate::kernel::KernelError;
 use crate::memory::key;
+use crate::{claims, disks};
 
 /// Key of the shared secret in its Secret.
 const SECRET_KEY: &str = "secret";
@@ -129,7 +129,7 @@ pub(crate) async fn observe(
     }
     for at in 0..seen.volumes.len() - usize::from(seen.staged_disk().is_some()) {
         let volume = seen.resource.spec.all_volumes().nth(at);
-        let Some(config) = volume.and_then(|v| config(&seen, v)) else {
+        let Some((volume, config)) = volume.and_then(|v| Some((v, config(&seen, v)?))) else {
             continue;
         };
         // The metadata of an attached device cannot be read, and need not be.
@@ -139,6 +139,19 @@ pub(crate) async fn observe(
             match kernel.has_metadata(&config).await {
                 Ok(has) => seen.volumes[at].has_metadata = Some(has),
                 Err(error) => seen.volumes[at].error = Some(error.to_string()),
+            }
+        }
+        // A standby that has lost its claims gets new ones, and with them a full resync.
+        if seen.volumes[at].has_metadata == Some(false) && !seen.is_unused(volume) {
+            for claim in [
+                volume.pvc_name.clone(),
+                names::metadata_pvc(&name, volume.index),
+            ] {
+                if let Some(claim) = claims::get(agent, &seen.resource, &claim).await?
+                    && let Some(why) = claims::refusal(agent, &seen.resource, &claim).await?
+                {
+                    seen.volumes[at].error = Some(why);
+                }
             }
         }
     }

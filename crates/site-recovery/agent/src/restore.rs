@@ -77,7 +77,7 @@ async fn work(agent: &Agent, seen: &Observed, restore: &mut Restore) -> Result<(
             }
         }
         let (pod, claim) = (restore.pod(resource), restore.claim(resource, &disk));
-        let Some(clone) = disks::in_pod(agent, resource, &name, &pod, &claim).await? else {
+        let Some(clone) = disks::clone_in_pod(agent, resource, &name, &pod, &claim).await? else {
             return Err(ReconcileError::new(format!("PVC {claim} is not attached")));
         };
         if clone.bytes.is_none_or(|bytes| bytes == 0) {

@@ -5,6 +5,7 @@
 //! protection and failover work from this folder alone.
 
 pub mod admission;
+pub mod binding;
 mod by_member;
 pub mod digest;
 pub mod drbd;

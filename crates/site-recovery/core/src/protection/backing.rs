@@ -32,6 +32,12 @@ pub(super) fn made(ctx: &RequestContext, claim: &PersistentVolumeClaim) -> bool 
     uid.is_some() && uid == ctx.seen.request.metadata.uid.as_deref()
 }
 
+/// Whether a new replica of this name would overwrite a claim that this request has not [`made`].
+pub(super) fn is_taken_on_standby(ctx: &RequestContext, name: &str) -> bool {
+    let claim = ctx.t.claim(name);
+    claim.is_some_and(|it| !made(ctx, it) && it.metadata.deletion_timestamp.is_none())
+}
+
 /// The step that deletes a PVC, if it is one that this request has [`made`] and is not being deleted yet.
 pub(super) fn delete(ctx: &RequestContext, cluster: &str, name: &str) -> Option<Step> {
     let claim = ctx.side(cluster).claim(name).filter(|c| made(ctx, c))?;

@@ -58,6 +58,15 @@ pub(super) fn has_passed(ctx: &RequestContext, new: &ProtectedVolume) -> bool {
 
 /// The cluster on which a copy would overwrite a claim that is not ours, such as an earlier copy that its owner has kept.
 fn name_conflict<'a>(ctx: &RequestContext<'a>, new: &ProtectedVolume) -> Option<&'a str> {
+    // The name was free when the disk was planned, but the disk may have waited for a restart since.
+    let is_pending = ctx
+        .t
+        .resource
+        .present()
+        .is_some_and(|r| r.spec.joining.is_none());
+    if is_pending && backing::is_taken_on_standby(ctx, &new.pvc) {
+        return Some(ctx.target);
+    }
     backing::original(ctx, ctx.s.vm.present()?, new)?;
     [ctx.source, ctx.target].into_iter().find(|cluster| {
         let claim = ctx.side(cluster).claim(&new.pvc);
@@ -77,9 +86,13 @@ pub(super) fn obstacle(ctx: &RequestContext, new: &ProtectedVolume) -> Option<St
     if !faults.is_empty() {
         return Some(format!("it cannot be replicated: {}", faults.join(". ")));
     }
-    let why = node_storage::disk(ctx.s, &new.pvc)?.not_ready.as_ref()?;
-    let why = crate::message::without_command(why).trim_end_matches('.');
-    Some(format!("cluster {} reports: {why}", ctx.source))
+    [ctx.source, ctx.target].into_iter().find_map(|cluster| {
+        let why = node_storage::disk(ctx.side(cluster), &new.pvc)?
+            .not_ready
+            .as_ref()?;
+        let why = crate::message::without_command(why).trim_end_matches('.');
+        Some(format!("cluster {cluster} reports: {why}"))
+    })
 }
 
 /// Whether the VM's instance needs a claim that it cannot share with an anchor pod.

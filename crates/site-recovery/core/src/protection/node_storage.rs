@@ -87,7 +87,8 @@ pub(super) fn faults(ctx: &RequestContext, only: Option<&str>) -> Vec<String> {
 /// Whether the standby must not attach the disk that joins. The source does not wait, so that the VM can use the disk.
 pub(super) fn delays_joining(ctx: &RequestContext, pvc: &str) -> bool {
     let is_awaited = |side: &Side| {
-        side.resource.unknown().is_some() || is_reported(side) && disk(side, pvc).is_none()
+        side.resource.unknown().is_some()
+            || is_reported(side) && disk(side, pvc).is_none_or(|it| it.not_ready.is_some())
     };
     ctx.t.status().is_some_and(|s| s.joining.is_none())
         && (is_awaited(ctx.s) || is_awaited(ctx.t) || !faults(ctx, Some(pvc)).is_empty())

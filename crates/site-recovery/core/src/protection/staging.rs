@@ -36,7 +36,11 @@ pub(super) fn create(ctx: &RequestContext, decision: &mut Decision, epoch: i64) 
     }
     for (which, cluster, due) in [
         (Which::Source, ctx.source, true),
-        (Which::Target, ctx.target, final_sizes),
+        (
+            Which::Target,
+            ctx.target,
+            final_sizes && claim_conflict(ctx).is_none(),
+        ),
     ] {
         // Once the source is past staging, there is nothing left to wait for.
         let staged = is_staged(ctx.s);
@@ -114,7 +118,8 @@ pub(super) fn are_prepared(ctx: &RequestContext) -> bool {
     if is_outdated && is_staged(ctx.s) && is_staged(ctx.t) {
         return false;
     }
-    is_prepared(ctx.source, ctx.s)
+    claim_conflict(ctx).is_none()
+        && is_prepared(ctx.source, ctx.s)
         && is_prepared(ctx.target, ctx.t)
         && (!is_staged(ctx.s) || node_storage::faults(ctx, None).is_empty())
 }
@@ -159,9 +164,27 @@ pub(super) fn name_conflict(ctx: &RequestContext) -> Option<Problem> {
     )
 }
 
+/// A claim that has taken the name of a replica since the validation.
+fn claim_conflict(ctx: &RequestContext) -> Option<Problem> {
+    if !is_staged(ctx.t) || !is_staged(ctx.s) || ctx.reuses_standby() {
+        return None;
+    }
+    let mut all = ctx.seen.request.volumes().iter();
+    let taken = all.find(|it| backing::is_taken_on_standby(ctx, &it.pvc))?;
+    let cause = format!(
+        "PersistentVolumeClaim {}/{} exists on {}, and was not created by this request",
+        ctx.vm.namespace, taken.pvc, ctx.target
+    );
+    Some(
+        Problem::new("Cannot create the replica", cause)
+            .advise("Delete that claim if you do not need it. You can also reuse it, which overwrites it")
+            .run(ctx.annotate_command(annotations::REUSE_STANDBY, "true")),
+    )
+}
+
 /// A check that has failed, and all that is wrong with the nodes' storage.
 pub(super) fn failed_check(ctx: &RequestContext) -> Option<Problem> {
-    if let Some(problem) = crate::zone::lvms::obstacle(ctx.zone) {
+    if let Some(problem) = crate::zone::lvms::obstacle(ctx.zone).or_else(|| claim_conflict(ctx)) {
         return Some(problem);
     }
     let failed = |(cluster, side): (&str, &Side)| {

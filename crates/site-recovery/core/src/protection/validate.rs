@@ -114,9 +114,7 @@ pub(crate) fn added_disk(
 ) -> Result<ProtectedVolume, String> {
     let found = claim_checks::added(ctx, name, index).and_then(|mut new| {
         let pvc = &new.pvc;
-        let foreign = ctx.t.pvcs.get(pvc).and_then(Seen::present);
-        let foreign = foreign.filter(|claim| claim.metadata.deletion_timestamp.is_none());
-        if foreign.is_some_and(|claim| !backing::made(ctx, claim)) {
+        if backing::is_taken_on_standby(ctx, pvc) {
             let cause = format!(
                 "PersistentVolumeClaim {}/{pvc} already exists on {}",
                 ctx.vm.namespace, ctx.target

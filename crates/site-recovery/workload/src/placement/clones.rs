@@ -69,7 +69,8 @@ fn wanted(cx: &Context, resource: &DRBDResource, restore: &Restore) -> [Wanted; 
             filesystem: disk.volume.volume_mode == VolumeMode::Filesystem,
             access_modes: Vec::new(),
             owned: true,
-            selected_node: None,
+            // The scheduler then provisions a volume, where it would prefer an unused one of the class.
+            selected_node: resource.spec.node_name.clone(),
         };
         let mut variants = manifests::claims(resource, &claim);
         for variant in &mut variants {

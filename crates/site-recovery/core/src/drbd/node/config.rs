@@ -103,6 +103,16 @@ pub(super) fn was_in_use(seen: &Observed, volume: &DRBDVolumeSpec) -> bool {
     }
 }
 
+impl Observed {
+    /// Whether DRBD has yet to take a volume up on this side.
+    pub fn is_unused(&self, volume: &DRBDVolumeSpec) -> bool {
+        !was_in_use(self, volume)
+            && !self
+                .kernel
+                .contains_key(&kernel_name(&self.resource, volume))
+    }
+}
+
 /// What is known of a volume.
 pub(super) fn known<'a>(seen: &'a Observed, volume: &DRBDVolumeSpec) -> Option<&'a VolumeSeen> {
     let mut all = seen.resource.spec.all_volumes();

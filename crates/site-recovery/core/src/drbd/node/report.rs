@@ -109,8 +109,17 @@ fn backing_disks(seen: &Observed, before: &DRBDResourceStatus) -> Vec<BackingDis
             .find(|d| d.pvc_name == volume.pvc_name);
         let inspected = known(seen, volume).and_then(|v| v.backing.as_ref());
         let inspected = inspected.or(last).cloned();
+        let error = known(seen, volume).and_then(|v| v.error.clone());
         let disk = match seen.staged_disk() == Some(volume) {
             true => staging::added_disk(seen, volume, inspected),
+            // No condition covers a disk that joins.
+            false if error.is_some() && seen.resource.spec.joining.as_ref() == Some(volume) => {
+                BackingDisk {
+                    pvc_name: volume.pvc_name.clone(),
+                    not_ready: error,
+                    ..inspected.unwrap_or_default()
+                }
+            }
             false => inspected?,
         };
         let held = holders::of(seen, volume).iter().any(|all| !all.is_empty());

@@ -417,3 +417,28 @@ fn disks_are_neither_added_nor_removed_until_a_restore_has_ended() {
         }
     }
 }
+
+#[test]
+fn a_claim_that_takes_the_name_of_a_planned_replica_is_not_overwritten() {
+    for (mut world, name) in [
+        (World::new(observed()), "db01-root"),
+        (with_new_disk(), "db01-extra"),
+    ] {
+        while !world.seen.request.all_volumes().any(|it| it.pvc == name) {
+            world.reconcile();
+        }
+        let foreign = serde_json::from_value(claim(name, "Block")).unwrap();
+        world
+            .side(WEST)
+            .pvcs
+            .insert(name.into(), Seen::Present(foreign));
+        (0..20).for_each(|_| step(&mut world));
+        let standby = world.resource(WEST);
+        assert!(standby.is_none_or(|it| it.spec.all_volumes().all(|v| v.pvc_name != name)));
+        let (_, _, message) = world.says("Protected").unwrap();
+        assert!(
+            message.contains(name) && message.contains("overwrite"),
+            "{message}"
+        );
+    }
+}

@@ -8,6 +8,7 @@ use farshore_site_recovery_api::conditions::request::{
 };
 use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
+use farshore_site_recovery_core::binding::OVERWRITE;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::kubevirt::vmi_resource;
 use farshore_site_recovery_lab::user::Vm;
@@ -670,4 +671,48 @@ async fn a_protected_vm_moves_to_a_new_replication_network_while_it_runs() {
     assert_eq!(runs_on(&lab, "east-2").await, instance);
     fail_over(&lab, "west-1").await;
     assert_no_data_loss(&lab, "west", &[vm()]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_static_volume_becomes_a_replica_only_with_consent() {
+    let (lab, vm) = (super::lab_with_zone().await, Vm::new("shop", "db01", 1, 32));
+    let class =
+        json!({"metadata": {"name": "static"}, "provisioner": "kubernetes.io/no-provisioner"});
+    lab.objects("west", "StorageClass", "")
+        .create(class)
+        .await
+        .unwrap();
+    let settings = json!({"spec": {
+        "storageClassMappings": [{"source": "lab-block", "target": "static"}],
+        "metadataStorageClasses": {"west": "lab-block"},
+    }});
+    let policies = user(&lab).hub("DRBDReplicationPolicy");
+    let policy = policies.list("").await.unwrap().remove(0);
+    policies
+        .patch(farshore_lab::objects::name_of(&policy), settings)
+        .await
+        .unwrap();
+    let disk = lab.storage.create("west", "lun", 32 << 20);
+    let volume = json!({"metadata": {"name": "lun"}, "spec": {
+        "capacity": {"storage": "32Mi"}, "accessModes": ["ReadWriteOnce"], "volumeMode": "Block", "storageClassName": "static",
+        "csi": {"driver": "san.example.com", "volumeHandle": "lun"}, "claimRef": {"namespace": "shop", "name": "db01-0"},
+    }});
+    let volumes = lab.objects("west", "PersistentVolume", "");
+    volumes.create(volume).await.unwrap();
+    user(&lab)
+        .create_vm_with("east", &vm, |_| {}, |_| {})
+        .await
+        .unwrap();
+    user(&lab).vm_runs("east", &vm).await.unwrap();
+    let instance = super::instance_uid(&lab, "east", &vm).await;
+
+    super::request(&lab, &vm, "Online").await;
+    request_says(&lab, "db01", ("Protected", "False"), OVERWRITE).await;
+    assert!(disk.written(0, disk.blocks()).is_empty());
+    assert_eq!(super::instance_uid(&lab, "east", &vm).await, instance);
+
+    let consent = json!({"metadata": {"annotations": {OVERWRITE: "true"}}});
+    volumes.patch("lun", consent).await.unwrap();
+    user(&lab).protected(&vm).await.unwrap();
+    assert!(!disk.written(0, disk.blocks()).is_empty());
 }

@@ -1,0 +1,89 @@
+//! Whether a claim that Site Recovery has created is bound to the intended volume.
+//!
+//! Kubernetes prefers any available PersistentVolume that fits to provisioning one, even for a claim with a `dataSource`.
+//! A `claimRef` proves nothing either: a replica's claim has the name of the primary's, so the manifest of the primary's own
+//! volume reserves that storage on every cluster that it is applied to.
+
+use farshore_common::meta;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+/// Annotation of a static PersistentVolume: with `true`, it may become a replica or hold DRBD's metadata.
+pub const OVERWRITE: &str = "siterecovery.trilio.io/overwrite";
+const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
+/// Kubernetes has chosen the volume for its claim.
+const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
+/// It offers the disks that were given to it, and wipes each after use. OpenShift's Local Storage Operator has this name too.
+const LOCAL_PROVISIONER: &str = "local-volume-provisioner";
+
+/// Whether a volume's name shows that it was provisioned for a claim. It usually does, and then it need not be read.
+pub fn is_named_after(volume: &str, claim_uid: &str) -> bool {
+    !claim_uid.is_empty() && volume.contains(claim_uid)
+}
+
+/// Whether a volume of another name was provisioned for its claim. No other holds the data of a snapshot.
+pub fn is_provisioned_for(volume: &ObjectMeta, claim: &ObjectMeta) -> bool {
+    !meta::annotation(volume, PROVISIONED_BY).is_empty()
+        && meta::annotation(volume, BOUND_BY_CONTROLLER).is_empty()
+        && volume.creation_timestamp >= claim.creation_timestamp
+}
+
+/// Whether the volume of a new replica or of new metadata holds nothing of value.
+pub fn may_overwrite(volume: &ObjectMeta, claim: &ObjectMeta) -> bool {
+    is_provisioned_for(volume, claim)
+        || meta::annotation(volume, PROVISIONED_BY).starts_with(LOCAL_PROVISIONER)
+        || meta::annotation(volume, OVERWRITE) == "true"
+}
+
+/// Why a clone is not used, as a clause.
+pub fn not_a_clone(claim: &str, volume: &str) -> String {
+    format!(
+        "PVC {claim} is bound to PersistentVolume {volume}, which was not provisioned from its snapshot. Reserve the unused volumes of its StorageClass with a claimRef, and try again"
+    )
+}
+
+/// Why a replica's volume is not used, as a clause.
+pub fn needs_consent(claim: &str, volume: &str) -> String {
+    format!(
+        "PVC {claim} is bound to PersistentVolume {volume}, which was not provisioned for it. If that holds no data and is not the primary's own storage, annotate it with {OVERWRITE}=true"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn only_a_new_volume_is_a_clone_and_an_older_one_is_overwritten_only_with_consent() {
+        let from = |hour: u8, annotations: &Value| -> ObjectMeta {
+            let time = format!("2026-01-01T{hour}:00:00Z");
+            serde_json::from_value(json!({"creationTimestamp": time, "annotations": annotations}))
+                .unwrap()
+        };
+        let claim = from(12, &json!({}));
+        for (hour, annotations, expected) in [
+            (12, json!({PROVISIONED_BY: "csi"}), (true, true)),
+            (11, json!({PROVISIONED_BY: "csi"}), (false, false)),
+            (
+                13,
+                json!({PROVISIONED_BY: "csi", BOUND_BY_CONTROLLER: "yes"}),
+                (false, false),
+            ),
+            (13, json!({}), (false, false)),
+            (11, json!({OVERWRITE: "true"}), (false, true)),
+            (
+                11,
+                json!({PROVISIONED_BY: "local-volume-provisioner-n1"}),
+                (false, true),
+            ),
+        ] {
+            let volume = from(hour, &annotations);
+            let found = (
+                is_provisioned_for(&volume, &claim),
+                may_overwrite(&volume, &claim),
+            );
+            assert_eq!(found, expected, "{hour} {annotations}");
+        }
+    }
+}
