@@ -45,7 +45,7 @@ use farshore_site_recovery_api::{
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::api::storage::v1::StorageClass;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use objects::TestObjects;
 pub use preflight::target;
 use serde::Serialize;
@@ -103,6 +103,8 @@ pub struct Target {
     pub made: Seen<TestObjects>,
     /// The VolumeSnapshotContents behind the test's snapshots, by name, as far as they could be read.
     pub contents: BTreeMap<String, Value>,
+    /// The same for each [`objects::volume_to_check`].
+    pub volumes: BTreeMap<String, ObjectMeta>,
     /// The members' DRBDResources.
     pub resources: Seen<BTreeMap<VmRef, DRBDResource>>,
     /// The members' standby VMs.
@@ -128,6 +130,7 @@ impl Target {
         Self {
             made: Seen::Unknown(why.into()),
             contents: BTreeMap::new(),
+            volumes: BTreeMap::new(),
             resources: Seen::Unknown(why.into()),
             vms: Seen::Unknown(why.into()),
             storage_classes: Seen::Unknown(why.into()),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::conditions::{self, whole_second};
-use farshore_common::words;
+use farshore_common::{meta, object, words};
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::failover_request::{FailoverVmStatus, VmFailoverPhase};
@@ -21,16 +21,29 @@ use crate::drbd::options::Options;
 use crate::group::local::complaint;
 use crate::needs::{self, Need};
 use crate::new_condition::NewCondition;
-use crate::placement;
+use crate::placement::{self, HOSTNAME, SELECTED_NODE};
 use crate::points::contents::clone_bytes;
 use crate::protection::blueprint::pin_node;
 use crate::protection::{STATE_LABEL, disks};
-use crate::vm;
+use crate::{binding, vm};
 
 /// Pods of a namespace with this label start only on a user-defined network.
 const PRIMARY_NETWORK: &str = "k8s.ovn.org/primary-user-defined-network";
 /// On a VolumeSnapshotContent: a claim of the other volume mode may be restored from it.
 const ALLOW_MODE_CHANGE: &str = "snapshot.storage.kubernetes.io/allow-volume-mode-change";
+/// With these labels, Argo CD or Helm would take a test VM for a part of production's release.
+const RELEASE_LABELS: [&str; 2] = ["app.kubernetes.io/instance", "app.kubernetes.io/managed-by"];
+/// Annotations of a template that would give the test VM's pod production's networks, addresses or names, by a part of their key.
+const NETWORK_ANNOTATIONS: [&str; 8] = [
+    "k8s.v1.cni.cncf.io/networks",
+    "v1.multus-cni.io/default-network",
+    "network.kubevirt.io/addresses",
+    "cni.projectcalico.org/ipAddrs",
+    "cni.projectcalico.org/hwAddr",
+    ".kubernetes.io/ip_address",
+    ".kubernetes.io/mac_address",
+    "external-dns.alpha.kubernetes.io/",
+];
 
 impl TestContext<'_> {
     /// Labels of everything that the test makes.
@@ -81,6 +94,7 @@ pub(super) fn make(ctx: &TestContext, decision: &mut Decision) -> Next {
     })];
     wanted.extend(isolation::policies(ctx));
     let mut missing: Vec<Step> = steps(made, wanted);
+    let mut waits = Vec::new();
     for of in &ctx.vms {
         let Some((resource, standby)) = resources.get(of).zip(vms.get(of)) else {
             return Next::Wait(
@@ -91,12 +105,22 @@ pub(super) fn make(ctx: &TestContext, decision: &mut Decision) -> Next {
         if made.get(VM, &ctx.namespace, &ctx.copy(of)).is_some() {
             continue;
         }
-        match disks_of(ctx, &decision.status, made, of, resource) {
-            Ok(objects) => missing.extend(steps(made, objects)),
+        let objects = match disks_of(ctx, &decision.status, made, of, resource) {
+            Ok(objects) => objects,
             Err(why) => return Next::Wait(why, missing),
+        };
+        let mut claims = objects.iter().filter(|it| it["kind"] == CLAIM.kind);
+        let unsafe_claim = claims.find_map(|claim| check_binding(ctx, made, claim).err());
+        missing.extend(steps(made, objects));
+        if let Some(why) = unsafe_claim {
+            waits.push(why);
+            continue;
         }
         missing.extend(references(ctx, standby));
         missing.push(Step::Create(copy(ctx, of, resource, standby)));
+    }
+    if !waits.is_empty() {
+        return Next::Wait(words::list(&waits), missing);
     }
     if missing.is_empty() {
         return Next::Done;
@@ -109,6 +133,41 @@ pub(super) fn make(ctx: &TestContext, decision: &mut Decision) -> Next {
         format!("{} not created yet", words::list(&what.collect::<Vec<_>>())),
         missing,
     )
+}
+
+fn binds_at_once(ctx: &TestContext, class: &str) -> bool {
+    let all = ctx.seen.target.storage_classes.present();
+    let class = all.and_then(|all| meta::named(all, class));
+    class.is_some_and(|it| it.volume_binding_mode.as_deref() == Some("Immediate"))
+}
+
+/// The node of a test VM. A claim that waits for its consumer and names its node is never bound to an existing volume.
+fn node_name<'a>(ctx: &'a TestContext, resource: &DRBDResource) -> Option<&'a str> {
+    let host = placement::hostname(resource)?;
+    let mut all = ctx.seen.target.nodes.present()?.iter();
+    let node = all.find(|it| meta::label(&it.metadata, HOSTNAME) == host)?;
+    Some(meta::name(&node.metadata))
+}
+
+/// Fails while a test VM could write to a volume that is not the clone of its snapshot.
+fn check_binding(ctx: &TestContext, made: &TestObjects, wanted: &Value) -> Result<(), String> {
+    let claim = made
+        .get(CLAIM, &ctx.namespace, object::name(wanted))
+        .unwrap_or(wanted);
+    if text(claim, "/spec/volumeName").is_empty()
+        && binds_at_once(ctx, text(claim, "/spec/storageClassName"))
+    {
+        return Err(format!("{} is not bound yet", title(claim)));
+    }
+    let Some(name) = super::objects::volume_to_check(claim) else {
+        return Ok(());
+    };
+    let volume = ctx.seen.target.volumes.get(name);
+    match (volume, serde_json::from_value(claim["metadata"].clone())) {
+        (Some(volume), Ok(claim)) if binding::is_provisioned_for(volume, &claim) => Ok(()),
+        (Some(_), _) => Err(binding::not_a_clone(&object::path(claim), name)),
+        (None, _) => Err(format!("PersistentVolume {name} cannot be read")),
+    }
 }
 
 /// Those of the VMs' namespaces that decide how pods run. Where they differ, the first VM's count.
@@ -188,6 +247,11 @@ fn disks_of(
             metadata
         };
         let (mut of_content, mut of_claim) = (metadata(false), metadata(true));
+        if !binds_at_once(ctx, &volume.storage_class)
+            && let Some(node) = node_name(ctx, resource)
+        {
+            of_claim["annotations"][SELECTED_NODE] = json!(node);
+        }
         let mut mode = volume.volume_mode;
         if is_state {
             of_content["annotations"][ALLOW_MODE_CHANGE] = json!("true");
@@ -249,6 +313,22 @@ fn references(ctx: &TestContext, standby: &Value) -> Vec<Step> {
 
 /// Removes what would collide with production, displace other pods, or refer to the VM's own namespace.
 fn set_apart(copy: &mut Value) {
+    for key in RELEASE_LABELS {
+        vm::label(copy, key, None);
+    }
+    if let Some(Value::Object(all)) = copy.pointer_mut("/spec/template/metadata/annotations") {
+        all.retain(|key, _| !NETWORK_ANNOTATIONS.iter().any(|part| key.contains(part)));
+    }
+    if let Some(Value::Array(all)) = copy.pointer_mut("/spec/template/spec/volumes") {
+        // No namespace separates a file of the node, and the test VM runs on the node of the VM itself or of its standby.
+        for volume in all.iter_mut().filter(|it| it["hostDisk"].is_object()) {
+            let capacity = volume["hostDisk"]["capacity"]
+                .as_str()
+                .filter(|it| *it != "0");
+            let capacity = capacity.unwrap_or("1Gi");
+            *volume = json!({"name": volume["name"], "emptyDisk": {"capacity": capacity}});
+        }
+    }
     vm::leave_other_networks(copy);
     let interfaces = copy.pointer_mut("/spec/template/spec/domain/devices/interfaces");
     for interface in interfaces

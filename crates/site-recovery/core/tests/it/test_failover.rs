@@ -70,6 +70,7 @@ impl World {
             target: Target {
                 made: Seen::Present(TestObjects::default()),
                 contents: BTreeMap::new(),
+                volumes: BTreeMap::new(),
                 resources: Seen::Present(BTreeMap::new()),
                 vms: Seen::Present(
                     group::vms()
@@ -903,4 +904,57 @@ fn a_class_that_retains_is_avoided_and_what_is_retained_is_named() {
         Vec::from_iter(notes.iter().map(|n| &*n.reason)),
         ["SnapshotRetained"]
     );
+}
+
+#[test]
+fn a_test_vm_has_no_owner_file_or_network_of_production() {
+    let mut world = World::new(json!({ "vmNames": ["db01"] }));
+    world.db01(json!({}), |vm, _| {
+        vm["metadata"]["ownerReferences"] = json!([{ "name": "production" }]);
+        for key in ["app.kubernetes.io/instance", "helm.toolkit.fluxcd.io/name"] {
+            vm["metadata"]["labels"][key] = json!("production");
+        }
+        for key in [
+            "meta.helm.sh/release-name",
+            "argocd.argoproj.io/tracking-id",
+        ] {
+            vm["metadata"]["annotations"][key] = json!("production");
+        }
+        let template = &mut vm["spec"]["template"];
+        template["metadata"]["annotations"]["k8s.v1.cni.cncf.io/networks"] = json!("production");
+        template["spec"]["volumes"][2] =
+            json!({ "name": "log", "hostDisk": { "path": "/production.img", "capacity": "5Gi" } });
+    });
+    world.until(TestPhase::Running);
+    let copy = world.objects(VM)[0];
+    assert!(!copy.to_string().contains("production"), "{copy:#}");
+    assert_eq!(
+        text(copy, "/spec/template/spec/volumes/2/emptyDisk/capacity"),
+        "5Gi"
+    );
+}
+
+#[test]
+fn no_test_vm_is_created_on_a_volume_that_is_not_its_clone() {
+    let mut world = World::new(json!({ "vmNames": ["db01"] }));
+    let class = json!({ "metadata": { "name": "fast" }, "provisioner": "csi", "volumeBindingMode": "Immediate" });
+    world.seen.target.storage_classes = Seen::Present(vec![from(class)]);
+    world
+        .seen
+        .target
+        .volumes
+        .insert("archive".into(), Default::default());
+    world.until(TestPhase::Provisioning);
+    for (volume, vms) in [("", 0), ("archive", 0), ("unread", 0), ("pvc-u1", 1)] {
+        for claim in world
+            .objects
+            .values_mut()
+            .filter(|it| it["kind"] == CLAIM.kind)
+        {
+            claim["metadata"]["uid"] = json!("u1");
+            claim["spec"]["volumeName"] = json!(volume);
+        }
+        world.round(usize::MAX);
+        assert_eq!(world.objects(VM).len(), vms, "{volume}");
+    }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use farshore_common::Seen;
+use farshore_common::kind::PERSISTENT_VOLUME;
 use farshore_common::object::text;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
@@ -11,7 +12,7 @@ use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, TestFailover, VmRef};
 use farshore_site_recovery_core::kinds::{SNAPSHOT_CLASS, VM};
 use farshore_site_recovery_core::test_failover::objects::{
-    CONTENT, KINDS, NAMESPACE, SNAPSHOT, TestObjects, selector,
+    CLAIM, CONTENT, KINDS, NAMESPACE, SNAPSHOT, TestObjects, selector, volume_to_check,
 };
 use farshore_site_recovery_core::test_failover::{Observed, Target, target};
 use futures::future::join_all;
@@ -74,6 +75,15 @@ pub(super) async fn observe(
         if made.of(NAMESPACE).next().is_none() {
             seen.target.namespace_labels = namespace_labels(&cluster, &seen.requests).await;
         }
+        if phase == Some(TestPhase::Provisioning) {
+            let names: Vec<&str> = made.of(CLAIM).filter_map(volume_to_check).collect();
+            let volumes = cluster.json(PERSISTENT_VOLUME, "");
+            for name in names {
+                if let Seen::Present(volume) = volumes.look_metadata(name).await {
+                    seen.target.volumes.insert(name.into(), volume);
+                }
+            }
+        }
         if matches!(phase, None | Some(TestPhase::Pending)) {
             let group = &seen.test.spec.protection_group_ref.name;
             seen.target.mirror = hub.mirrors(&cluster).look(group).await;
@@ -108,6 +118,7 @@ async fn read_target(
     Target {
         made,
         contents,
+        volumes: BTreeMap::new(),
         resources: cluster
             .objects("")
             .look_some("", of_member)
