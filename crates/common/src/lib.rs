@@ -4,6 +4,7 @@ pub mod admission;
 pub mod cause;
 pub mod conditions;
 pub mod crds;
+pub mod credential;
 pub mod facts;
 pub mod helm;
 pub mod hold;

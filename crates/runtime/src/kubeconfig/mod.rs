@@ -1,6 +1,7 @@
 //! From a kubeconfig to the configuration of a client. Errors name the field and never quote its value, which may be a
 //! credential.
 
+mod expiry;
 pub mod local;
 mod stored;
 

@@ -1,10 +1,12 @@
 //! A kubeconfig from a Secret or another object. Whoever can write that object must not be able to run a program or read
 //! a file with the permissions of the process that reads it.
 
+use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
+use jiff::Timestamp;
 use kube::Config;
 use serde_json::{Map, Value};
 
-use super::{Context, invalid, parse, secret, value};
+use super::{Context, expiry, invalid, parse, secret, unwrapped, value};
 use crate::ConnectError;
 
 /// The current context of a kubeconfig that a cluster holds. It has no `Debug`: it holds a credential.
@@ -35,6 +37,22 @@ impl Stored {
     /// The bearer token, without surrounding white space.
     pub fn token(&self) -> Option<&str> {
         secret(&self.0.user.as_ref()?.token)
+    }
+
+    /// The unverified claims of the token, if it is a JSON Web Token.
+    pub fn claims(&self) -> Option<Value> {
+        let claims = self.token()?.split('.').nth(1)?;
+        serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(claims).ok()?).ok()
+    }
+
+    /// When the token expires, or without a token the client certificate.
+    pub fn expires(&self) -> Option<Timestamp> {
+        if self.token().is_some() {
+            return Timestamp::from_second(self.claims()?["exp"].as_i64()?).ok();
+        }
+        let data = value(&self.0.user.as_ref()?.client_certificate_data)?;
+        let first = pem::parse(BASE64_STANDARD.decode(unwrapped(data)).ok()?).ok()?;
+        expiry::not_after(first.contents())
     }
 
     /// How the server is reached and verified, as the `cluster` of another kubeconfig.

@@ -145,7 +145,7 @@ pub struct ClusterStatus {
     /// Number of namespaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace_count: Option<i64>,
-    /// When the credential expires, if it is a JSON Web Token with an expiry.
+    /// When the credential expires, if it is a JSON Web Token with an expiry or a client certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_expiration: Option<Time>,
     /// When a probe last changed this status.

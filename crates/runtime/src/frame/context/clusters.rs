@@ -7,6 +7,7 @@ use std::time::Duration;
 use farshore_common::kind::{Kind, NAMESPACE, SECRET};
 use farshore_common::{Cause, CauseKind, Seen};
 use futures::future::BoxFuture;
+use jiff::Timestamp;
 use kube::Client;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -20,6 +21,7 @@ use crate::frame::objects::Objects;
 use crate::frame::requests::Requests;
 use crate::frame::scope::{Evidence, Reads, Scope};
 use crate::frame::source::{ClusterRef, Collection};
+use crate::kubeconfig::Stored;
 
 /// How long a client is used before its kubeconfig is read again.
 const REREAD_AFTER: Duration = Duration::from_secs(10);
@@ -33,6 +35,7 @@ pub(super) struct Clusters {
 
 struct Connected {
     kubeconfig: Vec<u8>,
+    expires: Option<Timestamp>,
     connection: Arc<Connection>,
     read: Instant,
     /// Whether the kubeconfig is known to lead to the right cluster.
@@ -119,6 +122,14 @@ impl Frame {
             .or_insert_with(|| uid.into());
     }
 
+    /// When the credential expires with which [`Self::cluster`] last connected. It sends no request.
+    pub fn credential_expiry(&self, cluster: impl Into<ClusterRef>) -> Option<Timestamp> {
+        lock(&self.shared.clusters)
+            .connected
+            .get(&cluster.into())?
+            .expires
+    }
+
     /// Ends the watches of a cluster that is no longer registered, and forgets its credential.
     pub fn disconnect(&self, cluster: impl Into<ClusterRef>) {
         if let Some(old) = lock(&self.shared.clusters)
@@ -182,6 +193,7 @@ impl Frame {
                 .map_err(|why| unusable(cluster, &why))?,
         );
         let new = Connected {
+            expires: Stored::parse(&kubeconfig).ok().and_then(|it| it.expires()),
             kubeconfig,
             connection: connection.clone(),
             read: Instant::now(),
