@@ -108,7 +108,7 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: {{`"ProtectionZone {{ $labels.zone }} is not ready"`}}
-            description: "A cluster is unreachable, or a component is not installed. See the zone's condition Ready."
+            description: "A cluster is unreachable or rejects the credential, or a component is not installed. See the zone's condition Ready."
             runbook_url: "{{ $docs }}/operations/monitoring.md#a-zone-is-not-ready"
         - alert: SiteRecoveryPortsNearlyExhausted
           expr: siterecovery_ports_in_use / siterecovery_ports_total > 0.9

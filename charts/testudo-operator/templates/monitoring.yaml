@@ -78,8 +78,8 @@ spec:
           for: 5m
           labels: { severity: critical }
           annotations:
-            summary: {{`"Cluster {{ $labels.cluster }} is unreachable, or its Velero does not run"`}}
-            description: "No sync or failover that needs it can run."
+            summary: {{`"Cluster {{ $labels.cluster }} is not ready"`}}
+            description: "It is unreachable or rejects the credential, or its Velero does not run. No sync or failover that needs it can run. Run: kubectl dr status"
             runbook_url: "{{ $docs }}/testudo/troubleshooting.md#a-cluster-is-not-ready"
         - alert: TestudoStorageUnavailable
           expr: min by (namespace, repository) (testudo_storage_available) == 0

@@ -49,7 +49,7 @@ impl Context {
     pub async fn read(&self) -> anyhow::Result<Inventory> {
         let read = bounded(&self.hub.cluster, self.poll()).await;
         read.map_err(|error| match Exit::of(&error) {
-            Exit::Unreachable => advise(
+            Exit::Unreachable if !crate::exit::is_certificate(&error) => advise(
                 &error,
                 "If the hub is lost, rebuild it on a site that is left. Run: kubectl dr recover --context SITE --from SITE",
             ),

@@ -299,8 +299,13 @@ impl Request<'_> {
 
     /// The manager would wait for a lost target, and move the group if that returned in time.
     fn check_target(&self, group: &Object, to: &str) -> anyhow::Result<()> {
-        if self.start.skip_plan || !self.inventory.lost_sites_of(group).contains(&to) {
-            return Ok(());
+        let unusable = self.inventory.board.unusable(&group.pair);
+        let target = match unusable.into_iter().find(|it| it.cluster == to) {
+            Some(target) if !self.start.skip_plan => target,
+            _ => return Ok(()),
+        };
+        if let Some(message) = target.rejection {
+            return Err(Exit::Refused.because(message));
         }
         Err(Exit::Refused.because(format!(
             "the target {to} of {} is unreachable. To request the failover anyway, add --skip-plan",

@@ -125,11 +125,6 @@ impl Inventory {
         all.map(|outage| (&*outage.id, &outage.verdict)).collect()
     }
 
-    /// The clusters that the object's own engine cannot reach.
-    pub fn lost_sites_of(&self, object: &Object) -> Vec<&str> {
-        self.board.unreachable(&object.pair)
-    }
-
     /// The cluster to which a failover is taking the object, or `Some(None)` if the operator has not said yet.
     pub fn failover_target(&self, object: &Object) -> Option<Option<&str>> {
         if let Ok(DRPlacementControl { spec, .. }) = self.resource(object) {

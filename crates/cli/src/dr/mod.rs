@@ -168,6 +168,7 @@ enum Command {
     /// Check the installation, or workloads; with --pre, that the clusters are fit for an installation
     Check(check::Check),
     Install(crate::setup::Args),
+    Renew(crate::setup::renew::Args),
     Gather(crate::gather::Args),
     /// Show the checks of all plans and workloads, with the fix for each failure
     Readiness(WithArgs<pgctl::readiness::Readiness>),
@@ -299,6 +300,7 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Wait(it) => return it.run(&access, wait::Wait::run).await,
         Command::Check(check) => return check.run(&access).await,
         Command::Install(args) => return crate::setup::run(args, &access).await,
+        Command::Renew(args) => return crate::setup::renew::run(args, &access).await,
         Command::Gather(args) => return crate::gather::run(args, &access).await,
         Command::Version { output } => return output::version(PROGRAM, output),
         Command::Completion { shell } => {

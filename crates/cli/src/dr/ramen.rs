@@ -43,7 +43,7 @@ pub fn failover(
         false => (Action::Failover, "Fail over"),
     };
     let request = Request { action, target };
-    let found = match ramen::assess(hub, drpc, request, &inventory.lost_sites_of(object)) {
+    let found = match ramen::assess(hub, drpc, request, &inventory.board.unusable(&object.pair)) {
         Ok(found) => found,
         Err(why) => return Ok(proposal.blocked(why)),
     };

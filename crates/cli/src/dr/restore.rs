@@ -74,7 +74,12 @@ impl Restore {
             &request,
         )
         .await?;
-        let found = assess(&workload, asked, &lines, &inventory.lost_sites_of(object));
+        let found = assess(
+            &workload,
+            asked,
+            &lines,
+            &inventory.board.unusable(&object.pair),
+        );
 
         let title = format!("Restore {name} on {} to {}", point.site, describe(&point));
         let mut proposal = Proposal::new(name, title);

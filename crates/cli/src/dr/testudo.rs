@@ -98,7 +98,7 @@ pub fn failover(
         let found = assess(
             instance,
             Request::failover(planned),
-            &inventory.lost_sites_of(member),
+            &inventory.board.unusable(&member.pair),
         );
         proposal.add(&member.reference, &found);
     }
@@ -133,10 +133,11 @@ pub fn reprotect(inventory: &Inventory, object: &Object) -> Option<Proposal> {
     proposal.warnings.push(format!(
         "This overwrites its volumes on {former}. They may hold writes that {primary} never got."
     ));
-    let lost = inventory.lost_sites_of(member).into_iter();
-    proposal
-        .blockers
-        .extend(lost.map(|lost| format!("Cluster {lost} is unreachable.")));
+    let unusable = inventory.board.unusable(&member.pair).into_iter();
+    proposal.blockers.extend(unusable.map(|it| {
+        it.rejection
+            .unwrap_or_else(|| format!("Cluster {} is unreachable.", it.cluster))
+    }));
     proposal
         .writes
         .push(operation(object, OperationType::Reprotect, json!({})));

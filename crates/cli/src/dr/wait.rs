@@ -60,7 +60,8 @@ fn goal(text: &str) -> Result<Goal, String> {
 
 /// Good news from before a requested failover has begun does not count, nor does it while a site is lost.
 fn has_reached(inventory: &Inventory, object: &Object, goal: &Goal) -> bool {
-    let lost = inventory.lost_sites_of(object);
+    let unusable = inventory.board.unusable(&object.pair);
+    let lost = Vec::from_iter(unusable.iter().map(|it| it.cluster.as_str()));
     // Another engine may have noticed the loss first.
     let mut recoveries = inventory.board.outages.iter().flat_map(|o| &o.recoveries);
     let is_down = lost

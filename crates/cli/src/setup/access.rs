@@ -12,6 +12,8 @@ use crate::{install, rest};
 
 /// Where the installation guide puts the plans and their Secrets.
 pub const PLANS_NAMESPACE: &str = "dr-plans";
+/// The ServiceAccount that Ramen's chart creates on a site for the hub.
+pub const RAMEN_ACCOUNT: &str = "ramen-hub-access";
 /// Velero's namespace in the manifests.
 pub const VELERO_NAMESPACE: &str = "velero";
 
@@ -152,7 +154,7 @@ pub async fn store_for_ramen(hub: &Change, site: &Change) -> anyhow::Result<()> 
     let stored = rest::get_opt(client, &rest::path_of(&secret)).await?;
     if stored.is_none() {
         let file =
-            account::kubeconfig(&from.cluster, &site.release.namespace, "ramen-hub-access").await?;
+            account::kubeconfig(&from.cluster, &site.release.namespace, RAMEN_ACCOUNT).await?;
         secret["data"] = json!({ "kubeconfig": file });
         rest::create_manifest(client, &secret).await?;
     }

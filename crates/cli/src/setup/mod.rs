@@ -2,6 +2,7 @@
 //! clusters before the first write.
 
 mod access;
+pub mod renew;
 mod testudo;
 mod values;
 mod zone;

@@ -166,10 +166,15 @@ async fn token(site: &Cluster, home: &str, account: &str, spec: Value) -> anyhow
     Ok(token.context("the cluster returned no token")?.into())
 }
 
-/// A kubeconfig with a new token of another engine's ServiceAccount, as a Secret's data.
-pub async fn kubeconfig(site: &Cluster, home: &str, account: &str) -> anyhow::Result<ByteString> {
+/// A new token of another engine's ServiceAccount.
+pub async fn token_for_a_year(site: &Cluster, home: &str, account: &str) -> anyhow::Result<String> {
     let token = token(site, home, account, json!({ "expirationSeconds": YEAR })).await;
-    let token = token.map_err(|error| site.failed(error))?;
+    token.map_err(|error| site.failed(error))
+}
+
+/// A kubeconfig with such a token, as a Secret's data.
+pub async fn kubeconfig(site: &Cluster, home: &str, account: &str) -> anyhow::Result<ByteString> {
+    let token = token_for_a_year(site, home, account).await?;
     Ok(ByteString(Kubeconfig::new(&endpoint_of(site), &token).0))
 }
 

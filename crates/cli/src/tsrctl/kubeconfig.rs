@@ -1,6 +1,6 @@
 //! The kubeconfig of a zone, and what its token says of itself.
 
-use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_runtime::kubeconfig::Stored;
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -91,9 +91,7 @@ impl Kubeconfig {
     }
 
     fn claims(&self) -> Option<Value> {
-        let stored = self.parsed()?;
-        let claims = stored.token()?.split('.').nth(1)?;
-        serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(claims).ok()?).ok()
+        self.parsed()?.claims()
     }
 
     pub fn user(&self) -> Option<String> {
@@ -107,7 +105,7 @@ impl Kubeconfig {
     }
 
     pub fn expires(&self) -> Option<Timestamp> {
-        Timestamp::from_second(self.claims()?["exp"].as_i64()?).ok()
+        self.parsed()?.expires()
     }
 
     /// Why a cluster does not accept it, if that is what a request failed with.

@@ -15,7 +15,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
-pub(crate) use self::kubeconfig::Kubeconfig;
+pub(crate) use self::kubeconfig::{Kubeconfig, endpoint_of};
 pub(crate) use self::recovery::{Credential, store_credential, zone_credential};
 use crate::cluster::Access;
 use crate::output::{self, Format};

@@ -57,6 +57,16 @@ kubectl dr protect namespace/store --yes --wait --timeout 3m"#
     );
 }
 
+fn a_credential_is_renewed_only_from_its_own_cluster(terminal: &Terminal) {
+    let before = versions(terminal);
+    terminal.exits(4, "kubectl dr renew testudo --site east=west");
+    terminal.exits(1, "kubectl dr renew plans --site east");
+    assert_eq!(versions(terminal), before);
+    terminal.does("kubectl dr renew testudo --site east && kubectl dr renew ramen --site east");
+    assert_ne!(versions(terminal), before);
+    terminal.does("kubectl dr check --wait");
+}
+
 #[needs(kubectl, helm)]
 #[test]
 fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds_what_breaks() {
@@ -124,6 +134,8 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
         );
     }
     page.finish();
+
+    a_credential_is_renewed_only_from_its_own_cluster(&terminal);
 
     let before = versions(&terminal);
     let again = terminal.does(&format!(

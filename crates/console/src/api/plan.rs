@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::Call;
 use crate::live::Snapshot;
 use farshore_workloads::assess::Assessment;
-use farshore_workloads::board::Board;
 use farshore_workloads::board::operations::{Sort, last_good};
+use farshore_workloads::board::{Board, Unusable};
 use farshore_workloads::response_types;
 
 response_types! {
@@ -63,8 +63,7 @@ impl Plan {
 pub struct BoardSummary {
     /// Estimated from the subject's last failover.
     pub downtime: String,
-    /// Its unreachable clusters.
-    lost: Vec<String>,
+    pub unusable: Vec<Unusable>,
 }
 
 /// The board if it can be had soon. No plan waits for it, or fails for want of it.
@@ -76,15 +75,11 @@ pub async fn snapshot_if_ready(call: &Call) -> Option<Arc<Snapshot>> {
 }
 
 impl BoardSummary {
-    pub fn unreachable(&self) -> Vec<&str> {
-        self.lost.iter().map(String::as_str).collect()
-    }
-
     pub async fn of(call: &Call, subject: &str) -> Self {
         let (snapshot, empty) = (snapshot_if_ready(call).await, Board::default());
         let board = snapshot.as_ref().map_or(&empty, |snapshot| &snapshot.board);
         let own = board.subjects().into_iter().find(|row| row.id == subject);
-        let lost = board.unreachable(own.map_or("", |own| &own.pair));
+        let unusable = board.unusable(own.map_or("", |own| &own.pair));
         Self {
             downtime: match last_good(&board.operations, subject, Sort::Failover)
                 .and_then(|last| last.seconds())
@@ -94,7 +89,7 @@ impl BoardSummary {
                 }
                 None => "Unknown: no completed failover is on record.".into(),
             },
-            lost: lost.into_iter().map(Into::into).collect(),
+            unusable,
         }
     }
 }

@@ -77,7 +77,7 @@ pub async fn plan(call: Call, asked: NewRestore) -> Result<Plan> {
     let new = request(&call, &workload, asked.of(&point))?;
     let lines = dry_run::warnings(&call.hub().client, &rest::collection_of(&new), &new).await?;
     let summary = BoardSummary::of(&call, &id(&call)).await;
-    Ok(assess(&workload, asked.of(&point), &lines, &summary.unreachable()).into())
+    Ok(assess(&workload, asked.of(&point), &lines, &summary.unusable).into())
 }
 
 pub async fn restore(call: Call, asked: NewRestore) -> Result<Written> {

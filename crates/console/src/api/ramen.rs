@@ -53,7 +53,7 @@ pub(super) async fn plan_of(call: Call, action: Action, target: &str) -> Result<
     named(target)?;
     let summary = BoardSummary::of(&call, &id_of(&drpc)).await;
     let (objects, caution) = related(call.hub(), &drpc).await?;
-    let mut plan = match ramen::assess(&objects, &drpc, request, &summary.unreachable()) {
+    let mut plan = match ramen::assess(&objects, &drpc, request, &summary.unusable) {
         Ok(found) => Plan::from(found),
         Err(why) => Plan::blocked(&why),
     };

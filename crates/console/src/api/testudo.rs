@@ -88,7 +88,7 @@ pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
         force: asked.force,
         lossless: asked.lossless,
     };
-    let mut plan = Plan::from(assess(&instance, request, &summary.unreachable()));
+    let mut plan = Plan::from(assess(&instance, request, &summary.unusable));
     if request.what == OperationType::Failover {
         plan.downtime.get_or_insert(summary.downtime);
         let (source, target) = instance.roles().unwrap_or_default();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::credential::{self, Credential};
 use farshore_common::hub::{self, Access, Body, Hub, Refusal, Slot, Stored, epoch_in};
 use farshore_common::kind::CONFIG_MAP;
 use farshore_common::object::annotation;
@@ -11,12 +12,12 @@ use farshore_plan_api::plan::{
 };
 use farshore_plan_api::{COPY, RecoveryPlan, SITE_NAMESPACE};
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::facts::{Command, Facts, Key, Settings};
+use crate::facts::{Command, Facts, Key, Query, Settings};
 use crate::sites;
 
 const SLOT: Slot = Slot {
@@ -131,6 +132,42 @@ fn read<'a>(plan: &'a RecoveryPlan, facts: &Facts) -> Vec<(&'a str, Key, Seen<On
         let seen = sites::get::<Value>(&plan.spec, &key, facts).map(OnSite::of);
         Some((site.name.as_str(), key, seen))
     }))
+}
+
+/// Reports each credential that its site rejects, or that expires soon. The copy is what every credential may read.
+pub(crate) fn report_credentials(
+    plan: &RecoveryPlan,
+    all: &mut Vec<Condition>,
+    facts: &Facts,
+    now: Timestamp,
+) {
+    let (namespace, sites) = (meta::namespace(&plan.metadata), read(plan, facts));
+    let types = Vec::from_iter(
+        sites
+            .iter()
+            .map(|(site, ..)| credential::condition_for(site)),
+    );
+    all.retain(|it| !it.type_.starts_with(credential::CONDITION) || types.contains(&it.type_));
+    for ((site, key, seen), type_) in sites.into_iter().zip(&types) {
+        let secret = key.site.as_ref().map_or("", |(_, secret)| &secret.name);
+        let name = farshore_common::text::shell(site);
+        let credential = Credential {
+            site: site.into(),
+            stored_in: format!("Secret {namespace}/{secret}"),
+            renew: format!("kubectl dr renew plans --site {name} -n {namespace}"),
+            grant: format!("kubectl --context {name} apply -f charts/plan-access.yaml"),
+        };
+        // Only after a read does the operator have the current kubeconfig.
+        let expires = match seen.unknown() {
+            None => facts
+                .ask::<Time>(Query::Expiry(key))
+                .present()
+                .map(|at| at.0),
+            Some(_) => None,
+        };
+        let problem = credential.problem(seen.unknown(), expires, now);
+        credential::report(all, type_, problem, plan.metadata.generation, now);
+    }
 }
 
 /// Gives a plan without a record that of a site's copy.

@@ -128,6 +128,8 @@ pub enum Query {
     Keys(Key),
     /// The name of the current context in the kubeconfig of the key's site.
     Context(Key),
+    /// When the credential in that kubeconfig expires; absent if that is not known.
+    Expiry(Key),
     /// An array of all objects of the key's kind and namespace.
     List(Key),
     /// What a strict server-side dry run would create; absent if the object exists. A refusal is unknown, with its cause.
@@ -144,6 +146,7 @@ impl Query {
             | Self::Metadata(key)
             | Self::Keys(key)
             | Self::Context(key)
+            | Self::Expiry(key)
             | Self::List(key)
             | Self::DryRun(key, _)
             | Self::Warnings(key, _) => key,

@@ -108,6 +108,7 @@ pub fn decide(
             now,
         );
     }
+    copies::report_credentials(plan, &mut out.status.conditions, facts, now);
     let knows_runs = facts
         .list::<serde_json::Value>(RUN, namespace)
         .present()

@@ -35,17 +35,21 @@ pub async fn decide<T>(frame: &Frame, owner: &ObjectMeta, decide: impl Fn(&Facts
     }
 }
 
-async fn objects(frame: &Frame, owner: &ObjectMeta, key: &Key) -> Objects<Value> {
-    let Some((site, secret)) = &key.site else {
-        return frame.local(key.kind, &key.namespace);
-    };
+fn site(owner: &ObjectMeta, key: &Key) -> Option<ClusterRef> {
+    let (site, secret) = key.site.as_ref()?;
     // Without a UID, all plans and runs of the namespace share one client of the site.
     let owner = ObjectMeta {
         namespace: Some(meta::namespace(owner).into()),
         ..ObjectMeta::default()
     };
-    let site = ClusterRef::stored(site, &owner, &secret.name, &secret.key);
-    frame.cluster(site).await.json(key.kind, &key.namespace)
+    Some(ClusterRef::stored(site, &owner, &secret.name, &secret.key))
+}
+
+async fn objects(frame: &Frame, owner: &ObjectMeta, key: &Key) -> Objects<Value> {
+    match site(owner, key) {
+        Some(site) => frame.cluster(site).await.json(key.kind, &key.namespace),
+        None => frame.local(key.kind, &key.namespace),
+    }
 }
 
 async fn answer(frame: &Frame, owner: &ObjectMeta, query: &Query) -> Seen<Value> {
@@ -69,6 +73,10 @@ async fn answer(frame: &Frame, owner: &ObjectMeta, query: &Query) -> Seen<Value>
             found.map(|found| found.as_ref().map(keys))
         }
         Query::Context(key) => context(frame, owner, key).await,
+        Query::Expiry(key) => {
+            let expires = site(owner, key).and_then(|site| frame.credential_expiry(site));
+            Ok(expires.map(|at| json!(meta::time(at))))
+        }
         Query::List(key) => {
             let all = objects(frame, owner, key).await.list_if_served("").await;
             all.map(|all| Some(all.into()))

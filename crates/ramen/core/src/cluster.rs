@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use farshore_common::conditions::{self, CERTIFICATE_INVALID, Truth};
+use farshore_common::credential::{self, Credential};
 use farshore_common::hub::COPIED;
 use farshore_common::meta::{self, annotation};
 use farshore_common::text::shell;
@@ -26,10 +27,37 @@ pub const ID_CHANGED: &str = "ClusterIDChanged";
 
 const IN_PROGRESS: &str = "DRClusterConfigInProgress";
 
-/// The condition `Validated` of a cluster, while it reports a certificate error.
-pub fn certificate_fault(cluster: &DRCluster) -> Option<&Condition> {
-    let validated = cluster.condition(VALIDATED);
-    validated.filter(|it| it.reason == CERTIFICATE_INVALID)
+/// The condition of a cluster that responds, but rejects the hub's credential or fails the certificate check.
+pub fn rejection(cluster: &DRCluster) -> Option<&Condition> {
+    let problem = cluster.condition(credential::CONDITION);
+    // Operators up to 0.2.0 report only this.
+    let certificate = cluster
+        .condition(VALIDATED)
+        .filter(|it| it.reason == CERTIFICATE_INVALID);
+    problem
+        .filter(|it| it.reason != credential::EXPIRING)
+        .or(certificate)
+}
+
+/// The hub's kubeconfig for a cluster, with the transport `direct`.
+#[derive(Clone, Debug)]
+pub struct Access {
+    /// The namespace of its Secret.
+    pub namespace: String,
+    /// When its credential expires.
+    pub expires: Option<Timestamp>,
+}
+
+fn credential_problem(o: &Observed, now: Timestamp) -> Option<(&'static str, String)> {
+    let (name, access) = (meta::name(&o.cluster.metadata), o.access.as_ref()?);
+    let credential = Credential {
+        site: name.into(),
+        stored_in: format!("Secret {}/{name}", access.namespace),
+        renew: format!("kubectl dr renew ramen --site {name}"),
+        grant: format!("kubectl dr install ramen --site {name}"),
+    };
+    let failure = o.identity.as_ref().err().or(o.config.unknown());
+    credential.problem(failure, access.expires, now)
 }
 
 /// What the decision needs.
@@ -37,6 +65,8 @@ pub fn certificate_fault(cluster: &DRCluster) -> Option<&Condition> {
 pub struct Observed {
     /// The DRCluster.
     pub cluster: DRCluster,
+    /// None with Open Cluster Management, whose agents hold the credentials.
+    pub access: Option<Access>,
     /// The ID that the cluster reports.
     pub identity: Result<String, Cause>,
     /// Whether its bucket can be listed; an error is a reason and a sentence.
@@ -171,6 +201,14 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         status.phase = "Starting".into();
     }
     status.conditions = report.conditions;
+    let (problem, generation) = (credential_problem(o, now), o.cluster.metadata.generation);
+    credential::report(
+        &mut status.conditions,
+        credential::CONDITION,
+        problem,
+        generation,
+        now,
+    );
     let mode = |mode| maintenance(mode, &before.maintenance_modes, now);
     status.maintenance_modes = o.modes.iter().map(mode).collect();
     let intervals: BTreeSet<String> = o
@@ -310,6 +348,7 @@ mod tests {
             target_id: "r".into(),
         };
         let mut o = Observed {
+            access: None,
             copied: None,
             cluster: serde_json::from_value(cluster).unwrap(),
             identity: Ok("id".into()),
@@ -353,5 +392,20 @@ mod tests {
             decide(&o, Timestamp::from_second(60).unwrap()).status,
             status
         );
+
+        o.access = Some(Access {
+            namespace: "ramen".into(),
+            expires: Some(Timestamp::UNIX_EPOCH),
+        });
+        for (kind, is_rejected) in [
+            (CauseKind::Unauthorized, true),
+            (CauseKind::Unreachable, false),
+        ] {
+            o.identity = Err(Cause::new(kind, "why"));
+            o.cluster.status = Some(decide(&o, Timestamp::UNIX_EPOCH).status);
+            assert_eq!(rejection(&o.cluster).is_some(), is_rejected);
+            let problem = o.cluster.condition(credential::CONDITION).unwrap();
+            assert!(problem.message.ends_with("renew ramen --site west"));
+        }
     }
 }

@@ -1,14 +1,32 @@
 //! The command for a workload cluster that could not be read.
 
-use farshore_common::{Cause, CauseKind};
+use farshore_common::{Cause, CauseKind, ObjectRef};
+
+const ZONE: &str = "ProtectionZone";
 
 /// The command that helps with this cause. If the kubeconfig is at fault, that is about its Secret, not the cluster.
 pub fn for_cluster(zone: &str, cluster: &str, cause: &Cause) -> String {
     match (cause.kind, &cause.object) {
         (CauseKind::Kubeconfig, Some(secret)) => secret.describe_command(),
         (CauseKind::Unauthorized, _) => renew_credential(zone, cluster),
+        (CauseKind::Forbidden, _) if !is_about_claim(cause) => grant_access(cluster),
         _ => format!("kubectl --context {cluster} get --raw /readyz"),
     }
+}
+
+/// The cause with which a hub refuses its own requests to a cluster that its zone does not hold.
+pub fn not_claimed(namespace: &str, zone: &str, why: String) -> Cause {
+    Cause::new(CauseKind::Forbidden, why).about(ObjectRef::new(ZONE, namespace, zone))
+}
+
+/// Whether a cause is from [`not_claimed`], so that the credential is not at fault.
+pub(crate) fn is_about_claim(cause: &Cause) -> bool {
+    cause.object.as_ref().is_some_and(|it| it.kind == ZONE)
+}
+
+/// The command that restores the permissions of a credential.
+pub fn grant_access(cluster: &str) -> String {
+    format!("kubectl --context {cluster} apply -f charts/zone-access.yaml")
 }
 
 /// The command that replaces a credential. It needs an administrator's context of that cluster.
@@ -20,8 +38,6 @@ pub fn renew_credential(zone: &str, cluster: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use farshore_common::ObjectRef;
-
     use super::*;
 
     #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use farshore_common::kind::NAMESPACE;
 use farshore_common::object::{annotation, text};
-use farshore_common::{Cause, CauseKind, Seen};
+use farshore_common::{Cause, Seen};
 use farshore_runtime::frame::{
     ClusterClient, ClusterRef, Collection, Engine, Frame, Objects, Own, Watch, lock,
 };
@@ -19,6 +19,7 @@ use farshore_site_recovery_api::meta::{
 use farshore_site_recovery_api::zone::ZoneCluster;
 use farshore_site_recovery_api::{GROUP, ProtectionGroup, ProtectionZone};
 use farshore_site_recovery_core::placement;
+use farshore_site_recovery_core::remedy::not_claimed;
 use farshore_site_recovery_core::zone::hand_over::{Record, Successor};
 use farshore_site_recovery_core::zone::{self, Claim, READ_TIMEOUT};
 use futures::future::join_all;
@@ -213,7 +214,7 @@ impl Hub {
                 )
             }
         };
-        Err(Cause::new(CauseKind::Forbidden, refusal))
+        Err(not_claimed(&self.namespace, &self.zone, refusal))
     }
 
     /// Makes every request to a cluster fail if another hub has taken the zone over on either cluster.
@@ -222,8 +223,7 @@ impl Hub {
         let epochs = claims.values().map(|(claim, record)| (claim, record.epoch));
         match Successor::among(&self.zone, epochs) {
             None => client,
-            Some(Successor { holder, epoch, .. }) => client.refusing(Cause::new(
-                CauseKind::Forbidden,
+            Some(Successor { holder, epoch, .. }) => client.refusing(not_claimed(&self.namespace, &self.zone,
                 format!(
                     "the zone is claimed by the hub whose namespace has the UID {holder}, at hub epoch {epoch}, so this hub sends it no request"
                 ),

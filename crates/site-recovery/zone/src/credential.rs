@@ -1,38 +1,28 @@
 //! Whose a kubeconfig's credential is, and when it expires. Nothing else of it leaves this file.
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use farshore_runtime::kubeconfig::Stored;
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use serde_json::Value;
 
-/// Expiry of the token of the kubeconfig's current user, if it is a JSON Web Token that says so.
+/// Expiry of the kubeconfig's token or client certificate, if it has one.
 pub fn not_after(kubeconfig: &[u8]) -> Option<Time> {
-    Timestamp::from_second(claims(kubeconfig)?["exp"].as_i64()?)
-        .ok()
-        .map(Time)
+    Stored::parse(kubeconfig).ok()?.expires().map(Time)
 }
 
 /// The ServiceAccount that the token of the kubeconfig's current user is of, as its user name. Who another credential
 /// authenticates as only the cluster knows.
 pub fn account(kubeconfig: &[u8]) -> Option<String> {
-    let claims = claims(kubeconfig)?;
+    let claims = Stored::parse(kubeconfig).ok()?.claims()?;
     let subject = claims["sub"].as_str()?;
     subject
         .starts_with("system:serviceaccount:")
         .then(|| subject.to_owned())
 }
 
-/// What the token of the kubeconfig's current user says of itself.
-fn claims(kubeconfig: &[u8]) -> Option<Value> {
-    let stored = Stored::parse(kubeconfig).ok()?;
-    let claims = stored.token()?.split('.').nth(1)?;
-    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(claims).ok()?).ok()
-}
-
 #[cfg(test)]
 mod tests {
+    use base64::Engine;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
     use super::*;
 
     fn kubeconfig(token: &str) -> String {

@@ -1,6 +1,7 @@
 //! Whether a registered cluster and its Velero can take backups and restore them.
 
 use farshore_common::conditions::CERTIFICATE_INVALID;
+use farshore_common::credential::{self, Credential};
 use farshore_common::hub::{self, COPIED, NOT_COPIED};
 use farshore_common::meta;
 use farshore_common::text::shell;
@@ -316,32 +317,57 @@ pub fn refused(name: &str, refusal: hub::Refusal) -> Fault {
     Fault::new(refusal.reason(), refusal.problem(name).to_string())
 }
 
+fn credential_of(cluster: &Cluster) -> Credential {
+    let name = meta::name(&cluster.metadata);
+    Credential {
+        site: name.into(),
+        stored_in: match &cluster.spec.kube_config_secret_ref {
+            Some(secret) => format!("Testudo's Secret {}", secret.name),
+            None => format!("the spec of Testudo's Cluster {name}"),
+        },
+        renew: format!("kubectl dr renew testudo --site {name}"),
+        grant: format!("kubectl --context {name} apply -f charts/testudo-access.yaml"),
+    }
+}
+
 /// The fault of a cluster whose probe failed.
-pub fn probe_failed(name: &str, cause: Cause) -> Fault {
-    let (reason, state, advice) = match cause.kind {
-        CauseKind::InvalidCertificate => (
-            CERTIFICATE_INVALID,
-            "responds, but the TLS certificate check failed",
-            "Store a kubeconfig with its current CA",
-        ),
-        CauseKind::Unauthorized => (
-            CLIENT_ERROR,
-            "rejects the credential",
-            "Store a valid kubeconfig",
-        ),
-        CauseKind::Forbidden => (
-            CLIENT_ERROR,
-            "denies a request",
-            "Apply charts/testudo-access.yaml on it",
-        ),
-        _ => (
-            CLIENT_ERROR,
-            "is unreachable",
-            "Check that it is up, its kubeconfig is valid and charts/testudo-access.yaml is applied on it",
-        ),
+pub fn probe_failed(cluster: &Cluster, cause: Cause) -> Fault {
+    let (name, kind) = (meta::name(&cluster.metadata), cause.kind);
+    let message = match credential::rejection(&cause) {
+        Some(reason) => credential_of(cluster).rejected(reason, cause),
+        None => Problem::new(format!("Cluster {name} is unreachable"), cause)
+            .advise("Check that it is up, and the address in its kubeconfig")
+            .run("")
+            .into(),
     };
-    let problem = Problem::new(format!("Cluster {name} {state}"), cause);
-    Fault::new(reason, problem.advise(advice).run("").to_string())
+    let reason = match kind {
+        CauseKind::InvalidCertificate => CERTIFICATE_INVALID,
+        _ => CLIENT_ERROR,
+    };
+    Fault::new(reason, Cause::new(kind, message))
+}
+
+/// Ready has one reason for an unreachable cluster and for a rejected credential. This tells them apart.
+fn report_credential(
+    status: &mut ClusterStatus,
+    cluster: &Cluster,
+    seen: &Observed,
+    now: Timestamp,
+) {
+    let rejection = match &seen.probed {
+        Err(fault) if [CLIENT_ERROR, CERTIFICATE_INVALID].contains(&fault.reason) => {
+            credential::rejection(&fault.cause)
+        }
+        // It has responded, and denied a request in Velero's namespace.
+        Ok(_) if status.reason.as_deref() == Some(CLIENT_ERROR) => {
+            Some(credential::INSUFFICIENT_PERMISSIONS)
+        }
+        _ => None,
+    };
+    let problem = rejection.zip(status.message.clone());
+    let problem = problem.or_else(|| credential_of(cluster).problem(None, seen.token_expires, now));
+    let (all, generation) = (&mut status.conditions, cluster.metadata.generation);
+    credential::report(all, credential::CONDITION, problem, generation, now);
 }
 
 /// The status of a cluster. `users` keep it from being deleted.
@@ -356,14 +382,12 @@ pub fn decide(
     let before = cluster.status.clone().unwrap_or_default();
     let mut status = before.clone();
     let mut report = Report::new(&mut status.conditions, &cluster.metadata, now);
-    let expiry = |at| {
-        format!(
-            "The token of cluster {name} is valid until {}. Store a kubeconfig with a new token.",
-            words::moment(at)
-        )
-    };
+    let expiry = |at| credential_of(cluster).expiring(at, now).unwrap_or_default();
     let fault = match (&seen.probed, seen.token_expires) {
-        (Err(_), Some(at)) if at <= now => Some(Fault::new("TokenExpired", expiry(at))),
+        // An expired token must not hide that the site is lost.
+        (Err(fault), Some(at)) if at <= now && fault.cause.kind != CauseKind::Unreachable => {
+            Some(Fault::new("TokenExpired", expiry(at)))
+        }
         (Err(fault), _) => Some(fault.clone()),
         (Ok(probed), _) => {
             if before.cluster_uid.is_some() && before.cluster_uid != probed.uid {
@@ -440,6 +464,7 @@ pub fn decide(
         .is_none()
         .then(|| before.ready_timestamp.clone().unwrap_or(Time(now)));
     (status.reason, status.message) = fault.map(|f| (f.reason.into(), f.cause.into())).unzip();
+    report_credential(&mut status, cluster, seen, now);
     status.observed_generation = cluster.metadata.generation;
     if status != before {
         status.last_check_time = Some(Time(now));
@@ -550,5 +575,52 @@ mod tests {
             holding.map(|c| &c.type_).collect::<Vec<_>>(),
             ["NodeAgentDegraded", "Ready", "VeleroVersionUntested"]
         );
+    }
+
+    #[test]
+    fn a_rejected_credential_is_told_from_a_lost_site_and_ready_keeps_its_reason() {
+        let (cluster, now) = (
+            Cluster::new("east", Default::default()),
+            Timestamp::UNIX_EPOCH,
+        );
+        for (kind, token_expires, ready, problem) in [
+            (CauseKind::Unreachable, None, CLIENT_ERROR, None),
+            (
+                CauseKind::Unreachable,
+                Some(now),
+                CLIENT_ERROR,
+                Some("Expiring"),
+            ),
+            (
+                CauseKind::Unauthorized,
+                None,
+                CLIENT_ERROR,
+                Some("AuthenticationFailed"),
+            ),
+            (
+                CauseKind::Unauthorized,
+                Some(now),
+                "TokenExpired",
+                Some("AuthenticationFailed"),
+            ),
+            (
+                CauseKind::Forbidden,
+                None,
+                CLIENT_ERROR,
+                Some("InsufficientPermissions"),
+            ),
+        ] {
+            let seen = Observed {
+                copied: None,
+                endpoint: None,
+                token_expires,
+                probed: Err(probe_failed(&cluster, Cause::new(kind, "why"))),
+            };
+            let (status, _) = decide(&cluster, &seen, None, &[], now);
+            let found = conditions::get(&status.conditions, credential::CONDITION);
+            assert_eq!(status.reason.as_deref(), Some(ready));
+            assert_eq!(found.map(|it| &*it.reason), problem);
+            assert!(found.is_none_or(|it| it.message.contains(" Run: kubectl ")));
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Whether syncs can run between the two clusters of a DisasterConfig.
 
-use farshore_common::{Cause, Note, Problem, words};
+use farshore_common::{Cause, Note, Problem, credential, words};
 use farshore_testudo_api::config::{ConfigPhase, DisasterConfig, DisasterConfigStatus};
 use farshore_testudo_api::{Cluster, StorageRepository};
 use jiff::Timestamp;
@@ -127,6 +127,16 @@ pub fn decide(
         }
     }
     let notes = report.notes;
+    for (name, cluster) in names.into_iter().zip(clusters) {
+        let mut all = cluster
+            .iter()
+            .flat_map(|it| &it.status)
+            .flat_map(|it| &it.conditions);
+        let found = all.find(|it| it.type_ == credential::CONDITION);
+        let problem = found.map(|it| (it.reason.as_str(), it.message.clone()));
+        let (type_, generation) = (credential::condition_for(name), config.metadata.generation);
+        credential::report(&mut status.conditions, &type_, problem, generation, now);
+    }
     status.status = phase.or(Some(ConfigPhase::Ready));
     (status.reason, status.message) = fault.map(|f| (f.reason.into(), f.cause.into())).unzip();
     (status, notes)

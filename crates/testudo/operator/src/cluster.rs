@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
-
 use farshore_common::object::items;
 use farshore_common::{Cause, CauseKind};
 use farshore_runtime::kubeconfig::Stored;
@@ -122,7 +120,7 @@ async fn observe(cx: &Context, cluster: &Cluster, namespace: &str) -> Observed {
                 None => Ok(ask(&remote, cluster).await?),
             })
         });
-        probed.await.map_err(|why| probe_failed(&name, why))?
+        probed.await.map_err(|why| probe_failed(cluster, why))?
     };
     Observed {
         endpoint,
@@ -136,17 +134,10 @@ fn text(value: &Value) -> Option<String> {
     value.as_str().map(Into::into)
 }
 
-/// The server of a kubeconfig's current context, and when its token expires.
+/// The server of a kubeconfig's current context, and when its credential expires.
 fn credential(kubeconfig: &[u8]) -> Option<(Option<String>, Option<Timestamp>)> {
     let stored = Stored::parse(kubeconfig).ok()?;
-    Some((stored.server().ok(), stored.token().and_then(expiry)))
-}
-
-fn expiry(token: &str) -> Option<Timestamp> {
-    let claims = BASE64_URL_SAFE_NO_PAD
-        .decode(token.split('.').nth(1)?)
-        .ok()?;
-    Timestamp::from_second(serde_json::from_slice::<Value>(&claims).ok()?["exp"].as_i64()?).ok()
+    Some((stored.server().ok(), stored.expires()))
 }
 
 async fn count(remote: &ClusterClient, kind: kinds::Kind) -> Result<i64> {

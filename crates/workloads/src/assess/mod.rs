@@ -8,6 +8,8 @@ pub mod testudo;
 use farshore_common::{conditions, words};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
+use crate::board::Unusable;
+
 /// Different messages that are shown; the others are counted.
 const SHOWN: usize = 6;
 
@@ -78,16 +80,26 @@ impl Assessment {
     }
 
     /// `source` is the cluster that the workload leaves. Only an unplanned operation does without it.
-    fn check_reachable(&mut self, unreachable: &[&str], source: Option<&str>, planned: bool) {
-        for &lost in unreachable {
-            let why = match source == Some(lost) {
+    fn check_reachable(&mut self, unusable: &[Unusable], source: Option<&str>, planned: bool) {
+        for Unusable { cluster, rejection } in unusable {
+            let is_source = source == Some(cluster.as_str());
+            if let Some(message) = rejection {
+                let severity = if is_source && !planned {
+                    Severity::Warning
+                } else {
+                    Severity::Refused
+                };
+                self.add(severity, message);
+                continue;
+            }
+            let why = match is_source {
                 true if !planned => continue,
                 true => ". If it is lost, the operation must be unplanned (forced)",
                 false => ", and this operation needs it",
             };
             self.add(
                 Severity::Refused,
-                format!("Cluster {lost} is unreachable{why}."),
+                format!("Cluster {cluster} is unreachable{why}."),
             );
         }
     }

@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 
 use super::Severity::{Refused, Stalls, Unknown, Warning};
 use super::{Assessment, Finding};
-use crate::board::HubObjects;
 use crate::board::operations::{RECOVERY_POINT, REQUESTED_BY, REQUESTED_GENERATION};
+use crate::board::{HubObjects, Unusable};
 
 #[derive(Clone, Copy)]
 pub struct Request<'a> {
@@ -79,7 +79,7 @@ pub fn assess(
     objects: &HubObjects,
     drpc: &DRPlacementControl,
     asked: Request,
-    unreachable: &[&str],
+    unusable: &[Unusable],
 ) -> Result<Assessment, String> {
     let (target, policy, all) = (asked.target, policy(objects, drpc), members(objects, drpc));
     let clusters = policy.map_or(&[][..], |policy| &policy.spec.dr_clusters);
@@ -103,13 +103,16 @@ pub fn assess(
     };
     let source = clusters.iter().map(String::as_str).find(|it| *it != target);
     // Not everybody may read the policy, which names the source.
-    let lost_source = unreachable.iter().copied().find(|it| *it != target);
-    out.check_reachable(unreachable, lost_source, planned);
+    let lost_source = unusable
+        .iter()
+        .map(|it| it.cluster.as_str())
+        .find(|it| *it != target);
+    out.check_reachable(unusable, lost_source, planned);
     // What a lost site does to the conditions adds nothing.
     if out.findings.is_empty() {
         out.findings.extend(
             all.iter()
-                .flat_map(|it| check_member(objects, it, asked, !unreachable.is_empty())),
+                .flat_map(|it| check_member(objects, it, asked, !unusable.is_empty())),
         );
     }
     if planned {

@@ -7,6 +7,7 @@ use farshore_site_recovery_core::failover::plan::for_display;
 
 use super::Severity::{Refused, Stalls, Warning};
 use super::{Assessment, site_recovery, testudo};
+use crate::board::Unusable;
 use crate::points::{Restore, Workload};
 
 /// `lines` are the hub's warnings for a dry run of [`Workload::restore`].
@@ -14,7 +15,7 @@ pub fn assess(
     workload: &Workload,
     asked: Restore,
     lines: &[String],
-    unreachable: &[&str],
+    unusable: &[Unusable],
 ) -> Assessment {
     let mut out = match workload {
         Workload::ProtectionGroup(_) => of_group(asked, lines),
@@ -22,8 +23,11 @@ pub fn assess(
         Workload::Application {} => Assessment::default(),
     };
     let (point, time) = (asked.point, moment(asked.point.time.0));
-    let other = unreachable.iter().copied().find(|site| *site != point.site);
-    out.check_reachable(unreachable, other, asked.planned);
+    let other = unusable
+        .iter()
+        .map(|it| it.cluster.as_str())
+        .find(|site| *site != point.site);
+    out.check_reachable(unusable, other, asked.planned);
     out.destructive = true;
     if out.data_at_risk.is_empty() {
         out.data_at_risk

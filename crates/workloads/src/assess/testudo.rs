@@ -15,6 +15,7 @@ use farshore_testudo_core::{operation, queue};
 
 use super::Severity::{Incomplete, Refused, Stalls, Unknown, Warning};
 use super::{Assessment, Finding};
+use crate::board::Unusable;
 
 /// The fields of a DisasterOperation that decide what it does.
 #[derive(Clone, Copy)]
@@ -35,7 +36,7 @@ impl Request {
     }
 }
 
-pub fn assess(instance: &DisasterInstance, asked: Request, unreachable: &[&str]) -> Assessment {
+pub fn assess(instance: &DisasterInstance, asked: Request, unusable: &[Unusable]) -> Assessment {
     let (status, what) = (instance.status.clone().unwrap_or_default(), asked.what);
     let (primary, secondary) = instance.roles().unwrap_or_default();
     let mut out = Assessment {
@@ -58,15 +59,15 @@ pub fn assess(instance: &DisasterInstance, asked: Request, unreachable: &[&str])
     }
     check_queue(&mut out, &status);
     match what {
-        Failover | Undo => out.check_reachable(unreachable, Some(primary), !asked.force),
-        Cancel => out.check_reachable(unreachable, Some(secondary), !asked.force),
-        Reprotect => out.check_reachable(unreachable, None, true),
+        Failover | Undo => out.check_reachable(unusable, Some(primary), !asked.force),
+        Cancel => out.check_reachable(unusable, Some(secondary), !asked.force),
+        Reprotect => out.check_reachable(unusable, None, true),
         _ => {}
     }
     if what == Failover {
         check_standby(&mut out, instance, asked);
         // The loss of a site is its own finding, or expected.
-        let is_explained = out.first(Refused).is_some() || !unreachable.is_empty();
+        let is_explained = out.first(Refused).is_some() || !unusable.is_empty();
         if let Some(why) = status
             .message
             .filter(|_| instance.state() != FsmState::Protected && !is_explained)

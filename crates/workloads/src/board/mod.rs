@@ -1,5 +1,6 @@
 //! The board: the rows that the console and `kubectl dr` show, computed from the hub's objects without I/O.
 
+pub mod credentials;
 pub mod history;
 mod left_out;
 pub mod objects;
@@ -23,6 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_api::meta::CONTROLLER_LEASE;
 use jiff::Timestamp;
 
+use credentials::CredentialProblem;
 pub use left_out::is_left_out;
 pub use objects::HubObjects;
 use operations::Operation;
@@ -67,10 +69,20 @@ response_types! {
         /// What is missing of `plans` and `runs`. It does not concern the other collections.
         pub plan_gaps: Vec<Gap>,
         pub outages: Vec<Outage>,
+        #[serde(skip)]
+        pub credentials: Vec<CredentialProblem>,
         /// The pairs that another hub manages, by their ids, with the verdict of their workloads.
         #[serde(skip)]
         superseded: BTreeMap<String, Verdict>,
     }
+}
+
+/// A cluster that an engine cannot use.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Unusable {
+    pub cluster: String,
+    /// The message about the credential that it rejects. None if it is unreachable.
+    pub rejection: Option<String>,
 }
 
 impl Board {
@@ -89,6 +101,7 @@ impl Board {
         site_recovery::show(objects, &mut board);
         testudo::show(objects, &mut board);
         ramen::show(objects, &mut board);
+        credentials::show(objects, &mut board, now);
         board.mark_stale();
         superseded::show(objects, &mut board);
         board.outages = outages::all(objects, &board);
@@ -137,6 +150,23 @@ impl Board {
             .flat_map(|it| &it.sites);
         let lost = sites.filter(|site| site.verdict.health == Health::Critical);
         lost.map(|site| site.name.as_str()).collect()
+    }
+
+    /// Those, and the clusters that reject its engine's credential.
+    pub fn unusable(&self, pair: &str) -> Vec<Unusable> {
+        let lost = self.unreachable(pair).into_iter().map(|name| Unusable {
+            cluster: name.into(),
+            rejection: None,
+        });
+        let rejected = self
+            .credentials
+            .iter()
+            .filter(|it| it.is_rejected && it.owner == pair);
+        let rejected = rejected.map(|it| Unusable {
+            cluster: it.site.clone(),
+            rejection: it.verdict.message.clone(),
+        });
+        lost.chain(rejected).collect()
     }
 
     /// The global group of the application with this id.

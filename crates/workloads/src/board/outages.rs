@@ -216,6 +216,12 @@ impl<'a> Loss<'a> {
         };
         let running: Option<Vec<_>> = workloads.iter().map(failover).collect();
         let is_down = |name: &str| workloads.iter().any(|one| is_lost(self.board, one, name));
+        let rejection = |name: &str| {
+            let mut all = workloads
+                .iter()
+                .flat_map(|one| self.board.unusable(&one.pair));
+            all.find(|it| it.cluster == name)?.rejection
+        };
         // A plan's run is of use as long as one of its engines works.
         let operator_down = |one: &&Subject| self.board.operator_down(one.engine, &one.namespace);
         let operators_down: Option<Vec<_>> = workloads.iter().map(operator_down).collect();
@@ -230,7 +236,9 @@ impl<'a> Loss<'a> {
             blocker: match target {
                 None => Some("Its standby cluster is unknown.".into()),
                 Some(name) if is_down(name) => Some(format!("Cluster {name} is unreachable too.")),
-                Some(_) => operators_down.map(|all| all[0].clone()),
+                Some(name) => operators_down
+                    .map(|all| all[0].clone())
+                    .or_else(|| rejection(name)),
             },
             unconfirmed: (workloads.iter()).any(|one| !is_lost(self.board, one, self.cluster)),
         }

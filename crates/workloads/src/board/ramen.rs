@@ -10,7 +10,7 @@ use farshore_api::ramen::meta::UNSCHEDULED;
 use farshore_api::ramen::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_common::meta::path;
 use farshore_common::{conditions, words};
-use farshore_ramen_core::cluster::certificate_fault;
+use farshore_ramen_core::cluster::rejection;
 use farshore_ramen_core::drpc::describe_action;
 use kube::ResourceExt;
 
@@ -18,7 +18,9 @@ use super::objects::{id, id_of, namespace_of};
 use super::rows::{
     Application, Camp, Category, Engine, Exposure, GlobalGroup, Pair, Site, Subject,
 };
-use super::{Board, Health, HubObjects, NOT_PROTECTED, SITE_UNREACHABLE, Verdict, met, unmet};
+use super::{
+    Board, Health, HubObjects, NOT_PROTECTED, SITE_UNREACHABLE, Verdict, credentials, met, unmet,
+};
 
 pub(super) fn show(objects: &HubObjects, board: &mut Board) {
     board
@@ -109,8 +111,7 @@ fn verdict(objects: &HubObjects, drpc: &DRPlacementControl) -> Verdict {
         .map(|name| site(objects, name).verdict)
         .filter(|site| site.health == Health::Critical);
     if let Some(unavailable) = unmet(all, &[AVAILABLE]) {
-        let untrusted =
-            active.and_then(|name| certificate_fault(objects.find::<DRCluster>("", name)?));
+        let rejected = active.and_then(|name| rejection(objects.find::<DRCluster>("", name)?));
         let waits = status.progression == Some(Progression::WaitOnGlobalAction);
         let state = if waits {
             "Waiting for its group"
@@ -118,7 +119,7 @@ fn verdict(objects: &HubObjects, drpc: &DRPlacementControl) -> Verdict {
             phase.as_str()
         };
         let verdict = match phase {
-            _ if unavailable.status == "Unknown" && untrusted.is_some() => {
+            _ if unavailable.status == "Unknown" && rejected.is_some() => {
                 Health::Warning.is("Site not usable")
             }
             _ if unavailable.status == "Unknown" => Health::Critical.is(SITE_UNREACHABLE),
@@ -221,11 +222,10 @@ fn site(objects: &HubObjects, name: &str) -> Site {
     let cluster = objects.find::<DRCluster>("", name);
     let status = cluster.and_then(|cluster| cluster.status.as_ref());
     let verdict = match status.and_then(|status| conditions::get(&status.conditions, VALIDATED)) {
+        _ if let Some(it) = credentials::rejection(name, cluster.and_then(rejection)) => it,
         None => Health::Unknown.is("Unknown"),
         Some(c) if c.status == "True" => Health::Ok.is("Reachable"),
-        Some(c) if c.status == "Unknown" && cluster.and_then(certificate_fault).is_none() => {
-            Health::Critical.is("Unreachable").by(c)
-        }
+        Some(c) if c.status == "Unknown" => Health::Critical.is("Unreachable").by(c),
         Some(c) => Health::Warning.is("Not usable").by(c),
     };
     let fence = cluster.and_then(|cluster| cluster.spec.cluster_fence);

@@ -29,6 +29,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::Value;
 
+use super::credentials::rejected_in_zone;
 use super::objects::{id_of, namespace_of};
 use super::operations::{self, Sort};
 use super::rows::{
@@ -130,8 +131,12 @@ fn site(objects: &HubObjects, zone: &ProtectionZone, name: &str) -> Site {
             let recover = format!("pgctl recover --from {}", zone.cluster_names().join(" "));
             lost(since, cause, "When it is back, add it", recover)
         }
-        _ if kubeconfig_fault(zone, name).is_some() => {
-            Health::Warning.is("Not usable").because(probe.message)
+        _ if let Some(rejected) = rejected_in_zone(objects, zone, name) => rejected.verdict,
+        _ if let Some(fault) = kubeconfig_fault(zone, name) => {
+            let problem = fault.problem(format!("The hub cannot use {name}"));
+            Health::Warning
+                .is("Not usable")
+                .because(problem.to_string())
         }
         (Some(since), _) => {
             let cause = probe.message.as_deref();

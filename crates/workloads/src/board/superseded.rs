@@ -33,6 +33,9 @@ pub(super) fn show(objects: &HubObjects, board: &mut Board) {
         board.superseded.insert(pair.id.clone(), own);
     }
     let pairs = board.superseded.clone();
+    board
+        .credentials
+        .retain(|it| !pairs.contains_key(&it.owner));
     for subject in board.subjects_mut() {
         if let Some(verdict) = pairs.get(&subject.pair) {
             (subject.verdict, subject.exposure) = (verdict.clone(), Exposure::Unknown);

@@ -9,12 +9,13 @@ use farshore_common::text::shell;
 use farshore_common::{conditions, words};
 use kube::ResourceExt;
 
+use super::credentials::{of_testudo, rejection};
 use super::objects::{id, id_of, namespace_of};
 use super::operations::{self, Sort};
 use super::rows::{Category, Engine, Exposure, Instance, Pair, Site, Subject};
 use super::{Board, Health, HubObjects, NOT_PROTECTED, SITE_UNREACHABLE, Verdict, met, unmet};
 
-/// Reason of a Cluster whose API server is unreachable.
+/// Reason of a Cluster whose API server is unreachable, or rejects the credential.
 const UNREACHABLE: &str = "ClientError";
 
 pub(super) fn show(objects: &HubObjects, board: &mut Board) {
@@ -165,8 +166,9 @@ fn by_configs(objects: &HubObjects, name: &str) -> Verdict {
 
 fn site(objects: &HubObjects, name: &str) -> Site {
     let cluster = objects.find::<Cluster>("", name);
+    let rejected = rejection(name, of_testudo(objects, name));
     let Some(status) = cluster.and_then(|it| it.status.clone()) else {
-        let verdict = by_configs(objects, name);
+        let verdict = rejected.unwrap_or_else(|| by_configs(objects, name));
         return Site {
             name: name.into(),
             verdict,
@@ -193,7 +195,7 @@ fn site(objects: &HubObjects, name: &str) -> Site {
     ];
     Site {
         name: name.into(),
-        verdict: verdict.because(status.message).since(since),
+        verdict: rejected.unwrap_or(verdict.because(status.message).since(since)),
         facts: facts.into_iter().flatten().collect(),
     }
 }

@@ -130,6 +130,13 @@ fn workload(
                 "A failover restores PVs and PVCs from an S3 store, and none is left.",
             );
         }
+        if let Some(rejected) = clusters[1].and_then(farshore_ramen_core::cluster::rejection) {
+            out.cause(
+                Some(Blocked),
+                &format!("drcluster/{standby}"),
+                &rejected.message,
+            );
+        }
         let request = Request {
             action: Action::Failover,
             target: standby,

@@ -16,6 +16,7 @@ use farshore_common::text::shell;
 use farshore_common::words::list_by;
 use farshore_site_recovery_core::drbd::skew::{self, Skew};
 use farshore_site_recovery_core::group::is_mirror;
+use farshore_site_recovery_core::zone::access::{kubeconfig_fault, rejected_login};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -182,12 +183,17 @@ impl<'a> Workload<'a> {
             .collect()
     }
 
-    /// Reports a site that the zone's last probe did not reach.
+    /// Reports a site that the zone's last probe did not reach, or could not log in to.
     fn check_reachable(&self, site: &str, verdict: Verdict, out: &mut Outcome) {
         if let Some(probe) = probe_of(self.zone, site).filter(|probe| !probe.reachable) {
             let why = probe.message.as_deref().unwrap_or_default();
             let message = format!("Cluster {site} is unreachable already. {why}");
             out.cause(Some(verdict), &self.zone_title(), message.trim_end());
+        } else if rejected_login(self.zone, site).is_some()
+            && let Some(fault) = kubeconfig_fault(self.zone, site)
+        {
+            let problem = fault.problem(format!("The hub cannot log in to {site}"));
+            out.cause(Some(verdict), &self.zone_title(), problem.to_string());
         }
     }
 

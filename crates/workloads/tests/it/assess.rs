@@ -2,8 +2,8 @@
 
 use farshore_api::ramen::Action;
 use farshore_workloads::assess::{Severity, ramen, testudo};
-use farshore_workloads::board::HubObjects;
 use farshore_workloads::board::rows::Engine;
+use farshore_workloads::board::{HubObjects, Unusable};
 use farshore_workloads::whatif::judge;
 use farshore_workloads::whatif::loss::Lost;
 
@@ -47,5 +47,25 @@ fn the_assessments_and_the_what_if_have_the_verdicts_of_the_table() {
         );
         let expected = (case.planned, case.unplanned, case.whatif);
         assert_eq!(found, expected, "{}", case.name);
+    }
+}
+
+#[test]
+fn a_rejected_credential_refuses_all_but_an_unplanned_failover_from_its_site() {
+    let case = cases::all().into_iter().find(|it| !it.is_ramen).unwrap();
+    let hub = hub(&case);
+    for (cluster, planned, severity) in [
+        (&case.source, true, Severity::Refused),
+        (&case.source, false, Severity::Warning),
+        (&case.target, false, Severity::Refused),
+    ] {
+        let site = Unusable {
+            cluster: cluster.clone(),
+            rejection: Some("Renew it.".into()),
+        };
+        let instance = hub.find("default", case.name).unwrap();
+        let found = testudo::assess(instance, testudo::Request::failover(planned), &[site]);
+        let own = found.findings.iter().find(|it| it.message == "Renew it.");
+        assert_eq!(own.unwrap().severity, severity);
     }
 }

@@ -277,6 +277,8 @@ fn an_abort_that_worked_is_not_shown_as_a_failure() {
 fn a_kubeconfig_that_does_not_work_is_no_lost_site() {
     for (reason, reachable, east) in [
         ("CertificateInvalid", true, Health::Warning),
+        ("AuthenticationFailed", true, Health::Warning),
+        ("InsufficientPermissions", true, Health::Warning),
         ("KubeconfigInvalid", false, Health::Warning),
         ("ClusterUnreachable", false, Health::Critical),
     ] {

@@ -3,6 +3,7 @@
 use farshore_api::failover_request::plan::{WAITS, WHOLE};
 use farshore_api::testudo::DisasterOperation;
 use farshore_workloads::assess::restore::assess;
+use farshore_workloads::board::Unusable;
 use farshore_workloads::board::operations::OperationRecord;
 use farshore_workloads::points::{Restore, Selection, Workload};
 use serde_json::{Value, json};
@@ -30,7 +31,11 @@ fn is_refused(workload: &Workload, planned: bool, line: &str, lost: &[&str]) -> 
         force: false,
         reason: None,
     };
-    let found = assess(workload, asked, &[line.into()], lost);
+    let lost = Vec::from_iter(lost.iter().map(|name| Unusable {
+        cluster: (*name).into(),
+        rejection: None,
+    }));
+    let found = assess(workload, asked, &[line.into()], &lost);
     assert!(found.destructive && !found.data_at_risk.is_empty());
     !found.blockers().is_empty()
 }

@@ -8,7 +8,7 @@ use crate::install::component::Component;
 use crate::time;
 
 /// Seconds before its expiry from which a credential is a warning.
-const NOTICE: i64 = 30 * 24 * 60 * 60;
+const NOTICE: i64 = farshore_common::credential::NOTICE.as_secs();
 
 pub fn judge(credential: &Credential, seen: &Observed) -> Finding {
     let Credential { site, source, .. } = credential;
@@ -78,8 +78,14 @@ fn fix(credential: &Credential, hub: &Place) -> String {
             "Run: tsrctl zone-credential {verb} --zone {zone} --cluster {site} --source-context {site}{}",
             hub.context_flag
         ),
+        component if !credential.expires.is_absent() => {
+            format!(
+                "Run: {}",
+                hub.command(&format!("renew {} --site {site}", component.name()))
+            )
+        }
         Component::Ramen => format!(
-            "Delete the Secret if it exists, and have it created again. Run: {}",
+            "Run: {}",
             hub.command(&format!("install ramen --site {site}"))
         ),
         Component::Testudo => {

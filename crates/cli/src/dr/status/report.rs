@@ -323,6 +323,13 @@ fn problems(
         };
         add(&mut all, &object.reference, &warning);
     }
+    for credential in &board.credentials {
+        let is_used = |it: &Object| it.pair == credential.owner || it.id == credential.owner;
+        let is_shown = is_overview || workloads.iter().chain(plans).any(is_used);
+        if is_shown && (credential.is_rejected || !lost.contains_key(&*credential.site)) {
+            add(&mut all, "", &credential.verdict);
+        }
+    }
     all.sort_by_key(|problem| problem.health);
     all
 }
@@ -484,5 +491,63 @@ pub mod tests {
         let under_way = report(&[config_without("east"), policy(), asked]);
         assert_eq!(under_way.lost_sites[0].workloads, ["drpc/pay"]);
         assert!(under_way.lost_sites[0].commands.is_empty());
+    }
+
+    /// A workload of each engine, and a plan, whose credentials for east have this problem.
+    fn with_credential(reason: &str) -> [Vec<Value>; 4] {
+        let problem = |type_| condition(type_, "True", reason, "Renew the credential.");
+        let own = problem("CredentialProblem.east");
+        let (mut zone, mut testudo, mut valid) = (group("db", 1), config(), "True");
+        testudo["status"]["conditions"] = json!([]);
+        zone[0]["status"]["credentials"] =
+            json!([{ "cluster": "east", "notAfter": "2026-01-20T00:00:00Z" }]);
+        if reason != "Expiring" {
+            // The zone has not noticed yet.
+            zone[2]["status"]["conditions"] = json!([
+                condition("Reachable.east", "False", "ClusterUnreachable", ""),
+                own
+            ]);
+            (testudo, valid) = (config_without("east"), "Unknown");
+        }
+        testudo["status"]["conditions"]
+            .as_array_mut()
+            .unwrap()
+            .push(own.clone());
+        let east = json!({
+            "apiVersion": policy()["apiVersion"], "kind": "DRCluster", "metadata": { "name": "east" }, "spec": { "s3ProfileName": "s" },
+            "status": { "conditions": [condition("Validated", valid, "Any", ""), problem("CredentialProblem")] },
+        });
+        let mut plan = plan("site", "shop");
+        plan["status"]["conditions"] = json!([own, condition("Ready", "True", "ChecksPassed", "")]);
+        [
+            zone,
+            vec![testudo, instance("shop")],
+            vec![policy(), east, drpc("pay")],
+            vec![config(), instance("shop"), plan],
+        ]
+    }
+
+    #[test]
+    fn a_rejected_or_expiring_credential_is_named_once_and_is_no_lost_site() {
+        for reason in [
+            "AuthenticationFailed",
+            "InsufficientPermissions",
+            "Expiring",
+        ] {
+            for all in with_credential(reason) {
+                let report = report(&all);
+                let messages = Vec::from_iter(report.problems.iter().map(|it| &it.message));
+                assert!(report.lost_sites.is_empty(), "{reason}");
+                assert!(
+                    matches!(messages[..], [one] if one.contains("credential")),
+                    "{messages:?}"
+                );
+                // The engines can fail over without a plan's credential.
+                assert_eq!(
+                    report.healthy,
+                    reason == "Expiring" || !report.plans.is_empty()
+                );
+            }
+        }
     }
 }

@@ -577,3 +577,19 @@ fn an_instance_without_a_schedule_is_noted_and_leaves_the_plan_ready() {
     world.put("hub DisasterInstance dr/web", own);
     assert!(!is_noted(&world));
 }
+
+#[test]
+fn a_credential_is_reported_before_it_expires_and_when_it_is_denied() {
+    let reason = |world: &World| {
+        let all = decide(world).status.conditions;
+        conditions::get(&all, "CredentialProblem.west").map(|it| it.reason.clone())
+    };
+    let mut world = World::new(one(db()));
+    assert_eq!(reason(&world), None);
+    world.now = "2099-12-20T00:00:00Z".parse().unwrap();
+    assert_eq!(reason(&world).unwrap(), "Expiring");
+    world.forbidden.insert("ConfigMap");
+    assert_eq!(reason(&world).unwrap(), "InsufficientPermissions");
+    world.down.insert("west");
+    assert_eq!(reason(&world), None);
+}

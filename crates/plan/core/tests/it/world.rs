@@ -296,6 +296,7 @@ impl World {
                 let created = with(sent, json!({ "status": { "allowed": allowed } }));
                 (!self.objects.contains_key(&place)).then_some(created)
             }
+            Query::Expiry(_) => Some(json!("2100-01-01T00:00:00Z")),
             Query::Context(_) => unreachable!(),
         })
     }

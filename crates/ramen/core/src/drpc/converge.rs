@@ -386,7 +386,7 @@ fn report_running(pass: &mut Pass, primary: &Primary, home: &Site, cleaned: bool
         home.unready(),
     )
     .advise("Failover is never automatic");
-    if peer_ready && home.certificate_fault().is_none() {
+    if peer_ready && home.may_be_lost() {
         problem = problem
             .advise(format!("If the cluster is lost, fail over to {other}"))
             .run(o.set_action(Action::Failover, other));

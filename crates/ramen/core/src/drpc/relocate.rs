@@ -100,7 +100,10 @@ fn may_begin(pass: &mut Pass, primary: &Primary, target: &Site, source: &Site) -
         .into_iter()
         .find(|site| site.view.unknown().is_some())
     {
-        let advice = "Both clusters must be reachable. If the source is lost, fail over instead";
+        let advice = match unreadable.may_be_lost() {
+            true => "Both clusters must be reachable. If the source is lost, fail over instead",
+            false => "Repair the hub's credential for it",
+        };
         let problem = Problem::new(NOT_STARTED, unreadable.unready());
         return refused("Waiting", problem.advise(advice));
     }

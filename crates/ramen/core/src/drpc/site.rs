@@ -239,9 +239,16 @@ impl Site {
         self.fault().or_else(|| error.map(|said| self.quote(said)))
     }
 
-    /// What its DRCluster reports, if a certificate error keeps the hub from reading it.
-    pub(super) fn certificate_fault(&self) -> Option<&str> {
-        Some(&crate::cluster::certificate_fault(self.cluster.as_ref()?)?.message)
+    /// What its DRCluster reports, if the credential or a certificate keeps the hub from reading it.
+    fn rejection(&self) -> Option<&str> {
+        let reported = crate::cluster::rejection(self.cluster.as_ref()?)?;
+        Some(farshore_common::problem::split_command(&reported.message).0)
+    }
+
+    /// Whether it cannot be read, and nothing shows that it responds.
+    pub(super) fn may_be_lost(&self) -> bool {
+        let is_silent = |why| farshore_common::credential::rejection(why).is_none();
+        self.view.unknown().is_some_and(is_silent) && self.rejection().is_none()
     }
 
     /// Why the view does not show these conditions, as its VRG reports it.
@@ -257,7 +264,7 @@ impl Site {
         {
             return why.clone();
         }
-        let why = match (&self.view, self.certificate_fault()) {
+        let why = match (&self.view, self.rejection()) {
             (Seen::Present(_), _) => return self.reported(types),
             (Seen::Unknown(_), Some(fault)) => fault.into(),
             (Seen::Unknown(why), _) if !self.pending => {

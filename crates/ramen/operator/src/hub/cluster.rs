@@ -107,6 +107,7 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
         },
         refusal: link.refusal(&remote).await,
         cluster: object.clone(),
+        access: link.access(),
         identity,
         config,
         copied: None,

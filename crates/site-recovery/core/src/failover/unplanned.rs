@@ -29,6 +29,7 @@ use super::evidence::{data_at_risk, hears_peer_on_any_disk, skewed, source_stopp
 use super::journal::Journal;
 use super::observed::{Observed, Side};
 use crate::protection::roles;
+use crate::zone::access;
 use crate::{message, refs};
 
 /// How long a source must have been silent before the failover goes on without it. The time before the request counts.
@@ -49,9 +50,7 @@ pub fn unreachable(seen: &Observed) -> Option<Cause> {
     }
     let source = &seen.source;
     if let Some(why) = source.mirror.unknown().or(source.resources.unknown()) {
-        let mut cause = Cause::new(why.kind, words::unavailable(&source.cluster, why));
-        cause.object.clone_from(&why.object);
-        return Some(cause);
+        return Some(access::unreadable(&seen.zone, &source.cluster, why).cause);
     }
     let (told, mut lost) = (Told::by(source), BTreeSet::new());
     for vm in seen.members.iter().map(|m| m.vm()) {

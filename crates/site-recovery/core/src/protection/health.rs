@@ -1,7 +1,7 @@
 //! How well a pair replicates, read from the DRBDResources of both sides.
 
 use farshore_common::words::{self, moment};
-use farshore_common::{Cause, CauseKind, conditions};
+use farshore_common::{Cause, conditions, credential};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::{
     request as condition, resource as resource_condition,
@@ -277,7 +277,7 @@ fn trouble(ctx: &RequestContext, health: &Health, epoch: i64) -> Option<Degradat
                 ),
                 false => "Replication does not depend on the hub".into(),
             };
-            if cluster == source && why.kind != CauseKind::Unauthorized {
+            if cluster == source && credential::rejection(why).is_none() {
                 advice += &format!(
                     ". If the site of {source} is lost, an unplanned failover to {target} starts the group there"
                 );

@@ -243,6 +243,8 @@ fn set_reachable(
     };
     set(status, condition::REACHABLE, found, now);
     for (cluster, look) in &seen.clusters {
+        let (all, generation) = (&mut status.conditions, status.observed_generation);
+        crate::zone::access::report_rejection(all, cluster, look.unknown(), generation, now);
         let type_ = reachable_condition(cluster);
         if look.unknown().is_some() {
             let message = format!("Cannot read cluster {cluster}.");
@@ -274,8 +276,7 @@ fn set_healthy(status: &mut Status, seen: &Observed, now: Timestamp) {
             NewCondition::unknown(condition::NO_PROTECTED_MEMBERS, message)
         }
         None | Some(RpoStatus::Unknown) => {
-            let message =
-                "Both clusters are unreachable. The last values may be stale.".to_string();
+            let message = "Neither cluster can be read. The last values may be stale.".to_string();
             NewCondition::unknown("ClusterUnreachable", message)
         }
         // The last verdict stands as long as `rpoStatus` does.

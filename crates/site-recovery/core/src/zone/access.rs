@@ -1,10 +1,12 @@
 //! Distinguishes a broken kubeconfig from a site that may be lost, by the zone controller's probes.
 
 use farshore_common::conditions::{self, CERTIFICATE_INVALID};
-use farshore_common::{Cause, CauseKind, words};
+use farshore_common::credential::{self, Credential};
+use farshore_common::{Cause, CauseKind, meta, words};
 use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::conditions::zone::{
-    AUTHENTICATION_FAILED, CLUSTER_UNREACHABLE, KUBECONFIG_INVALID, KUBECONFIG_SECRET_NOT_FOUND,
+    AUTHENTICATION_FAILED, CLUSTER_UNREACHABLE, INSUFFICIENT_PERMISSIONS, KUBECONFIG_INVALID,
+    KUBECONFIG_SECRET_NOT_FOUND,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -21,11 +23,59 @@ fn failed_probe<'a>(zone: &'a ProtectionZone, cluster: &str) -> Option<&'a Condi
     conditions::get(all, &format!("{CLUSTER_USABLE}{cluster}"))
 }
 
-/// Why the hub cannot use a cluster, if the cause is its kubeconfig or a certificate. Nothing suggests a lost site then.
+/// How messages name the zone's credential for a cluster.
+pub fn credential(zone: &ProtectionZone, cluster: &str) -> Credential {
+    let (namespace, name) = meta::namespace_and_name(&zone.metadata);
+    let secret = zone
+        .cluster(cluster)
+        .map_or("", |it| &it.kubeconfig_secret_ref.name);
+    Credential {
+        site: cluster.into(),
+        stored_in: format!("Secret {namespace}/{secret}"),
+        renew: remedy::renew_credential(name, cluster),
+        grant: remedy::grant_access(cluster),
+    }
+}
+
+/// The failed probe of a cluster that responds, but accepts no request. With a missing permission most still work.
+pub fn rejected_login<'a>(zone: &'a ProtectionZone, cluster: &str) -> Option<&'a Condition> {
+    let failed = failed_probe(zone, cluster)?;
+    [AUTHENTICATION_FAILED, CERTIFICATE_INVALID]
+        .contains(&&*failed.reason)
+        .then_some(failed)
+}
+
+/// Records whether a read failed because of the credential. Whoever records a cluster as unread must record this too.
+pub(crate) fn report_rejection(
+    all: &mut Vec<Condition>,
+    cluster: &str,
+    failure: Option<&Cause>,
+    generation: Option<i64>,
+    now: Timestamp,
+) {
+    let failure = failure.filter(|why| !remedy::is_about_claim(why));
+    let problem = failure.and_then(|why| Some((credential::rejection(why)?, why.to_string())));
+    credential::report(
+        all,
+        &credential::condition_for(cluster),
+        problem,
+        generation,
+        now,
+    );
+}
+
+/// Why the hub cannot use a cluster, if the cause is its kubeconfig or its credential. Nothing suggests a lost site then.
 pub fn kubeconfig_fault(zone: &ProtectionZone, cluster: &str) -> Option<Fault> {
     let failed = failed_probe(zone, cluster)?;
     let name = zone.metadata.name.as_deref().unwrap_or("ZONE");
+    let rejected = |kind| {
+        let cause = Cause::new(kind, &failed.message);
+        let command = remedy::for_cluster(name, cluster, &cause);
+        Some(Fault::new(&failed.reason, cause, command))
+    };
     match failed.reason.as_str() {
+        AUTHENTICATION_FAILED => rejected(CauseKind::Unauthorized),
+        INSUFFICIENT_PERMISSIONS => rejected(CauseKind::Forbidden),
         CERTIFICATE_INVALID => Some(invalid_certificate(name, cluster, &failed.message)),
         KUBECONFIG_INVALID | KUBECONFIG_SECRET_NOT_FOUND => {
             let command =
@@ -68,12 +118,18 @@ pub fn accepts(zone: &ProtectionZone, cluster: &str, version: &str) -> bool {
             .clusters
             .iter()
             .any(|c| c.name == cluster && c.reachable)
-        && kubeconfig_fault(zone, cluster).is_none()
-        && failed_probe(zone, cluster).is_none_or(|c| c.reason != AUTHENTICATION_FAILED)
+        && kubeconfig_fault(zone, cluster).is_none_or(|it| it.reason == INSUFFICIENT_PERMISSIONS)
 }
 
 /// The fault of a cluster whose request failed with this cause.
 pub fn unreadable(zone: &ProtectionZone, cluster: &str, why: &Cause) -> Fault {
+    // Its Secret is missing because the site is lost, and creating one would not help.
+    if why.kind == CauseKind::Kubeconfig && left_out_since(zone, cluster).is_some() {
+        let cause = format!("the hub was rebuilt without cluster {cluster}");
+        let recover = format!("pgctl recover --from {}", zone.cluster_names().join(" "));
+        return Fault::new(CLUSTER_UNREACHABLE, Cause::new(why.kind, cause), recover)
+            .advise("When it is back, copy what you need from it, and then add it");
+    }
     let certificate = kubeconfig_fault(zone, cluster).filter(Fault::is_certificate);
     certificate.unwrap_or_else(|| {
         unreachable(

@@ -222,7 +222,7 @@ impl Prober<'_> {
         Fault::new(
             reason,
             cause.about(secret),
-            format!("kubectl --context {cluster} apply -f charts/zone-access.yaml"),
+            crate::remedy::grant_access(cluster),
         )
         .advise("The kubeconfig must hold the token of ServiceAccount site-recovery-access/site-recovery, with the permissions of this manifest")
     }

@@ -552,7 +552,9 @@ fn the_fault_of_one_cluster_does_not_hide_that_of_the_other() {
         let fault = access::kubeconfig_fault(&zone, "east");
         assert!(fault.is_some_and(|fault| fault.is_certificate()), "{west}");
         assert!(!access::accepts(&zone, "east", "7"), "{west}");
-        assert_eq!(access::kubeconfig_fault(&zone, "west"), None);
+        let renewal =
+            access::kubeconfig_fault(&zone, "west").map(|it| it.command.contains("rotate"));
+        assert_eq!(renewal, (west["version"] == "unauthorized").then_some(true));
         assert_eq!(access::accepts(&zone, "west", "7"), accepted, "{west}");
         assert_eq!(access::only_kubeconfigs_fail(&zone), none_lost, "{west}");
 

@@ -550,3 +550,30 @@ fn a_rising_rpo_alone_is_no_news() {
     let (first, second) = (monitor.poll().status, monitor.poll().status);
     assert!(is_news(&healthy, &first) && !is_news(&first, &second));
 }
+
+#[test]
+fn only_a_rejection_by_the_cluster_is_a_problem_of_the_credential() {
+    use farshore_common::{Cause, CauseKind};
+    use farshore_site_recovery_core::remedy::not_claimed;
+    let mut monitor = Monitor::new(0);
+    for (cause, reason) in [
+        (
+            Cause::new(CauseKind::Unauthorized, "401"),
+            Some("AuthenticationFailed"),
+        ),
+        (Cause::new(CauseKind::Unreachable, "timed out"), None),
+        (
+            Cause::new(CauseKind::Forbidden, "403"),
+            Some("InsufficientPermissions"),
+        ),
+        (not_claimed("dr-m", "m", "another hub has it".into()), None),
+    ] {
+        monitor
+            .seen
+            .clusters
+            .insert("east".into(), Seen::Unknown(cause));
+        let all = monitor.poll().status.conditions;
+        let found = conditions::get(&all, "CredentialProblem.east");
+        assert_eq!(found.map(|it| &*it.reason), reason);
+    }
+}

@@ -181,6 +181,14 @@ impl<'a> Step<'a> {
     pub fn reach(&self, side: Side<'a>, otherwise: &str) -> Outcome<&'a Application> {
         match side.application() {
             Err(Halt::Blocked(cause, _)) if self.age >= 3 * UNREACHABLE_AFTER => {
+                let otherwise = match side
+                    .seen
+                    .unknown()
+                    .and_then(farshore_common::credential::rejection)
+                {
+                    Some(_) => "The cluster responds, so repair the hub's credential for it first",
+                    None => otherwise,
+                };
                 let problem = Problem::new("Cannot read the application", cause);
                 fail(reason::CLUSTER_CONNECTION_FAILED, problem.advise(otherwise))
             }

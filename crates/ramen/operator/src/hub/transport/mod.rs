@@ -16,6 +16,7 @@ use farshore_common::meta;
 use farshore_common::{Cause, Seen};
 use farshore_ramen_api::meta::{annotations, labels};
 
+use farshore_ramen_core::cluster::Access;
 use farshore_ramen_core::drpc::Delivery;
 use farshore_ramen_core::kinds::{self, Kind};
 use farshore_runtime::frame::Frame;
@@ -135,6 +136,14 @@ impl ClusterLink<'_> {
             Transport::Ocm => ocm::identity(self).await,
             Transport::Direct => direct::identity(self).await,
         }
+    }
+
+    /// The kubeconfig that the last request used, if the hub holds one.
+    pub fn access(&self) -> Option<Access> {
+        (self.transport == Transport::Direct).then(|| Access {
+            namespace: self.frame.process().namespace.clone(),
+            expires: self.frame.credential_expiry(self.cluster),
+        })
     }
 
     /// The object with its status.

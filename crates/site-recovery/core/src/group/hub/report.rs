@@ -30,7 +30,14 @@ impl Hub<'_> {
                 .iter()
                 .find(|c| c.cluster == *cluster)
                 .and_then(|c| c.unreachable_since.clone());
-
+            let (all, generation) = (&mut status.conditions, self.seen.group.metadata.generation);
+            crate::zone::access::report_rejection(
+                all,
+                cluster,
+                mirror.unknown(),
+                generation,
+                self.now,
+            );
             status.clusters.push(GroupClusterStatus {
                 cluster: cluster.clone(),
                 current_state: reported.current_state.unwrap_or(CurrentState::Unknown),
