@@ -20,6 +20,8 @@ spec:
     spec:
       serviceAccountName: drbd-node-agent
       hostNetwork: true
+      # To kill a guest that is frozen in strict mode, before its disks are demoted.
+      hostPID: true
       dnsPolicy: ClusterFirstWithHostNet
       priorityClassName: system-node-critical
       {{- with .Values.imagePullSecrets }}

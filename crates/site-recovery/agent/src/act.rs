@@ -116,6 +116,7 @@ pub(crate) async fn act(
             } => kernel.connect(resource, *discard_my_data).await?,
             Step::Primary { resource, force } => kernel.primary(resource, *force).await?,
             Step::Secondary(resource) => kernel.secondary(resource).await?,
+            Step::KillWriters(minors) => kernel.kill_writers(minors).await?,
             Step::ForceSecondary(resource) => kernel.force_secondary(resource).await?,
             Step::LiftQuorum(resource) => {
                 // First, so that the configuration is given again even if the command times out and takes effect later.
@@ -124,7 +125,8 @@ pub(crate) async fn act(
             }
             Step::SuspendIo(resource) => kernel.suspend_io(resource).await?,
             Step::ResumeIo(resource) => kernel.resume_io(resource).await?,
-            Step::NewGeneration(resource) => kernel.new_generation(resource).await?,
+            Step::Outdate(resource) => kernel.outdate(resource).await?,
+            Step::DeleteConnection(resource) => kernel.delete_connection(resource).await?,
             Step::Verify(resource, step) => verify(agent, resource, *step).await?,
             Step::Release(resource) => kernel.release(&whose(resource)).await?,
             Step::EnsureFrontend(index) => {

@@ -61,7 +61,11 @@ pub trait Kernel: Volumes + Network + Send + Sync {
     /// Becomes Secondary; fails with [`KernelError::HeldOpen`] while the device is in use.
     fn secondary(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
 
-    /// Becomes Secondary although the device is in use. Its I/O fails until it is closed. DRBD 9 only.
+    /// Sends SIGKILL to the processes that have one of these devices open for writing. It does not wait for their exit.
+    fn kill_writers(&self, minors: &[i32]) -> Done<'_>;
+
+    /// Becomes Secondary although the device is in use, and StandAlone if the peer is away. Held writes succeed, and new
+    /// I/O fails until the device is closed. DRBD 9 only.
     fn force_secondary(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
 
     /// Turns quorum off until the next [`Self::adjust`], so that suspended I/O goes on. DRBD 9 only.
@@ -73,8 +77,11 @@ pub trait Kernel: Volumes + Network + Send + Sync {
     /// Ends that, and judges the quorum again by the present configuration.
     fn resume_io(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
 
-    /// Begins a new data generation on a side without a connection (`drbdsetup new-current-uuid`).
-    fn new_generation(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
+    /// Marks the disk of a Secondary without a connection as Outdated.
+    fn outdate(&self, resource: &str) -> Done<'_>;
+
+    /// Deletes the connection until the next [`Self::adjust`] (`drbdsetup del-peer`). The bitmap stays. DRBD 9 only.
+    fn delete_connection(&self, resource: &str) -> Done<'_>;
 
     /// Begins a step of online verification on a connected Primary. [`ResourceState::verify_step`] then reports it.
     fn verify(&self, resource: &str, step: VerifyStep) -> Done<'_>;

@@ -10,6 +10,7 @@ mod pair;
 mod site;
 mod story;
 mod strict;
+mod takeover;
 
 use image::{Image, Scratch};
 use site::Site;

@@ -14,10 +14,10 @@ use crate::pair::{
     set_link, stop_counting, write,
 };
 use crate::site::{DISK_BYTES, RESOURCE, SECRET, Site, device, volume};
-use crate::{one_moment, strict};
+use crate::{one_moment, strict, takeover};
 
 /// The steps that can run by themselves, after the first sync.
-pub const STEPS: [&str; 2] = ["strict", "one-moment"];
+pub const STEPS: [&str; 3] = ["strict", "one-moment", "takeover"];
 
 /// Runs these [`STEPS`], or the whole story.
 pub async fn run(east: &Site<'_>, west: &Site<'_>, only: &[String]) -> Result<()> {
@@ -38,6 +38,9 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, only: &[String]) -> Result<()
     }
     let version = east.run("head -1 /proc/drbd").await?;
     if !only.is_empty() {
+        if runs("takeover") {
+            takeover::run(east, west, kept).await?;
+        }
         println!("DRBD {version}");
         return Ok(());
     }
@@ -53,6 +56,7 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, only: &[String]) -> Result<()
     kept("a disk grows, and another joins");
     crash(east, west).await?;
     kept("the Primary loses power: nothing acknowledged is lost, and it returns as the standby");
+    takeover::run(west, east, kept).await?;
     let memory = west
         .run("grep -E 'VmHWM|RssAnon' /proc/$(head -1 /agents)/status | xargs")
         .await?;

@@ -24,7 +24,7 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Resul
     Ok(())
 }
 
-async fn set_strict(east: &Site<'_>, west: &Site<'_>, on: bool) -> Result<()> {
+pub async fn set_strict(east: &Site<'_>, west: &Site<'_>, on: bool) -> Result<()> {
     for site in [east, west] {
         site.annotate(OPTIONS, on.then_some(r#"{"strict":true}"#))
             .await?;

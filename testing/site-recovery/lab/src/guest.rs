@@ -322,6 +322,11 @@ pub async fn run(
         () = stop.cancelled() => {}
         () = work(vm, &disks, every, &ledger) => {}
     }
+    for (_, disk) in &disks {
+        if let Disk::Replicated(device) = disk {
+            device.drain().await;
+        }
+    }
 }
 
 async fn work(vm: &str, disks: &[(String, Disk)], every: Duration, ledger: &Ledger) {

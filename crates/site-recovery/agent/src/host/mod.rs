@@ -25,6 +25,7 @@ mod store;
 mod transfer;
 mod verify;
 mod volumes;
+mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -260,9 +261,16 @@ impl Kernel for Host {
         self.drbd.on_device(resource.into(), "resume-io").boxed()
     }
 
-    fn new_generation(&self, resource: &str) -> Done<'_> {
-        let verb = "new-current-uuid";
-        self.drbd.on_device(resource.into(), verb).boxed()
+    fn outdate(&self, resource: &str) -> Done<'_> {
+        self.drbd.on_device(resource.into(), "outdate").boxed()
+    }
+
+    fn delete_connection(&self, resource: &str) -> Done<'_> {
+        self.drbd.on_connection(resource.into(), "del-peer").boxed()
+    }
+
+    fn kill_writers(&self, minors: &[i32]) -> Done<'_> {
+        writers::kill(&self.drbd.options.root, minors.to_vec()).boxed()
     }
 
     fn verify(&self, resource: &str, step: VerifyStep) -> Done<'_> {

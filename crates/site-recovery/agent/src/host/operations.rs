@@ -6,8 +6,8 @@ use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationSt
 use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series};
 use farshore_site_recovery_core::drbd::res_file;
 
-use super::Drbd;
 use super::store::{Draft, Record};
+use super::{Drbd, status};
 use crate::kernel::KernelError;
 
 impl Drbd {
@@ -119,6 +119,10 @@ impl Drbd {
 
     pub(super) async fn force_secondary(&self, name: String) -> Result<(), KernelError> {
         tracing::warn!(resource = name, "demoting a frozen Primary by force");
+        let connection = self.state(&name).await?.connection_state;
+        if ![ConnectionState::Connected, ConnectionState::StandAlone].contains(&connection) {
+            self.on_connection(name.clone(), "disconnect").await?;
+        }
         let words = ["drbdsetup", "secondary", &name, "--force=yes"];
         self.runner.run(&name, &words).await.map(drop)
     }
@@ -139,6 +143,20 @@ impl Drbd {
             resource: name.clone(),
         })?;
         self.drbdsetup(&name, verb, &minor.to_string()).await
+    }
+
+    /// Runs a command of drbdsetup 9 that takes the peer's node id, if there is a connection. It needs no file.
+    pub(super) async fn on_connection(&self, name: String, verb: &str) -> Result<(), KernelError> {
+        let text = self
+            .runner
+            .run("status", status::command(Series::V9))
+            .await?;
+        let Some(peer) = status::peer_node_id(&text, &name).map_err(KernelError::Other)? else {
+            return Ok(());
+        };
+        tracing::info!(resource = name, "drbdsetup {verb}");
+        let words = ["drbdsetup", verb, &name, &peer.to_string()];
+        self.runner.run(&name, &words).await.map(drop)
     }
 
     pub(super) async fn down(&self, name: String) -> Result<(), KernelError> {

@@ -33,6 +33,12 @@ pub fn parse(text: &str, series: Series) -> Result<Vec<ResourceState>, String> {
     Ok(all.into_iter().map(Resource::state).collect())
 }
 
+/// The node id of a resource's peer in an output of DRBD 9, if it has a connection.
+pub(super) fn peer_node_id(text: &str, name: &str) -> Result<Option<i32>, String> {
+    let resource = from_json(text)?.into_iter().find(|r| r.name == name);
+    Ok(resource.and_then(|r| r.connections.first()?.peer_node_id))
+}
+
 #[derive(Deserialize)]
 struct Resource {
     name: String,
@@ -69,6 +75,7 @@ struct Device {
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
 struct Connection {
+    peer_node_id: Option<i32>,
     connection_state: ConnectionState,
     peer_role: Role,
     #[serde(default, rename = "peer_devices")]
@@ -200,6 +207,7 @@ fn add(resource: &mut Resource, event: &Event) -> Result<(), String> {
             open: false,
         }),
         ("connection", _) => resource.connections.push(Connection {
+            peer_node_id: None,
             connection_state: word(event, "connection")?,
             peer_role: word(event, "role")?,
             peer_devices: Vec::new(),

@@ -227,7 +227,6 @@ async fn strict_mode_is_quorum_that_can_be_lifted_or_given_up() {
         "--quorum=2",
         "--quorum-minimum-redundancy=2",
         "--on-no-quorum=suspend-io",
-        "--on-suspended-primary-outdated=force-secondary",
     ] {
         assert!(created.contains(option), "{created}");
     }
@@ -239,16 +238,19 @@ async fn strict_mode_is_quorum_that_can_be_lifted_or_given_up() {
         &status.replace("\"suspended-quorum\": false", "\"suspended-quorum\": true"),
     );
     assert!(state(&host).await.no_quorum);
-    host.new_generation("r0").await.unwrap();
+    host.outdate("r0").await.unwrap();
+    host.delete_connection("r0").await.unwrap();
     host.resume_io("r0").await.unwrap();
     host.lift_quorum("r0").await.unwrap();
     host.force_secondary("r0").await.unwrap();
     assert_eq!(
         node.calls(),
         [
-            "drbdsetup new-current-uuid 10",
+            "drbdsetup outdate 10",
+            "drbdsetup del-peer r0 1",
             "drbdsetup resume-io 10",
             "drbdsetup resource-options r0 --quorum=off",
+            "drbdsetup disconnect r0 1",
             "drbdsetup secondary r0 --force=yes"
         ]
     );

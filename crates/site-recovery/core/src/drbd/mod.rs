@@ -24,6 +24,14 @@ pub const VOLUME_LOST: &str = "VolumeLost";
 /// Condition of a DRBDResource, only while it is True: its disks are on their drained node for the time of a failover.
 pub(crate) const REATTACHED: &str = "Reattached";
 
+/// Whether the agent reports that strict mode suspends the VM's I/O.
+pub(crate) fn is_suspended(resource: &DRBDResource) -> bool {
+    let mut all = resource.status.iter().flat_map(|s| &s.conditions);
+    all.any(|c| {
+        c.type_ == resource_condition::STRICT_MODE && c.reason == resource_condition::SUSPENDED
+    })
+}
+
 /// Whether a side was promoted at its current epoch. It is still the primary while DRBD is down there.
 pub(crate) fn is_promoted(resource: &DRBDResource) -> bool {
     let carried_out = resource.status.as_ref().and_then(|s| s.role_epoch);

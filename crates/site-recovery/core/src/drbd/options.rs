@@ -22,6 +22,9 @@ pub struct Options {
     /// On a strict standby: the VM is off, so no write would wait for this side.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub vm_off: bool,
+    /// On a strict primary: an unplanned failover is stopping the VM, which cannot shut down while its disks are suspended.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub power_off: bool,
     /// A planned failover needs the disks, although their node is drained.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub reattach: bool,
@@ -119,6 +122,11 @@ impl Options {
     /// Whether the VM would freeze without this standby.
     pub(crate) fn holds_writes(&self) -> bool {
         self.strict && !self.vm_off
+    }
+
+    /// Whether a frozen guest is to be killed. The end of strict mode thaws it instead.
+    pub(crate) fn powers_off(&self) -> bool {
+        self.strict && self.power_off
     }
 
     /// The origin of the volume on this backing claim.

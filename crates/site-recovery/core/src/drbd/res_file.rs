@@ -7,9 +7,9 @@ const LEAST_MAX_RATE: i64 = 250;
 const GREATEST_RATE: i64 = 4_194_304;
 
 /// Strict mode. It takes a number: with `all` or `majority`, a peer that left in order no longer counts, and the Primary
-/// would go on alone. A frozen Primary that meets a peer with newer data gives way, and fails the writes that it held.
-const QUORUM: &str =
-    "quorum 2; on-no-quorum suspend-io; on-suspended-primary-outdated force-secondary; ";
+/// would go on alone. There is no `on-suspended-primary-outdated force-secondary`: that demotion would report held writes
+/// as successful to a guest that still runs.
+const QUORUM: &str = "quorum 2; on-no-quorum suspend-io; ";
 /// A connected peer counts for [`QUORUM`] also without a disk, and during a resync.
 const TWO_COPIES: &str = "quorum-minimum-redundancy 2; ";
 

@@ -13,7 +13,7 @@ use super::context::{FailoverContext, Member};
 use super::observed::{Observed, Side};
 use crate::drbd::restore::is_half_restored;
 use crate::drbd::skew::{self, Interruption, Skew};
-use crate::drbd::volume_lost;
+use crate::drbd::{is_suspended, volume_lost};
 use crate::replication::is_stale;
 use crate::run_state::is_off;
 use crate::zone::access;
@@ -301,6 +301,7 @@ pub fn data_at_risk(seen: &Observed) -> (BTreeMap<VmRef, i64>, Vec<VmRef>) {
         let last_known = || seen.known_loss.get(&vm).copied();
         match sides.into_iter().flatten().max().or_else(last_known) {
             Some(0) => {}
+            Some(_) if counts_held_writes(seen, &vm) => unknown.push(vm),
             Some(bytes) => {
                 missing.insert(vm, bytes);
             }
@@ -308,6 +309,17 @@ pub fn data_at_risk(seen: &Observed) -> (BTreeMap<VmRef, i64>, Vec<VmRef>) {
         }
     }
     (missing, unknown)
+}
+
+/// Whether a strict source was powered off beside an intact replica. It then counts writes that were never acknowledged.
+fn counts_held_writes(seen: &Observed, vm: &VmRef) -> bool {
+    let (source, target) = (&seen.source, &seen.target);
+    source
+        .resource(vm)
+        .present()
+        .is_some_and(|r| is_suspended(r))
+        && source.status(vm).and_then(|s| s.role) != Some(Role::Primary)
+        && target.status(vm).and_then(|s| s.disk_state) == Some(DiskState::Consistent)
 }
 
 /// Whether a mirror was told this and reports that, for the very spec that tells it.

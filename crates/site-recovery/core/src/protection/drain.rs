@@ -1,7 +1,8 @@
 //! What a drained node needs to know from the hub: that a failover needs its disks, or that a strict VM does not.
-//! The hub reports such a node in turn.
+//! The hub reports such a node in turn. A frozen primary learns in the same way that a failover is stopping its VM.
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::object;
 use farshore_site_recovery_api::conditions::resource::NODE_DRAINED;
 use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
@@ -9,7 +10,7 @@ use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
 use super::context::{RequestContext, Which};
 use super::{Decision, Observed, Side, downtime, health, is_moving};
 use crate::drbd::options::Options;
-use crate::drbd::{is_drained, is_promoted, released};
+use crate::drbd::{is_drained, is_promoted, is_suspended, released};
 use crate::run_state::{self, Guest};
 
 const PRIMARY_DRAINED: &str = "PrimaryNodeDrained";
@@ -41,7 +42,14 @@ pub(super) fn report(ctx: &RequestContext, decision: &mut Decision) {
 /// Whether [`Observed::failover`] must be read.
 pub fn depends_on_failover(seen: &Observed) -> bool {
     let mut resources = seen.sides.values().filter_map(|it| it.resource.present());
-    resources.any(|it| released(it).is_some() || Options::of(it).reattach) || is_strict_vm_off(seen)
+    resources.any(|it| released(it).is_some() || Options::of(it).reattach)
+        || is_strict_vm_off(seen)
+        || seen.sides.values().any(is_frozen_in_shutdown)
+}
+
+fn is_frozen_in_shutdown(side: &Side) -> bool {
+    side.resource.present().is_some_and(is_suspended)
+        && side.vmi.present().is_some_and(object::is_deleted)
 }
 
 fn is_strict_vm_off(seen: &Observed) -> bool {
@@ -58,7 +66,7 @@ fn is_off(side: &Side) -> bool {
     })
 }
 
-/// Sets `vm_off` and `reattach` of one side, once `strict` is decided.
+/// Sets `vm_off`, `power_off` and `reattach` of one side, once `strict` is decided.
 pub(super) fn set_options(
     ctx: &RequestContext,
     which: Which,
@@ -70,6 +78,10 @@ pub(super) fn set_options(
         && which == Which::Target
         && is_strict_vm_off(ctx.seen)
         && (options.vm_off || ctx.seen.failover.is_none());
+    options.power_off = options.strict
+        && which == Which::Source
+        && ctx.seen.failover == Some(FailoverType::Unplanned)
+        && is_frozen_in_shutdown(ctx.s);
     let is_planned = ctx.seen.failover == Some(FailoverType::Planned);
     options.reattach = match options.reattach {
         // A promotion that has outlasted its failover still needs the peer.

@@ -54,6 +54,7 @@ impl Device {
             )));
         }
         resource.openers.insert(handle, by.to_string());
+        resource.writers_killed = false;
         let device = Self {
             shared: Arc::clone(shared),
             key: key.clone(),
@@ -68,6 +69,16 @@ impl Device {
     /// Size in 4 KiB blocks.
     pub fn size_blocks(&self) -> u64 {
         self.blocks
+    }
+
+    /// Waits while strict mode holds a write. Its process cannot exit until then, even after SIGKILL.
+    pub(crate) async fn drain(&self) {
+        let mut changes = self.shared.changes.listen();
+        let is_held =
+            || alive(&self.shared.lock(), &self.key, self.life).is_ok_and(|own| own.holds_writes());
+        while is_held() {
+            changes.next().await;
+        }
     }
 
     /// Reads a block; `None` is one of zeros. A Primary without good data of its own reads from
@@ -237,6 +248,14 @@ fn finished(shared: &Shared) -> io::Result<()> {
 
 /// Whether the connection was lost meanwhile; then the write was acknowledged on this side alone.
 fn given_up(state: &State, key: &Key, life: u64, number: u64) -> io::Result<bool> {
+    // A forced demotion reports the writes that it finds in flight as successful.
+    if state
+        .resources
+        .get(key)
+        .is_some_and(|own| own.life == life && own.fails_io && !own.writers_killed)
+    {
+        return Ok(true);
+    }
     let own = alive(state, key, life)?;
     if own.md(|m| m.active.contains_key(&number)) {
         return Ok(false);

@@ -201,6 +201,25 @@ impl State {
         if own.detached || peer.detached {
             return self.join(a, b, None, &Bitmap::default(), now);
         }
+        // A write that failed on the peer is resynced only if the peer does not remember the connection.
+        let own_is_ahead = !own.failed_on_peer.is_empty() && !peer.was_connected;
+        if own_is_ahead || (!peer.failed_on_peer.is_empty() && !own.was_connected) {
+            self.new_generation(if own_is_ahead { a } else { b });
+            return self.shake_hands(a, b, now);
+        }
+        // DRBD's rule `reconnected` drops what a forced demotion has marked, although the disks differ.
+        if own.was_connected
+            && peer.was_connected
+            && own.md(|m| m.current) == peer.md(|m| m.current)
+        {
+            for side in [own, peer] {
+                side.md(|m| {
+                    if m.crashed_primary {
+                        m.dirty = Bitmap::default();
+                    }
+                });
+            }
+        }
         let mut meeting = own.md(|m| m.clone());
         let verdict = {
             let theirs = peer.md(|m| m.clone());
@@ -229,20 +248,6 @@ impl State {
             Handshake::Source { .. } => Some(peer),
             _ => None,
         };
-        // `on-suspended-primary-outdated force-secondary`
-        if target.is_some_and(|t| {
-            t.role == Role::Primary && t.lacks_quorum() && t.disk() != DiskState::Inconsistent
-        }) {
-            let frozen = if matches!(verdict, Handshake::Target { .. }) {
-                a
-            } else {
-                b
-            };
-            if self.demote(frozen).is_ok() {
-                self.shake_hands(a, b, now);
-            }
-            return;
-        }
         // Two Primaries are refused, and so is a Primary with good data that would have to give
         // it up; both go on trying (`rr-conflict retry-connect`).
         let two_primaries = own.role == Role::Primary && peer.role == Role::Primary;

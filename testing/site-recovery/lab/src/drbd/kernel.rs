@@ -213,7 +213,28 @@ impl Kernel for NodeKernel {
 
     fn force_secondary(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
         let key = self.key(resource);
-        Box::pin(async move { self.change(|state| state.demote(&key)) })
+        Box::pin(async move {
+            self.change(|state| {
+                if state.resource(&key)?.connection.is_none() {
+                    state.disconnect(&key)?;
+                }
+                state.demote(&key)
+            })
+        })
+    }
+
+    fn kill_writers(&self, minors: &[i32]) -> BoxFuture<'_, Result<(), KernelError>> {
+        let minors = minors.to_vec();
+        Box::pin(async move {
+            self.change(|state| {
+                for ((place, _), own) in &mut state.resources {
+                    if *place == self.place && minors.contains(&own.config.minor) {
+                        own.writers_killed = true;
+                    }
+                }
+                Ok(())
+            })
+        })
     }
 
     fn lift_quorum(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
@@ -231,15 +252,14 @@ impl Kernel for NodeKernel {
         Box::pin(async move { self.change(|state| state.suspend(&key, false)) })
     }
 
-    fn new_generation(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
+    fn outdate(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
         let key = self.key(resource);
-        Box::pin(async move {
-            self.change(|state| {
-                state.resource(&key)?;
-                state.new_generation(&key);
-                Ok(())
-            })
-        })
+        Box::pin(async move { self.change(|state| state.outdate(&key)) })
+    }
+
+    fn delete_connection(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
+        let key = self.key(resource);
+        Box::pin(async move { self.change(|state| state.delete_connection(&key)) })
     }
 
     fn verify(&self, resource: &str, step: VerifyStep) -> BoxFuture<'_, Result<(), KernelError>> {

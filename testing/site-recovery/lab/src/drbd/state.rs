@@ -55,7 +55,9 @@ pub(crate) struct Resource {
     pub(crate) life: u64,
     /// Whether it was demoted while it was open. Its I/O fails until it is closed.
     pub(crate) fails_io: bool,
-    /// Whether it has had a connection since it is up.
+    /// Whether those who have it open were killed, and see no result of a write.
+    pub(crate) writers_killed: bool,
+    /// Whether it has been connected since its connection was configured.
     pub(crate) was_connected: bool,
     /// Whether it has given up its disk after an I/O error.
     pub(crate) detached: bool,
@@ -341,6 +343,7 @@ impl State {
                 openers: BTreeMap::new(),
                 life,
                 fails_io: false,
+                writers_killed: false,
                 was_connected: false,
                 detached: false,
                 peer_up_to_date: false,
@@ -450,7 +453,9 @@ impl State {
             if !readable {
                 m.disk = DiskState::UpToDate;
             }
-            if alone || !readable {
+            // The real kernel calls this disk UpToDate, and begins a generation only with the first write.
+            let is_deferred = alone && disk == DiskState::Consistent;
+            if (alone || !readable) && !is_deferred {
                 m.branch(generation);
             }
         });
@@ -560,6 +565,22 @@ impl State {
             self.part(key, true);
             self.touch(&key.0);
         }
+        Ok(())
+    }
+
+    pub(crate) fn delete_connection(&mut self, key: &Key) -> Result<(), KernelError> {
+        self.may_part(key)?;
+        self.resource_mut(key)?.was_connected = false;
+        self.disconnect(key)
+    }
+
+    pub(crate) fn outdate(&mut self, key: &Key) -> Result<(), KernelError> {
+        let own = self.resource(key)?;
+        if own.connection.is_some() {
+            return Err(refused(key, "(-6) Refusing to be Outdated while Connected"));
+        }
+        own.md(|m| m.disk = m.disk.min(DiskState::Outdated));
+        self.touch(&key.0);
         Ok(())
     }
 

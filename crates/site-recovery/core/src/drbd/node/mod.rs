@@ -152,7 +152,9 @@ pub enum Step {
     },
     /// Become Secondary.
     Secondary(String),
-    /// Become Secondary although the device is open. The I/O that it holds fails.
+    /// Kill the processes that have one of these devices open for writing, by minor number.
+    KillWriters(Vec<i32>),
+    /// Become Secondary although the device is open, and stop looking for a peer that is away.
     ForceSecondary(String),
     /// Disconnect these resources without the consent of their peer.
     ForceDisconnect(Vec<String>),
@@ -162,8 +164,10 @@ pub enum Step {
     SuspendIo(String),
     /// End that, and have DRBD judge its quorum again by the present configuration.
     ResumeIo(String),
-    /// Begin a new data generation, so that the next connection begins with a resync.
-    NewGeneration(String),
+    /// Mark the disk as Outdated.
+    Outdate(String),
+    /// Delete the connection until the next `Adjust`. The peer then treats this side as one that has restarted.
+    DeleteConnection(String),
     /// Begin a step of online verification.
     Verify(String, VerifyStep),
     /// Create the PV and PVC that the VM uses.
@@ -305,6 +309,11 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
     }
     images::report_lost(seen, plan);
     // Giving way never waits for anything else to be right, and neither does a frozen guest.
+    let power_off = strict::power_off(seen);
+    if !power_off.is_empty() {
+        // How to reconnect depends on what the demotion leaves in the bitmap.
+        return plan.steps.extend(power_off);
+    }
     roles::demote(seen, plan);
     // The default would attach a disk that the VM still uses, or end strict mode.
     if let Err(error) = Options::parse(resource) {
@@ -422,12 +431,15 @@ fn tear_down(seen: &Observed, plan: &mut Plan) {
     }
     plan.steps.extend(roles::hand_over(seen));
     // A guest that is frozen would never let go of the device.
-    let frozen = seen.kernel.values().filter(|s| s.is_frozen());
-    let own = frozen.filter(|_| resource.spec.role == Role::Primary);
-    plan.steps.extend(own.flat_map(strict::thaw));
+    if resource.spec.role == Role::Primary {
+        let frozen = seen.kernel.values().filter(|s| s.is_frozen());
+        plan.steps.extend(frozen.flat_map(strict::thaw));
+    } else {
+        plan.steps.extend(strict::kill_and_demote(seen));
+    }
     let left = seen.left.iter().filter_map(|l| l.kernel.as_ref());
     for name in seen.kernel.keys().chain(left) {
-        plan.steps.push(roles::demotion(seen, name));
+        plan.steps.push(Step::Secondary(name.clone()));
         plan.steps.push(Step::Down(name.clone()));
     }
     // Also where the kernel cannot be read: the step fails only if something of this resource may be up.

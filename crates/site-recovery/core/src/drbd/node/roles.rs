@@ -10,7 +10,7 @@ use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::names;
 use jiff::Timestamp;
 
-use super::super::model::ResourceState;
+use super::super::model::{ResourceState, Series};
 use super::super::node_move::{self, NodeMove};
 use super::super::skew::Skew;
 use super::observed::is_stale;
@@ -26,7 +26,8 @@ const ALONE_GRACE_SECONDS: i64 = 10;
 /// Whether the first step is a demotion.
 pub fn must_demote(seen: &Observed) -> bool {
     let is_primary = seen.kernel.values().any(|s| s.role == Role::Primary);
-    is_primary && seen.resource.spec.role != Role::Primary && !is_stale(seen)
+    (is_primary && seen.resource.spec.role != Role::Primary && !is_stale(seen))
+        || !strict::power_off(seen).is_empty()
 }
 
 /// Becomes Secondary, if that is asked for; refuses a role of an older epoch.
@@ -50,26 +51,15 @@ pub(super) fn demote(seen: &Observed, plan: &mut Plan) {
     }
     if spec.role != Role::Primary {
         for state in seen.kernel.values().filter(|s| s.role == Role::Primary) {
-            plan.steps.push(demotion(seen, &state.name));
+            plan.steps.push(Step::Secondary(state.name.clone()));
         }
-    }
-}
-
-/// The step that makes a resource Secondary. A guest that is frozen in strict mode cannot close the device, and what it
-/// has written since was never acknowledged: once the role is taken from this side, those writes fail.
-pub(super) fn demotion(seen: &Observed, name: &str) -> Step {
-    let state = seen.kernel.get(name);
-    let is_frozen = state.is_some_and(ResourceState::is_frozen);
-    match is_frozen && seen.resource.spec.role != Role::Primary {
-        true => Step::ForceSecondary(name.into()),
-        false => Step::Secondary(name.into()),
     }
 }
 
 /// Becomes Primary, if that is asked for.
 pub(super) fn promote(seen: &Observed, now: Timestamp, plan: &mut Plan) {
     let spec = &seen.resource.spec;
-    if spec.role != Role::Primary {
+    if spec.role != Role::Primary || seen.options().powers_off() {
         return;
     }
     let states: Vec<&ResourceState> = spec
@@ -140,6 +130,12 @@ pub(super) fn promote(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             // Even force does not promote without quorum. If strict mode is still asked for, it is back before the role is reported.
             plan.steps
                 .extend(is_blocked.then(|| Step::LiftQuorum(state.name.clone())));
+            // To DRBD 9 this disk is UpToDate, so it would begin a new data generation only with the first write. Until
+            // then, an old primary that returns passes for equal. An Outdated disk gets one in the promotion itself.
+            // Unlike `new-current-uuid`, that leaves no gap for a crash, and a repetition causes no full resync.
+            if seen.series == Series::V9 && state.disk_state == DiskState::Consistent {
+                plan.steps.push(Step::Outdate(state.name.clone()));
+            }
             plan.steps.push(Step::Primary {
                 resource: state.name.clone(),
                 force: true,
@@ -186,6 +182,14 @@ pub(super) fn promote(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             resource: state.name.clone(),
             force: false,
         });
+        // A primary that was powered off returns alone. `resume-io` begins the generation that would wait for a write,
+        // without which DRBD drops these blocks from the bitmap when it connects.
+        if seen.series == Series::V9
+            && state.connection_state != ConnectionState::Connected
+            && state.out_of_sync_bytes > 0
+        {
+            plan.steps.push(Step::ResumeIo(state.name.clone()));
+        }
     }
 }
 

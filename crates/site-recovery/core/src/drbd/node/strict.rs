@@ -5,9 +5,13 @@
 //! - A Primary refuses every change that would take its quorum. So it gets the option only with both disks UpToDate, or
 //!   while it has no quorum anyway ([`needs_two_copies`]). Until then the agent suspends it.
 //! - It also refuses the report that the peer's disk has failed, and goes StandAlone. Reconnected like that, both sides
-//!   count as equal although the failed write is missing ([`adjust`], [`before_attach`]).
+//!   count as equal although the failed write is missing ([`before_attach`]).
 //! - A resync does not begin before the writes in flight are acknowledged, and those wait for its end
 //!   ([`blocks_resync`]). Only `allow-single-site` ends that: they would be acknowledged with one copy.
+//!
+//! A frozen Primary never gets a new data generation: after a failover, that would be a split brain. It needs none. DRBD
+//! resyncs from a Primary that has lost quorum, unless both sides remember their last connection. So a side that knows of
+//! a difference deletes its connection.
 
 use farshore_common::conditions::{self, Truth};
 use farshore_site_recovery_api::conditions::resource as condition;
@@ -91,25 +95,43 @@ fn has_one_copy(state: &ResourceState) -> bool {
         && state.disk_state.min(state.peer_disk_state) < DiskState::UpToDate
 }
 
-/// The steps that configure a resource that is up, and connect it.
+/// The steps that end a frozen guest, if this side has lost its role or an unplanned failover is stopping the VM.
+pub(super) fn power_off(seen: &Observed) -> Vec<Step> {
+    let is_asked = seen.resource.spec.role != Role::Primary || seen.options().powers_off();
+    if !is_asked || is_stale(seen) {
+        return Vec::new();
+    }
+    kill_and_demote(seen)
+}
+
+/// A process with a held write cannot exit before the demotion, which reports that write as successful. So the guest is
+/// killed first, and never sees the result.
+pub(super) fn kill_and_demote(seen: &Observed) -> Vec<Step> {
+    let frozen = Vec::from_iter(seen.kernel.values().filter(|s| s.is_frozen()));
+    if frozen.is_empty() {
+        return Vec::new();
+    }
+    let mut steps = vec![Step::KillWriters(frozen.iter().map(|s| s.minor).collect())];
+    steps.extend(frozen.iter().map(|s| Step::ForceSecondary(s.name.clone())));
+    steps
+}
+
+/// The steps that configure a resource that is up, and connect it. After a forced demotion, the writes that were held are
+/// on this disk alone, and need a resync even if the peer was never promoted.
 pub(super) fn adjust(state: &ResourceState, wanted: ResourceConfig) -> Vec<Step> {
-    let name = || state.name.clone();
-    let has_left_peer = wanted.strict
-        && state.no_quorum
-        && state.role == Role::Primary
-        && state.disk_state == DiskState::UpToDate
-        && state.connection_state == ConnectionState::StandAlone;
-    let before = has_left_peer.then(|| Step::NewGeneration(name()));
+    let differs = state.no_quorum
+        && state.role != Role::Primary
+        && state.connection_state == ConnectionState::StandAlone
+        && state.out_of_sync_bytes > 0;
+    let before = differs.then(|| Step::DeleteConnection(state.name.clone()));
     before.into_iter().chain([Step::Adjust(wanted)]).collect()
 }
 
-/// A suspended Primary drops the write that failed on the standby only in a handshake that begins a resync. Otherwise
-/// every later connection ends with a protocol error.
+/// A standby whose disk has failed lacks a write. A suspended Primary drops that write only in a handshake that begins a
+/// resync. Otherwise every later connection ends with a protocol error.
 pub(super) fn before_attach(state: &ResourceState) -> Option<Step> {
-    let applies = state.no_quorum
-        && state.role != Role::Primary
-        && state.connection_state != ConnectionState::StandAlone;
-    applies.then(|| Step::Disconnect(state.name.clone()))
+    let applies = state.no_quorum && state.role != Role::Primary;
+    applies.then(|| Step::DeleteConnection(state.name.clone()))
 }
 
 /// Why a resource is suspended, as a clause.

@@ -631,3 +631,55 @@ fn disks_that_were_skewed_after_the_role_change_are_promoted_by_force_alone() {
         assert_eq!(steps.len(), promoted, "{disks:?} {consistent_only}");
     }
 }
+
+fn frozen(options: &str) -> Observed {
+    let mut seen = with_options(options);
+    let disk = state(&mut seen);
+    (disk.no_quorum, disk.connection_state) = (true, ConnectionState::StandAlone);
+    seen
+}
+
+#[test]
+fn a_frozen_guest_is_killed_before_its_demotion_and_only_when_that_is_asked_for() {
+    let mut seen = frozen(r#"{"strict": true}"#);
+    assert!(matches!(decide(&seen, now()).steps[..], [Step::Adjust(_)]));
+    seen.resource.spec.role = Role::Secondary;
+    for mut seen in [seen, frozen(r#"{"strict": true, "powerOff": true}"#)] {
+        let steps = decide(&seen, now()).steps;
+        assert!(matches!(
+            steps[..],
+            [Step::KillWriters(_), Step::ForceSecondary(_)]
+        ));
+        let disk = state(&mut seen);
+        (disk.role, disk.out_of_sync_bytes) = (Role::Secondary, 4096);
+        let steps = decide(&seen, now()).steps;
+        assert!(matches!(
+            steps[..],
+            [Step::DeleteConnection(_), Step::Adjust(_)]
+        ));
+    }
+    let thawed = with_options(r#"{"strict": true, "powerOff": true}"#);
+    assert!(matches!(
+        decide(&thawed, now()).steps[..],
+        [Step::Adjust(_)]
+    ));
+}
+
+#[test]
+fn a_forced_promotion_outdates_first_on_drbd_9_and_continues_from_there() {
+    use crate::drbd::model::Series;
+    let mut seen = cases()
+        .remove("the-managers-word-for-this-epoch-forces")
+        .unwrap();
+    for (series, disk, outdates) in [
+        (Series::V9, DiskState::Consistent, true),
+        (Series::V9, DiskState::Outdated, false),
+        (Series::V84, DiskState::Consistent, false),
+    ] {
+        seen.series = series;
+        state(&mut seen).disk_state = disk;
+        let steps = decide(&seen, now()).steps;
+        assert_eq!(matches!(steps[0], Step::Outdate(_)), outdates);
+        assert!(matches!(steps[..], [.., Step::Primary { force: true, .. }]));
+    }
+}

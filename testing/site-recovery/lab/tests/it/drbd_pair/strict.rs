@@ -63,15 +63,14 @@ async fn a_frozen_primary_gives_way_to_the_survivor_without_a_split_brain() {
             .await;
         assert_eq!(pair.status(WEST).await.role, Some(Role::Primary));
         pair.option(WEST, "strict", false).await;
-        pair.open(WEST).write(2, block("survivor")).await.unwrap();
 
-        let demote = || pair.patch(EAST, json!({"role": "Secondary", "roleEpoch": 2}));
-        match hears_of_it_first {
-            true => demote().await,
-            false => pair.drbd.link(true),
-        }
+        // The survivor has written nothing when the two meet.
+        pair.drbd.link(!hears_of_it_first);
+        sleep(Duration::from_secs(30)).await;
+        assert!(!write.is_finished());
+        pair.patch(EAST, json!({"role": "Secondary", "roleEpoch": 2}))
+            .await;
         write.await.unwrap().unwrap_err();
-        demote().await;
         pair.drbd.link(true);
         sleep(Duration::from_secs(30)).await;
         pair.until_ready("the old Primary follows").await;
@@ -81,4 +80,17 @@ async fn a_frozen_primary_gives_way_to_the_survivor_without_a_split_brain() {
             Some(block("acknowledged"))
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_replicas_are_equal_if_no_promotion_follows_a_power_off() {
+    let (pair, write) = frozen().await;
+    pair.option(EAST, "powerOff", true).await;
+    write.await.unwrap().unwrap_err();
+    pair.option(EAST, "powerOff", false).await;
+    pair.drbd.link(true);
+    sleep(Duration::from_secs(30)).await;
+    pair.until_ready("the primary is back").await;
+    pair.assert_alike();
+    assert_eq!(pair.status(EAST).await.role, Some(Role::Primary));
 }

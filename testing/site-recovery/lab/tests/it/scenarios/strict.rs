@@ -168,3 +168,22 @@ async fn held_writes_are_not_acknowledged_to_begin_the_resync_of_a_rebooted_stan
     assert!(acknowledged(&lab, &vms[0]) > before + 1);
     assert_no_data_loss(&lab, "west", &vms).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_unplanned_failover_powers_off_the_frozen_guests_of_a_reachable_site() {
+    let (lab, vms) = strict_lab().await;
+    lab.drbd.link(false);
+    pass(40).await;
+    user(&lab)
+        .fail_over_unplanned("cut", "shop", "west")
+        .await
+        .unwrap();
+    assert_eq!(lab.guests.places(&vms[0].key()), ["west"]);
+    let request = user(&lab).hub("FailoverRequest").get("cut").await.unwrap();
+    assert!(!request.to_string().contains("BlocksMissing"), "{request}");
+    assert_no_data_loss(&lab, "west", &vms).await;
+
+    lab.drbd.link(true);
+    request_says(&lab, "db01", STRICT, "No write").await;
+    assert_no_data_loss(&lab, "east", &vms).await;
+}
