@@ -22,6 +22,11 @@ pub trait Kernel: Volumes + Network + Send + Sync {
     /// Which DRBD the node runs.
     fn series(&self) -> Series;
 
+    /// The version of the module that is loaded, if it is known.
+    fn version(&self) -> Option<String> {
+        None
+    }
+
     /// Which DRBD is ready for use. Loads it where none is.
     fn module(&self) -> BoxFuture<'_, Result<Series, KernelError>>;
 

@@ -66,6 +66,7 @@ pub(crate) async fn renew(agent: &Agent) {
         if let Ok(module) = timeout(TIMEOUT, agent.kernel.module()).await {
             report.module_error = module.as_ref().err().map(ToString::to_string);
             report.module = module.ok();
+            report.module_version = agent.kernel.version();
         }
         let written = timeout(TIMEOUT, write(agent, held.take(), &mut report)).await;
         let pause = match written.unwrap_or_else(|_| Err(ReconcileError::new("timed out"))) {

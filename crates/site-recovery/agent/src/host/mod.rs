@@ -221,6 +221,10 @@ impl Kernel for Host {
         self.drbd.module.series()
     }
 
+    fn version(&self) -> Option<String> {
+        self.drbd.module.version()
+    }
+
     fn module(&self) -> BoxFuture<'_, Result<Series, KernelError>> {
         self.drbd.series().boxed()
     }

@@ -22,6 +22,9 @@ pub struct NodeReport {
     /// The DRBD module that is loaded, if one is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub module: Option<Series>,
+    /// Its version, such as `9.3.3`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub module_version: Option<String>,
     /// Why none is loaded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub module_error: Option<String>,
@@ -50,6 +53,16 @@ pub struct LinkReport {
 }
 
 impl NodeReport {
+    /// Whether the module is a DRBD 9 without the fixes of 9.2.19 and 9.3.3.
+    pub(crate) fn module_lacks_fixes(&self) -> bool {
+        let parts = self.module_version.iter().flat_map(|v| v.split(['.', '-']));
+        let numbers: Vec<u32> = parts.map_while(|n| n.parse().ok()).collect();
+        matches!(
+            numbers[..],
+            [9, 0..=1, ..] | [9, 2, 0..=18, ..] | [9, 3, 0..=2, ..]
+        )
+    }
+
     /// The report on an agent's Lease.
     pub fn of(lease: &Lease) -> Option<Self> {
         let all = lease.metadata.annotations.as_ref()?;

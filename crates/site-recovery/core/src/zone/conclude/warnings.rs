@@ -80,8 +80,27 @@ impl Writer<'_> {
                     cluster.name
                 ),
             ),
-            None => NewCondition::met("Loaded", "Every node agent has a DRBD module."),
+            None => NewCondition::met("Loaded", self.loaded_modules()),
         }
+    }
+
+    fn loaded_modules(&self) -> String {
+        let mut message = "Every node agent has a DRBD module.".to_owned();
+        let mut old = Vec::new();
+        for cluster in &self.observed.clusters {
+            for node in &cluster.details.nodes {
+                if node.report.as_ref().is_some_and(|r| r.module_lacks_fixes()) {
+                    old.push(format!("{} (cluster {})", node.name, cluster.name));
+                }
+            }
+        }
+        if !old.is_empty() {
+            message += &format!(
+                " Upgrade DRBD to 9.2.19 or 9.3.3 on {}: earlier versions can leave replicas different, hang in a resize, or crash in a verification.",
+                words::list(&old)
+            );
+        }
+        message
     }
 
     fn missing_modules(&self, clusters: &[&Cluster]) -> Problem {

@@ -243,3 +243,21 @@ fn anchors_get_the_default_class_only_where_it_can_be_created() {
     expected["anchor"]["createPriorityClass"] = json!(false);
     assert_eq!(values(&observed, 1), expected);
 }
+
+#[test]
+fn a_module_with_known_faults_is_named_and_blocks_nothing() {
+    for (version, named) in [
+        ("9.1.23", true),
+        ("9.2.18", true),
+        ("9.2.19", false),
+        ("9.3.2-1", true),
+        ("9.3.10", false),
+        ("8.4.11", false),
+    ] {
+        let mut observed = world();
+        report(&mut observed, 1, 1).module_version = Some(version.into());
+        let told = cycle(&mut observed, "ModulesLoaded");
+        assert_eq!(told.status, "True");
+        assert_eq!(told.message.contains("west-2"), named, "{version}");
+    }
+}
