@@ -131,6 +131,8 @@ impl Pair<'_> {
 
     /// The guest is one direct write without a flush, as QEMU's are.
     async fn cut_under_a_write(&self) -> Result<()> {
+        // The first write after a promotion waits for a ping, and would never reach the disk.
+        write(self.old, 0, 0).await?;
         set_link(self.old, false).await?;
         self.old.run(&format!("rm -f /exit; (set +e; dd if=/dev/urandom of={} bs=4k count=1 oflag=direct; echo $? >/exit) >/dev/null 2>&1 &", device(0))).await?;
         for site in [self.old, self.new] {
