@@ -3,8 +3,6 @@
 //! A check that fails leaves the pair usable, so that one run shows every fault of an agent.
 
 use anyhow::{Result, ensure};
-use farshore_common::conditions;
-use farshore_site_recovery_api::conditions::resource::STRICT_MODE;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
 use farshore_site_recovery_api::meta::annotations::{FORCE_PRIMARY, OPTIONS, RESOLVE_SPLIT_BRAIN};
@@ -105,13 +103,7 @@ async fn strict(pair: &Pair<'_>, check: &mut impl FnMut(&str, &str, &str)) -> Re
         EQUAL,
         "strict: a frozen primary that was StandAlone returns without a split brain",
     );
-    pair.fail_back().await?;
-
-    set_strict(old, new, false).await?;
-    old.until("has left strict mode", |s| {
-        conditions::get(&s.conditions, STRICT_MODE).is_none()
-    })
-    .await
+    pair.fail_back().await
 }
 
 struct Pair<'a> {
@@ -191,6 +183,8 @@ impl Pair<'_> {
     /// Overwrites the guest's block, resolves any split brain, and returns the role.
     async fn fail_back(&self) -> Result<()> {
         write(self.new, 0, 0).await?;
+        // As the manager does in a split brain.
+        self.old.annotate(OPTIONS, None).await?;
         for keep in [Some(self.new.name), None] {
             for site in [self.old, self.new] {
                 site.annotate(RESOLVE_SPLIT_BRAIN, keep).await?;

@@ -52,12 +52,22 @@ pub(super) fn is_in_force(
         ctx.declared(epoch) && which == Which::Target && crate::drbd::released(live).is_some();
     // Its replica is recreated, which DRBD refuses while the primary needs it.
     let bypassed = ctx.seen.request.status.as_ref().is_some_and(|s| s.bypassed);
+    // With quorum on this side alone, its DRBD takes a split brain for resolved and never reports it. The primary goes on
+    // refusing it, and no choice of the data to keep would take effect.
+    let hides_split_brain = health.split_brain
+        && which == Which::Target
+        && ctx
+            .s
+            .resource
+            .present()
+            .is_some_and(|r| !Options::of(r).strict);
     let in_sync = stays_in_sync(ctx, health) && health.trouble.is_none();
     ctx.seen.strict
         && exemption(ctx).is_none()
         && !survivor
         && !left_behind
         && !bypassed
+        && !hides_split_brain
         && (in_sync || Options::of(live).strict)
 }
 

@@ -215,3 +215,28 @@ fn stored_fields_without_effect_are_reported() {
         assert_eq!(conditions::is_true(of_policy, "FieldsIgnored"), rpo > 0);
     }
 }
+
+#[test]
+fn a_split_brain_ends_strict_mode_on_a_standby_that_has_it_alone() {
+    use farshore_site_recovery_api::meta::annotations::OPTIONS;
+    for primary_is_strict in [true, false] {
+        let mut world = World::new(observed());
+        world.seen.strict = true;
+        world.settle();
+        let Seen::Present(primary) = &mut world.side(EAST).resource else {
+            panic!("no DRBDResource")
+        };
+        primary.status.as_mut().unwrap().split_brain = Some(true);
+        if !primary_is_strict {
+            primary
+                .metadata
+                .annotations
+                .as_mut()
+                .unwrap()
+                .remove(OPTIONS);
+        }
+        world.reconcile();
+        let standby = world.side(WEST).resource.present().unwrap();
+        assert_eq!(Options::of(standby).strict, primary_is_strict);
+    }
+}
