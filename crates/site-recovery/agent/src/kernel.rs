@@ -82,6 +82,9 @@ pub trait Kernel: Volumes + Network + Send + Sync {
     /// Ends that, and judges the quorum again by the present configuration.
     fn resume_io(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
 
+    /// Begins a new data generation on a side without a connection (`drbdsetup new-current-uuid`).
+    fn new_generation(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
+
     /// Marks the disk of a Secondary without a connection as Outdated.
     fn outdate(&self, resource: &str) -> Done<'_>;
 

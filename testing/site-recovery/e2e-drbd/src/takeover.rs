@@ -73,24 +73,28 @@ async fn strict(pair: &Pair<'_>, check: &mut impl FnMut(&str, &str, &str)) -> Re
     );
     pair.fail_back().await?;
 
-    pair.freeze().await?;
-    // As the kubelet does at the end of the grace period.
-    old.run("killall -9 dd").await?;
-    old.annotate(OPTIONS, Some(r#"{"strict":true,"powerOff":true}"#))
-        .await?;
-    check(
-        &pair.exit_code().await?,
-        KILLED,
-        "strict: a frozen guest can be stopped before the roles change",
-    );
-    old.annotate(OPTIONS, Some(r#"{"strict":true}"#)).await?;
-    check(
-        pair.heal().await?,
-        EQUAL,
-        "strict: the replicas are equal if that failover rolls back",
-    );
-    old.until("is Primary", |s| s.role == Some(Role::Primary))
-        .await?;
+    for (options, how) in [
+        (Some(r#"{"strict":true}"#), "in strict mode"),
+        (None, "with one site allowed"),
+    ] {
+        pair.freeze().await?;
+        // As the kubelet does at the end of the grace period.
+        old.run("killall -9 dd").await?;
+        old.annotate(OPTIONS, Some(r#"{"strict":true,"powerOff":true}"#))
+            .await?;
+        check(
+            &pair.exit_code().await?,
+            KILLED,
+            "strict: a frozen guest can be stopped before the roles change",
+        );
+        old.annotate(OPTIONS, options).await?;
+        old.forget_status().await?;
+        old.until("has applied its options", is_alone).await?;
+        let what = format!("strict: the replicas are equal if that failover rolls back {how}");
+        check(pair.heal().await?, EQUAL, &what);
+        old.until("is Primary", |s| s.role == Some(Role::Primary))
+            .await?;
+    }
 
     pair.freeze().await?;
     // As DRBD does when it refuses a peer. The agent connects it again.

@@ -265,6 +265,11 @@ impl Kernel for Host {
         self.drbd.on_device(resource.into(), "resume-io").boxed()
     }
 
+    fn new_generation(&self, resource: &str) -> Done<'_> {
+        let verb = "new-current-uuid";
+        self.drbd.on_device(resource.into(), verb).boxed()
+    }
+
     fn outdate(&self, resource: &str) -> Done<'_> {
         self.drbd.on_device(resource.into(), "outdate").boxed()
     }

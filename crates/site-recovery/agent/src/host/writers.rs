@@ -43,7 +43,7 @@ pub(super) async fn kill(root: &Path, minors: Vec<i32>) -> Result<(), KernelErro
     Ok(())
 }
 
-/// Whether a link in `/proc/<pid>/fd` is one of these devices, open for writing. A container has its own name for a device.
+/// Whether a link in `/proc/<pid>/fd` is one of these devices, or a file on one, open for writing.
 fn writes_to(link: &Path, minors: &[i32]) -> bool {
     // The link's own permissions show how the file was opened. Readers, such as udev, are left alone.
     if !link
@@ -54,8 +54,11 @@ fn writes_to(link: &Path, minors: &[i32]) -> bool {
     }
     // A plain `stat` would hang on a file of an unreachable NFS server.
     statx(CWD, link, AtFlags::STATX_DONT_SYNC, StatxFlags::TYPE).is_ok_and(|file| {
-        FileType::from_raw_mode(file.stx_mode.into()) == FileType::BlockDevice
-            && file.stx_rdev_major == DRBD_MAJOR
-            && minors.contains(&file.stx_rdev_minor.cast_signed())
+        let (major, minor) = match FileType::from_raw_mode(file.stx_mode.into()) {
+            FileType::BlockDevice => (file.stx_rdev_major, file.stx_rdev_minor),
+            // The volume with TPM and EFI state is a mounted file system.
+            _ => (file.stx_dev_major, file.stx_dev_minor),
+        };
+        major == DRBD_MAJOR && minors.contains(&minor.cast_signed())
     })
 }

@@ -312,7 +312,7 @@ pub fn data_at_risk(seen: &Observed) -> (BTreeMap<VmRef, i64>, Vec<VmRef>) {
 }
 
 /// Whether a strict source was powered off beside an intact replica. It then counts writes that were never acknowledged.
-fn counts_held_writes(seen: &Observed, vm: &VmRef) -> bool {
+pub(super) fn counts_held_writes(seen: &Observed, vm: &VmRef) -> bool {
     let (source, target) = (&seen.source, &seen.target);
     source
         .resource(vm)

@@ -25,7 +25,9 @@ use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 use jiff::{SignedDuration, Timestamp};
 
 use super::context::FailoverContext;
-use super::evidence::{data_at_risk, hears_peer_on_any_disk, skewed, source_stopped, unreplicated};
+use super::evidence::{
+    counts_held_writes, data_at_risk, hears_peer_on_any_disk, skewed, source_stopped, unreplicated,
+};
 use super::journal::Journal;
 use super::observed::{Observed, Side};
 use crate::protection::roles;
@@ -181,6 +183,10 @@ pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
     } else {
         let (why, state) = match seen.source.mirror.unknown() {
             Some(_) => (reason::CLUSTER_UNREACHABLE, "is unreachable"),
+            None if unknown.iter().all(|vm| counts_held_writes(seen, vm)) => (
+                reason::NOT_COUNTED,
+                "also counts the writes that strict mode held, which were never acknowledged",
+            ),
             None => (
                 reason::NOT_COUNTED,
                 "has not reported its writes since replication stopped",

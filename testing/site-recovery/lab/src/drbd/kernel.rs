@@ -252,6 +252,17 @@ impl Kernel for NodeKernel {
         Box::pin(async move { self.change(|state| state.suspend(&key, false)) })
     }
 
+    fn new_generation(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
+        let key = self.key(resource);
+        Box::pin(async move {
+            self.change(|state| {
+                state.resource(&key)?;
+                state.new_generation(&key);
+                Ok(())
+            })
+        })
+    }
+
     fn outdate(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
         let key = self.key(resource);
         Box::pin(async move { self.change(|state| state.outdate(&key)) })

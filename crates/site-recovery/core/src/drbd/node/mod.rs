@@ -164,6 +164,8 @@ pub enum Step {
     SuspendIo(String),
     /// End that, and have DRBD judge its quorum again by the present configuration.
     ResumeIo(String),
+    /// Begin a new data generation, so that the next connection begins with a resync.
+    NewGeneration(String),
     /// Mark the disk as Outdated.
     Outdate(String),
     /// Delete the connection until the next `Adjust`. The peer then treats this side as one that has restarted.

@@ -182,14 +182,6 @@ pub(super) fn promote(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             resource: state.name.clone(),
             force: false,
         });
-        // A primary that was powered off returns alone. `resume-io` begins the generation that would wait for a write,
-        // without which DRBD drops these blocks from the bitmap when it connects.
-        if seen.series == Series::V9
-            && state.connection_state != ConnectionState::Connected
-            && state.out_of_sync_bytes > 0
-        {
-            plan.steps.push(Step::ResumeIo(state.name.clone()));
-        }
     }
 }
 

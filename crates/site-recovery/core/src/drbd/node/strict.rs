@@ -39,6 +39,11 @@ pub(super) fn suspend_or_resume(seen: &Observed, plan: &mut Plan) {
             .extend(frozen.map(|s| Step::LiftQuorum(s.name.clone())));
     }
     if keeps_role && !strict {
+        // With quorum off, DRBD forgets that it had lost it, and would drop these blocks from the bitmap when it connects.
+        let ahead =
+            states(seen).filter(|s| has_unsent_writes(s) && s.disk_state == DiskState::UpToDate);
+        plan.steps
+            .extend(ahead.map(|s| Step::NewGeneration(s.name.clone())));
         return plan.steps.extend(seen.kernel.values().flat_map(thaw));
     }
     for state in states(seen) {
@@ -111,18 +116,25 @@ pub(super) fn kill_and_demote(seen: &Observed) -> Vec<Step> {
     if frozen.is_empty() {
         return Vec::new();
     }
-    let mut steps = vec![Step::KillWriters(frozen.iter().map(|s| s.minor).collect())];
+    let mut steps = vec![Step::KillWriters(
+        seen.kernel.values().map(|s| s.minor).collect(),
+    )];
     steps.extend(frozen.iter().map(|s| Step::ForceSecondary(s.name.clone())));
     steps
+}
+
+/// Whether this side was demoted, or has crashed, with writes that the peer may lack.
+fn has_unsent_writes(state: &ResourceState) -> bool {
+    state.no_quorum
+        && state.role != Role::Primary
+        && state.connection_state != ConnectionState::Connected
+        && state.out_of_sync_bytes > 0
 }
 
 /// The steps that configure a resource that is up, and connect it. After a forced demotion, the writes that were held are
 /// on this disk alone, and need a resync even if the peer was never promoted.
 pub(super) fn adjust(state: &ResourceState, wanted: ResourceConfig) -> Vec<Step> {
-    let differs = state.no_quorum
-        && state.role != Role::Primary
-        && state.connection_state == ConnectionState::StandAlone
-        && state.out_of_sync_bytes > 0;
+    let differs = has_unsent_writes(state) && state.connection_state == ConnectionState::StandAlone;
     let before = differs.then(|| Step::DeleteConnection(state.name.clone()));
     before.into_iter().chain([Step::Adjust(wanted)]).collect()
 }

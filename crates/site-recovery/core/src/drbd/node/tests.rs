@@ -658,6 +658,15 @@ fn a_frozen_guest_is_killed_before_its_demotion_and_only_when_that_is_asked_for(
             [Step::DeleteConnection(_), Step::Adjust(_)]
         ));
     }
+    let mut alone = settled(&frozen(r#"{"strict": true}"#), now()).0;
+    alone.resource.metadata.annotations = None;
+    let disk = state(&mut alone);
+    (disk.role, disk.out_of_sync_bytes) = (Role::Secondary, 4096);
+    let steps = decide(&alone, now()).steps;
+    assert!(matches!(
+        steps[..],
+        [Step::NewGeneration(_), Step::LiftQuorum(_), ..]
+    ));
     let thawed = with_options(r#"{"strict": true, "powerOff": true}"#);
     assert!(matches!(
         decide(&thawed, now()).steps[..],
