@@ -17,3 +17,5 @@ resolvConf: ""
 # An image that is collected cannot be pulled again.
 imageGCHighThresholdPercent: 100
 runtimeRequestTimeout: 10m
+# TopoLVM would run lvm for each volume every minute.
+volumeStatsAggPeriod: 24h

@@ -11,7 +11,8 @@ metadata:
   namespace: kubevirt
 spec:
   configuration:
-    developerConfiguration: {useEmulation: true}
+    # That gate needs the token of a pod, and virt-handler is a plain process here.
+    developerConfiguration: {disabledFeatureGates: [NodeRestriction]}
     virtualMachineOptions:
       # The launcher image has no program for that sidecar.
       disableSerialConsoleLog: {}

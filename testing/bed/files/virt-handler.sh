@@ -1,11 +1,13 @@
 #!/bin/sh
 # Starts KubeVirt's virt-handler, with what its pod would give it. Nothing calls its ports, so it has no certificates.
 set -e
-# Without /dev/net, one device plugin fails and the node is not schedulable.
-modprobe tun
+# Its device plugins offer these to the launchers. The mode is the one that its init container sets.
+modprobe -a kvm_amd tun vhost_net
+udevadm settle
+chmod 666 /dev/kvm
 # It gives a launcher's sockets and disks to the user of this name.
 grep -q ^qemu: /etc/passwd || echo qemu:x:107:107::/:/bin/false >>/etc/passwd
-ln -sfn var/lib/kubelet/pods /pods
+mount --mkdir --bind --make-private /var/lib/kubelet/pods /pods
 mkdir -p /run/kubevirt /var/lib/kubevirt-node-labeller /etc/virt-handler/clientcertificates /etc/virt-handler/servercertificates
 sed "s/$TOKEN-kubelet/${HOST%-*}-virt-handler/" /run/kubelet.kubeconfig >/run/virt-handler.kubeconfig
 
@@ -17,7 +19,7 @@ echo '<capabilities>
   <guest><arch name="x86_64"><machine>q35</machine></arch></guest>
 </capabilities>' >capabilities.xml
 echo '<domainCapabilities><cpu>
-  <mode name="host-model"><model usable="yes">Westmere</model><vendor>Intel</vendor></mode>
+  <mode name="host-model"><model usable="yes">Westmere</model><vendor>AMD</vendor></mode>
 </cpu></domainCapabilities>' >virsh_domcapabilities.xml
 
 # A launcher drops an event that it cannot deliver in 20 seconds. The resync makes up for it.

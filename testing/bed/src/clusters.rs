@@ -18,7 +18,7 @@ pub async fn create() -> anyhow::Result<()> {
     if engine == Engine::Testudo {
         start_store()?;
     }
-    if engine == Engine::SiteRecovery {
+    if engine == Engine::SiteRecovery && !layout::LIBVIRT.is_set() {
         daemons::start(Cluster::Hub, "ledger", "farshore-bed ledger")?;
         // The ledger must survive the hub. It ends with the network namespace.
         std::fs::remove_file(Cluster::Hub.folder().join("ledger.pid"))?;
@@ -42,9 +42,6 @@ pub async fn create() -> anyhow::Result<()> {
             }
         }
         start_the_rest(cluster).await?;
-        if cluster != Cluster::Hub && layout::LIBVIRT.is_set() {
-            nodes::run(cluster.first_node(), "/etc/bed/virt-handler.sh").await?;
-        }
         progress(&format!("Cluster {} is ready", cluster.name()));
         anyhow::Ok(())
     });
@@ -137,11 +134,10 @@ async fn start_the_rest(cluster: Cluster) -> anyhow::Result<()> {
         if Engine::current() == Engine::SiteRecovery {
             kubevirt::start(cluster)?;
         }
-        daemons::start(
-            cluster,
-            "stand-ins",
-            &format!("farshore-bed stand-ins {}", cluster.name()),
-        )?;
+        if !layout::LIBVIRT.is_set() {
+            let command = format!("farshore-bed stand-ins {}", cluster.name());
+            daemons::start(cluster, "stand-ins", &command)?;
+        }
     }
     let api = Api::new(cluster, "admin").await?;
     for node in cluster.nodes() {
@@ -149,6 +145,9 @@ async fn start_the_rest(cluster: Cluster) -> anyhow::Result<()> {
     }
     if cluster != Cluster::Hub && topolvm::is_used() {
         topolvm::start(cluster).await?;
+    }
+    if cluster != Cluster::Hub && layout::LIBVIRT.is_set() {
+        nodes::run(cluster.first_node(), "/etc/bed/virt-handler.sh").await?;
     }
     Ok(())
 }

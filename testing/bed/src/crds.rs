@@ -6,16 +6,16 @@ use serde_json::{Value, json};
 use crate::api::{Api, holds};
 use crate::shell::until;
 
-/// An API group, a version, and its kinds. A `*` before a kind marks one without a namespace, and a `+` after it one
+/// An API group, its versions, and its kinds. A `*` before a kind marks one without a namespace, and a `+` after it one
 /// with a status subresource.
 pub type Kinds = (&'static str, &'static str, &'static str);
 
 /// Creates those that the cluster lacks, and waits until it serves all of its CRDs.
 pub async fn complete(api: &Api, wanted: &[Kinds]) -> anyhow::Result<()> {
     let path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-    for (group, version, kinds) in wanted {
+    for (group, versions, kinds) in wanted {
         for kind in kinds.split(' ') {
-            api.ensure(path, schemaless(group, version, kind)).await?;
+            api.ensure(path, schemaless(group, versions, kind)).await?;
         }
     }
     until("the CRDs", async || {
@@ -26,7 +26,7 @@ pub async fn complete(api: &Api, wanted: &[Kinds]) -> anyhow::Result<()> {
     .await
 }
 
-fn schemaless(group: &str, version: &str, kind: &str) -> Value {
+fn schemaless(group: &str, versions: &str, kind: &str) -> Value {
     let (scope, kind) = kind
         .strip_prefix('*')
         .map_or(("Namespaced", kind), |kind| ("Cluster", kind));
@@ -46,14 +46,17 @@ fn schemaless(group: &str, version: &str, kind: &str) -> Value {
         "DataVolume" => vec!["dv"],
         _ => vec![],
     };
+    let versions = versions.split(' ').enumerate().map(|(at, version)| {
+        json!({
+            "name": version, "served": true, "storage": at == 0, "subresources": subresources,
+            "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}},
+        })
+    });
     json!({
         "metadata": {"name": format!("{plural}.{group}"), "annotations": {"api-approved.kubernetes.io": "unapproved, a test bed"}},
         "spec": {
             "group": group, "scope": scope, "names": {"kind": kind, "plural": plural, "shortNames": short_names},
-            "versions": [{
-                "name": version, "served": true, "storage": true, "subresources": subresources,
-                "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}},
-            }],
+            "versions": Vec::from_iter(versions),
         },
     })
 }

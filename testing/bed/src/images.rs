@@ -76,8 +76,7 @@ async fn site_recovery_images() -> anyhow::Result<String> {
     } else if layout::LIBVIRT.is_set() {
         let [qemu, peers] = [packages::qemu().await?, peers::libvirt()?].map(|path| quote(&path));
         format!(
-            "cp {qemu} {peers}/virt-launcher{{,-monitor}} own && cp {peers}/virt-{{handler,chroot}} node/usr/bin
-            install -D own/boot.bin node/usr/share/boot.bin
+            "cp {qemu} {peers}/{{virt-launcher{{,-monitor}},libvirt-hook-client}} own && cp {peers}/virt-{{handler,chroot}} node/usr/bin
             own Containerfile virt-launcher {LAUNCHER}"
         )
     } else {
@@ -227,17 +226,22 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
                 chroot root ctr --connect-timeout 2m --namespace k8s.io images import "${{image#root}}"
             done
             kill $! && wait'
-        rm -r root/archives
-        mke2fs -q -t ext4 -d root ../node.img 8G"#
+        rm -r root/archives"#
     );
     run(&work, &import).await?;
     let busybox = quote(&packages::busybox().await?);
-    let initrd = format!(
-        "mkdir -p initrd/{{dev,root}} && cp {busybox} initrd/busybox && install own/initrd.sh initrd/init
-        modprobe --dirname root --set-version {kernel} --show-depends --all virtio_pci virtio_blk |
-            awk '!seen[$2]++ {{ print $2, \"initrd/\" ++count \".ko\" }}' | xargs -L 1 cp
-        cd initrd && find . | ./busybox cpio -o -H newc >../../initrd"
-    );
-    run(&work, &initrd).await?;
+    if layout::LIBVIRT.is_set() {
+        let system = quote(&packages::guest().await?);
+        let disks = format!(
+            "cp -a {system} guest && own/linux/disks.sh root {busybox} && mv {{root,log}}.img root/usr/share"
+        );
+        run(&work, &disks).await?;
+    }
+    run(&work, "mke2fs -q -t ext4 -d root ../node.img 8G").await?;
+    run(
+        &work,
+        &format!("own/make-initrd.sh root {busybox} >../initrd"),
+    )
+    .await?;
     Ok(fs::remove_dir_all(work)?)
 }

@@ -10,8 +10,8 @@ use crate::peers::Peers;
 use crate::shell::{quote, until, user};
 use crate::{crds, credentials, daemons, images};
 
-/// The kinds that virt-controller watches.
-const KINDS: [crds::Kinds; 8] = [
+/// The kinds that virt-controller and virt-handler watch, from 1.6 to 1.9.
+const KINDS: [crds::Kinds; 10] = [
     (
         "kubevirt.io",
         "v1",
@@ -27,9 +27,15 @@ const KINDS: [crds::Kinds; 8] = [
         "v1beta1",
         "VirtualMachineSnapshot VirtualMachineSnapshotContent VirtualMachineRestore",
     ),
-    ("export.kubevirt.io", "v1beta1", "VirtualMachineExport"),
+    ("export.kubevirt.io", "v1 v1beta1", "VirtualMachineExport"),
     ("clone.kubevirt.io", "v1beta1", "VirtualMachineClone"),
-    ("pool.kubevirt.io", "v1alpha1", "VirtualMachinePool"),
+    (
+        "backup.kubevirt.io",
+        "v1alpha1",
+        "VirtualMachineBackup VirtualMachineBackupTracker",
+    ),
+    ("plugin.kubevirt.io", "v1alpha1", "*Plugin"),
+    ("pool.kubevirt.io", "v1beta1 v1alpha1", "VirtualMachinePool"),
     ("migrations.kubevirt.io", "v1alpha1", "*MigrationPolicy"),
     (
         "cdi.kubevirt.io",
@@ -105,11 +111,14 @@ pub async fn install(site: Cluster) -> anyhow::Result<()> {
     ))
     .await?;
     let deployed = json!({"status": {"phase": "Deployed", "defaultArchitecture": "amd64"}});
-    api.patch(
-        "/apis/kubevirt.io/v1/namespaces/kubevirt/kubevirts/kubevirt/status",
-        deployed,
-    )
-    .await?;
+    let kubevirt = "/apis/kubevirt.io/v1/namespaces/kubevirt/kubevirts/kubevirt";
+    api.patch(&format!("{kubevirt}/status"), deployed).await?;
+    if !layout::LIBVIRT.is_set() {
+        // Otherwise a launcher's pod would request the KVM device.
+        let settings = json!({"developerConfiguration": {"useEmulation": true}});
+        api.patch(kubevirt, json!({"spec": {"configuration": settings}}))
+            .await?;
+    }
     if is_real() {
         let path = "/apis/admissionregistration.k8s.io/v1";
         api.create(

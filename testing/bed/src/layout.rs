@@ -54,14 +54,20 @@ pub struct Setting(&'static str);
 pub const SINGLE_NODES: Setting = Setting("single-nodes");
 /// The sites have TopoLVM and more disks, and guests run in QEMU.
 pub const STORAGE: Setting = Setting("storage");
-/// The sites have KubeVirt's own virt-handler and virt-launcher.
+/// The sites have KVM, TopoLVM, and KubeVirt's own virt-handler and virt-launcher.
 pub const LIBVIRT: Setting = Setting("libvirt");
 /// Testudo's sites have TopoLVM, and the image of CloudNativePG if the peers have it.
 pub const APPLICATIONS: Setting = Setting("applications");
+/// The database's client commits without a pause, so that a power cut meets a write.
+pub const FULL_LOAD: Setting = Setting("full-load");
 
 impl Setting {
     pub fn set(&self) -> std::io::Result<()> {
         std::fs::write(state().join(self.0), "")
+    }
+
+    pub fn unset(&self) -> std::io::Result<()> {
+        std::fs::remove_file(state().join(self.0))
     }
 
     pub fn is_set(&self) -> bool {

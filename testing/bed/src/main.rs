@@ -70,7 +70,7 @@ enum Command {
         /// Run Site Recovery's story with TopoLVM and a guest in QEMU in place of the main one
         #[arg(long, group = "story")]
         storage: bool,
-        /// Run Site Recovery's story with KubeVirt's own handler and launcher in place of the main one
+        /// Run Site Recovery's story with Linux and PostgreSQL under KubeVirt in place of the main one
         #[arg(long, group = "story")]
         libvirt: bool,
         /// Run Site Recovery's story of drains and a retired node in place of the main one
@@ -147,7 +147,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
     }
     match command {
         Command::Up(build) => {
-            claim(build.engine).await?;
+            claim(build.engine, Variant::Main).await?;
             let started = interruptible(up(build)).await;
             if started.is_err() {
                 down().await?;
@@ -218,7 +218,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
         Command::StandIns { site } => stand_ins::serve(site).await,
         Command::Array => stand_ins::array::serve().await,
         Command::Ledger => ledger::serve().await,
-        Command::Client => stories::testudo::client::serve().await,
+        Command::Client => stories::database::client::serve().await,
     }
 }
 
@@ -245,7 +245,7 @@ async fn test(
             Variant::Applications => peers::topolvm().map(|_| Some(layout::APPLICATIONS))?,
             _ => None,
         };
-        claim(build.engine).await?;
+        claim(build.engine, variant).await?;
         if !matches!(
             variant,
             Variant::Main | Variant::Maintenance | Variant::Benchmark
@@ -259,7 +259,8 @@ async fn test(
             "--from: the running bed is for another engine"
         );
         ensure!(
-            (variant == Variant::Applications) == layout::APPLICATIONS.is_set(),
+            (variant == Variant::Applications) == layout::APPLICATIONS.is_set()
+                && (variant == Variant::Libvirt) == layout::LIBVIRT.is_set(),
             "--from: the running bed is for another story"
         );
     }
@@ -287,8 +288,8 @@ async fn test(
 }
 
 /// Checks that a bed can start, and creates its folder, so that no second one does.
-async fn claim(engine: Engine) -> anyhow::Result<()> {
-    packages::check(engine).await?;
+async fn claim(engine: Engine, variant: Variant) -> anyhow::Result<()> {
+    packages::check(engine, variant == Variant::Libvirt).await?;
     Peers::from_environment()?.summary(engine).await?;
     fs::create_dir_all(layout::packages())?;
     let exists = "a bed exists already. Run: cargo xtask bed down";

@@ -25,7 +25,7 @@ pub fn power_on(node: Node) -> anyhow::Result<()> {
     let kernel = format!(
         "console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps
          apparmor=0 audit=0 ipv6.disable=1 init_on_alloc=0 nowatchdog tsc=reliable net.ifnames=0 scsi_mod.scan=sync
-         NODE={} HOST={host} ADDRESS={} GATEWAY={GATEWAY} PODS={} SERVER={} TOKEN={host}",
+         ROOT=/dev/vdb NODE={} HOST={host} ADDRESS={} GATEWAY={GATEWAY} PODS={} SERVER={} TOKEN={host}",
         node.name(),
         node.address(),
         node.pod_range(),
@@ -47,10 +47,16 @@ pub fn power_on(node: Node) -> anyhow::Result<()> {
     } else {
         String::new()
     };
+    // QEMU emulates AMD's virtualization, so a node can offer KVM on a machine that has none.
+    let kvm = if layout::LIBVIRT.is_set() {
+        ",vendor=AuthenticAMD,+svm,+npt"
+    } else {
+        ""
+    };
     // Emulated even where /dev/kvm exists: nested in some hypervisors, the kernel hangs with it. What a guest has sent
     // to a disk survives QEMU's death in this machine's cache.
     let qemu = format!(
-        "qemu-system-x86_64 -M q35 -accel tcg -cpu Westmere,+rdrand -m 4096 -nodefaults -no-user-config -display none
+        "qemu-system-x86_64 -M q35 -accel tcg -cpu Westmere,+rdrand{kvm} -m 4096 -nodefaults -no-user-config -display none
          -no-reboot -serial stdio -kernel ../vmlinuz -initrd ../initrd -append '{kernel}'
          -drive file={host}.data,id=data,if=none,format=raw,cache=unsafe -device virtio-blk-pci,drive=data
          -drive file={host}.root,id=root,if=none,format=raw,cache=unsafe -device virtio-blk-pci,drive=root {storage}

@@ -26,7 +26,7 @@ const DEBIAN: &str = "mmdebstrap --quiet --variant=apt --dpkgopt='path-exclude=/
                       --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*'";
 
 /// Names everything that this machine lacks, with the command that installs it.
-pub async fn check(engine: Engine) -> anyhow::Result<()> {
+pub async fn check(engine: Engine, has_linux_guest: bool) -> anyhow::Result<()> {
     let here = layout::repository();
     let found = async |program: &str| run(here, &format!("command -v {program}")).await.is_ok();
     let mut problems = Vec::new();
@@ -36,18 +36,19 @@ pub async fn check(engine: Engine) -> anyhow::Result<()> {
     if run(here, "id -u").await? != "0" {
         problems.push("It needs root, for its network namespace and its root file systems.".into());
     }
+    let amcheck = format!("{POSTGRESQL}/pg_amcheck");
+    let client = (&*amcheck, "postgresql-client-15");
+    let mut tools = TOOLS.to_vec();
+    if engine == Engine::Testudo {
+        tools.extend([client, ("openssl", "openssl")]);
+    }
+    if has_linux_guest {
+        tools.extend([client, ("syslinux", "syslinux"), ("sfdisk", "fdisk")]);
+    }
     let mut missing = Vec::new();
-    for (program, package) in TOOLS {
+    for (program, package) in tools {
         if !found(program).await {
             missing.push(package);
-        }
-    }
-    if engine == Engine::Testudo {
-        let amcheck = format!("{POSTGRESQL}/pg_amcheck");
-        for (program, package) in [(&*amcheck, "postgresql-client-15"), ("openssl", "openssl")] {
-            if !found(program).await {
-                missing.push(package);
-            }
         }
     }
     if engine == Engine::Ramen && !found("curl").await {
@@ -121,17 +122,27 @@ pub struct TestudoPackages {
 }
 
 pub async fn fetch_for_testudo() -> anyhow::Result<TestudoPackages> {
-    // Without a first database, and without the JIT compiler, which is a third of the size.
-    let postgresql = format!(
-        r#"{DEBIAN} --format=tar --include=postgresql-15 --dpkgopt=force-confold \
-            --essential-hook='mkdir "$1/etc/postgresql-common" && echo create_main_cluster=false >"$1/etc/postgresql-common/createcluster.conf"' \
-            --customize-hook='cd "$1/usr/lib" && rm -r */libLLVM* */libz3* postgresql/15/lib/bitcode postgresql/15/lib/llvmjit*' bookworm out"#
-    );
+    let postgresql = debian_with_postgresql("--format=tar");
     Ok(TestudoPackages {
         minio: minio().await?,
         postgresql: once("postgresql.tar", "PostgreSQL", &postgresql).await?,
         busybox: busybox().await?,
     })
+}
+
+/// The root file system of the Linux guest, without a kernel.
+pub async fn guest() -> anyhow::Result<PathBuf> {
+    let system = debian_with_postgresql("--format=directory --include=qemu-guest-agent");
+    once("guest", "the guest's system", &system).await
+}
+
+fn debian_with_postgresql(options: &str) -> String {
+    // Without a first database, and without the JIT compiler, which is a third of the size.
+    format!(
+        r#"{DEBIAN} {options} --include=postgresql-15 --dpkgopt=force-confold \
+            --essential-hook='mkdir "$1/etc/postgresql-common" && echo create_main_cluster=false >"$1/etc/postgresql-common/createcluster.conf"' \
+            --customize-hook='cd "$1/usr/lib" && rm -r */libLLVM* */libz3* postgresql/15/lib/bitcode postgresql/15/lib/llvmjit*' bookworm out"#
+    )
 }
 
 /// The folder with minio.
@@ -145,9 +156,9 @@ pub async fn minio() -> anyhow::Result<PathBuf> {
 /// An archive of Debian with its QEMU and libvirt.
 pub async fn qemu() -> anyhow::Result<PathBuf> {
     let qemu = format!(
-        "{DEBIAN} --format=tar --include=qemu-system-x86,libvirt-daemon,libcap2-bin bookworm out"
+        "{DEBIAN} --format=tar --include=qemu-system-x86,qemu-utils,libvirt-daemon,libnbd0,libcap2-bin bookworm out"
     );
-    once("qemu.tar", "QEMU", &qemu).await
+    once("libvirt.tar", "QEMU", &qemu).await
 }
 
 /// Debian's static BusyBox.

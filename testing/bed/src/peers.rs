@@ -76,7 +76,7 @@ impl Peers {
             let more = if layout::STORAGE.is_set() {
                 "; TopoLVM; QEMU"
             } else if layout::LIBVIRT.is_set() {
-                "; real virt-handler and virt-launcher; libvirt; QEMU"
+                "; real virt-handler and virt-launcher; TopoLVM; Linux and PostgreSQL under KVM"
             } else {
                 ""
             };
@@ -141,7 +141,7 @@ pub fn topolvm() -> anyhow::Result<PathBuf> {
 /// The folder with TopoLVM, KubeVirt's controllers and DRBD 9.
 pub fn storage() -> anyhow::Result<PathBuf> {
     topolvm()?;
-    required("the storage story", &["virt-controller", "drbd/drbd.ko"])
+    required("this story", &["virt-controller", "drbd/drbd.ko"])
 }
 
 /// The folder with CloudNativePG's program and the manifest of its release.
@@ -151,6 +151,7 @@ pub fn cloudnativepg() -> anyhow::Result<PathBuf> {
 
 /// The folder with the programs that KubeVirt runs on a node.
 pub fn libvirt() -> anyhow::Result<PathBuf> {
+    storage()?;
     required(
         "the libvirt story",
         &[
@@ -158,7 +159,7 @@ pub fn libvirt() -> anyhow::Result<PathBuf> {
             "virt-chroot",
             "virt-launcher",
             "virt-launcher-monitor",
-            "virt-controller",
+            "libvirt-hook-client",
         ],
     )
 }

@@ -12,7 +12,7 @@ use crate::{crds, daemons, nodes};
 
 /// Whether the sites of this bed have it.
 pub fn is_used() -> bool {
-    layout::STORAGE.is_set() || layout::APPLICATIONS.is_set()
+    layout::STORAGE.is_set() || layout::LIBVIRT.is_set() || layout::APPLICATIONS.is_set()
 }
 
 /// Creates its CRDs and classes.

@@ -135,7 +135,7 @@ pub(super) const PARTS: &[Part] = &[
         bed(shell, "site-recovery --points")
     })
     .peer("FARSHORE_PEERS/hypertopolvm"),
-    Part::new("bed/libvirt", "KubeVirt's own launcher", |shell| {
+    Part::new("bed/libvirt", "Linux and PostgreSQL in a VM", |shell| {
         bed(shell, "site-recovery --libvirt")
     })
     .peer("FARSHORE_PEERS/virt-launcher"),

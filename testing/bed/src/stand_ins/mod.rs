@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use crate::api::Api;
 use crate::kubevirt;
-use crate::layout::{self, Cluster, Engine};
+use crate::layout::{Cluster, Engine};
 
 pub async fn serve(site: Cluster) -> anyhow::Result<()> {
     let admin = Api::new(site, "admin").await?;
@@ -25,7 +25,7 @@ pub async fn serve(site: Cluster) -> anyhow::Result<()> {
         };
     }
     let provisioner = repeat("provisioner", async || provisioner::reconcile(&admin).await);
-    if Engine::current() == Engine::Testudo || layout::LIBVIRT.is_set() {
+    if Engine::current() == Engine::Testudo {
         return provisioner.await;
     }
     let handler = Api::new(site, "virt-handler").await?;

@@ -1,12 +1,14 @@
 //! One story for each engine. A story is a list of steps, and can be continued from any of them.
 
+pub mod database;
 mod ramen;
 mod site_recovery;
-pub mod testudo;
+mod testudo;
 
 use anyhow::{Context, anyhow, bail};
 use clap::ValueEnum;
 
+use self::site_recovery::libvirt;
 use self::testudo::applications;
 use crate::layout::{self, Engine};
 use crate::shell::progress;
@@ -47,6 +49,7 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
         }
         (Engine::Testudo, Variant::Applications) => names(applications::Step::value_variants()),
         (_, Variant::Applications) => bail!("--applications: only Testudo has that story"),
+        (Engine::SiteRecovery, Variant::Libvirt) => names(libvirt::Step::value_variants()),
         (Engine::SiteRecovery, _) => names(site_recovery::steps(variant)),
         (Engine::Ramen, _) => names(ramen::steps(variant == Variant::Benchmark)),
         (Engine::Testudo, _) => names(testudo::steps(false)),
@@ -78,6 +81,7 @@ pub async fn run(steps: &[String]) -> anyhow::Result<()> {
     for name in steps {
         progress(&format!("Step {name}"));
         let taken = match Engine::current() {
+            Engine::SiteRecovery if layout::LIBVIRT.is_set() => libvirt::take(step(name)?).await,
             Engine::SiteRecovery => site_recovery::take(step(name)?).await,
             Engine::Testudo if layout::APPLICATIONS.is_set() => {
                 applications::take(step(name)?).await

@@ -78,7 +78,7 @@ pub async fn holds(site: Cluster, disk: Disk, acknowledged: u64) -> anyhow::Resu
 }
 
 /// The UID of the VM's only instance.
-async fn only_instance(vm: &str, active: Cluster, alive: &[Cluster]) -> anyhow::Result<String> {
+pub async fn only_instance(vm: &str, active: Cluster, alive: &[Cluster]) -> anyhow::Result<String> {
     let mut found = None;
     for &site in alive {
         let all = Api::new(site, "admin")

@@ -39,8 +39,28 @@ pub struct Backing {
     is_image: bool,
 }
 
+impl Backing {
+    pub async fn of_claim(api: &Api, namespace: &str, claim: &str) -> anyhow::Result<Self> {
+        let path = format!("{CORE}/namespaces/{namespace}/persistentvolumeclaims/{claim}");
+        let claim = api.get(&path).await?;
+        let node = "/spec/nodeAffinity/required/nodeSelectorTerms/0/matchExpressions/0/values/0";
+        let volume = text(&claim, "/spec/volumeName");
+        let volume = api
+            .get(&format!("{CORE}/persistentvolumes/{volume}"))
+            .await?;
+        Ok(Self {
+            node: Node::named(text(&volume, node)).context("its volume has no node")?,
+            device: match text(&volume, "/spec/csi/volumeHandle") {
+                "" => text(&volume, "/spec/local/path").into(),
+                handle => format!("/dev/bed/{handle}"),
+            },
+            is_image: claim["spec"]["volumeMode"] == "Filesystem",
+        })
+    }
+}
+
 impl Disk {
-    const fn new(vm: &'static str, volume: &'static str) -> Self {
+    pub const fn new(vm: &'static str, volume: &'static str) -> Self {
         Self { vm, volume }
     }
 
@@ -50,17 +70,19 @@ impl Disk {
     }
 
     /// The claim that virt-controller would give the VM on this site.
-    pub async fn claim(self, api: &Api) -> anyhow::Result<String> {
+    pub async fn claim(self, api: &Api, namespace: &str) -> anyhow::Result<String> {
         let vm = self.vm;
         if self == TPM {
-            let path = format!("{CLAIMS}?labelSelector={STATE_LABEL}%3D{vm}");
+            let path = format!(
+                "{CORE}/namespaces/{namespace}/persistentvolumeclaims?labelSelector={STATE_LABEL}%3D{vm}"
+            );
             let claims = api.list(&path).await?;
             return match claims.iter().map(name).collect::<Vec<_>>()[..] {
                 [claim] => Ok(claim.into()),
                 ref all => bail!("one claim must have the label {STATE_LABEL}={vm}, not {all:?}"),
             };
         }
-        let object = virtual_machine(api, vm).await?;
+        let object = virtual_machine(api, namespace, vm).await?;
         let mut volumes = items(&object, "/spec/template/spec/volumes").iter();
         let claim = volumes
             .find(|volume| volume["name"] == self.volume)
@@ -69,27 +91,19 @@ impl Disk {
     }
 
     pub async fn backing(self, site: Cluster) -> anyhow::Result<Backing> {
+        self.backing_in(site, "shop").await
+    }
+
+    pub async fn backing_in(self, site: Cluster, namespace: &str) -> anyhow::Result<Backing> {
         let find = async {
             let api = Api::new(site, "admin").await?;
-            let used = self.claim(&api).await?;
+            let used = self.claim(&api, namespace).await?;
             let below = used.strip_suffix("-drbd");
-            let path = format!("{CLAIMS}/{}", below.unwrap_or(&used));
-            let claim = api.get(&path).await?;
-            let node =
-                "/spec/nodeAffinity/required/nodeSelectorTerms/0/matchExpressions/0/values/0";
-            let volume = text(&claim, "/spec/volumeName");
-            let volume = api
-                .get(&format!("{CORE}/persistentvolumes/{volume}"))
-                .await?;
-            let is_plain_state = self == TPM && below.is_none();
-            anyhow::Ok(Backing {
-                node: Node::named(text(&volume, node)).context("its volume has no node")?,
-                device: match text(&volume, "/spec/csi/volumeHandle") {
-                    "" => text(&volume, "/spec/local/path").into(),
-                    handle => format!("/dev/bed/{handle}"),
-                },
-                is_image: claim["spec"]["volumeMode"] == "Filesystem" && !is_plain_state,
-            })
+            let mut backing = Backing::of_claim(&api, namespace, below.unwrap_or(&used)).await?;
+            if self == TPM && below.is_none() {
+                backing.is_image = false;
+            }
+            anyhow::Ok(backing)
         };
         find.await
             .with_context(|| format!("finding {} on {}", self.name(), site.name()))
@@ -121,9 +135,11 @@ impl Disk {
     }
 }
 
-pub async fn virtual_machine(api: &Api, vm: &str) -> anyhow::Result<Value> {
-    api.get(&format!("{KUBEVIRT}/namespaces/shop/virtualmachines/{vm}"))
-        .await
+pub async fn virtual_machine(api: &Api, namespace: &str, vm: &str) -> anyhow::Result<Value> {
+    api.get(&format!(
+        "{KUBEVIRT}/namespaces/{namespace}/virtualmachines/{vm}"
+    ))
+    .await
 }
 
 /// Gives the CD-ROM its content. Its volume exists only once its VM has started.

@@ -56,7 +56,7 @@ async fn on(site: Cluster, api: &Api) -> anyhow::Result<Vec<String>> {
         }
     }
     let state = match site {
-        Cluster::West => disks::TPM.claim(api).await?,
+        Cluster::West => disks::TPM.claim(api, "shop").await?,
         _ => format!("{STATE_LABEL}-db01-"),
     };
     let owners: &[&str] = match site {

@@ -1,61 +1,157 @@
-//! The story of `--libvirt`: KubeVirt's own virt-handler and virt-launcher run a guest on the frontend volume.
+//! The story of `--libvirt`: Linux and PostgreSQL under KubeVirt's own virt-handler and virt-launcher, with a client outside.
 
 use anyhow::{Context, ensure};
+use clap::ValueEnum;
 
-use super::disks::{APP, Disk};
-use super::user::command;
-use super::{BOTH, checks};
-use crate::api::{Api, CORE, KUBEVIRT, is_deleted, text, uid};
+use super::user::{ZONE, command, output, policy, reported, show};
+use super::{BOTH, checks, leftovers, linux, manual, specs};
 use crate::layout::Cluster::{self, East, West};
-use crate::layout::LEDGER;
-use crate::nodes;
-use crate::shell::until;
-use crate::stand_ins::virt_handler::{launcher, private_folder};
+use crate::shell::{now, progress, until};
+use crate::stories::database::ledger::{self, Ledger};
+use crate::stories::database::{Database, SHOP, client};
+use crate::{clusters, layout};
 
-const ROOT: Disk = APP[0];
+const WAIT: &str = "--yes --wait --timeout 30m";
 
-pub async fn start() -> anyhow::Result<()> {
-    command("kubectl --context east apply -f testing/bed/files/kubevirt-vm.yaml").await?;
-    let disk = until("the VM's volume", async || ROOT.backing(East).await).await?;
-    nodes::run(
-        disk.node,
-        &format!("guest install {} {}", disk.device, ROOT.name()),
+#[derive(Clone, Copy, ValueEnum)]
+pub enum Step {
+    StartVm,
+    Install,
+    Protect,
+    Test,
+    Failover,
+    LoseSite,
+    Resync,
+    Failback,
+    Unprotect,
+}
+
+pub async fn take(step: Step) -> anyhow::Result<()> {
+    let began = now();
+    match step {
+        Step::StartVm => return start().await,
+        Step::Install => return install().await,
+        Step::Protect => {
+            let options = "--group shop --online --copy-dependencies";
+            show(&format!("kubectl dr protect shop/db01 {options} {WAIT}")).await?;
+            protected(&[East]).await?;
+        }
+        Step::Test => without_restart(&[East], test()).await?,
+        Step::Failover => {
+            show(&format!("kubectl dr failover shop --to west {WAIT}")).await?;
+            protected(&[East, West]).await?;
+        }
+        Step::LoseSite => {
+            layout::FULL_LOAD.set()?;
+            ledger::writes(West).await?;
+            progress("  West loses power: its node and its control plane");
+            clusters::power_off(West).await?;
+            layout::FULL_LOAD.unset()?;
+            let failover = "kubectl dr failover --from west --type unplanned";
+            show(&format!("{failover} {WAIT}")).await?;
+            serves(&[East, West, East], &[East], &[East]).await?;
+        }
+        Step::Resync => without_restart(&[East, West, East], clusters::power_on(West)).await?,
+        Step::Failback => {
+            show(&format!("kubectl dr failback shop {WAIT}")).await?;
+            protected(&[East, West, East, West]).await?;
+        }
+        Step::Unprotect => {
+            command("kubectl dr group delete shop --yes --wait").await?;
+            show(&format!("kubectl dr unprotect vm/shop/db01 {WAIT}")).await?;
+            serves(&[East, West, East, West], BOTH, &[West]).await?;
+            specs::given_back(West, linux::VM).await?;
+            // East keeps the disks that the VM's owner created.
+            leftovers::only_thin_volumes([2, 2]).await?;
+        }
+    }
+    let outage = Ledger::read()?.longest_outage_since(began)?;
+    progress(&format!("  time  the client's longest outage: {outage} s"));
+    Ok(())
+}
+
+async fn start() -> anyhow::Result<()> {
+    manual::configure_nodes().await?;
+    linux::create().await?;
+    client::start(&Database::answering(East, SHOP).await?).await?;
+    serves(&[East], BOTH, &[East]).await?;
+    specs::remember(East, linux::VM).await
+}
+
+async fn install() -> anyhow::Result<()> {
+    let commands = manual::block(manual::QUICK_PAGE, manual::QUICK_INSTALL[0])?;
+    for line in commands.lines() {
+        command(&line.replace("registry.example/dr", "$REGISTRY")).await?;
+    }
+    // With the default hash, the first sync would take an emulated node's whole processor for seven minutes.
+    policy(r#"{"net":{"csumsAlgorithm":"md5"},"resyncRate":{"minKiBps":51200}}"#).await?;
+    // An emulated node takes minutes to stop and start a VM.
+    let timeout = r#"{"spec":{"failover":{"budgetSeconds":1200}}}"#;
+    command(&format!(
+        "kubectl -n dr-metro patch {ZONE} --type merge -p '{timeout}'"
+    ))
+    .await
+}
+
+async fn test() -> anyhow::Result<()> {
+    let began = now();
+    // The bed's network enforces no NetworkPolicy.
+    show(&format!("kubectl dr test shop --no-isolation {WAIT}")).await?;
+    let namespace = output(
+        "kubectl -n dr-metro get testfailover -o jsonpath='{.items[-1].status.testNamespace}'",
     )
     .await?;
-    command(r#"kubectl --context east -n shop patch vm app01 --type merge -p '{"spec":{"runStrategy":"Always"}}'"#).await?;
-    writes_on(East, &[East]).await
+    let held = linux::last_disconnection(West).await?;
+    let rows = Ledger::read()?.committed_before(held.max(began));
+    let address = linux::address(West, &namespace).await?;
+    let copy = Database::answering_at(West, &namespace, &address).await?;
+    copy.holds(&rows, "every row from before its snapshot")
+        .await?;
+    linux::check_file_systems(West, &namespace).await?;
+    command(&format!("kubectl dr test shop --cleanup {WAIT}")).await
 }
 
-pub async fn protect() -> anyhow::Result<()> {
-    command("pgctl protect shop/app01 --zone metro --source east --wait --timeout 30m").await?;
-    command("pgctl group create shop --vm app01").await?;
-    command("pgctl status shop --wait").await?;
-    writes_on(East, BOTH).await
+/// Checks that the VM is protected after the action, and has kept running.
+async fn without_restart(
+    turns: &[Cluster],
+    action: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<()> {
+    let database = Database::answering(active(turns)?, SHOP).await?;
+    let started = async || database.query("SELECT pg_postmaster_start_time()").await;
+    let before = started().await?;
+    action.await?;
+    protected(turns).await?;
+    ensure!(started().await? == before, "PostgreSQL has restarted");
+    progress("  ok  PostgreSQL has not restarted");
+    Ok(())
 }
 
-pub async fn fail_over() -> anyhow::Result<()> {
-    command("pgctl failover shop --to west --budget 30m --timeout 35m --yes --wait").await?;
-    command("pgctl status shop --wait").await?;
-    writes_on(West, BOTH).await
+async fn protected(turns: &[Cluster]) -> anyhow::Result<()> {
+    command("kubectl dr wait shop --for protected --timeout 30m").await?;
+    serves(turns, BOTH, BOTH).await?;
+    reported("protectionrequests/db01", "Recoverable", Some(true), &[]).await?;
+    specs::kept(active(turns)?, linux::VM).await
 }
 
-/// Connects the new instance's serial port to the ledger, until its QEMU ends, and checks its writes.
-async fn writes_on(site: Cluster, replicas: &[Cluster]) -> anyhow::Result<()> {
-    let api = Api::new(site, "admin").await?;
-    let disk = ROOT.backing(site).await?;
-    until("libvirt to start the guest", async || {
-        let instance = api.get(&format!("{KUBEVIRT}/namespaces/shop/virtualmachineinstances/app01")).await?;
-        let phase = text(&instance, "/status/phase");
-        ensure!(phase == "Running" && !is_deleted(&instance), "it is {phase}");
-        let pods = api.list(&format!("{CORE}/namespaces/shop/pods")).await?;
-        let folder = private_folder(launcher(&pods, &instance).context("it has no pod")?);
-        let (instance, device) = (uid(&instance), &disk.device);
-        let connect = format!(
-            "cd {folder}/{instance} && export SERIAL=virt-serial0 && [ -S $SERIAL ] &&
-             setsid --fork guest write {LEDGER} app01 {instance} root={device} >>/var/log/guest.log 2>&1"
-        );
-        nodes::run(disk.node, &connect).await
-    })
-    .await?;
-    checks::disks(&[ROOT], site, BOTH, replicas).await
+/// Checks that the sites have served in these turns, that the last has every acknowledged row and the only instance
+/// among the `alive` sites, and that the file systems of the `replicas` sites are consistent.
+async fn serves(turns: &[Cluster], alive: &[Cluster], replicas: &[Cluster]) -> anyhow::Result<()> {
+    let site = active(turns)?;
+    ledger::writes(site).await?;
+    linux::address(site, SHOP).await?;
+    let alone = async || checks::only_instance(linux::VM, site, alive).await;
+    until("the VM to have one instance", alone).await?;
+    let ledger = Ledger::read()?;
+    ledger.served_in_turn(turns)?;
+    let database = Database::answering(site, SHOP).await?;
+    let rows = ledger.committed_before(now());
+    database.holds(&rows, "every acknowledged row").await?;
+    let checks = replicas
+        .iter()
+        .map(|&site| linux::check_file_systems(site, SHOP));
+    futures::future::try_join_all(checks).await.map(drop)
+}
+
+fn active(turns: &[Cluster]) -> anyhow::Result<Cluster> {
+    turns.last().copied().context("no site has served")
 }

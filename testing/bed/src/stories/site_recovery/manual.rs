@@ -3,6 +3,8 @@
 use anyhow::{Context, ensure};
 
 use super::user::command;
+use crate::layout::Cluster;
+use crate::nodes;
 
 const PAGES: &str = concat!(
     include_str!("../../../docs/install/site-recovery.md"),
@@ -10,7 +12,7 @@ const PAGES: &str = concat!(
 );
 
 pub const PLANS_PAGE: &str = include_str!("../../../docs/install/plans.md");
-pub const NODE_PAGE: &str = include_str!("../../../docs/install/node-storage.md");
+const NODE_PAGE: &str = include_str!("../../../docs/install/node-storage.md");
 pub const QUICK_PAGE: &str = include_str!("../../../docs/install/quick-install.md");
 
 /// The code block of a page that begins with these words.
@@ -30,7 +32,17 @@ pub async fn follow(heading: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The lines of that block.
+/// Gives the first node of each site the settings for LVM and multipath.
+pub async fn configure_nodes() -> anyhow::Result<()> {
+    for site in Cluster::SITES {
+        for beginning in NODE_SETTINGS {
+            nodes::run(site.first_node(), block(NODE_PAGE, beginning)?).await?;
+        }
+    }
+    Ok(())
+}
+
+/// The lines of the first code block below a heading.
 pub fn section(heading: &str) -> anyhow::Result<Vec<String>> {
     commands(PAGES, heading)
 }
@@ -59,7 +71,7 @@ pub const CONTROLLER: &str = "2. Install the controller";
 pub const ZONE: &str = "3. Create a zone";
 pub const PLAN_OPERATOR: [&str; 2] = ["helm install", "kubectl create namespace"];
 pub const QUICK_INSTALL: [&str; 2] = ["kubectl dr check --pre", "kubectl dr protect"];
-pub const NODE_SETTINGS: [&str; 2] = ["cat >>/etc/lvm", "cat >>/etc/multipath"];
+const NODE_SETTINGS: [&str; 2] = ["cat >>/etc/lvm", "cat >>/etc/multipath"];
 pub const UPGRADE: &str = "Upgrade Site Recovery";
 pub const UNINSTALL: &str = "Uninstall Site Recovery";
 

@@ -3,7 +3,8 @@
 mod checks;
 mod disks;
 mod leftovers;
-mod libvirt;
+pub mod libvirt;
+mod linux;
 mod maintenance;
 mod manual;
 mod module;
@@ -69,9 +70,6 @@ pub enum Step {
     StrictFailover,
     GuestFailback,
     UnprotectGuest,
-    StartDomain,
-    ProtectDomain,
-    DomainFailover,
     Reapply,
     DrainSite,
     DrainedFailover,
@@ -125,7 +123,6 @@ pub fn steps(variant: Variant) -> &'static [Step] {
             Failback,
         ],
         Variant::Points => &[Install, ProtectTwoDisks, RestorePoint],
-        Variant::Libvirt => &[StartDomain, Install, ProtectDomain, DomainFailover],
         _ => &[
             Install,
             StartVms,
@@ -272,9 +269,6 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::StrictFailover => storage::strict_failover().await,
         Step::GuestFailback => storage::fail_back().await,
         Step::UnprotectGuest => storage::unprotect().await,
-        Step::StartDomain => libvirt::start().await,
-        Step::ProtectDomain => libvirt::protect().await,
-        Step::DomainFailover => libvirt::fail_over().await,
         Step::Reapply => maintenance::reapply().await,
         Step::DrainSite => maintenance::drain_site().await,
         Step::DrainedFailover => maintenance::drained_failover().await,

@@ -6,22 +6,16 @@ use super::disks::{APP, Disk};
 use super::user::{ZONE, command, output, reported, show};
 use super::{BOTH, checks, manual};
 use crate::layout::Cluster::{self, East, West};
+use crate::ledger;
 use crate::shell::{progress, until};
-use crate::{ledger, nodes};
 
 const DISKS: [Disk; 2] = [APP[0], APP[1]];
 const GROUP: &str = "protectiongroups/shop";
 const KUBECTL: &str = "kubectl -n dr-metro";
 
 pub async fn protect() -> anyhow::Result<()> {
+    manual::configure_nodes().await?;
     for site in Cluster::SITES {
-        for beginning in manual::NODE_SETTINGS {
-            nodes::run(
-                site.first_node(),
-                manual::block(manual::NODE_PAGE, beginning)?,
-            )
-            .await?;
-        }
         let site = site.name();
         command(&format!(
             "kubectl --context {site} apply -f charts/zone-points-access.yaml"

@@ -17,7 +17,7 @@ fn file(vm: &str) -> PathBuf {
 }
 
 async fn current(site: Cluster, vm: &str) -> anyhow::Result<Value> {
-    Ok(virtual_machine(&Api::new(site, "admin").await?, vm).await?["spec"].take())
+    Ok(virtual_machine(&Api::new(site, "admin").await?, "shop", vm).await?["spec"].take())
 }
 
 fn original(vm: &str) -> anyhow::Result<Value> {

@@ -59,15 +59,7 @@ pub async fn protect() -> anyhow::Result<()> {
         &["global_filter", "skip_kpartx"],
     )
     .await?;
-    for site in Cluster::SITES {
-        for beginning in manual::NODE_SETTINGS {
-            nodes::run(
-                site.first_node(),
-                manual::block(manual::NODE_PAGE, beginning)?,
-            )
-            .await?;
-        }
-    }
+    manual::configure_nodes().await?;
     nodes::run(
         East.first_node(),
         "udevadm settle && dmsetup remove guest-data 35000000000000001-part1",

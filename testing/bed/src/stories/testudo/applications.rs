@@ -5,13 +5,14 @@ use anyhow::ensure;
 use clap::ValueEnum;
 use serde_json::Value;
 
-use super::application::{Application, SHOP, Start};
-use super::ledger::{self, Ledger};
+use super::application::{self, Start};
 use super::user::{self, SYNCS, command, object, operate, protected_on};
-use super::{client, manual, timing};
+use super::{manual, timing};
 use crate::api::{Api, CORE, condition, name};
 use crate::layout::Cluster::{self, East, West};
 use crate::shell::{progress, quote, until};
+use crate::stories::database::ledger::{self, Ledger};
+use crate::stories::database::{Database, SHOP, client};
 use crate::{clusters, daemons, nodes, peers};
 
 const SNAPSHOTS: &str = "/apis/snapshot.storage.k8s.io/v1";
@@ -43,7 +44,7 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::HelmInstall => run("install_release").await,
         Step::Install => manual::install_without_instance().await,
         Step::Protect => {
-            client::start(&Application::serving(West, SHOP).await?).await?;
+            client::start(&application::serving(West, SHOP).await?).await?;
             run("protect_release").await?;
             synced(West, RELEASE_VOLUMES).await
         }
@@ -76,7 +77,7 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         }
         Step::CnpgStart => {
             run("start_database").await?;
-            client::start(&Application::answering(East, SHOP).await?).await
+            client::start(&Database::answering(East, SHOP).await?).await
         }
         Step::CnpgProtect => {
             run("protect_database").await?;

@@ -4,8 +4,6 @@
 
 mod application;
 pub mod applications;
-pub mod client;
-mod ledger;
 mod manual;
 mod point;
 mod timing;
@@ -15,13 +13,14 @@ use anyhow::{Context, ensure};
 use clap::ValueEnum;
 use serde_json::{Value, json};
 
-use self::application::{Application, SHOP, Start};
-use self::ledger::Ledger;
+use self::application::Start;
 use self::user::{INSTANCE, VELERO, command, object, operate, protected_on, time};
 use crate::api::{Api, CORE, holds, is_ready, items, text};
 use crate::clusters;
 use crate::layout::Cluster::{self, East, West};
 use crate::shell::{progress, until};
+use crate::stories::database::ledger::{self, Ledger};
+use crate::stories::database::{Database, SHOP, client};
 
 #[derive(Clone, Copy, ValueEnum)]
 pub enum Step {
@@ -59,7 +58,7 @@ pub(super) async fn take(step: Step) -> anyhow::Result<()> {
     match step {
         Step::StartApp => {
             command("kubectl --context east apply -f examples/testudo/postgresql.yaml").await?;
-            client::start(&Application::serving(East, SHOP).await?).await
+            client::start(&application::serving(East, SHOP).await?).await
         }
         Step::Install => {
             manual::install().await?;
@@ -84,8 +83,8 @@ pub(super) async fn take(step: Step) -> anyhow::Result<()> {
         Step::SiteReturns => {
             clusters::power_on(West).await?;
             ledger::writes(West).await?;
-            let shop = Application::serving(West, SHOP).await?;
-            shop.started_from(Start::BaseBackup).await?;
+            let shop = application::serving(West, SHOP).await?;
+            application::started_from(&shop, Start::BaseBackup).await?;
             shop.holds(
                 &Ledger::read()?.history_of(West),
                 "every row from before the power cut",
@@ -104,8 +103,8 @@ async fn drill() -> anyhow::Result<()> {
     let point = time(&object(INSTANCE).await?, "/status/rpo/recoveryPoint")?;
     command("kubectl apply -f examples/testudo/6-drill.yaml").await?;
     user::completed("disasterdrills/friday").await?;
-    let copy = Application::serving(West, "shop-drill").await?;
-    copy.started_from(Start::BaseBackup).await?;
+    let copy = application::serving(West, "shop-drill").await?;
+    application::started_from(&copy, Start::BaseBackup).await?;
     copy.holds(
         &Ledger::read()?.committed_before(point),
         "every row from before the recovery point",
@@ -133,10 +132,10 @@ async fn planned_failover() -> anyhow::Result<()> {
     progress(&format!("  time  {}", text(expected, "/message")));
     let failover = user::apply_operation("4-failover.yaml", "shop-failover").await?;
     nothing_was_lost(&failover, West, &[East, West]).await?;
-    let shop = Application::serving(West, SHOP).await?;
+    let shop = application::serving(West, SHOP).await?;
     let ledger = Ledger::read()?;
     ledger.endpoints_before(West, user::step(&failover, "ScaleUpTarget")?.start, 0)?;
-    shop.started_from(Start::CleanShutdown).await?;
+    application::started_from(&shop, Start::CleanShutdown).await?;
     timing::failover(&failover, ledger.outage(West)?).await
 }
 
@@ -149,7 +148,7 @@ async fn nothing_was_lost(failover: &Value, to: Cluster, turns: &[Cluster]) -> a
         );
     }
     ledger::writes(to).await?;
-    let shop = Application::answering(to, SHOP).await?;
+    let shop = Database::answering(to, SHOP).await?;
     let ledger = Ledger::read()?;
     ledger.served_in_turn(turns)?;
     let all = ledger.committed_before(ledger::now());
@@ -194,11 +193,11 @@ async fn forced_failover(turns: &[Cluster], pods: usize, start: Start) -> anyhow
         "the failover reports a lost site as fenced"
     );
     ledger::writes(East).await?;
-    let shop = Application::serving(East, SHOP).await?;
+    let shop = application::serving(East, SHOP).await?;
     let ledger = Ledger::read()?;
     ledger.served_in_turn(turns)?;
     ledger.endpoints_before(East, user::step(&failover, "ScaleUpTarget")?.start, pods)?;
-    shop.started_from(start).await?;
+    application::started_from(&shop, start).await?;
     let point = time(&failover, "/status/recoveryPoint")?;
     shop.holds(
         &ledger.committed_before(point),
@@ -222,7 +221,7 @@ async fn undo() -> anyhow::Result<()> {
     operate("undo").await?;
     protected_on(West).await?;
     ledger::writes(West).await?;
-    let shop = Application::serving(West, SHOP).await?;
+    let shop = application::serving(West, SHOP).await?;
     shop.holds(
         &Ledger::read()?.history_of(West),
         "every row but those that east took meanwhile",

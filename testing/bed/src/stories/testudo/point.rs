@@ -3,19 +3,19 @@
 use anyhow::{Context, ensure};
 use serde_json::json;
 
-use super::application::{Application, SHOP};
-use super::ledger::{self, Ledger};
-use super::manual;
 use super::user::{INSTANCE, command, completed, object, protected_on, time};
+use super::{application, manual};
 use crate::api::{items, text};
 use crate::layout::Cluster::{self, East, West};
 use crate::shell::progress;
+use crate::stories::database::SHOP;
+use crate::stories::database::ledger::{self, Ledger};
 
 const IN_DB: &str = "-n shop exec db-0 -c postgres --";
 
 /// The first sync yields the point. The instance has no schedule, so no other sync runs.
 pub async fn take_first() -> anyhow::Result<()> {
-    let shop = Application::serving(East, SHOP).await?;
+    let shop = application::serving(East, SHOP).await?;
     shop.query("CREATE TABLE IF NOT EXISTS customers AS SELECT 1 AS id")
         .await?;
     manual::install_without_instance().await?;
@@ -33,7 +33,7 @@ pub async fn restore() -> anyhow::Result<()> {
     let point = items(&instance, "/status/recoveryPoints")
         .first()
         .context("the first sync has yielded no recovery point")?;
-    let shop = Application::serving(East, SHOP).await?;
+    let shop = application::serving(East, SHOP).await?;
 
     // The restore's own final sync copies this to the standby.
     shop.query("DROP TABLE IF EXISTS customers").await?;
@@ -54,7 +54,7 @@ pub async fn restore() -> anyhow::Result<()> {
     let done = completed(&format!("disasteroperations/{name}")).await?;
 
     ledger::writes(West).await?;
-    let shop = Application::serving(West, SHOP).await?;
+    let shop = application::serving(West, SHOP).await?;
     let rows = Ledger::read()?.committed_before(time(point, "/time")?);
     shop.holds(&rows, "every row from before the point").await?;
     ensure!(

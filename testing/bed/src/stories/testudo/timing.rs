@@ -7,8 +7,7 @@ use anyhow::{Context, ensure};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-use super::application::Application;
-use super::ledger::now;
+use super::application;
 use super::user::{
     SYNCS, VELERO, command, object, period, protected_on, set_schedules, step, time,
 };
@@ -16,6 +15,7 @@ use crate::api::{Api, items, text};
 use crate::layout;
 use crate::layout::Cluster::{East, West};
 use crate::shell::{progress, until};
+use crate::stories::database::ledger::now;
 
 fn seconds(period: Range<Timestamp>) -> f64 {
     period.end.duration_since(period.start).as_secs_f64()
@@ -105,7 +105,7 @@ pub async fn by_hand() -> anyhow::Result<()> {
     .await?;
     command(&format!("velero --kubecontext west restore create {name} --from-backup {name} --namespace-mappings shop:by-hand --wait")).await?;
     let restored = completed(&west, "restores").await?;
-    Application::serving(West, "by-hand").await?;
+    application::serving(West, "by-hand").await?;
     let [backup, wait, restore, start] = [
         began..backed_up,
         backed_up..arrived,

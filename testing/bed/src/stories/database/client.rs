@@ -9,20 +9,19 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
 use tokio::time::{sleep, timeout};
 
-use super::application::{Application, SHOP};
-use super::ledger;
+use super::{Database, SHOP, ledger};
 use crate::api::{Api, items, text};
 use crate::daemons;
-use crate::layout::Cluster;
+use crate::layout::{Cluster, FULL_LOAD};
 use crate::packages::POSTGRESQL;
 
 /// Creates the tables, and waits until the client writes to them.
-pub(super) async fn start(application: &Application) -> anyhow::Result<()> {
-    application.create_tables().await?;
+pub async fn start(database: &Database) -> anyhow::Result<()> {
+    database.create_tables().await?;
     if !daemons::is_started(Cluster::Hub, "client") {
         daemons::start(Cluster::Hub, "client", "farshore-bed client")?;
     }
-    ledger::writes(application.site).await
+    ledger::writes(database.site).await
 }
 
 pub async fn serve() -> anyhow::Result<()> {
@@ -57,7 +56,7 @@ async fn repeat(site: Cluster, mut attempt: impl AsyncFnMut() -> anyhow::Result<
 
 /// Commits two orders a second until the connection fails. Each changes two tables and their indexes.
 async fn write(api: &Api, site: Cluster) -> anyhow::Result<()> {
-    let database = Application::find(api, site, SHOP).await?.database;
+    let database = Database::find(api, site, SHOP).await?.connection;
     let mut psql = Command::new(format!("{POSTGRESQL}/psql"))
         .args(["-XqAt", "-v", "ON_ERROR_STOP=1", &database])
         .stdin(Stdio::piped())
@@ -82,7 +81,9 @@ async fn write(api: &Api, site: Cluster) -> anyhow::Result<()> {
             "the database is unreachable"
         );
         ledger::append("commit", site, &id.to_string())?;
-        sleep(Duration::from_millis(500)).await;
+        if !FULL_LOAD.is_set() {
+            sleep(Duration::from_millis(500)).await;
+        }
     }
 }
 

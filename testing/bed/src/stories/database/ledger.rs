@@ -151,6 +151,13 @@ impl Ledger {
         Ok(pair[1].time.duration_since(pair[0].time).as_secs())
     }
 
+    /// The most seconds between two commits, of which the second came after `start`.
+    pub fn longest_outage_since(&self, start: Timestamp) -> anyhow::Result<i64> {
+        let pairs = self.commits.windows(2).filter(|pair| pair[1].time > start);
+        let gaps = pairs.map(|pair| pair[1].time.duration_since(pair[0].time).as_secs());
+        gaps.max().context("nothing was committed")
+    }
+
     /// Shows what the lost site's successor lacks.
     ///
     /// # Errors
@@ -216,6 +223,18 @@ mod tests {
         let ledger = ledger(&["endpoint east db-0/a", "endpoint west db-0/b"]);
         assert!(ledger.endpoints_before(West, second(1), 0).is_ok());
         assert!(ledger.endpoints_before(West, second(2), 0).is_err());
+    }
+
+    #[test]
+    fn an_outage_counts_in_the_step_in_which_it_ends() {
+        let ledger = ledger(&[
+            "commit east 1",
+            "endpoint west a",
+            "commit west 2",
+            "commit west 3",
+        ]);
+        let since = |start| ledger.longest_outage_since(second(start)).ok();
+        assert_eq!([1, 2, 3].map(since), [Some(2), Some(1), None]);
     }
 
     #[test]
