@@ -202,6 +202,7 @@ async fn a_split_brain_is_told_and_resolved_by_annotation() {
     sleep(Duration::from_secs(10)).await;
     pair.run_vm(EAST, 2, &ledger).await;
     let kernel = pair.drbd.kernel("west", NODES[WEST]);
+    kernel.outdate(&pair.name).await.unwrap();
     kernel.primary(&pair.name, true).await.unwrap();
     pair.patch(EAST, json!({"paused": false})).await;
     pair.drbd.link(true);
