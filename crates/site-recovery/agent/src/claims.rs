@@ -70,7 +70,9 @@ pub(crate) async fn refusal(
 ) -> Result<Option<String>, ReconcileError> {
     // The replica of an earlier request may have become the VM's own disk.
     let request = labels::PROTECTION_REQUEST_UID;
-    if !is_ours(claim, resource) || claim.labels().get(request) != resource.labels().get(request) {
+    let is_current =
+        owned(claim, resource) || claim.labels().get(request) == resource.labels().get(request);
+    if !is_ours(claim, resource) || !is_current {
         return Ok(None);
     }
     let foreign = foreign_volume(agent, claim, binding::may_overwrite).await?;

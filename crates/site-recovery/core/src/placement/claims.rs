@@ -25,8 +25,9 @@ pub(super) fn backing(seen: &Observed) -> BTreeMap<String, String> {
     for (volume, claims) in seen.resource.spec.all_volumes().zip(&seen.volumes) {
         if let Some(claim) = claims.backing.as_ref().filter(|c| c.bound) {
             let name = volume.pvc_name.clone();
-            // Without metadata everything is copied: then any volume will do.
-            let fresh = claims.metadata.is_none() || !known.contains_key(&name);
+            // Without metadata everything is copied: then any volume will do, but not a stranger's in place of a replica.
+            let may_replace = claim.created || !node::was_up_to_date(&seen.resource);
+            let fresh = (claims.metadata.is_none() && may_replace) || !known.contains_key(&name);
             if fresh || is_new(seen, volume) || replaces_nothing(seen, volume, claim) {
                 known.insert(name, claim.uid.clone());
             }
@@ -39,7 +40,14 @@ pub(super) fn backing(seen: &Observed) -> BTreeMap<String, String> {
 /// replica before it under that name.
 fn replaces_nothing(seen: &Observed, volume: &DRBDVolumeSpec, claim: &Claim) -> bool {
     let resource = &seen.resource;
-    let is_new_standby = !resource.spec.initial_source
+    // Metadata that is older than the claim may count blocks as synced that went to another volume.
+    let has_older_metadata = seen.all_volumes().any(|(other, claims)| {
+        let metadata = claims.metadata.as_ref();
+        other.index == volume.index
+            && metadata.is_some_and(|it| is_owned(seen, it) && it.created_at < claim.created_at)
+    });
+    let is_new_standby = !has_older_metadata
+        && !resource.spec.initial_source
         && resource.spec.role != Role::Primary
         && !node::was_up_to_date(resource);
     (seen.is_blank() || is_new_standby) && is_ours(seen, volume, claim)

@@ -465,18 +465,20 @@ proptest! {
 
 #[test]
 fn a_recreated_standby_takes_only_its_own_claim_in_place_of_that_on_a_lost_node() {
-    for created in [true, false] {
+    for (created, created_at) in [(true, None), (false, None), (true, Some(now()))] {
         let mut world = all_well();
         world.resource.spec.initial_source = false;
         world.resource.spec.role = farshore_site_recovery_api::drbd::Role::Secondary;
         let status = json!({"backingUIDs": {"db01-root": "lost"}});
         world.resource.status = serde_json::from_value(status).unwrap();
-        world.volumes[0].backing.as_mut().unwrap().created = created;
+        let claim = world.volumes[0].backing.as_mut().unwrap();
+        (claim.created, claim.created_at) = (created, created_at);
+        let is_taken = created && created_at.is_none();
         let status = decide(&world, now()).status.unwrap();
         assert_eq!(
             conditions::is_true(&status.conditions, condition::BACKING_READY),
-            created
+            is_taken
         );
-        assert_eq!(status.backing_uids["db01-root"] != "lost", created);
+        assert_eq!(status.backing_uids["db01-root"] != "lost", is_taken);
     }
 }

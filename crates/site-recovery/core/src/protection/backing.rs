@@ -38,6 +38,26 @@ pub(super) fn is_taken_on_standby(ctx: &RequestContext, name: &str) -> bool {
     claim.is_some_and(|it| !made(ctx, it) && it.metadata.deletion_timestamp.is_none())
 }
 
+/// Such a claim of an established pair. The VM's originals are not: they are older than the primary, which began as their replica.
+pub(super) fn stranger_on_standby<'a>(ctx: &RequestContext<'a>) -> Option<&'a str> {
+    if ctx.reuses_standby() {
+        return None;
+    }
+    let resource = ctx
+        .s
+        .resource
+        .present()?
+        .metadata
+        .creation_timestamp
+        .clone();
+    let created = |side: &Side, name: &str| side.claim(name)?.metadata.creation_timestamp.clone();
+    let mut names = ctx.seen.request.volumes().iter().map(|it| it.pvc.as_str());
+    names.find(|name| {
+        is_taken_on_standby(ctx, name)
+            && created(ctx.t, name) > created(ctx.s, name).max(resource.clone())
+    })
+}
+
 /// The step that deletes a PVC, if it is one that this request has [`made`] and is not being deleted yet.
 pub(super) fn delete(ctx: &RequestContext, cluster: &str, name: &str) -> Option<Step> {
     let claim = ctx.side(cluster).claim(name).filter(|c| made(ctx, c))?;

@@ -89,7 +89,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             // Deleted by hand: nobody notices until a node must configure DRBD anew, and then it is too late.
             decision.steps.push(Step::ShareSecret);
         }
-        replace_target(ctx, decision, epoch);
+        replace_target(ctx, decision, &mut health, epoch);
         let views = drbd_volumes::missing_views(ctx, &decision.status.volumes);
         decision.steps.extend(views);
         let grown = drbd_volumes::grown_views(ctx, &decision.status.volumes);
@@ -298,15 +298,31 @@ fn report_choice(ctx: &RequestContext, decision: &mut Decision, before: Option<C
 
 /// A standby side whose DRBDResource is gone is made anew; the source's never is: its data would be
 /// taken for new.
-fn replace_target(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
+fn replace_target(ctx: &RequestContext, decision: &mut Decision, health: &mut Health, epoch: i64) {
     let recorded = health::bypass(ctx.source, ctx.s).is_some();
     if recorded
         || !ctx.t.resource.is_absent()
+        || ctx.t.pvcs.values().any(|it| it.unknown().is_some())
         || !roles::seen(&ctx.s.resource, Role::Primary, epoch)
     {
         return;
     }
     decision.steps.extend(namespace::follow(ctx));
+    if let Some(claim) = backing::stranger_on_standby(ctx) {
+        let cause = format!(
+            "a new replica would overwrite PersistentVolumeClaim {claim} on {}, which this request did not create",
+            ctx.target
+        );
+        health.trouble = Some(health::Degradation {
+            reason: condition::RESOURCE_MISSING,
+            cause: ctx.about_resource(ctx.target, cause),
+            advice: format!(
+                "Delete that claim if you do not need it. To overwrite it, annotate this request with {}=true",
+                annotations::REUSE_STANDBY
+            ),
+        });
+        return;
+    }
     if let Some(new) = resource::new(ctx, &decision.status.volumes, Which::Target, epoch, false)
         && let Some(new) = replace_node::direct_new_standby(ctx, new)
     {

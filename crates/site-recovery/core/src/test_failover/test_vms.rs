@@ -135,13 +135,7 @@ pub(super) fn make(ctx: &TestContext, decision: &mut Decision) -> Next {
     )
 }
 
-fn binds_at_once(ctx: &TestContext, class: &str) -> bool {
-    let all = ctx.seen.target.storage_classes.present();
-    let class = all.and_then(|all| meta::named(all, class));
-    class.is_some_and(|it| it.volume_binding_mode.as_deref() == Some("Immediate"))
-}
-
-/// The node of a test VM. A claim that waits for its consumer and names its node is never bound to an existing volume.
+/// The node of a test VM. A claim that names it is provisioned without a pod, so it can be checked before the VM exists.
 fn node_name<'a>(ctx: &'a TestContext, resource: &DRBDResource) -> Option<&'a str> {
     let host = placement::hostname(resource)?;
     let mut all = ctx.seen.target.nodes.present()?.iter();
@@ -154,9 +148,7 @@ fn check_binding(ctx: &TestContext, made: &TestObjects, wanted: &Value) -> Resul
     let claim = made
         .get(CLAIM, &ctx.namespace, object::name(wanted))
         .unwrap_or(wanted);
-    if text(claim, "/spec/volumeName").is_empty()
-        && binds_at_once(ctx, text(claim, "/spec/storageClassName"))
-    {
+    if text(claim, "/spec/volumeName").is_empty() {
         return Err(format!("{} is not bound yet", title(claim)));
     }
     let Some(name) = super::objects::volume_to_check(claim) else {
@@ -247,9 +239,7 @@ fn disks_of(
             metadata
         };
         let (mut of_content, mut of_claim) = (metadata(false), metadata(true));
-        if !binds_at_once(ctx, &volume.storage_class)
-            && let Some(node) = node_name(ctx, resource)
-        {
+        if let Some(node) = node_name(ctx, resource) {
             of_claim["annotations"][SELECTED_NODE] = json!(node);
         }
         let mut mode = volume.volume_mode;

@@ -156,6 +156,10 @@ impl World {
                     instance["status"] = json!({ "phase": "Scheduled" });
                     instances.push(instance);
                 }
+                "PersistentVolumeClaim" if object["spec"]["volumeName"].is_null() => {
+                    object["metadata"]["uid"] = json!("u1");
+                    object["spec"]["volumeName"] = json!("pvc-u1");
+                }
                 "VirtualMachineInstance" => object["status"] = json!({ "phase": "Running" }),
                 "Job" => {
                     let end = if text(object, "/metadata/annotations/exit") == "1" {
@@ -937,8 +941,6 @@ fn a_test_vm_has_no_owner_file_or_network_of_production() {
 #[test]
 fn no_test_vm_is_created_on_a_volume_that_is_not_its_clone() {
     let mut world = World::new(json!({ "vmNames": ["db01"] }));
-    let class = json!({ "metadata": { "name": "fast" }, "provisioner": "csi", "volumeBindingMode": "Immediate" });
-    world.seen.target.storage_classes = Seen::Present(vec![from(class)]);
     world
         .seen
         .target

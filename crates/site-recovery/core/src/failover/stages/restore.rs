@@ -190,11 +190,17 @@ pub(super) fn clone_point(stage: &Stage, journal: &mut Journal) -> Option<Next> 
         return fail(POINT_INCOMPLETE, "it has no VM of the group".into());
     }
     let mut steps = Vec::new();
-    for (resource, _) in restores(seen).into_iter().filter(|(_, it)| it.is_none()) {
+    let mut has_disks = false;
+    for (resource, stored) in restores(seen) {
+        if let Some(stored) = stored {
+            has_disks |= !stored.disks.is_empty();
+            continue;
+        }
         let disks = match disks(point, name, resource, seen.request.spec.force) {
             Ok(disks) => disks,
             Err(cause) => return fail(POINT_INCOMPLETE, cause),
         };
+        has_disks |= !disks.is_empty();
         let restore = Restore {
             request: seen.uid().into(),
             point: name.into(),
@@ -209,6 +215,12 @@ pub(super) fn clone_point(stage: &Stage, journal: &mut Journal) -> Option<Next> 
             agent_error: None,
         };
         steps.push(store(seen, resource, &restore));
+    }
+    if !has_disks {
+        let cause = format!(
+            "it has none of the group's present disks. To overwrite a disk that was replaced, annotate its PVC on {target} with {RESTORE_FROM}={name}"
+        );
+        return fail(POINT_INCOMPLETE, cause);
     }
     if !steps.is_empty() {
         let pin = record::pin(&point.config_map, seen.uid(), Some(stage.now + PIN));

@@ -106,10 +106,17 @@ fn a_point_that_does_not_fit_stops_nothing_and_force_accepts_only_a_partial_one(
         assert_eq!((world.run(), world.touched_production()), (Failed, false));
         assert_eq!(world.condition("Complete").0, POINT_INCOMPLETE);
     }
-    let mut world = restoring(partial);
-    world.seen.request.spec.force = true;
-    assert_eq!(world.run(), Completed);
-    assert_eq!(marked(&world), ["east", "west"]);
+    let replaced: fn(&mut Contents) = |point| {
+        point.vms.get_mut(&vms()[0]).unwrap().disks[0]
+            .volume
+            .pvc_name = "earlier".into();
+    };
+    for change in [partial, replaced] {
+        let mut world = restoring(change);
+        world.seen.request.spec.force = true;
+        assert_eq!(world.run(), Completed);
+        assert_eq!(marked(&world), ["east", "west"]);
+    }
 
     let mut expired = restoring(|_| {});
     expired.seen.point = Seen::Absent;
@@ -160,20 +167,18 @@ fn a_restore_stays_one_when_its_annotation_is_removed() {
 fn a_point_is_written_only_to_the_claim_that_it_was_taken_of_or_with_consent() {
     let (old, new) = (|| claim_from(11, ""), || claim_from(13, ""));
     let lost = Seen::Unknown("unreachable".into());
-    // Whether the claim has another name, that claim on both sites, whether it is written, and the end with force.
-    for (is_renamed, claims, is_written, forced) in [
-        (false, [new(), old()], true, Completed),
-        (false, [new(), new()], false, Completed),
-        (false, [new(), lost], false, Failed),
-        (false, [claim_from(13, "noon"), new()], true, Completed),
-        (false, [claim_from(13, "dawn"), new()], false, Completed),
-        (true, [old(), old()], false, Completed),
-        (true, [claim_from(11, "noon"), old()], true, Completed),
+    // Whether the claim has another name, that claim on both sites, and whether it is written.
+    for (is_renamed, claims, is_written) in [
+        (false, [new(), old()], true),
+        (false, [new(), new()], false),
+        (false, [new(), lost], false),
+        (false, [claim_from(13, "noon"), new()], true),
+        (false, [claim_from(13, "dawn"), new()], false),
+        (true, [old(), old()], false),
+        (true, [claim_from(11, "noon"), old()], true),
     ] {
-        for (force, end) in [
-            (false, if is_written { Completed } else { Failed }),
-            (true, forced),
-        ] {
+        let end = if is_written { Completed } else { Failed };
+        for force in [false, true] {
             let mut world = restoring(|point| {
                 point
                     .claims
