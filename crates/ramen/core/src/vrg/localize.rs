@@ -46,6 +46,21 @@ fn handle(o: &Observed, copy: &Stored, volume: &Value) -> Value {
     }
 }
 
+/// Whether a PV of this cluster leads to other storage than the stored PV of its name.
+pub(super) fn is_other_storage(o: &Observed, copy: &Stored, stored: &Value, live: &Value) -> bool {
+    let has = |volume: &Value, key: &str| !annotation(volume, key).is_empty();
+    // Handles can differ between the sites. If the store lacks this site's, a PV that Ramen has protected here is adopted.
+    let is_known = o.has_written(copy) || has(stored, annotations::DESTINATION_HANDLE);
+    let was_protected = [
+        annotations::RETAINED,
+        annotations::RESTORED,
+        annotations::ARCHIVED,
+    ]
+    .iter()
+    .any(|key| has(live, key));
+    live["spec"]["csi"]["volumeHandle"] != handle(o, copy, stored) && (is_known || !was_protected)
+}
+
 pub(super) fn claim(stored: &Value) -> Value {
     let mut claim = restored(stored.clone());
     claim["metadata"]["finalizers"] = json!([finalizers::PVC]);

@@ -7,8 +7,8 @@ use farshore_common::object::{
 use farshore_common::words::list;
 use farshore_common::{Problem, conditions};
 use farshore_ramen_api::conditions::CLUSTER_DATA_READY;
-use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_api::meta::labels::CONSISTENCY_GROUP;
+use farshore_ramen_api::meta::{annotations, finalizers};
 use farshore_ramen_api::vrg::State;
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -199,6 +199,15 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Pvc) -> Result<(), NotRestored>
             {
                 return Err(NotRestored::Conflict(format!(
                     "PV {pv} exists but does not belong to PVC {pvc}"
+                )));
+            }
+            // Without a failover or relocation, the store may be of an earlier application with these names.
+            let is_adopted = o.vrg.spec.action.is_none() && live.is_some();
+            if !is_adopted && localize::is_other_storage(o, stored, wanted, volume) {
+                return Err(NotRestored::Conflict(format!(
+                    "PV {pv} exists, but its volume {} is not known as the replica of PVC {pvc} (if you prepared it because the driver reports no destination handle, annotate it with {}=True)",
+                    volume["spec"]["csi"]["volumeHandle"],
+                    annotations::RESTORED
                 )));
             }
             let orphaned =

@@ -273,7 +273,11 @@ fn a_restore_overwrites_nothing_and_stays_in_its_namespaces() {
     });
     let mut other_claim = o.clone();
     other_claim.volumes[0]["spec"]["claimRef"]["name"] = json!("foreign");
-    for o in [other_volume, other_claim] {
+    let mut other_storage = o.clone();
+    other_storage.volumes[0]["spec"]["csi"]["volumeHandle"] = json!("other");
+    assert!(!says(&decide(&other_storage, now()), CLUSTER_DATA_READY).starts_with("False Error"));
+    other_storage.volumes[0]["metadata"]["annotations"] = json!({});
+    for o in [other_volume, other_claim, other_storage] {
         let decision = decide(&o, now());
         assert!(says(&decision, CLUSTER_DATA_READY).starts_with("False Error"));
         assert_eq!(decision.steps, [Step::AddFinalizer]);
