@@ -33,7 +33,7 @@ pub fn warnings(inventory: &Inventory, namespace: &str, own: Kind) -> Vec<String
     others.into_iter().map(warning).collect()
 }
 
-/// A Testudo instance restores its whole namespace on the standby.
+/// Predicts what Testudo's operator would refuse or leave out at each restore.
 pub fn check_namespace(
     inventory: &Inventory,
     sites: &BySite<Contents>,
@@ -45,7 +45,7 @@ pub fn check_namespace(
     let others = of_other_engines(inventory, namespace, Kind::DisasterInstance);
     if !others.is_empty() {
         proposal.blockers.push(format!(
-            "The syncs would overwrite the standby of {}. {instead}",
+            "The syncs would fail rather than overwrite the standby of {}. {instead}",
             words::list_by(&others, |other| other.reference.clone())
         ));
     }
@@ -53,7 +53,7 @@ pub fn check_namespace(
         match contents.as_ref().map(Contents::vms) {
             Ok(vms) if vms.is_empty() || !others.is_empty() => {}
             Ok(vms) => proposal.blockers.push(format!(
-                "Testudo cannot protect VMs, and would start a second copy of {} of {cluster}. {instead}",
+                "Testudo cannot protect VMs, and would leave out {} of {cluster}. {instead}",
                 words::list(&vms)
             )),
             Err(why) => proposal.warnings.push(format!(

@@ -199,7 +199,7 @@ fn kubectl_dr_protects_and_shows_a_workload_of_each_engine() {
     t.exits(2, "kubectl dr protect namespace/shop --online --yes");
     says(
         &t.exits(4, "kubectl dr protect namespace/database --yes"),
-        &["second copy of database/db01"],
+        &["leave out database/db01"],
     );
     says(
         &t.exits(2, "kubectl dr protect namespace/shop -n shop --yes"),

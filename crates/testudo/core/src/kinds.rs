@@ -50,3 +50,14 @@ pub fn sync_name(part: Part, instance: &str) -> String {
         Part::Resources => names::resource_sync(instance),
     }
 }
+
+/// Whether a namespaced resource, named with its group, is none of Kubernetes' own.
+pub(crate) fn is_custom(resource: &str) -> bool {
+    let own = [
+        "networking.k8s.io",
+        "discovery.k8s.io",
+        "rbac.authorization.k8s.io",
+    ];
+    let group = resource.split_once('.');
+    group.is_some_and(|(_, group)| group.contains('.') && !own.contains(&group))
+}

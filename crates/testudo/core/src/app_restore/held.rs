@@ -13,7 +13,7 @@ use super::skeleton;
 use crate::application::{FurtherKinds, Unusable, WorkloadKind, is_derived};
 use crate::kinds::{self, Kind, group_resource};
 use crate::modifiers::system::{patch, rule};
-use crate::selectors::require;
+use crate::selectors::require_in_restore;
 
 /// The labels by which a Deployment, a Rollout and a DeploymentConfig mark the sets that they make.
 const DERIVED_LABELS: [&str; 3] = [
@@ -117,15 +117,7 @@ impl<'a> Held<'a> {
             }
         }
         for (key, values) in derived {
-            let values = Vec::from_iter(values);
-            // Velero takes one selector or a list of them, never both.
-            if restore.or_label_selectors.is_empty() {
-                restore.label_selector.get_or_insert_default();
-            }
-            let selectors = restore.label_selector.iter_mut();
-            for selector in selectors.chain(&mut restore.or_label_selectors) {
-                require(selector, key, "NotIn", &values);
-            }
+            require_in_restore(restore, key, "NotIn", &Vec::from_iter(values));
         }
     }
 

@@ -1,15 +1,15 @@
-//! Checks that a restore overwrites no running application and no storage of the source.
+//! Checks that a restore overwrites no running application.
 
-use farshore_common::object::{find, has_finished, label, name, namespace, path};
+use farshore_common::object::{has_finished, label, name, namespace, path};
 use farshore_common::words;
 use farshore_testudo_api::app_restore::{Volume, reason};
 use farshore_testudo_api::{names, velero};
 use serde_json::Value;
 
 use super::plan::mapped;
-use super::{Pass, Plan, Target, skeleton};
+use super::{Pass, Target, skeleton};
 use crate::application;
-use crate::kinds::{self, Kind};
+use crate::kinds::Kind;
 use crate::readiness::Fault;
 
 impl Pass<'_> {
@@ -74,28 +74,6 @@ impl Pass<'_> {
         let there = mapped(&self.observed.restore.spec.template, source);
         target.workloads.iter().find(|(kind, w)| {
             application::resource(*kind) == resource && namespace(w) == there && name(w) == wanted
-        })
-    }
-
-    /// Velero restores a retained PV without data as it is. To write to that one later is to write to the source.
-    pub(super) fn shared_storage(&self, plan: &Plan, target: &Target) -> Option<Fault> {
-        // A recovery point returns into the volumes that it was taken of. A drill on that cluster must not.
-        let spec = &self.observed.restore.spec;
-        if spec.source_cluster.as_deref() == Some(self.cluster())
-            && spec.template.namespace_mapping.is_empty()
-        {
-            return None;
-        }
-        self.carried().filter(|_| self.is_data()).find_map(|volume| {
-            let claim = find(&target.claims, &volume.namespace, &volume.pvc)?;
-            let bound = &claim.spec.volume_name;
-            let here = &find(&target.same_name_volumes, "", bound)?["spec"];
-            let there = &find(plan.contents.of(kinds::PERSISTENT_VOLUME), "", bound)?["spec"];
-            let mut backends = ["csi", "nfs", "iscsi", "fc", "rbd", "cephfs"].into_iter();
-            backends.any(|backend| here[backend].is_object() && here[backend] == there[backend]).then(|| {
-                let why = format!("PVC {} is bound to PV {bound}, which is the source's own storage. Bind it to a separate volume", path(claim));
-                Fault::new(reason::TARGET_IN_USE, why)
-            })
         })
     }
 }

@@ -5,6 +5,7 @@
 //! pods before the outcome becomes the phase.
 
 mod batch;
+pub mod binding;
 pub mod clones;
 mod differences;
 mod drill_copy;
@@ -13,6 +14,7 @@ mod finish;
 mod held;
 pub mod import;
 mod in_use;
+pub(crate) mod left_out;
 mod monitor;
 pub mod placement;
 mod plan;
@@ -20,8 +22,10 @@ mod prepare;
 pub mod prune;
 pub mod queue;
 pub mod recreate;
+mod redirect;
 pub(crate) mod scan;
 pub mod skeleton;
+mod storage;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -99,15 +103,16 @@ pub struct Target {
     pub workloads: Vec<(Kind, Value)>,
     /// The kinds among them beyond the basic ones. Read for a standby.
     pub further_kinds: FurtherKinds,
-    /// PersistentVolumes that are bound there and have the name of one in the backup.
-    pub same_name_volumes: Vec<Value>,
+    /// All PersistentVolumes if [`binding::has_unbound`], else those of [`binding::volumes_to_read`] and
+    /// [`placement::volumes_to_read`].
+    pub volumes: Vec<Value>,
+    /// Whether the credential may not list them, as that of release 0.1.0.
+    pub volume_list_forbidden: bool,
     /// Services and Ingresses there. Read only before a restore of a standby's resources.
     pub routes: Vec<(Kind, Value)>,
-    /// The StorageClasses. Read only before a restore of a standby's data.
+    /// The StorageClasses. Read only before a restore of data.
     pub storage_classes: Vec<Value>,
-    /// The PersistentVolumes of [`placement::volumes_to_read`].
-    pub bound_volumes: Vec<Value>,
-    /// The nodes. Read only with those.
+    /// The nodes. Read only if there are [`placement::volumes_to_read`].
     pub nodes: Vec<Node>,
     /// Those of [`Plan::extensions`] that the API server does not serve, as `<plural>.<group>`.
     pub unserved: Vec<String>,

@@ -14,7 +14,7 @@ use farshore_testudo_api::app_restore::{AppRestoreSpec, reason};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::plan::{digest, mapped};
+use super::plan::{digest, mapped, mapped_class};
 use super::{Pass, Plan, Target};
 use crate::kinds::{DAEMON_SET, PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
 use crate::readiness::Fault;
@@ -61,7 +61,7 @@ pub(super) fn carriers<'a>(
         });
         let restrictions: Vec<_> = (claims.iter())
             .filter_map(|claim| find(&target.claims, there, claim))
-            .filter_map(|live| find(&target.bound_volumes, "", &live.spec.volume_name))
+            .filter_map(|live| find(&target.volumes, "", &live.spec.volume_name))
             .filter_map(scheduling::volume_affinity)
             .collect();
         let reaches = |node: &&Node| restrictions.iter().all(|terms| node.matches(terms));
@@ -103,21 +103,6 @@ pub fn volumes_to_read(spec: &AppRestoreSpec, plan: &Plan, target: &Target) -> V
         .map(|claim| claim.spec.volume_name.clone())
         .filter(|volume| !volume.is_empty())
         .collect()
-}
-
-fn mapped_class<'a>(spec: &'a AppRestoreSpec, claim: &'a Value) -> Option<&'a str> {
-    const CLASS: &str = "/spec/storageClassName";
-    let own = claim["spec"]["storageClassName"].as_str();
-    let applying = spec.resource_modifier_rules.iter().filter(|rule| {
-        let mut matches = rule.conditions.matches.iter();
-        rule.conditions.group_resource == CLAIM.plural
-            && matches
-                .all(|field| field.path != CLASS || Some(field.value.trim_matches('"')) == own)
-    });
-    let last = applying
-        .flat_map(|rule| &rule.patches)
-        .rfind(|patch| patch.path == CLASS);
-    last.map_or(own, |patch| Some(patch.value.as_deref()?.trim_matches('"')))
 }
 
 fn waits_for_consumer(target: &Target, class: Option<&str>) -> bool {

@@ -5,18 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use farshore_common::object::{
-    has_finished, is_deleted, is_owned_by, items, name, namespace, phase, text, volumes_of,
+    has_finished, is_deleted, is_owned_by, items, matches, name, namespace, phase, text, volumes_of,
 };
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume, VolumeState};
-use farshore_testudo_api::restore_policy::ResourceModifierRule;
+use farshore_testudo_api::restore_policy::{JsonPatch, ResourceModifierRule};
 use farshore_testudo_api::velero::{COMPLETED, RestoreSpec};
 use farshore_velero::stored::resource_at;
+use regex::Regex;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::skeleton::{self, WORKLOADS};
 use crate::application::excludes;
 use crate::kinds::{self, Kind, group_resource};
+use crate::modifiers::value_at;
 use crate::selectors;
 
 /// The parts of a stored backup that matter here.
@@ -272,6 +274,55 @@ pub(super) fn only_for(object: &Value, mut rule: ResourceModifierRule) -> Resour
     rule.conditions.namespaces = vec![namespace(object).into()];
     rule.conditions.resource_name_regex = Some(format!("^{}$", regex::escape(name(object))));
     rule
+}
+
+/// Whether this is a restore of a drill, which maps every namespace, if only to itself.
+pub(super) fn is_drill(spec: &AppRestoreSpec) -> bool {
+    spec.standby.is_some() && !spec.template.namespace_mapping.is_empty()
+}
+
+/// The last patch of a restore's rules for an object of the backup, at or below a path.
+pub(super) fn last_patch<'a>(
+    spec: &'a AppRestoreSpec,
+    resource: &str,
+    object: &Value,
+    path: &str,
+) -> Option<&'a JsonPatch> {
+    let has = |path: &str, value: &str| object.pointer(path) == Some(&value_at(path, value));
+    let applies = |rule: &ResourceModifierRule| {
+        let only = &rule.conditions;
+        let has_name =
+            |pattern: &String| Regex::new(pattern).is_ok_and(|it| it.is_match(name(object)));
+        let mut tests = rule.patches.iter().filter(|it| it.operation == "test");
+        fits(&only.group_resource, resource)
+            && passes(&only.namespaces, &[], &[namespace(object)])
+            && only.resource_name_regex.iter().all(has_name)
+            && only.label_selector.iter().all(|it| matches(it, object))
+            && only.matches.iter().all(|it| has(&it.path, &it.value))
+            && tests.all(|it| has(&it.path, it.value.as_deref().unwrap_or_default()))
+    };
+    let changes = |patch: &&JsonPatch| {
+        let rest = patch.path.strip_prefix(path);
+        patch.operation != "test" && rest.is_some_and(|it| it.is_empty() || it.starts_with('/'))
+    };
+    spec.resource_modifier_rules.iter().rev().find_map(|rule| {
+        let patch = rule.patches.iter().rfind(changes)?;
+        applies(rule).then_some(patch)
+    })
+}
+
+/// The StorageClass that a PVC of the backup asks for on the target. None is the default class.
+pub(super) fn mapped_class<'a>(spec: &'a AppRestoreSpec, claim: &'a Value) -> Option<&'a str> {
+    match last_patch(
+        spec,
+        "persistentvolumeclaims",
+        claim,
+        "/spec/storageClassName",
+    ) {
+        Some(patch) if patch.operation == "remove" => None,
+        Some(patch) => Some(patch.value.as_deref().unwrap_or_default().trim_matches('"')),
+        None => claim["spec"]["storageClassName"].as_str(),
+    }
 }
 
 /// Twelve hexadecimal digits that stand for a text.

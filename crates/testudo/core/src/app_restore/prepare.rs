@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use farshore_common::object::{find, is_deleted, is_owned_by, items, label, name, namespace, text};
-use farshore_testudo_api::app_restore::{FILES_IGNORED, Part, RestorePhase, VolumeState, reason};
+use farshore_testudo_api::app_restore::{
+    FILES_IGNORED, OBJECTS_LEFT_OUT, OBJECTS_REDIRECTED, Part, RestorePhase, VolumeState, reason,
+};
 use farshore_testudo_api::meta::{MANAGER, labels};
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use farshore_testudo_api::sync::condition;
@@ -13,7 +15,11 @@ use serde_json::{Value, json};
 use super::held::Held;
 use super::placement::{self, Placements};
 use super::plan::{mapped, only_for, takes};
-use super::{Pass, Plan, Step, Target, batch, drill_copy, endpoints, prune, scan, skeleton};
+use super::redirect::Redirects;
+use super::{
+    Pass, Plan, Step, Target, batch, binding, drill_copy, endpoints, left_out, prune, scan,
+    skeleton,
+};
 use crate::kinds;
 use crate::modifiers::system::{patch, rule};
 use crate::modifiers::{BackedUpPod, Refusal, for_velero, images};
@@ -86,11 +92,9 @@ impl Pass<'_> {
         status.target_namespaces.clone_from(&plan.namespaces);
         status.volumes.clone_from(&plan.volumes);
         status.replicas.clone_from(&plan.replicas);
-        let held = Held::new(
-            &observed.restore.spec,
-            &plan.contents,
-            &target.further_kinds,
-        );
+        let mut narrowed = observed.restore.spec.clone();
+        let left_out = left_out::narrow(&mut narrowed, &plan.contents, &target.further_kinds);
+        let held = Held::new(&narrowed, &plan.contents, &target.further_kinds);
         status.replicas.extend(held.iter().flat_map(Held::replicas));
         for pod in &target.pods {
             if self.owns(pod)
@@ -104,11 +108,18 @@ impl Pass<'_> {
         if let Some(fault) = self
             .terminating(target)
             .or_else(|| self.in_use(target))
-            .or_else(|| self.shared_storage(plan, target))
             .or_else(|| fills_the_node(plan).filter(|_| self.is_data()))
         {
             return Err(fault);
         }
+        let bindings = match binding::rules(observed, plan, target) {
+            Ok(rules) => rules,
+            Err(fault) => {
+                // Only the user can resolve this, and the instance reports it once the restore has failed.
+                self.wait(fault, self.since(), IN_USE_LIMIT);
+                return Ok(());
+            }
+        };
         if observed.restore.phase() == RestorePhase::Initiating && self.now >= self.since() + LIMIT
         {
             return Err(Fault::new(
@@ -117,8 +128,9 @@ impl Pass<'_> {
             ));
         }
         self.await_workloads(plan, target)?;
+        let redirects = Redirects::new(&narrowed, &plan.contents);
         let modifiers = self
-            .modifiers(held.as_ref(), plan, target)
+            .modifiers(held.as_ref(), &redirects, bindings, plan, target)
             .map_err(|refusal| Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, refusal.message))?;
         if modifiers.is_some() && observed.resource_modifier.is_some() {
             let why = "Velero takes one ConfigMap of modifiers. Remove either template.resourceModifier, or resourceModifierRules and imageRewrites";
@@ -127,28 +139,37 @@ impl Pass<'_> {
         self.delete_outdated(plan, target)?;
         self.compare(plan, target);
         let not_held = |held: &Held| held.not_held(self.cluster(), &observed.velero_namespace);
-        if let Some(message) = held.as_ref().and_then(not_held) {
-            let differences = &mut self.out.status.differences;
-            differences.insert(condition::WORKLOADS_NOT_HELD.into(), message);
+        for (key, message) in [
+            (
+                condition::WORKLOADS_NOT_HELD,
+                held.as_ref().and_then(not_held),
+            ),
+            (FILES_IGNORED, scan::ignored_files(&narrowed.template, plan)),
+            (OBJECTS_LEFT_OUT, left_out),
+            (OBJECTS_REDIRECTED, redirects.message()),
+        ] {
+            if let Some(message) = message {
+                self.out.status.differences.insert(key.into(), message);
+            }
         }
-        if let Some(message) = scan::ignored_files(&observed.restore.spec.template, plan) {
-            let differences = &mut self.out.status.differences;
-            differences.insert(FILES_IGNORED.into(), message);
-        }
-        self.request(held.as_ref(), plan, modifiers);
+        self.request(narrowed.template.clone(), held.as_ref(), plan, modifiers);
         Ok(())
     }
 
     fn modifiers(
         &self,
         held: Option<&Held>,
+        redirects: &Redirects,
+        bindings: Vec<ResourceModifierRule>,
         plan: &Plan,
         target: &Target,
     ) -> Result<Option<String>, Refusal> {
         let spec = &self.observed.restore.spec;
-        let mut rules = Vec::new();
+        let mut rules = redirects.rules.clone();
         if spec.standby.is_some() && spec.template.preserve_node_ports == Some(false) {
-            rules = skeleton::without_node_ports(plan.contents.of(kinds::SERVICE));
+            rules.extend(skeleton::without_node_ports(
+                plan.contents.of(kinds::SERVICE),
+            ));
             rules.extend(drill_copy::rules(&spec.template, &plan.contents));
         }
         if spec.standby == Some(Part::Resources) {
@@ -168,6 +189,7 @@ impl Pass<'_> {
             ));
         }
         rules.extend_from_slice(&spec.resource_modifier_rules);
+        rules.extend(bindings);
         rules.extend(held.into_iter().flat_map(Held::rules));
         if self.is_data() {
             let run = format!(
@@ -222,10 +244,15 @@ impl Pass<'_> {
         for_velero(&rules, &pods)
     }
 
-    fn request(&mut self, held: Option<&Held>, plan: &Plan, modifiers: Option<String>) {
+    fn request(
+        &mut self,
+        mut template: velero::RestoreSpec,
+        held: Option<&Held>,
+        plan: &Plan,
+        modifiers: Option<String>,
+    ) {
         let restore = &self.observed.restore;
         let uid = restore.metadata.uid.as_deref().unwrap_or_default();
-        let mut template = restore.spec.template.clone();
         if let Some(held) = held {
             held.narrow(&mut template);
         }

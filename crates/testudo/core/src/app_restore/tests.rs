@@ -59,6 +59,7 @@ impl RestoreEnv {
             target: Ok(Target {
                 volume_backups: vec![copy()],
                 claims: typed([claim("data-db-0")]),
+                volumes: vec![json!({"metadata": {"name": "pv"}})],
                 ..Target::default()
             }),
         })
@@ -191,9 +192,7 @@ fn nothing_is_restored_into_what_is_in_use() {
         ("has the name", |t| {
             t.pods.push(typed(pod("db-0", "other", "Succeeded")))
         }),
-        ("source's own storage", |t| {
-            t.same_name_volumes.push(share())
-        }),
+        ("source's own storage", |t| t.volumes = vec![share()]),
         ("StatefulSet shop/db is not stopped", |t| {
             let spec =
                 json!({"replicas": 1, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]});
@@ -674,4 +673,166 @@ fn only_a_pod_without_data_and_hooks_is_kept_from_starting() {
     assert_eq!(gated_pods(web.clone(), false, Some(json!({}))), 0);
     web["metadata"]["annotations"] = json!({"post.hook.restore.velero.io/command": "true"});
     assert_eq!(gated_pods(web, false, None), 0);
+}
+
+/// An available PV on the source's filer.
+fn export(name: &str, path: &str) -> Value {
+    json!({"metadata": {"name": name}, "spec": {"nfs": {"server": "filer", "path": path}}})
+}
+
+fn reserved(name: &str, path: &str, namespace: &str) -> Value {
+    let mut volume = export(name, path);
+    volume["spec"]["claimRef"] = json!({"namespace": namespace, "name": "data-db-0"});
+    volume
+}
+
+/// The PV that a restore gives the PVC, or why it refuses.
+fn binds(restore: &str, target: &Target) -> String {
+    let (mut observed, mut backup) = (RestoreEnv::pending().0, contents());
+    let spec = &mut observed.restore.spec;
+    let saved = &mut backup.objects.get_mut("persistentvolumeclaims").unwrap()[0];
+    match restore {
+        "drill" => spec.template.namespace_mapping = [("shop".into(), "copy".into())].into(),
+        "point" => spec.cluster = "east".into(),
+        "unnamed" => {
+            saved["metadata"]["annotations"] =
+                json!({"pv.kubernetes.io/bound-by-controller": "yes"})
+        }
+        "ramen" => saved["metadata"]["labels"] = json!({"ramendr.openshift.io/owner-name": "shop"}),
+        "by hand" => spec.standby = None,
+        _ => {}
+    }
+    let plan = Plan::of(spec, backup);
+    match binding::rules(&observed, &plan, target) {
+        Ok(rules) if rules.is_empty() => "adopted".into(),
+        Ok(rules) => format!("gets {}", rules[0].patches[0].value.as_ref().unwrap()),
+        Err(fault) => fault.cause.to_string(),
+    }
+}
+
+#[test]
+fn a_new_claim_binds_only_a_volume_that_was_prepared_for_it() {
+    let (named, other) = (|| export("pv", "/dr"), || export("other", "/x/y"));
+    #[rustfmt::skip]
+    let cases = [
+        ("sync", vec![other(), named()], "gets pv"),
+        ("by hand", vec![other(), named()], "gets pv"),
+        ("sync", vec![named(), reserved("own", "/o", "shop")], "gets own"),
+        ("sync", vec![other()], "could bind PV other"),
+        ("sync", vec![reserved("pv", "/dr", "blog")], "has no PV"),
+        ("sync", vec![reserved("own", "/db/dr", "shop")], "source's own storage"),
+        ("sync", vec![export("pv", "/x"), other()], "overlaps PV other"),
+        ("unnamed", vec![named()], "could bind PV pv"),
+        ("ramen", vec![named()], "protected by Ramen"),
+        ("drill", vec![named()], "could bind PV pv"),
+        ("drill", vec![reserved("own", "/o", "copy")], "gets own"),
+        ("drill", vec![reserved("own", "/dr/o", "copy"), reserved("pv", "/dr", "shop")], "overlaps PV pv"),
+        ("point", vec![other(), share()], "gets pv"),
+        ("point", vec![named()], "could bind PV pv"),
+    ];
+    for (restore, volumes, expected) in cases {
+        let found = binds(
+            restore,
+            &Target {
+                volumes,
+                ..Target::default()
+            },
+        );
+        assert!(found.contains(expected), "{restore}, {expected}: {found}");
+    }
+}
+
+#[test]
+fn a_class_that_would_provision_the_folder_of_the_source_is_refused() {
+    let class = json!({
+        "metadata": {"name": "nfs", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
+        "parameters": {"server": "filer", "share": "/", "subDir": "${pvc.metadata.name}"},
+    });
+    let mut target = Target {
+        storage_classes: vec![class],
+        ..Target::default()
+    };
+    assert_eq!(binds("sync", &target), "gets Provisioned");
+    target.storage_classes[0]["parameters"]["subDir"] = json!("db");
+    assert!(binds("sync", &target).contains("source's own storage"));
+}
+
+#[test]
+fn a_bound_claim_is_adopted_unless_there_is_evidence_against_its_volume() {
+    use farshore_testudo_api::app_restore::INTENDED_VOLUME;
+
+    for (restore, path, intended, has_named, expected) in [
+        ("sync", "/x", "", false, "adopted"),
+        ("sync", "/x", "", true, "PV pv was prepared for it"),
+        ("sync", "/x", "other", true, "adopted"),
+        ("sync", "/x", "Provisioned", false, "a new volume"),
+        ("sync", "/", "other", false, "source's own storage"),
+        ("point", "/db", "", false, "adopted"),
+        ("point", "/", "", false, "taken of other storage"),
+    ] {
+        let mut live = claim("data-db-0");
+        live["spec"]["volumeName"] = json!("other");
+        live["metadata"]["labels"] = json!({velero::BACKUP_NAME: "b"});
+        live["metadata"]["annotations"] = json!({INTENDED_VOLUME: intended});
+        let mut volumes = vec![reserved("other", path, "shop")];
+        volumes.extend(has_named.then(|| export("pv", "/dr")));
+        let found = binds(
+            restore,
+            &Target {
+                claims: typed([live]),
+                volumes,
+                ..Target::default()
+            },
+        );
+        assert!(found.contains(expected), "{restore}, {expected}: {found}");
+    }
+}
+
+#[test]
+fn no_restore_starts_a_vm_and_no_drill_gets_what_deploys_the_original() {
+    // Whether a sync restores it, and a drill.
+    for (resource, owner, expected) in [
+        ("virtualmachines.kubevirt.io", "", [false, false]),
+        ("virtualmachineinstances.kubevirt.io", "", [false, false]),
+        (
+            "volumereplicationgroups.ramendr.openshift.io",
+            "",
+            [false, false],
+        ),
+        (
+            "kustomizations.kustomize.toolkit.fluxcd.io",
+            "",
+            [true, false],
+        ),
+        ("drbdresources.siterecovery.trilio.io", "", [false, false]),
+        ("applications.argoproj.io", "", [true, false]),
+        ("secrets", "helm", [true, false]),
+        ("configmaps", "helm", [true, false]),
+        ("secrets", "team", [true, true]),
+    ] {
+        let object =
+            json!({"metadata": {"namespace": "shop", "name": "it", "labels": {"owner": owner}}});
+        for (mapping, expected) in [json!({}), json!({"shop": "copy"})]
+            .into_iter()
+            .zip(expected)
+        {
+            let (mut env, mut backup) = (RestoreEnv::pending(), Contents::default());
+            backup.others.insert(resource.into(), vec![object.clone()]);
+            let spec = &mut env.0.restore.spec;
+            spec.standby = Some(Part::Resources);
+            spec.template.namespace_mapping = typed(mapping);
+            env.0.plan = Ok(Some(Plan::of(spec, backup)));
+            let Some(Step::CreateRestore(restore)) = env.at(0).pop() else {
+                panic!("{:?}", env.status())
+            };
+            let template = typed(restore["spec"].clone());
+            assert_eq!(
+                takes_resource(&template, resource, &object),
+                expected,
+                "{resource}"
+            );
+            let named = env.status().differences.get("ObjectsLeftOut");
+            assert_eq!(named.is_some_and(|it| it.contains("shop/it")), !expected);
+        }
+    }
 }

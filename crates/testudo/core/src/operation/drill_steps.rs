@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::meta::{entry, name, named};
 use farshore_common::{ObjectRef, Seen};
-use farshore_testudo_api::app_restore::{AppRestore, Part, RestorePhase};
+use farshore_testudo_api::app_restore::{
+    AppRestore, OBJECTS_LEFT_OUT, OBJECTS_REDIRECTED, Part, RestorePhase,
+};
 use farshore_testudo_api::drill::RestoreMode;
 use farshore_testudo_api::drill::reason::{BACKUP_UNAVAILABLE, VALIDATION_FAILED};
 use farshore_testudo_api::instance::{DisasterInstance, FsmState};
@@ -23,6 +25,7 @@ use serde_json::json;
 use super::Action;
 use super::isolation::{LEFT_OUT, confine};
 use super::step::{Halt, Outcome, Step, fail, not_found, readable, skip, wait_on};
+use crate::app_restore::left_out::exclude;
 use crate::app_restore::takes_kind;
 use crate::instance::{SyncView, Syncs};
 use crate::kinds::{NAMESPACE, SECRET};
@@ -378,7 +381,14 @@ impl<'a> Step<'a> {
         };
         match restore.phase() {
             RestorePhase::Succeeded => {
-                Ok(format!("Restored backup {}.", restore.spec.backup_source))
+                let mut sentences =
+                    vec![format!("Restored backup {}.", restore.spec.backup_source)];
+                if let Some(status) = &restore.status {
+                    for key in [OBJECTS_LEFT_OUT, OBJECTS_REDIRECTED] {
+                        sentences.extend(status.differences.get(key).cloned());
+                    }
+                }
+                Ok(sentences.join(" "))
             }
             phase if phase.has_ended() => {
                 let why = restore
@@ -435,13 +445,7 @@ impl<'a> Step<'a> {
                 left_out.extend(LEFT_OUT);
             }
             for resource in left_out {
-                // Velero refuses a resource that is in both lists, and takes an empty list for all.
-                if template.included_resources.len() > 1 {
-                    template
-                        .included_resources
-                        .retain(|listed| listed != resource);
-                }
-                template.excluded_resources.push(resource.into());
+                exclude(template, resource);
             }
         }
         let mut all = labelled(&mark(&self.seen.operation));

@@ -29,7 +29,9 @@ use farshore_common::object::{find, is_deleted, name, text};
 pub use farshore_common::pod::Reference;
 use farshore_common::projection::{Node, Pod};
 use farshore_common::{Cause, ObjectRef, Problem, conditions, meta, words};
-use farshore_testudo_api::app_restore::{FILES_IGNORED, Part, Volume, VolumeState};
+use farshore_testudo_api::app_restore::{
+    FILES_IGNORED, OBJECTS_LEFT_OUT, Part, Volume, VolumeState,
+};
 use farshore_testudo_api::instance::{DisasterInstance, NODES_ON_DEMAND};
 use farshore_testudo_api::sync::SyncStatus;
 pub use launch::{Admission, Launch, Trial};
@@ -209,8 +211,13 @@ fn judge_syncs(seen: &Observed, report: &mut Report) {
             report.add(Severity::Differs, &condition.message);
         }
     }
-    if let Some(ignored) = conditions::get(&seen.data.conditions, FILES_IGNORED) {
-        report.add(Severity::LeftOut, &ignored.message);
+    for (sync, type_) in [
+        (seen.data, FILES_IGNORED),
+        (seen.resources, OBJECTS_LEFT_OUT),
+    ] {
+        if let Some(found) = conditions::get(&sync.conditions, type_) {
+            report.add(Severity::LeftOut, &found.message);
+        }
     }
     let left = left_behind(&seen.data.volumes);
     if !left.is_empty() {

@@ -6,7 +6,8 @@ use farshore_common::conditions::{self, Truth};
 use farshore_common::meta;
 use farshore_common::{Note, words};
 use farshore_testudo_api::app_restore::{
-    AppRestoreStatus, FILES_IGNORED, NOTICES, Part, RestorePhase, Volume, VolumeState,
+    AppRestoreStatus, FILES_IGNORED, NOTICES, OBJECTS_LEFT_OUT, Part, RestorePhase, Volume,
+    VolumeState,
 };
 use farshore_testudo_api::sync::{Run, RunResult, SyncState, condition, reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -25,7 +26,7 @@ impl Pass<'_> {
     pub(super) fn restored(&mut self, mut run: Run, restore: &AppRestoreStatus) {
         for type_ in condition::differences()
             .chain(NOTICES)
-            .chain([FILES_IGNORED])
+            .chain([FILES_IGNORED, OBJECTS_LEFT_OUT])
         {
             let found = restore.differences.get(type_).cloned();
             // One that failed may not have looked.

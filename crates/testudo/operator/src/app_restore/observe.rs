@@ -1,6 +1,6 @@
 //! Reads what the decision about an AppRestore needs.
 
-use farshore_common::object::{items, label, name as name_of, phase, text};
+use farshore_common::object::{find, items, label, name as name_of, phase, text};
 use farshore_common::projection::{Claim, Pod};
 use farshore_common::text::given;
 use farshore_common::{CauseKind, Seen};
@@ -8,11 +8,10 @@ use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::upstream_fields::{RestoreSettings, RestoreTemplateFields};
 use farshore_testudo_api::{AppRestore, Cluster, DataSync, names, velero};
-use farshore_testudo_core::app_restore::placement::volumes_to_read;
 use farshore_testudo_core::app_restore::skeleton::{WORKLOADS, is_basic};
 use farshore_testudo_core::app_restore::{
-    Observed, Plan, ROUTES, Target, clones, has_errors, has_warnings, is_active, is_overdue, queue,
-    recreate, wants_to_start,
+    Observed, Plan, ROUTES, Target, binding, clones, has_errors, has_warnings, is_active,
+    is_overdue, placement, queue, recreate, wants_to_start,
 };
 use farshore_testudo_core::readiness::{Fault, unavailable};
 use farshore_testudo_core::sync::last;
@@ -142,7 +141,8 @@ async fn target(
                 }
             }
             read_record(cx, restore, &mut target).await?;
-            read_leftovers(cx, cluster, plan, &mut target).await?;
+            read_leftovers(cx, &mut target).await?;
+            read_volumes(cluster, spec, plan, &mut target).await?;
             read_differences(cluster, spec, plan, &mut target).await?;
         }
         return Ok(target);
@@ -306,13 +306,8 @@ async fn read_namespaces(
     Ok(())
 }
 
-/// What earlier restores may have left: trafficless pods, and the source's PersistentVolumes.
-async fn read_leftovers(
-    cx: &Context,
-    cluster: &ClusterClient,
-    plan: &Plan,
-    target: &mut Target,
-) -> Result<()> {
+/// Which trafficless pods earlier restores have left.
+async fn read_leftovers(cx: &Context, target: &mut Target) -> Result<()> {
     for pod in &target.pods {
         let run = label(pod, labels::TRAFFICLESS_RUN);
         if !run.is_empty()
@@ -325,16 +320,37 @@ async fn read_leftovers(
             target.ended_runs.insert(run.into());
         }
     }
-    for volume in plan.contents.of(kinds::PERSISTENT_VOLUME) {
-        let name = volume["metadata"]["name"].as_str().unwrap_or_default();
-        if target
-            .claims
-            .iter()
-            .any(|claim| claim.spec.volume_name == name)
-        {
-            target
-                .same_name_volumes
-                .extend(cluster.json(kinds::PERSISTENT_VOLUME, "").get(name).await?);
+    Ok(())
+}
+
+/// What decides which volume each PVC gets, and where.
+async fn read_volumes(
+    cluster: &ClusterClient,
+    spec: &AppRestoreSpec,
+    plan: &Plan,
+    target: &mut Target,
+) -> Result<()> {
+    let volumes = cluster.json(kinds::PERSISTENT_VOLUME, "");
+    let is_data = spec.standby == Some(Part::Data);
+    let has_unbound = binding::has_unbound(spec, plan, target);
+    if is_data || has_unbound {
+        target.storage_classes = cluster.json(kinds::STORAGE_CLASS, "").list("").await?;
+    }
+    if has_unbound {
+        match volumes.list("").await {
+            Err(why) if why.0.kind == CauseKind::Forbidden => target.volume_list_forbidden = true,
+            all => target.volumes = all?,
+        }
+    }
+    let mut wanted = binding::volumes_to_read(spec, plan, target);
+    let placed = placement::volumes_to_read(spec, plan, target);
+    if is_data && !placed.is_empty() {
+        target.nodes = cluster.view(kinds::NODE, "").list("").await?;
+        wanted.extend(placed);
+    }
+    for name in wanted {
+        if find(&target.volumes, "", &name).is_none() {
+            target.volumes.extend(volumes.get(&name).await?);
         }
     }
     Ok(())
@@ -347,34 +363,18 @@ async fn read_differences(
     plan: &Plan,
     target: &mut Target,
 ) -> Result<()> {
-    match spec.standby {
-        Some(Part::Data) => {
-            target.storage_classes = cluster.json(kinds::STORAGE_CLASS, "").list("").await?;
-            for name in volumes_to_read(spec, plan, target) {
-                let volume = cluster
-                    .json(kinds::PERSISTENT_VOLUME, "")
-                    .get(&name)
+    if spec.standby == Some(Part::Resources) {
+        for namespace in &plan.namespaces {
+            for kind in ROUTES {
+                let restored = cluster
+                    .json(kind, namespace)
+                    .list(velero::BACKUP_NAME)
                     .await?;
-                target.bound_volumes.extend(volume);
-            }
-            if !target.bound_volumes.is_empty() {
-                target.nodes = cluster.view(kinds::NODE, "").list("").await?;
-            }
-        }
-        Some(Part::Resources) => {
-            for namespace in &plan.namespaces {
-                for kind in ROUTES {
-                    let restored = cluster
-                        .json(kind, namespace)
-                        .list(velero::BACKUP_NAME)
-                        .await?;
-                    target
-                        .routes
-                        .extend(restored.into_iter().map(|route| (kind, route)));
-                }
+                target
+                    .routes
+                    .extend(restored.into_iter().map(|route| (kind, route)));
             }
         }
-        None => {}
     }
     if !plan.extensions.is_empty() {
         let apis = cluster.at("/apis").await?.unwrap_or_default();

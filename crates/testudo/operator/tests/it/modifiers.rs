@@ -604,7 +604,7 @@ fn a_pod_whose_claim_binds_late_is_placed_as_its_workload_on_the_standby_and_awa
         storage_classes: vec![
             json!({"metadata": {"name": "zonal"}, "volumeBindingMode": "WaitForFirstConsumer"}),
         ],
-        bound_volumes: vec![
+        volumes: vec![
             json!({"metadata": {"name": "pv"}, "spec": {"nodeAffinity": {"required": in_zone}}}),
         ],
         nodes: ["a", "b"]
@@ -640,4 +640,55 @@ fn a_pod_whose_claim_binds_late_is_placed_as_its_workload_on_the_standby_and_awa
         assert!(farshore_common::object::matches(&selector, pod), "{pod}");
         assert!(pod["metadata"]["labels"]["app"].is_null());
     }
+}
+
+#[test]
+fn a_drill_redirects_an_unknown_kind_that_names_the_original_namespace() {
+    const RESOURCE: &str = "janitors.example.com";
+    let spec = |namespace: &str| {
+        json!({
+            "targetNamespace": namespace, "rules": [{"namespaces": ["blog", namespace]}],
+            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace, "team": "shop"}},
+            "host": format!("db.{namespace}:5432"), "site": "www.shop",
+            "ref": format!("{namespace}/db"), "url": format!("http://db.{namespace}.svc:80"),
+            "manifest": format!("metadata:\n  namespace: \"{namespace}\"\n"),
+            "excludedNamespaces": ["shop"], "database": "shop", "image": "shop/db", "ownNamespace": "shop",
+        })
+    };
+    let service = object("Service", json!({}));
+    let janitor = object("Janitor", spec("shop"));
+    for (drill, namespace) in [(false, "shop"), (true, "drill")] {
+        let mut case = Case::with_rules(json!([rule(RESOURCE, "/spec/ownNamespace", "shop")]));
+        (case.drill, case.backup) = (
+            drill,
+            saved(&[(RESOURCE, &janitor), ("services", &service)]),
+        );
+        let handed = case.hand_over(Part::Resources).unwrap();
+        assert_eq!(
+            handed.restored(RESOURCE, janitor.clone())["spec"],
+            spec(namespace)
+        );
+    }
+}
+
+#[test]
+fn a_drill_cannot_write_to_an_inline_share() {
+    const RESOURCE: &str = "deployments.apps";
+    let share = |name: &str| json!({"name": name, "nfs": {"server": "filer", "path": "/shop"}});
+    let mounts = json!([{"name": "written"}, {"name": "read", "readOnly": true}]);
+    let pod = json!({"containers": [{"volumeMounts": mounts}], "volumes": [share("written"), share("read")]});
+    let web = object("Deployment", json!({"template": {"spec": pod}}));
+    let case = Case {
+        drill: true,
+        backup: saved(&[(RESOURCE, &web)]),
+        ..Case::default()
+    };
+    let copy = case
+        .hand_over(Part::Resources)
+        .unwrap()
+        .restored(RESOURCE, web);
+    assert_eq!(
+        copy["spec"]["template"]["spec"]["volumes"],
+        json!([{"name": "written", "emptyDir": {}}, share("read")])
+    );
 }

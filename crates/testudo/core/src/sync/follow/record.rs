@@ -9,7 +9,9 @@ use farshore_testudo_api::velero::{self, BackupSpec};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::app_restore::left_out::could_run_twice;
 use crate::app_restore::{Contents, digest, endpoints, takes_namespace, takes_resource};
+use crate::kinds::is_custom;
 use crate::sync::templates::own_selector;
 use crate::velero_install;
 
@@ -66,13 +68,7 @@ impl Id {
 
     /// Whether its kind is none of Kubernetes' own.
     pub(super) fn is_custom(&self) -> bool {
-        let own = [
-            "networking.k8s.io",
-            "discovery.k8s.io",
-            "rbac.authorization.k8s.io",
-        ];
-        let group = self.resource.split_once('.');
-        group.is_some_and(|(_, group)| group.contains('.') && !own.contains(&group))
+        is_custom(&self.resource)
     }
 }
 
@@ -177,11 +173,15 @@ impl Record {
                 continue;
             }
             let path = format!("{}/{}", id.namespace, id.name);
+            let kind = format!("{}/{}", text(&object["apiVersion"]), text(&object["kind"]));
+            // The restore leaves these out unless they are held, which its template does not show.
+            if could_run_twice(&resource) && !actions.contains_key(&(&*kind, &*path)) {
+                continue;
+            }
             let entry = self.objects.entry(id).or_default();
             entry.api_version = text(&object["apiVersion"]).into();
             entry.kind = text(&object["kind"]).into();
             entry.controller = controller(object).map(|owner| owner.uid.into());
-            let kind = format!("{}/{}", entry.api_version, entry.kind);
             if actions.get(&(&*kind, &*path)) == Some(&"created") {
                 entry.created_on.insert(restore.cluster.clone());
                 entry.fields = None;

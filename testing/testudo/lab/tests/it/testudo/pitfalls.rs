@@ -213,6 +213,17 @@ async fn a_claim_that_the_target_cannot_provision_is_named_and_a_static_volume_m
     user.objects("west", "PersistentVolume", "")
         .create(volume)
         .await?;
+    // Kubernetes binds any PV that fits, so that alone does not show whose it is.
+    says(
+        &user.sync("DataSync", DATA).await?,
+        "TargetInUse",
+        "intended-volume=by-hand",
+    );
+    assert_eq!(user.files("west", "shop")["data-db-0"].files, 0);
+    let accepted = json!({"testudo.softcdata.com/intended-volume": "by-hand"});
+    claims
+        .patch("data-db-0", json!({"metadata": {"annotations": accepted}}))
+        .await?;
     arrives(&user).await;
     assert_eq!(
         claims.get("data-db-0").await?["spec"]["volumeName"],

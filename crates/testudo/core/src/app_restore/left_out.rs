@@ -1,0 +1,136 @@
+//! What a sync or a drill does not restore, whatever its instance says. This is decided from each backup, so it also holds for
+//! objects that appear later, and for the instances and points of earlier releases.
+
+use std::collections::BTreeSet;
+
+use farshore_common::object::{Object, is_owned_by, label, labels, path, text};
+use farshore_common::words;
+use farshore_testudo_api::app_restore::{AppRestoreSpec, Part};
+use farshore_testudo_api::velero::RestoreSpec;
+
+use super::plan::{Contents, fits, is_drill, takes_resource};
+use crate::application::FurtherKinds;
+use crate::kinds::group_resource;
+use crate::selectors::require_in_restore;
+
+const VMS: &str = "virtualmachines.kubevirt.io";
+const DISKS: &str = "datavolumes.cdi.kubevirt.io";
+
+/// Resources whose copy would start a VM, or promote another engine's replica, while the original runs.
+const RUNS_TWICE: [&str; 9] = [
+    VMS,
+    DISKS,
+    "virtualmachineinstance*s.kubevirt.io",
+    "*.pool.kubevirt.io",
+    "*.clone.kubevirt.io",
+    "*.snapshot.kubevirt.io",
+    "*.siterecovery.trilio.io",
+    "*.ramendr.openshift.io",
+    "*.replication.storage.openshift.io",
+];
+
+/// Resources that apply and delete manifests which are kept elsewhere. Those can name any namespace or cluster.
+const DEPLOYERS: [&str; 12] = [
+    "*.helm.toolkit.fluxcd.io",
+    "*.kustomize.toolkit.fluxcd.io",
+    "imageupdateautomations.image.toolkit.fluxcd.io",
+    "*.fluxcd.controlplane.io",
+    "applications.argoproj.io",
+    "applicationsets.argoproj.io",
+    "*.helm.cattle.io",
+    "*.fleet.cattle.io",
+    "*.kappctrl.k14s.io",
+    "*.packaging.carvel.dev",
+    "*.apps.open-cluster-management.io",
+    "*.configsync.gke.io",
+];
+
+/// The labels of Helm's and kapp's records. To uninstall a copied record deletes the original's objects.
+const RECORDS: [(&str, &str); 2] = [("owner", "helm"), ("kapp.k14s.io/is-app", "")];
+
+/// The other engine that protects a PVC or a VM. The labels are spelled out because no engine depends on another.
+pub(super) fn other_engine(object: &dyn Object) -> Option<&'static str> {
+    let engines = [
+        ("Site Recovery", "siterecovery.trilio.io/protection-request"),
+        ("Ramen", "ramendr.openshift.io/owner-name"),
+    ];
+    let found = (engines.into_iter()).find(|(_, key)| !label(object, key).is_empty());
+    found.map(|(engine, _)| engine)
+}
+
+/// Whether a resource is restored only if `holdKinds` keeps it stopped.
+pub(crate) fn could_run_twice(resource: &str) -> bool {
+    RUNS_TWICE.iter().any(|pattern| fits(pattern, resource))
+}
+
+/// Keeps a resource out of a Velero Restore.
+pub(crate) fn exclude(template: &mut RestoreSpec, resource: &str) {
+    // Velero refuses a resource that is in both lists, and takes an empty list for all.
+    if template.included_resources.len() > 1 {
+        template.included_resources.retain(|it| it != resource);
+    }
+    template.excluded_resources.push(resource.into());
+}
+
+/// Narrows the template of a restore. Returns the sentences that name what it no longer takes.
+pub(super) fn narrow(
+    spec: &mut AppRestoreSpec,
+    contents: &Contents,
+    kinds: &FurtherKinds,
+) -> Option<String> {
+    if spec.standby != Some(Part::Resources) {
+        return None;
+    }
+    let (drill, asked) = (is_drill(spec), spec.template.clone());
+    let is_held = |resource: &str| {
+        let resource = if resource == DISKS { VMS } else { resource };
+        let mut objects =
+            (contents.resource(resource).iter()).filter(|it| takes_resource(&asked, resource, it));
+        let kind = (kinds.usable.iter()).find(|it| group_resource(it.api()) == resource);
+        kind.is_some_and(|kind| objects.all(|it| kind.holds(it) && other_engine(it).is_none()))
+    };
+    let (mut twice, mut deployers, mut records) = (Vec::new(), Vec::new(), BTreeSet::new());
+    for (resource, objects) in &contents.others {
+        let taken = (objects.iter()).filter(|it| takes_resource(&asked, resource, it));
+        let names = taken.map(|it| (it, format!("{} {}", text(&it["kind"]), path(it))));
+        if could_run_twice(resource) && !is_held(resource) {
+            exclude(&mut spec.template, resource);
+            // Only the first few are shown, and the VMs matter most.
+            let at = if resource == VMS { 0 } else { twice.len() };
+            // A VM creates these again.
+            let names = names.filter(|(it, _)| !is_owned_by(*it, "VirtualMachine"));
+            twice.splice(at..at, names.map(|(_, name)| name));
+        } else if drill && DEPLOYERS.iter().any(|pattern| fits(pattern, resource)) {
+            exclude(&mut spec.template, resource);
+            deployers.extend(names.map(|(_, name)| name));
+        } else if drill && matches!(resource.as_str(), "secrets" | "configmaps") {
+            for (object, name) in names {
+                let marks = |(key, value): &(&str, &str)| {
+                    labels(object).get(*key).is_some_and(|it| it == value)
+                };
+                if let Some(mark) = RECORDS.into_iter().find(marks) {
+                    records.insert(mark);
+                    deployers.push(name);
+                }
+            }
+        }
+    }
+    for (key, value) in records {
+        require_in_restore(&mut spec.template, key, "NotIn", &[value]);
+    }
+    let mut sentences = Vec::new();
+    if !twice.is_empty() {
+        sentences.push(format!(
+            "Not restored on cluster {}, because a workload would run twice: {}. Protect VMs with Site Recovery, and leave them out of the instance with a labelSelector. Check that cluster for copies from release 0.2.0 or earlier.",
+            spec.cluster,
+            words::list(&twice)
+        ));
+    }
+    if !deployers.is_empty() {
+        sentences.push(format!(
+            "Left out, because a copy could change or uninstall the original: {}.",
+            words::list(&deployers)
+        ));
+    }
+    (!sentences.is_empty()).then(|| sentences.join(" "))
+}
