@@ -106,8 +106,8 @@ spec:
     - alert: SiteRecoveryZoneNotReady
       annotations:
         description: >-
-          A cluster is unreachable, or a component is not installed. See the zone's
-          condition Ready.
+          A cluster is unreachable or rejects the credential, or a component is not
+          installed. See the zone's condition Ready.
         runbook_url: docs/operations/monitoring.md#a-zone-is-not-ready
         summary: ProtectionZone {{ $labels.zone }} is not ready
       expr: siterecovery_zone_ready == 0
