@@ -1,7 +1,12 @@
 //! `kubectl dr renew`: replaces the hub's credential for a site. A zone's has its own command, which also revokes the old one.
 
+use std::time::Duration;
+
 use anyhow::Context;
+use farshore_api::ramen::conditions::PEER_READY;
+use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
 use farshore_common::object::{namespace, text};
+use farshore_common::{conditions, meta, words};
 use farshore_runtime::kubeconfig::Stored;
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
@@ -9,7 +14,7 @@ use serde_json::{Value, json};
 use super::access::{PLANS_NAMESPACE, RAMEN_ACCOUNT};
 use crate::cluster::{Access, name};
 use crate::exit::Exit;
-use crate::install::component::Component;
+use crate::install::component::{Component, Package, RAMEN_SITE};
 use crate::install::credentials::{self, Source};
 use crate::install::site::{self, Site, SiteFlag};
 use crate::tsrctl::{Kubeconfig, account};
@@ -28,6 +33,9 @@ pub struct Args {
     /// Namespace of the plans
     #[arg(short, long, default_value = PLANS_NAMESPACE, value_parser = name)]
     namespace: String,
+    /// Also replace another account's credential, or let Ramen overwrite the site after a failover
+    #[arg(long)]
+    force: bool,
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -36,6 +44,9 @@ enum Holder {
     Ramen,
     Plans,
 }
+
+/// How long the stored address has to respond. It may be reachable only from the hub.
+const TRIAL: Duration = Duration::from_secs(5);
 
 const EXAMPLES: &str = "Examples:
   kubectl dr renew testudo --site east
@@ -50,14 +61,16 @@ struct Slot {
     account: (String, &'static str),
     /// The identity that the engine has recorded for the site; empty if there is none.
     uid: String,
+    /// What a working credential would destroy.
+    warning: Option<String>,
 }
 
 pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
     let hub = site::hub(access).await?;
     let renewed = async {
         for site in site::connect(&args.site, access).await? {
-            for slot in args.slots(&hub, &site.place.name).await? {
-                slot.renew(&hub, &site).await?;
+            for slot in args.slots(&hub, &site).await? {
+                slot.renew(&hub, &site, args.force).await?;
             }
         }
         anyhow::Ok(())
@@ -67,31 +80,69 @@ pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
         .map_err(|error| hub.cluster.failed(error))
 }
 
+async fn operator(on: &Site, package: Package) -> anyhow::Result<Value> {
+    let path = format!("/apis/apps/v1/deployments?{}", package.query());
+    let all = rest::list(&on.cluster.client, &path).await;
+    match &all.map_err(|error| on.cluster.failed(error))?[..] {
+        [one] => Ok(one.clone()),
+        all => anyhow::bail!(
+            "expected one Deployment of {} on {}, found {}",
+            package.chart,
+            on.cluster.name,
+            all.len()
+        ),
+    }
+}
+
+/// The warning for a site whose volumes Ramen overwrites as soon as it reaches it.
+fn pending_resync(
+    drpcs: &[DRPlacementControl],
+    policies: &[DRPolicy],
+    site: &str,
+) -> Option<String> {
+    let left = Vec::from_iter(drpcs.iter().filter(|drpc| {
+        let own = policies
+            .iter()
+            .filter(|it| it.metadata.name == drpc.spec.dr_policy_ref.name);
+        own.flat_map(|it| &it.spec.dr_clusters).any(|it| it == site)
+            && drpc.spec.action == Some(Action::Failover)
+            && drpc.spec.failover_cluster != site
+            && !conditions::is_true(drpc.conditions(), PEER_READY)
+    }));
+    let names = words::list_by(&left, |drpc| meta::path(&drpc.metadata));
+    (!left.is_empty()).then(|| format!("After the failover of {names}, Ramen will overwrite the volumes on {site}. Copy what you need from them first."))
+}
+
 impl Args {
-    async fn slots(&self, hub: &Site, site: &str) -> anyhow::Result<Vec<Slot>> {
+    async fn slots(&self, hub: &Site, site: &Site) -> anyhow::Result<Vec<Slot>> {
+        let name = &site.place.name;
         let (component, plural, uid) = match self.component {
             Holder::Testudo => (Component::Testudo, "clusters", "clusterUID"),
             Holder::Ramen => (Component::Ramen, "drclusters", "clusterID"),
-            Holder::Plans => return self.slots_of_plans(hub, site).await,
+            Holder::Plans => return self.slots_of_plans(hub, name).await,
         };
         let (client, package) = (&hub.cluster.client, component.package());
-        let owner = rest::get(client, &format!("/apis/{}/{plural}/{site}", package.api)).await?;
-        let path = format!("/apis/apps/v1/deployments?{}", package.query());
-        let operators = rest::list(client, &path).await?;
-        let [operator] = &operators[..] else {
-            anyhow::bail!(
-                "expected one Deployment of {} on the hub, found {}",
-                package.chart,
-                operators.len()
-            );
+        let owner = rest::get(client, &format!("/apis/{}/{plural}/{name}", package.api)).await?;
+        let source =
+            credentials::of_cluster(component, &owner, Some(&operator(hub, package).await?));
+        let source = source.context("with the transport ocm, Ramen holds no credential")?;
+        let (account, warning) = if component == Component::Ramen {
+            let home = namespace(&operator(site, RAMEN_SITE).await?).to_owned();
+            let [drpcs, policies] = ["drplacementcontrols", "drpolicies"]
+                .map(|it| format!("/apis/{}/{it}", package.api));
+            let drpcs = rest::list_as(client, &drpcs).await?;
+            let policies = rest::list_as(client, &policies).await?;
+            (
+                (home, RAMEN_ACCOUNT),
+                pending_resync(&drpcs, &policies, name),
+            )
+        } else {
+            (("testudo-access".into(), "testudo"), None)
         };
-        let source = credentials::of_cluster(component, &owner, Some(operator));
         Ok(vec![Slot {
-            source: source.context("with the transport ocm, Ramen holds no credential")?,
-            account: match component {
-                Component::Ramen => (namespace(operator).into(), RAMEN_ACCOUNT),
-                _ => ("testudo-access".into(), "testudo"),
-            },
+            source,
+            account,
+            warning,
             uid: text(&owner["status"][uid]).into(),
             owner,
         }])
@@ -109,6 +160,7 @@ impl Args {
                         owner: plan.clone(),
                         account: ("farshore-access".into(), "plans"),
                         uid: String::new(),
+                        warning: None,
                     });
                 }
             }
@@ -123,7 +175,7 @@ impl Args {
 }
 
 impl Slot {
-    async fn renew(&self, hub: &Site, site: &Site) -> anyhow::Result<()> {
+    async fn renew(&self, hub: &Site, site: &Site, force: bool) -> anyhow::Result<()> {
         let (client, source, name) = (&hub.cluster.client, &self.source, &site.place.name);
         let object = match source.path() {
             Some(path) => rest::get(client, &path).await?,
@@ -131,9 +183,35 @@ impl Slot {
         };
         let old = Stored::parse(&source.kubeconfig(&object).map_err(anyhow::Error::msg)?)?;
         let endpoint = self.endpoint(&old, site).await?;
+        let user = format!(
+            "system:serviceaccount:{}:{}",
+            self.account.0, self.account.1
+        );
+        let mut warnings = Vec::from_iter(self.warning.clone());
+        if old.claims().is_none_or(|claims| claims["sub"] != user) {
+            warnings.push(format!(
+                "It is no token of {user}, whose permissions its readers would get."
+            ));
+        }
+        if !force && !warnings.is_empty() {
+            let warnings = warnings.join(" ");
+            return Err(Exit::Refused.because(format!(
+                "the credential in {source} was not renewed. {warnings} To accept that, add --force"
+            )));
+        }
         let token =
             account::token_for_a_year(&site.cluster, &self.account.0, self.account.1).await?;
         let new = Kubeconfig::new(&endpoint, &token);
+        let trial = new.connect_like(name, &site.cluster)?;
+        if let Ok(Err(kube::Error::Api(status))) =
+            tokio::time::timeout(TRIAL, rest::get(&trial.client, "/version")).await
+            && matches!(status.code, 401 | 403)
+        {
+            return Err(Exit::Refused.because(format!(
+                "{} rejects the new token, so {source} is unchanged. Store a kubeconfig yourself",
+                trial.server()
+            )));
+        }
         let file = ByteString(new.0.clone());
         let mut patch = match source {
             Source::Secret { key, .. } => json!({ "data": { key: file } }),
@@ -173,5 +251,21 @@ impl Slot {
             endpoint[CA] = crate::tsrctl::endpoint_of(&site.cluster)[CA].take();
         }
         Ok(endpoint)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_site_that_a_failover_has_left_is_about_to_be_overwritten() {
+        let policy = json!({ "metadata": { "name": "p" }, "spec": { "drClusters": ["east", "west"], "schedulingInterval": "5m" } });
+        let spec = json!({ "placementRef": {}, "drPolicyRef": { "name": "p" }, "pvcSelector": {}, "action": "Failover", "failoverCluster": "west" });
+        let drpcs = [serde_json::from_value(json!({ "metadata": {}, "spec": spec })).unwrap()];
+        let policies = [serde_json::from_value(policy).unwrap()];
+        let warned =
+            ["east", "west", "north"].map(|site| pending_resync(&drpcs, &policies, site).is_some());
+        assert_eq!(warned, [true, false, false]);
     }
 }

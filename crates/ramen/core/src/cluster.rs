@@ -57,7 +57,15 @@ fn credential_problem(o: &Observed, now: Timestamp) -> Option<(&'static str, Str
         grant: format!("kubectl dr install ramen --site {name}"),
     };
     let failure = o.identity.as_ref().err().or(o.config.unknown());
-    credential.problem(failure, access.expires, now)
+    if let Some(why) = failure
+        && let Some(reason) = credential::rejection(why)
+    {
+        let cause = format!(
+            "{why}. If applications have failed over from it, first copy what you need: the hub will overwrite their volumes there"
+        );
+        return Some((reason, credential.rejected(reason, cause)));
+    }
+    credential.problem(None, access.expires, now)
 }
 
 /// What the decision needs.

@@ -104,7 +104,7 @@ pub(super) fn rejection(site: &str, condition: Option<&Condition>) -> Option<Ver
 }
 
 /// A zone probes once a minute, so its groups and their monitors may be the first to know.
-pub(super) fn rejected_in_zone(
+pub(crate) fn rejected_in_zone(
     objects: &HubObjects,
     zone: &ProtectionZone,
     site: &str,

@@ -10,6 +10,7 @@ use farshore_api::conditions::request::{
     NODE_LOST, PROTECTED, RECOVERABLE, RESOURCE_MISSING, RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN,
     SYNCED, UNREPLICATED_VOLUME,
 };
+use farshore_api::conditions::zone::INSUFFICIENT_PERMISSIONS;
 use farshore_api::drbd::{ConnectionState, DiskState, Protocol};
 use farshore_api::meta::{annotations, labels};
 use farshore_api::protection_group::{self, CurrentState, DesiredState, OnFailure};
@@ -132,7 +133,10 @@ fn site(objects: &HubObjects, zone: &ProtectionZone, name: &str) -> Site {
             lost(since, cause, "When it is back, add it", recover)
         }
         _ if let Some(rejected) = rejected_in_zone(objects, zone, name) => rejected.verdict,
-        _ if let Some(fault) = kubeconfig_fault(zone, name) => {
+        // A missing permission does not explain reads that got no response.
+        _ if let Some(fault) = kubeconfig_fault(zone, name)
+            && (missed.is_none() || fault.reason != INSUFFICIENT_PERMISSIONS) =>
+        {
             let problem = fault.problem(format!("The hub cannot use {name}"));
             Health::Warning
                 .is("Not usable")

@@ -16,7 +16,6 @@ use farshore_common::text::shell;
 use farshore_common::words::list_by;
 use farshore_site_recovery_core::drbd::skew::{self, Skew};
 use farshore_site_recovery_core::group::is_mirror;
-use farshore_site_recovery_core::zone::access::{kubeconfig_fault, rejected_login};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -24,6 +23,7 @@ use super::loss::{Lost, Node, Places};
 use super::outcome::Verdict::{self, Blocked, Degraded, Frozen, Incomplete, Recoverable, Unknown};
 use super::outcome::{DataLoss, Estimate, Measured, Outcome, is_false, reason};
 use crate::board::HubObjects;
+use crate::board::credentials::rejected_in_zone;
 use crate::board::objects::id_of;
 use crate::board::rows::Engine;
 use crate::board::{is_in, probe_of};
@@ -90,6 +90,7 @@ fn names(vms: &[&ProtectionRequest]) -> String {
 
 /// A group or a single VM, with its sites.
 struct Workload<'a> {
+    objects: &'a HubObjects,
     zone: &'a ProtectionZone,
     group: Option<&'a ProtectionGroup>,
     vms: &'a [&'a ProtectionRequest],
@@ -131,6 +132,7 @@ fn workload(
         return out.unknown("A failover is running, or has ended halfway.");
     }
     let it = Workload {
+        objects,
         zone,
         group,
         vms,
@@ -160,7 +162,7 @@ fn workload(
     }
     match &it.lost_on(primary)[..] {
         [] => it.keeps_running(&mut out),
-        stopped => it.stops(stopped, objects, now, &mut out),
+        stopped => it.stops(stopped, now, &mut out),
     }
     let meanwhile = "Nothing fails over until the hub is rebuilt. DRBD does not need the hub.";
     out.rebuild_hub(lost, [primary, standby], meanwhile);
@@ -189,11 +191,12 @@ impl<'a> Workload<'a> {
             let why = probe.message.as_deref().unwrap_or_default();
             let message = format!("Cluster {site} is unreachable already. {why}");
             out.cause(Some(verdict), &self.zone_title(), message.trim_end());
-        } else if rejected_login(self.zone, site).is_some()
-            && let Some(fault) = kubeconfig_fault(self.zone, site)
-        {
-            let problem = fault.problem(format!("The hub cannot log in to {site}"));
-            out.cause(Some(verdict), &self.zone_title(), problem.to_string());
+        } else if let Some(rejected) = rejected_in_zone(self.objects, self.zone, site) {
+            out.cause(
+                Some(verdict),
+                &self.zone_title(),
+                rejected.verdict.message.unwrap_or_default(),
+            );
         }
     }
 
@@ -256,13 +259,7 @@ impl<'a> Workload<'a> {
         }
     }
 
-    fn stops(
-        &self,
-        stopped: &[&ProtectionRequest],
-        objects: &HubObjects,
-        now: Timestamp,
-        out: &mut Outcome,
-    ) {
+    fn stops(&self, stopped: &[&ProtectionRequest], now: Timestamp, out: &mut Outcome) {
         let (primary, standby) = (self.primary, self.standby);
         let without_standby = self.lost_on(standby);
         let is_stopped = |vm: &&ProtectionRequest| self.lost.has_node(primary, node(vm, primary));
@@ -333,7 +330,11 @@ impl<'a> Workload<'a> {
         let command = self.in_zone(&format!(
             "failover {name} --to {to} --type unplanned --wait"
         ));
-        out.fail_over(standby, Command::Pgctl(command), estimate(group, objects));
+        out.fail_over(
+            standby,
+            Command::Pgctl(command),
+            estimate(group, self.objects),
+        );
     }
 
     /// That of the VM that is furthest behind.

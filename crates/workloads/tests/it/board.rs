@@ -278,7 +278,8 @@ fn a_kubeconfig_that_does_not_work_is_no_lost_site() {
     for (reason, reachable, east) in [
         ("CertificateInvalid", true, Health::Warning),
         ("AuthenticationFailed", true, Health::Warning),
-        ("InsufficientPermissions", true, Health::Warning),
+        // The monitor reports no rejection, so the site was lost after this probe.
+        ("InsufficientPermissions", true, Health::Critical),
         ("KubeconfigInvalid", false, Health::Warning),
         ("ClusterUnreachable", false, Health::Critical),
     ] {

@@ -67,25 +67,27 @@ pub fn judge(credential: &Credential, seen: &Observed) -> Finding {
 }
 
 fn fix(credential: &Credential, hub: &Place) -> String {
-    let Credential { site, zone, .. } = credential;
+    let Credential { site, scope, .. } = credential;
     let verb = if credential.expires.is_absent() {
         "create"
     } else {
         "rotate"
     };
+    // A new token does not repair a kubeconfig that is missing or malformed.
+    let is_renewable = !credential.expires.is_absent()
+        && !matches!(&credential.server, Some(Err(why)) if why.kind == CauseKind::Kubeconfig);
+    let renew = format!("renew {} --site {site}", credential.component.name());
     match credential.component {
         Component::SiteRecovery => format!(
-            "Run: tsrctl zone-credential {verb} --zone {zone} --cluster {site} --source-context {site}{}",
+            "Run: tsrctl zone-credential {verb} --zone {scope} --cluster {site} --source-context {site}{}",
             hub.context_flag
         ),
-        component if !credential.expires.is_absent() => {
-            format!(
-                "Run: {}",
-                hub.command(&format!("renew {} --site {site}", component.name()))
-            )
+        Component::Plans if is_renewable => {
+            format!("Run: {}", hub.command(&format!("{renew} -n {scope}")))
         }
+        _ if is_renewable => format!("Run: {}", hub.command(&renew)),
         Component::Ramen => format!(
-            "Run: {}",
+            "Delete the Secret if it exists, and have it created again. Run: {}",
             hub.command(&format!("install ramen --site {site}"))
         ),
         Component::Testudo => {

@@ -62,8 +62,8 @@ pub struct Webhook {
 pub struct Credential {
     pub component: Component,
     pub site: String,
-    /// Empty unless it is a zone's.
-    pub zone: String,
+    /// Its zone, or the namespace of its plans; otherwise empty.
+    pub scope: String,
     pub source: String,
     /// The expiry of its token, if that names one. Absent if there is no kubeconfig.
     pub expires: Seen<Option<Timestamp>>,
@@ -169,7 +169,7 @@ pub async fn installation(hub: &Site, own: &[Site], chosen: &[Component]) -> Obs
     }
 }
 
-/// Component, site, zone and source of each credential. Plans that share one name it once.
+/// Component, site, scope and source of each credential. Plans that share one name it once.
 fn references(seen: &Observed) -> BTreeSet<(Component, &str, &str, Source)> {
     let mut found = BTreeSet::new();
     for zone in seen.of_kind("ProtectionZone") {
@@ -178,11 +178,13 @@ fn references(seen: &Observed) -> BTreeSet<(Component, &str, &str, Source)> {
             sites.map(|(site, source)| (Component::SiteRecovery, site, name(zone), source)),
         );
     }
-    let of_plans = seen
-        .of_kind("RecoveryPlan")
-        .iter()
-        .flat_map(credentials::of_sites);
-    found.extend(of_plans.map(|(site, source)| (Component::Plans, site, "", source)));
+    for plan in seen.of_kind("RecoveryPlan") {
+        let (sites, home) = (
+            credentials::of_sites(plan).into_iter(),
+            farshore_common::object::namespace(plan),
+        );
+        found.extend(sites.map(|(site, source)| (Component::Plans, site, home, source)));
+    }
     for (engine, kind) in credentials::CLUSTER_KINDS {
         let operator = seen.operator(engine);
         for cluster in seen.of_kind(kind).iter().filter(|_| operator.is_some()) {
@@ -195,7 +197,7 @@ fn references(seen: &Observed) -> BTreeSet<(Component, &str, &str, Source)> {
 
 async fn credential(
     hub: &Client,
-    (component, site, zone, source): (Component, &str, &str, Source),
+    (component, site, scope, source): (Component, &str, &str, Source),
 ) -> (Credential, Option<Client>) {
     let secret = match source.path() {
         Some(path) => read::get(hub, &path).await,
@@ -204,7 +206,7 @@ async fn credential(
     let mut credential = Credential {
         component,
         site: site.into(),
-        zone: zone.into(),
+        scope: scope.into(),
         source: source.to_string(),
         expires: secret
             .unknown()

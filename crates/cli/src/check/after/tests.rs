@@ -30,7 +30,7 @@ fn healthy() -> Observed {
         credentials: vec![Credential {
             component: Component::SiteRecovery,
             site: "east".into(),
-            zone: "metro".into(),
+            scope: "metro".into(),
             source: "Secret dr-metro/east".into(),
             expires: Seen::Present(None),
             server: Some(Ok(server)),

@@ -265,6 +265,12 @@ pub fn resync_runs(seen: &FailoverContext) -> bool {
 fn reachable(seen: &FailoverContext) -> Option<Obstacle> {
     let fault = |side: &Side| {
         let why = side.mirror.unknown().or(side.resources.unknown())?;
+        // The zone's probe may be older than the loss, and a rebuilt hub lacks the Secret of a lost site.
+        if why.kind == farshore_common::CauseKind::Unreachable
+            || access::left_out_since(&seen.zone, &side.cluster).is_some()
+        {
+            return Some(access::unreadable(&seen.zone, &side.cluster, why));
+        }
         Some(
             access::kubeconfig_fault(&seen.zone, &side.cluster)
                 .unwrap_or_else(|| access::unreadable(&seen.zone, &side.cluster, why)),
