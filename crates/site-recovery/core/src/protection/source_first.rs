@@ -51,6 +51,8 @@ enum Urgency {
     Start,
     /// The promotion waits until the old primary has confirmed it.
     Demotion,
+    /// KubeVirt finds the TPM and EFI state by a label. Its refusal must not keep the old primary in its role.
+    StateLabel,
     /// Everything else, and so any step that is added later.
     Housekeeping,
 }
@@ -89,11 +91,17 @@ fn urgency(ctx: &RequestContext, step: &Step) -> Urgency {
             let resource = ctx.s.resource.present();
             let is_promoting =
                 resource.is_some_and(|r| r.spec.role == Role::Primary && !is_promoted(r));
-            sets_role(patch) || sets(patch, "roleConfirmedFor") || is_promoting || ends_strict
+            // A failover also waits for options, such as the one that powers a frozen guest off.
+            ctx.seen.failover.is_some()
+                || sets_role(patch)
+                || sets(patch, "roleConfirmedFor")
+                || is_promoting
+                || ends_strict
         }
         Step::PatchResource { patch, .. } if sets_role(patch) => return Urgency::Demotion,
-        // KubeVirt finds the TPM and EFI state by a label.
-        Step::LabelPvc { cluster, .. } => cluster == ctx.source && !adopts_claim(step),
+        Step::LabelPvc { cluster, .. } if cluster == ctx.source && !adopts_claim(step) => {
+            return Urgency::StateLabel;
+        }
         // The VM gets its run strategy once, when the epoch begins.
         Step::PatchVm { cluster, .. } => {
             let epoch_with = |source| roles::epoch_with(&ctx.seen.request, source);
@@ -114,8 +122,12 @@ impl Step {
         let phase = request.status.as_ref().and_then(|status| status.phase);
         match self {
             Self::CopyNeed { .. } => false,
-            // A later step recreates the namespace that the Secret lacks. A new pair must not begin without its Secret.
-            Self::ShareSecret => !matches!(phase, Some(Protected | Degraded | FailingOver)),
+            // A standby that cannot be rebuilt must not hold up the running VM's edits. A new pair needs each of these.
+            Self::ShareSecret
+            | Self::CreateNamespace { .. }
+            | Self::LabelNamespace { .. }
+            | Self::CreateResource { .. }
+            | Self::CreateVm { .. } => !matches!(phase, Some(Protected | Degraded | FailingOver)),
             _ => true,
         }
     }
