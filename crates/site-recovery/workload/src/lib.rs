@@ -37,13 +37,20 @@ async fn body(process: Process) -> Result<(), ProcessError> {
         }
         Ok(())
     }));
+    let work = Box::pin(async {
+        tokio::select! {
+            biased;
+            ended = led => ended,
+            () = placement::evicted::follow(&cx) => Ok(()),
+        }
+    });
     let webhooks = admission::webhooks(&cx);
     let metrics = farshore_runtime::serve::metrics(&cx, metrics::metrics(&cx, &webhooks));
     frame::with_watches(
         &cx,
         beside(
             farshore_runtime::serve::webhooks(&process, webhooks),
-            beside(metrics, led),
+            beside(metrics, work),
         ),
     )
     .await

@@ -79,12 +79,17 @@ impl EvictedLauncher {
         })
     }
 
+    /// Whether it is the pod of this instance, and not of an earlier one.
+    pub fn belongs_to(&self, instance: &Value) -> bool {
+        instance["metadata"]["uid"] == self.instance_uid
+    }
+
     /// Whether the eviction is what shuts this instance of a protected VM down. A drain also evicts the pods of guests
     /// that have ended, or that their owner is stopping.
     pub fn shuts_down(&self, instance: &Value, resource: &DRBDResource) -> bool {
         is_guarded(resource)
             && resource.spec.role == Role::Primary
-            && instance["metadata"]["uid"] == self.instance_uid
+            && self.belongs_to(instance)
             && matches!(Guest::of(Some(instance)), Guest::Alive | Guest::Terminating)
     }
 }

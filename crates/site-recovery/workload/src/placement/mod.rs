@@ -2,7 +2,7 @@
 
 mod act;
 mod clones;
-mod evicted;
+pub(crate) mod evicted;
 mod eviction;
 mod manifests;
 mod nodes;
@@ -21,10 +21,9 @@ use serde_json::json;
 
 use crate::context::Context;
 
-/// Follows what no watch reports to a resource: its node, that node's agent, other users of its PVCs, and the eviction of
-/// its VM. Never ends.
+/// Follows what no watch reports to a resource: its node, that node's agent, and other users of its PVCs. Never ends.
 pub(crate) async fn monitor(cx: &Context) {
-    futures::join!(nodes::follow(cx), users::follow(cx), evicted::follow(cx));
+    futures::join!(nodes::follow(cx), users::follow(cx));
 }
 
 /// The controller of this cluster's DRBDResources.

@@ -69,7 +69,7 @@ async fn fault(lab: &SiteRecoveryLab, fault: &str) {
 }
 
 /// A webhook without a service, which refuses this operation on instances.
-fn broken_webhook(operation: &str) -> Value {
+pub(super) fn broken_webhook(operation: &str) -> Value {
     json!({
         "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration", "metadata": {"name": "hold"},
         "webhooks": [{

@@ -369,3 +369,17 @@ async fn a_drain_waits_while_another_node_has_lost_its_module() {
     lab.drbd.set_module("west", "west-2", true);
     drain_standby(&lab).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_evicted_manual_vm_returns_although_it_could_not_be_written_during_the_drain() {
+    let lab = site("Block").await;
+    change_vm(&lab, json!({ "runStrategy": "Manual" })).await;
+    let mut webhook = super::blocked::broken_webhook("UPDATE");
+    webhook["webhooks"][0]["rules"][0]["resources"] = json!(["virtualmachines"]);
+    lab.apply("east", &webhook).await.unwrap();
+    drain_primary(&lab, "east").await;
+    webhook["webhooks"][0]["failurePolicy"] = json!("Ignore");
+    lab.apply("east", &webhook).await.unwrap();
+    user(&lab).cordon("east", "east-1", false).await.unwrap();
+    user(&lab).vm_runs("east", &vm()).await.unwrap();
+}
