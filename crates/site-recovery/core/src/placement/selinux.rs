@@ -55,6 +55,10 @@ pub fn matching(anchor: &Value, others: &[Value]) -> Option<Value> {
                 new["spec"]["securityContext"][field] = value.clone();
             }
         }
+        // OpenShift gives the namespace's label to a pod that asks for no group. Recursive mounts without it.
+        if first.options.is_null() && anchor["spec"]["securityContext"]["fsGroup"].is_null() {
+            new["spec"]["securityContext"][POLICY] = RECURSIVE.into();
+        }
         return (new != *anchor).then_some(new);
     }
     // A hot-plugged disk's pod can have another label than the launcher, and a container has only one.
@@ -96,10 +100,16 @@ mod tests {
     #[test]
     fn each_claim_is_mounted_as_the_pod_that_has_it_does() {
         let label = json!({OPTIONS: {"level": "s0:c1,c2"}});
-        let anchor = pod(&["root", "hot", "metadata"], json!({}), json!({}));
+        let anchor = pod(
+            &["root", "hot", "metadata"],
+            json!({"fsGroup": 107}),
+            json!({}),
+        );
         let launcher = pod(&["root"], json!({}), json!({}));
         let stranger = pod(&["other"], label.clone(), json!({}));
         assert_eq!(matching(&anchor, &[stranger, launcher.clone()]), None);
+        let without_group = matching(&launcher, std::slice::from_ref(&launcher)).unwrap();
+        assert_eq!(without_group["spec"]["securityContext"][POLICY], RECURSIVE);
 
         let hotplug = pod(&["hot"], json!({OPTIONS: {"level": "s0"}}), label.clone());
         let new = matching(&anchor, &[launcher, hotplug]).unwrap();
