@@ -17,6 +17,8 @@ const HOLD: &str = "lab.farshore.io/hold";
 const POLL: (Duration, Duration) = (Duration::from_millis(200), TIMEOUT);
 /// How often, and how many times, a drain repeats an eviction that was answered with 429.
 const EVICTION_RETRY: (Duration, u32) = (Duration::from_secs(5), 24);
+/// How long a drain waits for the pod that stands in for a launcher.
+const LAUNCHER_START: Duration = Duration::from_secs(5);
 /// How long the guest of an evicted launcher takes to shut down.
 const SHUTDOWN: Duration = Duration::from_secs(2);
 
@@ -143,6 +145,11 @@ impl User<'_> {
             "KubeVirt does not evict VMI {name}, whose eviction strategy is {strategy}"
         );
         let launcher = objects("Pod").create(kubevirt::launcher(instance)).await?;
+        // Its start would overwrite the condition that the eviction sets. On a node that is down it never starts.
+        let has_started = |pod: &Value| pod["status"]["phase"] != "Pending";
+        let _ = objects("Pod")
+            .until(name_of(&launcher), (POLL.0, LAUNCHER_START), &has_started)
+            .await;
         if let Err(refusal) = self.evict(cluster, &launcher).await {
             objects("Pod").delete(name_of(&launcher)).await?;
             return Err(refusal);
