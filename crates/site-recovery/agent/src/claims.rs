@@ -68,11 +68,11 @@ pub(crate) async fn refusal(
     resource: &DRBDResource,
     claim: &PersistentVolumeClaim,
 ) -> Result<Option<String>, ReconcileError> {
-    // The replica of an earlier request may have become the VM's own disk.
-    let request = labels::PROTECTION_REQUEST_UID;
-    let is_current =
-        owned(claim, resource) || claim.labels().get(request) == resource.labels().get(request);
-    if !is_ours(claim, resource) || !is_current {
+    // The cache has no annotations. And the replica of an earlier request may have become the VM's own disk.
+    let request = claim.labels().get(labels::PROTECTION_REQUEST_UID);
+    let is_replica =
+        request.is_some() && request == resource.labels().get(labels::PROTECTION_REQUEST_UID);
+    if !is_replica && !owned(claim, resource) {
         return Ok(None);
     }
     let foreign = foreign_volume(agent, claim, binding::may_overwrite).await?;
