@@ -52,12 +52,17 @@ fn of_plan(plan: RecoveryPlan) -> Entry {
         };
         own(condition::COPIED, result, &found.message)
     });
+    let credentials = status
+        .conditions
+        .iter()
+        .filter(|it| it.type_.starts_with(farshore_common::credential::CONDITION));
+    let credentials = credentials.map(|it| own("Credential", CheckResult::Warning, &it.message));
     let checks = status.checks.into_iter().chain([verified]).chain(copied);
     Entry {
         kind: "RecoveryPlan",
         namespace: namespace.into(),
         name: name.into(),
-        checks: checks.collect(),
+        checks: checks.chain(credentials).collect(),
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::words::{self};
-use farshore_common::{Seen, meta};
+use farshore_common::{Seen, credential, meta};
 use farshore_site_recovery_api::conditions::{group as condition, request, resource};
 use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState};
 use farshore_site_recovery_api::protection_group::{CurrentState, GroupClusterStatus};
@@ -167,7 +167,10 @@ impl Hub<'_> {
                 NewCondition::unmet("MembersDisagree", message)
             }
             _ if protected.truth != Truth::True => {
-                NewCondition::unmet("MembersNotProtected", &protected.message)
+                let message = self
+                    .rejection()
+                    .unwrap_or_else(|| protected.message.clone());
+                NewCondition::unmet("MembersNotProtected", message)
             }
             _ if synced.truth != Truth::True => {
                 NewCondition::unmet(condition::MIRRORS_NOT_IN_STEP, &synced.message)
@@ -185,6 +188,16 @@ impl Hub<'_> {
         self.set(condition::MEMBERS_PROTECTED, protected);
         self.set(condition::RECOVERABLE, recoverable);
         self.set(condition::READY, ready);
+    }
+
+    /// The message about a rejected credential. The members' reason would only suggest an unreachable cluster.
+    fn rejection(&self) -> Option<String> {
+        let (zone, all) = (self.seen.zone.as_ref()?, &self.decision.status.conditions);
+        self.seen.mirrors.keys().find_map(|cluster| {
+            let found = conditions::get(all, &credential::condition_for(cluster))?;
+            let credential = crate::zone::access::credential(zone, cluster);
+            Some(credential.rejected(&found.reason, found.message.as_str()))
+        })
     }
 
     fn synced(&self) -> NewCondition {
