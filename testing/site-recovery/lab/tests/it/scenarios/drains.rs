@@ -374,6 +374,16 @@ async fn a_drain_waits_while_another_node_has_lost_its_module() {
 async fn an_evicted_manual_vm_returns_although_it_could_not_be_written_during_the_drain() {
     let lab = site("Block").await;
     change_vm(&lab, json!({ "runStrategy": "Manual" })).await;
+    // The workload manager retries from memory, so it moves to the other node first.
+    user(&lab).cordon("east", "east-1", true).await.unwrap();
+    let pods = lab.objects("east", "Pod", "trilio-site-recovery-system");
+    for pod in pods.list("").await.unwrap() {
+        let name = pod["metadata"]["name"].as_str().unwrap();
+        if name.contains("workload-control-plane") {
+            pods.delete(name).await.unwrap();
+        }
+    }
+    pass(30).await;
     let mut webhook = super::blocked::broken_webhook("UPDATE");
     webhook["webhooks"][0]["rules"][0]["resources"] = json!(["virtualmachines"]);
     lab.apply("east", &webhook).await.unwrap();
