@@ -251,6 +251,7 @@ fn a_group_is_stored_once_its_content_is_complete_and_restored_with_this_cluster
         let mut target = failed_over(&o, cluster);
         // A leftover, which csi-addons would not find.
         (target.claims, target.volumes) = (o.claims.clone(), o.volumes.clone());
+        target.volumes[0]["spec"]["csi"]["volumeHandle"] = json!(handle);
         edit(&mut target.claims[0], |claim| {
             claim["metadata"] = json!({"namespace": "ns", "name": "data", "uid": "1"})
         });
