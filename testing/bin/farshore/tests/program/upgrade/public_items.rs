@@ -8,6 +8,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use farshore_common::Problem;
+use farshore_common::hub::Slot;
+use farshore_common::needs::Api;
+use farshore_common::points::{Point, PointReason};
 use farshore_lab::scenario::repository;
 use farshore_lab::upgrade::recorded;
 use quote::ToTokens;
@@ -23,6 +27,38 @@ fn every_public_item_of_the_api_is_kept() {
 fn every_public_item_of_the_api_server_is_kept() {
     assert_compatible("farshore-apiserver", &of_crate("testing/apiserver"));
 }
+
+/// The API's items reach these types of `farshore-common` without exporting them, so no list has them. With one more
+/// member, this no longer compiles, and neither does a caller.
+const _: fn(Point, Api, Slot, Problem) = |point, api, slot, problem| {
+    use PointReason::{BeforeDiscard, BeforeRestore, BeforeResync, Scheduled};
+    let Point {
+        name: _,
+        time: _,
+        completed_at: _,
+        reason: Scheduled | BeforeResync | BeforeDiscard | BeforeRestore,
+        site: _,
+        one_moment: _,
+        partial: _,
+        verified_at: _,
+    } = point;
+    let Api {
+        group: _,
+        version: _,
+        plural: _,
+    } = api;
+    let Slot {
+        body: _,
+        saved_at: _,
+        epoch: _,
+    } = slot;
+    let Problem {
+        fact: _,
+        cause: _,
+        advice: _,
+        command: _,
+    } = problem;
+};
 
 /// The crate of plans is no public library, but its condition types and reasons are promised.
 #[test]
