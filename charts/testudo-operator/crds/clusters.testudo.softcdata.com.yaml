@@ -245,7 +245,9 @@ spec:
                 nullable: true
                 type: string
               tokenExpiration:
-                description: When the credential expires, if it is a JSON Web Token with an expiry or a client certificate.
+                description: >-
+                  When the credential expires, if it is a JSON Web Token with an expiry or a
+                  client certificate.
                 format: date-time
                 nullable: true
                 type: string
