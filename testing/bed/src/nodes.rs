@@ -20,11 +20,12 @@ pub async fn create_disks(node: Node) -> anyhow::Result<()> {
 
 pub fn power_on(node: Node) -> anyhow::Result<()> {
     let host = node.hostname();
+    let tsc = tsc_khz()?;
     // With random addresses, QEMU would translate each program again whenever it starts. On a busy machine, the kernel
     // would replace the TSC with the emulated HPET, and an idle kubelet would then take a whole core.
     let kernel = format!(
         "console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps
-         apparmor=0 audit=0 ipv6.disable=1 init_on_alloc=0 nowatchdog tsc=reliable net.ifnames=0 scsi_mod.scan=sync
+         apparmor=0 audit=0 ipv6.disable=1 init_on_alloc=0 nowatchdog tsc=reliable tsc_early_khz={tsc} net.ifnames=0 scsi_mod.scan=sync
          ROOT=/dev/vdb NODE={} HOST={host} ADDRESS={} GATEWAY={GATEWAY} PODS={} SERVER={} TOKEN={host}",
         node.name(),
         node.address(),
@@ -65,6 +66,20 @@ pub fn power_on(node: Node) -> anyhow::Result<()> {
         node.cluster as u8, node.number,
     );
     daemons::start(node.cluster, &host, &qemu)
+}
+
+/// The rate of this machine's time stamp counter, which QEMU passes on. A node that measured it on a busy machine could
+/// get a clock that runs many times too fast.
+fn tsc_khz() -> anyhow::Result<f64> {
+    let processors = std::fs::read_to_string("/proc/cpuinfo")?;
+    let mut lines = processors.lines();
+    let bogomips = lines.find_map(|line| line.strip_prefix("bogomips")?.split(':').nth(1));
+    let bogomips: f64 = bogomips
+        .context("/proc/cpuinfo has no bogomips")?
+        .trim()
+        .parse()?;
+    // On x86, that is twice the counter's rate in MHz.
+    Ok((bogomips * 500.0).round())
 }
 
 pub async fn power_off(node: Node) -> anyhow::Result<()> {
