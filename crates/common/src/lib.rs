@@ -20,6 +20,7 @@ pub mod once;
 pub mod pod;
 pub mod points;
 pub mod problem;
+pub mod progress;
 pub mod projection;
 pub mod quantity;
 pub mod schedule;
