@@ -2,6 +2,7 @@
 //!
 //! This crate links no engine. Each engine adds its own simulators through [`lab::Plugin`].
 
+pub mod bandwidth;
 pub mod bench;
 pub mod control;
 pub mod demo;
@@ -13,6 +14,7 @@ pub mod notify;
 pub mod objects;
 pub mod pod_network;
 pub mod processes;
+pub mod profile;
 pub mod recording;
 pub mod rng;
 pub mod scenario;

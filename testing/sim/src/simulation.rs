@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use farshore_lab::lab::LabOptions;
+use farshore_lab::profile::Profile;
 
 use crate::forks::Forks;
 use crate::outcome::Outcome;
@@ -34,9 +35,17 @@ pub trait Simulation: 'static {
     ) -> impl Future<Output = Option<Outcome>>;
 }
 
+/// The profile of a run, from its own seed and not its checkpoint's. It belongs into the checkpoint.
+pub fn profile_of(seed: u64) -> Profile {
+    match seed % 4 {
+        3 => Profile::Production,
+        _ => Profile::Quick,
+    }
+}
+
 /// The lab of a run.
-pub fn lab_options(seed: u64, nodes: usize) -> LabOptions {
-    let mut options = LabOptions::virtual_time(seed);
+pub fn lab_options(seed: u64, nodes: usize, profile: Profile) -> LabOptions {
+    let mut options = LabOptions::virtual_time(seed).with_profile(profile);
     (options.nodes, options.webhooks) = (nodes, false);
     options.timings.guest_write = Duration::from_millis(500);
     // Heartbeats only cost time. The Leases of nodes last 40 s.

@@ -16,10 +16,12 @@ use kube::Client;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+use crate::bandwidth::Bandwidth;
 use crate::faults::Faults;
 use crate::objects::Objects;
 use crate::pod_network::{PodNetwork, Routing};
 use crate::processes::Processes;
+use crate::profile::Profile;
 use crate::recording::Recording;
 use crate::servers::{RealServer, Server, ServerKind};
 use crate::simulators::apps::Apps;
@@ -65,6 +67,10 @@ pub struct LabOptions {
     /// Folder for kubeconfigs; with it the embedded servers listen on loopback ports, without it
     /// everything stays inside the process. Real servers always listen.
     pub dir: Option<PathBuf>,
+    /// Its sizes and rates. Set it with [`Self::with_profile`].
+    pub profile: Profile,
+    /// The link and the disks, which all transfers share.
+    pub bandwidth: Bandwidth,
     /// How long things take.
     pub timings: Timings,
     /// The time.
@@ -86,6 +92,8 @@ impl LabOptions {
             engine: ServerKind::Embedded,
             nodes: 2,
             dir: None,
+            profile: Profile::Quick,
+            bandwidth: Bandwidth::default(),
             timings: Timings::default(),
             clock: Clock::virtual_from(jiff::Timestamp::constant(1_767_225_600, 0)), // 2026-01-01
             seed,
@@ -93,6 +101,15 @@ impl LabOptions {
             recording: None,
             storage: Storage::new(),
         }
+    }
+
+    /// The same with the sizes, rates and guests of a profile.
+    pub fn with_profile(mut self, profile: Profile) -> Self {
+        self.profile = profile;
+        self.bandwidth = Bandwidth::new(profile);
+        self.timings.vm_boot = profile.figures().vm_boot;
+        self.timings.vm_stop = profile.figures().vm_stop;
+        self
     }
 }
 
@@ -102,6 +119,10 @@ pub struct Lab {
     pub clusters: BTreeMap<String, Cluster>,
     /// Bytes of all volumes.
     pub storage: Storage,
+    /// Its sizes and rates.
+    pub profile: Profile,
+    /// The link and the disks, which all transfers share.
+    pub bandwidth: Bandwidth,
     /// Processes of ours.
     pub processes: Processes,
     /// The time.
@@ -167,6 +188,8 @@ impl Lab {
                     processes: processes.clone(),
                     network: access.network,
                     addresses: Addresses::of_cluster(index),
+                    profile: options.profile,
+                    bandwidth: options.bandwidth.clone(),
                     timings: options.timings.clone(),
                     down: Default::default(),
                     clock: options.clock.clone(),
@@ -197,6 +220,8 @@ impl Lab {
             let lab = Self {
                 clusters,
                 storage: options.storage,
+                profile: options.profile,
+                bandwidth: options.bandwidth,
                 processes,
                 clock: options.clock,
                 wire,

@@ -31,10 +31,12 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::bandwidth::Bandwidth;
 use crate::faults::short;
 use crate::objects::{Objects, items, resource, text};
 use crate::pod_network::PodNetwork;
 use crate::processes::{Host, Processes};
+use crate::profile::Profile;
 use crate::storage::Storage;
 
 pub use addresses::Addresses;
@@ -70,8 +72,8 @@ impl Default for Timings {
     fn default() -> Self {
         Self {
             pod_start: Duration::from_millis(100),
-            vm_boot: Duration::from_millis(1500),
-            vm_stop: Duration::from_millis(700),
+            vm_boot: Profile::Quick.figures().vm_boot,
+            vm_stop: Profile::Quick.figures().vm_stop,
             guest_write: Duration::from_millis(50),
             node_heartbeat: Duration::from_secs(10),
         }
@@ -96,6 +98,10 @@ pub struct Sim {
     pub network: PodNetwork,
     /// Of the pods.
     pub addresses: Addresses,
+    /// The lab's sizes and rates.
+    pub profile: Profile,
+    /// The link and the disks, which all transfers share.
+    pub bandwidth: Bandwidth,
     /// How long things take.
     pub timings: Timings,
     /// Nodes without power, and since when.

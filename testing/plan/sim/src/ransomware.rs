@@ -163,7 +163,7 @@ struct Run {
 
 impl Run {
     async fn start(seed: u64) -> anyhow::Result<Self> {
-        let (trace, mut lab) = (Trace::new(FIELDS), lab_options(seed, 1));
+        let (trace, mut lab) = (Trace::new(FIELDS), lab_options(seed, 1, Default::default()));
         // A run gets its user from a webhook.
         lab.webhooks = true;
         let options = Options {

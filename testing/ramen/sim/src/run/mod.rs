@@ -89,7 +89,7 @@ impl RamenRun {
             ramen.transport = Transport::Direct;
         }
         let user = User::start(
-            lab_options(checkpoint.seed, 1),
+            lab_options(checkpoint.seed, 1, Default::default()),
             ramen,
             CancellationToken::new(),
         )

@@ -69,7 +69,7 @@ pub(crate) async fn run(checkpoint: &Checkpoint, forks: &mut Forks<Schedule>) ->
     let trace = Trace::new(FIELDS);
     let options = LabOptions {
         webhooks: checkpoint.webhooks,
-        ..lab_options(checkpoint.seed, checkpoint.nodes)
+        ..lab_options(checkpoint.seed, checkpoint.nodes, Default::default())
     };
     let clock = options.clock.clone();
     let lab = match SiteRecoveryLab::start(options, CancellationToken::new()).await {
