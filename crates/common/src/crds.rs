@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
+use kube::CustomResourceExt;
 use schemars::JsonSchema;
 use serde_json::Value;
 
+use crate::extension::Extensible;
 use crate::object::items;
 
 /// Derived CRDs, made ready to install.
@@ -20,6 +22,11 @@ pub fn finished(mut all: Vec<CustomResourceDefinition>) -> Vec<CustomResourceDef
         }
     }
     all
+}
+
+/// The CRD of a kind with its later fields.
+pub fn extended<K: Extensible + CustomResourceExt>() -> CustomResourceDefinition {
+    with_status_fields::<K::StatusExtension>(with_fields::<K::SpecExtension>(K::crd()))
 }
 
 /// Adds the fields of `T` to the spec of a CRD, at any depth.

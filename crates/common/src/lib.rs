@@ -5,6 +5,7 @@ pub mod cause;
 pub mod conditions;
 pub mod crds;
 pub mod credential;
+pub mod extension;
 pub mod facts;
 pub mod helm;
 pub mod hold;

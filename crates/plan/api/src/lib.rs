@@ -3,9 +3,11 @@
 // Clippy takes the printer columns for repeated attributes.
 #![allow(clippy::duplicated_attributes)]
 
+pub mod extension;
 pub mod plan;
 pub mod run;
 
+use farshore_common::crds::{extended, finished};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 pub use plan::RecoveryPlan;
@@ -39,5 +41,5 @@ pub const FINALIZER: &str = "farshore.io/run";
 
 /// Both CRDs. They are installed on the hub.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    farshore_common::crds::finished(vec![RecoveryPlan::crd(), RecoveryRun::crd()])
+    finished(vec![RecoveryPlan::crd(), extended::<RecoveryRun>()])
 }

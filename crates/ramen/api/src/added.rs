@@ -1,7 +1,5 @@
-//! The fields that a status has gained since release 0.1.0.
-//!
-//! A new field in a released struct would break the programs that construct it. So these are in structs of their own,
-//! join the kind's schema in [`crate::crds`], and are read and written through [`With`].
+//! The fields that a status gained up to release 0.2.0. [`With`] and the `…Added` structs stay for their callers; new fields
+//! go into [`crate::extension`].
 
 use std::borrow::Cow;
 use std::ops::Deref;

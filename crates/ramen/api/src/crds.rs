@@ -1,10 +1,9 @@
 //! The CustomResourceDefinitions of Ramen.
 
-use farshore_common::crds::with_status_fields as with;
+use farshore_common::crds::{extended, with_status_fields as with};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 
-use super::added::{ClusterConfigAdded, DrpcAdded, VrgAdded};
 use super::upstream_fields::{ClusterConfigStatus, DrpcStatus, PolicyStatus, VrgStatus};
 
 /// Those of the hub.
@@ -12,7 +11,7 @@ pub fn hub() -> Vec<CustomResourceDefinition> {
     finished(vec![
         with::<PolicyStatus>(super::DRPolicy::crd()),
         super::DRCluster::crd(),
-        with::<DrpcStatus>(with::<DrpcAdded>(super::DRPlacementControl::crd())),
+        with::<DrpcStatus>(extended::<super::DRPlacementControl>()),
         super::DRGlobalGroup::crd(),
     ])
 }
@@ -20,8 +19,8 @@ pub fn hub() -> Vec<CustomResourceDefinition> {
 /// Those of a workload cluster.
 pub fn cluster() -> Vec<CustomResourceDefinition> {
     finished(vec![
-        with::<ClusterConfigStatus>(with::<ClusterConfigAdded>(super::DRClusterConfig::crd())),
-        with::<VrgStatus>(with::<VrgAdded>(super::VolumeReplicationGroup::crd())),
+        with::<ClusterConfigStatus>(extended::<super::DRClusterConfig>()),
+        with::<VrgStatus>(extended::<super::VolumeReplicationGroup>()),
         super::ProtectedVolumeReplicationGroupList::crd(),
         super::MaintenanceMode::crd(),
         super::recipe::Recipe::crd(),

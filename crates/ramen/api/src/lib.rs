@@ -15,6 +15,7 @@ pub mod conditions;
 pub mod config;
 pub mod crds;
 pub mod drpc;
+pub mod extension;
 pub mod global_group;
 pub mod hub_copy;
 pub mod kube_objects;

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use farshore_common::extension::{Extensible, merged};
 use farshore_common::kind::{Kind, SECRET};
 use farshore_common::{Cause, Note, ObjectRef, status_differs};
 use futures::future::BoxFuture;
@@ -395,6 +396,26 @@ impl Frame {
         if status_differs(&object.status(), &Some(status)) {
             let mut whole = json!(object);
             whole["status"] = json!(status);
+            *object.meta_mut() = self.beside(object).replace(&whole, Some("status")).await?;
+            *object.status_mut() = Some(status.clone());
+        }
+        Ok(())
+    }
+
+    /// As [`Self::write_status`], which would erase a status's later fields. `old` has those as they were read.
+    pub async fn write_extended_status<K>(
+        &self,
+        object: &mut K,
+        status: &K::Status,
+        old: &K::StatusExtension,
+        new: &K::StatusExtension,
+    ) -> Result<()>
+    where
+        K: Own + Extensible + HasStatus<Status: Clone + Serialize>,
+    {
+        if status_differs(&object.status(), &Some(status)) || status_differs(old, new) {
+            let mut whole = json!(object);
+            whole["status"] = merged(status, new);
             *object.meta_mut() = self.beside(object).replace(&whole, Some("status")).await?;
             *object.status_mut() = Some(status.clone());
         }

@@ -1,28 +1,19 @@
 //! All CustomResourceDefinitions, as the product installs them.
-//!
-//! A new field in a released struct would break the programs that construct it. So the fields that a spec gains are in a
-//! struct of their own, such as [`PolicyAdditionsSpec`], and join the kind's schema here.
 
-use farshore_common::crds::{finished, with_fields};
+use farshore_common::crds::{extended, finished};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 use schemars::{Schema, SchemaGenerator, json_schema};
 
-use crate::policy_settings::PolicyAdditionsSpec;
-use crate::recovery_points::GroupAdditionsSpec;
-use crate::zone_settings::{ZoneLimitsSpec, ZoneSettingsSpec};
-
 /// Every CRD of Site Recovery. All of them are installed on the hub and on both workload clusters.
 pub fn all() -> Vec<CustomResourceDefinition> {
     finished(vec![
-        with_fields::<ZoneLimitsSpec>(
-            with_fields::<ZoneSettingsSpec>(crate::ProtectionZone::crd()),
-        ),
-        with_fields::<PolicyAdditionsSpec>(crate::DRBDReplicationPolicy::crd()),
-        crate::ProtectionRequest::crd(),
-        with_fields::<GroupAdditionsSpec>(crate::ProtectionGroup::crd()),
-        crate::FailoverRequest::crd(),
-        crate::TestFailover::crd(),
+        extended::<crate::ProtectionZone>(),
+        extended::<crate::DRBDReplicationPolicy>(),
+        extended::<crate::ProtectionRequest>(),
+        extended::<crate::ProtectionGroup>(),
+        extended::<crate::FailoverRequest>(),
+        extended::<crate::TestFailover>(),
         crate::ReplicationGroupStatus::crd(),
         crate::RPOEvent::crd(),
         crate::DRBDResource::crd(),

@@ -14,6 +14,7 @@ pub mod crds;
 pub mod drbd;
 pub mod drbd_resource;
 pub mod drbd_volume;
+pub mod extension;
 pub mod failover_request;
 pub mod meta;
 pub mod names;

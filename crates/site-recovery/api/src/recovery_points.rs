@@ -1,4 +1,4 @@
-//! Recovery points of a ProtectionGroup. See [`crate::crds`] for why their field of its spec is apart.
+//! Recovery points of a ProtectionGroup. See [`crate::extension`] for why their field of its spec is apart.
 
 use kube::core::ObjectMeta;
 use kube::{KubeSchema, Resource};

@@ -1,4 +1,4 @@
-//! The fields that a Cluster's spec has gained since release 0.1.0. See [`crate::crds`] for why they are apart.
+//! The fields that a Cluster's spec has gained since release 0.1.0. See [`crate::extension`] for why they are apart.
 
 use kube::core::ObjectMeta;
 use kube::{KubeSchema, Resource};

@@ -1,42 +1,28 @@
 //! The CustomResourceDefinitions of Testudo. They are installed on the hub alone.
-//!
-//! A new field in a released struct would break the programs that construct it. So the fields that a spec gains are in a
-//! struct of their own, such as [`OperationSettingsSpec`], and join the kind's schema here.
 
-use farshore_common::crds::{finished, with_fields, with_status_fields};
+use farshore_common::crds::{extended, finished, with_fields};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSON, ValidationRule,
 };
 use kube::CustomResourceExt;
 
-use crate::cluster_settings::ClusterSettingsSpec;
-use crate::hold_settings::HoldSettingsSpec;
-use crate::instance_settings::InstanceSettingsSpec;
-use crate::operation_settings::OperationSettingsSpec;
-use crate::points::{PointRequestSpec, PointsSpec, PointsStatus, RESTORE};
-use crate::snapshots::SnapshotSettingsSpec;
-use crate::upstream_fields::{
-    BackupTemplateFields, RestoreTemplateFields, RuntimeSectionNames, WithTemplate,
-};
+use crate::points::RESTORE;
+use crate::upstream_fields::RuntimeSectionNames;
 
 /// Every CRD of Testudo.
 pub fn all() -> Vec<CustomResourceDefinition> {
-    let instance = with_fields::<SnapshotSettingsSpec>(super::DisasterInstance::crd());
-    let instance = with_status_fields::<PointsStatus>(with_fields::<PointsSpec>(instance));
     finished(vec![
-        with_fields::<ClusterSettingsSpec>(super::Cluster::crd()),
+        extended::<super::Cluster>(),
         super::StorageRepository::crd(),
         super::DisasterConfig::crd(),
         super::DisasterPolicy::crd(),
-        with_fields::<HoldSettingsSpec>(with_fields::<InstanceSettingsSpec>(instance)),
-        super::DataSync::crd(),
-        super::ResourceSync::crd(),
-        with_fields::<WithTemplate<BackupTemplateFields>>(super::AppBackup::crd()),
-        with_fields::<WithTemplate<RestoreTemplateFields>>(super::AppRestore::crd()),
-        with_point(with_fields::<OperationSettingsSpec>(
-            super::DisasterOperation::crd(),
-        )),
-        with_point(super::DisasterDrill::crd()),
+        extended::<super::DisasterInstance>(),
+        extended::<super::DataSync>(),
+        extended::<super::ResourceSync>(),
+        extended::<super::AppBackup>(),
+        extended::<super::AppRestore>(),
+        with_point_rules(extended::<super::DisasterOperation>()),
+        with_point_rules(extended::<super::DisasterDrill>()),
         super::DisasterGroup::crd(),
         super::BackupRestoreStatistics::crd(),
         with_fields::<RuntimeSectionNames>(super::OperatorRuntimeConfig::crd()),
@@ -67,9 +53,8 @@ const RESTORE_RULES: [(&str, &str); 2] = [
     ),
 ];
 
-/// Adds `spec.point` with its rules, and to an operation the type `restore`.
-fn with_point(crd: CustomResourceDefinition) -> CustomResourceDefinition {
-    let mut crd = with_fields::<PointRequestSpec>(crd);
+/// Adds the rules of `spec.point`, and to an operation the type `restore`.
+fn with_point_rules(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let specs = crd.spec.versions.iter_mut().filter_map(|version| {
         let root = version.schema.as_mut()?.open_api_v3_schema.as_mut()?;
         root.properties.as_mut()?.get_mut("spec")

@@ -1,4 +1,4 @@
-//! The entries of an instance's `spec.holdKinds`, with their added fields. See [`crate::crds`] for why they are apart.
+//! The entries of an instance's `spec.holdKinds`, with their added fields. See [`crate::extension`] for why they are apart.
 
 use kube::Resource;
 use kube::core::ObjectMeta;
@@ -25,7 +25,7 @@ pub struct HoldSettingsSpec {
     pub hold_kinds: Vec<HoldEntry>,
 }
 
-/// A custom resource, and how it is stopped.
+/// A namespaced custom resource whose operator runs pods.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct HoldEntry {
     #[serde(flatten)]

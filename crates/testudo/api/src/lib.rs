@@ -15,6 +15,7 @@ pub mod cluster_settings;
 pub mod config;
 pub mod crds;
 pub mod drill;
+pub mod extension;
 pub mod group;
 pub mod hold_settings;
 pub mod hub_copy;

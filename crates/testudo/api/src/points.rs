@@ -1,4 +1,4 @@
-//! Recovery points: pairs of backups that an instance keeps. See [`crate::crds`] for why their fields are apart.
+//! Recovery points: pairs of backups that an instance keeps. See [`crate::extension`] for why their fields are apart.
 //!
 //! A restore is a failover to an earlier state. Its `operationType` is [`RESTORE`], so that a CRD which would drop
 //! `spec.point` refuses it. [`OperationType`] is released and gains no variant: it reads that value as `Failover`.

@@ -1,4 +1,4 @@
-//! Syncs from CSI snapshots. See [`crate::crds`] for why their field is apart from the instance's spec.
+//! Syncs from CSI snapshots. See [`crate::extension`] for why their field is apart from the instance's spec.
 
 use kube::core::ObjectMeta;
 use kube::{KubeSchema, Resource};

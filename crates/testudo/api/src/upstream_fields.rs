@@ -1,4 +1,4 @@
-//! Fields of Softcdata's CRDs that release 0.1.0 lacked or spelled differently. See [`crate::crds`] for why they are apart.
+//! Fields of Softcdata's CRDs that release 0.1.0 lacked or spelled differently. See [`crate::extension`] for why they are apart.
 
 use k8s_openapi::api::core::v1::TypedLocalObjectReference;
 use kube::Resource;

@@ -1,0 +1,63 @@
+//! The later fields of each kind. See [`farshore_common::extension`] for why they are not in the released structs.
+
+pub use farshore_common::extension::Extended;
+use farshore_common::extension::{Extensible, NoFields};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::added::{KubeObjectProtectionStatus, Needs, StorageAccessDetail};
+
+impl Extensible for crate::DRPlacementControl {
+    type SpecExtension = NoFields;
+    type StatusExtension = DrpcStatusExtension;
+}
+
+/// The later fields of a DRPlacementControl's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct DrpcStatusExtension {
+    /// When the capture ended from which a failover would restore the application's resources.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_kube_object_protection_time: Option<Time>,
+}
+
+impl Extensible for crate::VolumeReplicationGroup {
+    type SpecExtension = NoFields;
+    type StatusExtension = VrgStatusExtension;
+}
+
+/// The later fields of a VolumeReplicationGroup's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct VrgStatusExtension {
+    /// The captures of the application's resources.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kube_object_protection: Option<KubeObjectProtectionStatus>,
+    /// Every S3 profile that the VRG has named, so that its deletion also empties those that were removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub s3_profiles: Vec<String>,
+    /// On a primary: what its last capture needs of a cluster. On a secondary: what it has checked its cluster for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs: Option<Needs>,
+}
+
+impl Extensible for crate::DRClusterConfig {
+    type SpecExtension = NoFields;
+    type StatusExtension = ClusterConfigStatusExtension;
+}
+
+/// The later fields of a DRClusterConfig's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ClusterConfigStatusExtension {
+    /// The NetworkFenceClasses for disaster recovery, by name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub network_fence_classes: Vec<String>,
+    /// The addresses from which the cluster's nodes reach each storage system.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub storage_access_details: Vec<StorageAccessDetail>,
+}

@@ -1,0 +1,71 @@
+//! The later fields of each kind. See [`farshore_common::extension`] for why they are not in the released structs.
+
+pub use farshore_common::extension::Extended;
+use farshore_common::extension::{Extensible, NoFields};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::policy_settings::PolicyAdditionsSpec;
+use crate::recovery_points::GroupAdditionsSpec;
+use crate::zone_settings::{ZoneLimitsSpec, ZoneSettingsSpec};
+
+impl Extensible for crate::ProtectionZone {
+    type SpecExtension = ZoneSpecExtension;
+    type StatusExtension = NoFields;
+}
+
+/// The later fields of a ProtectionZone's spec.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ZoneSpecExtension {
+    /// The settings of its components.
+    #[serde(flatten)]
+    pub settings: ZoneSettingsSpec,
+    /// Its limits.
+    #[serde(flatten)]
+    pub limits: ZoneLimitsSpec,
+}
+
+impl Extensible for crate::DRBDReplicationPolicy {
+    type SpecExtension = PolicyAdditionsSpec;
+    type StatusExtension = NoFields;
+}
+
+impl Extensible for crate::ProtectionGroup {
+    type SpecExtension = GroupAdditionsSpec;
+    type StatusExtension = NoFields;
+}
+
+impl Extensible for crate::ProtectionRequest {
+    type SpecExtension = NoFields;
+    type StatusExtension = ProtectionStatusExtension;
+}
+
+/// The later fields of a ProtectionRequest's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ProtectionStatusExtension {}
+
+impl Extensible for crate::FailoverRequest {
+    type SpecExtension = NoFields;
+    type StatusExtension = FailoverStatusExtension;
+}
+
+/// The later fields of a FailoverRequest's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct FailoverStatusExtension {}
+
+impl Extensible for crate::TestFailover {
+    type SpecExtension = NoFields;
+    type StatusExtension = TestFailoverStatusExtension;
+}
+
+/// The later fields of a TestFailover's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct TestFailoverStatusExtension {}

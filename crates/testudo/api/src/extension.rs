@@ -1,0 +1,190 @@
+//! The later fields of each kind. See [`farshore_common::extension`] for why they are not in the released structs.
+
+pub use farshore_common::extension::Extended;
+use farshore_common::extension::{Extensible, NoFields};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster_settings::ClusterSettingsSpec;
+use crate::hold_settings::HoldEntry;
+use crate::points::{InstancePoints, KeptPoint, PointSettings, PointsSpec, PointsStatus};
+use crate::upstream_fields::{BackupTemplateFields, RestoreTemplateFields};
+
+impl Extensible for crate::Cluster {
+    type SpecExtension = ClusterSpecExtension;
+    type StatusExtension = NoFields;
+}
+
+/// The later fields of a Cluster's spec.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ClusterSpecExtension {
+    /// Where Velero runs.
+    #[serde(flatten)]
+    pub settings: ClusterSettingsSpec,
+}
+
+impl Extensible for crate::DisasterInstance {
+    type SpecExtension = InstanceSpecExtension;
+    type StatusExtension = InstanceStatusExtension;
+}
+
+/// The later fields of a DisasterInstance's spec.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct InstanceSpecExtension {
+    /// Deletes an object on the standby when it is deleted on the primary. Only objects that a sync has created are
+    /// deleted, and never a PVC or a namespace.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub propagate_deletions: bool,
+    /// Custom resources that are treated as workloads: kept stopped on the standby, and stopped and started by a
+    /// failover. Some operators delete the PVCs of replicas that are scaled away. Check yours before you list its kind.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    pub hold_kinds: Vec<HoldEntry>,
+    /// Copies each PVC from a CSI snapshot, so that it is crash-consistent without hooks. PVCs that no pod mounts are
+    /// copied too. Their drivers need a VolumeSnapshotClass with deletionPolicy Delete.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sync_from_snapshots: bool,
+    /// Keeps the backups of successful syncs as recovery points, which you can drill and restore. Velero does not expire
+    /// them. Removing this field discards the points.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_points: Option<PointSettings>,
+}
+
+/// The later fields of a DisasterInstance's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct InstanceStatusExtension {
+    /// The recovery points, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recovery_points: Vec<KeptPoint>,
+    /// When spec.recoveryPoints was set. Earlier backups become no points, because Velero expires them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_points_since: Option<Time>,
+}
+
+/// The released view has the rules for which points can be tested and restored.
+impl From<&Extended<crate::DisasterInstance>> for InstancePoints {
+    fn from(instance: &Extended<crate::DisasterInstance>) -> Self {
+        let later = &instance.extension;
+        Self {
+            metadata: instance.metadata.clone(),
+            spec: PointsSpec {
+                recovery_points: later.spec.recovery_points.clone(),
+            },
+            status: PointsStatus {
+                released: instance.status.clone().unwrap_or_default(),
+                recovery_points: later.status.recovery_points.clone(),
+                recovery_points_since: later.status.recovery_points_since.clone(),
+            },
+        }
+    }
+}
+
+impl Extensible for crate::DataSync {
+    type SpecExtension = NoFields;
+    type StatusExtension = SyncStatusExtension;
+}
+
+/// The later fields of a DataSync's or ResourceSync's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct SyncStatusExtension {}
+
+impl Extensible for crate::ResourceSync {
+    type SpecExtension = NoFields;
+    type StatusExtension = SyncStatusExtension;
+}
+
+impl Extensible for crate::AppBackup {
+    type SpecExtension = BackupSpecExtension;
+    type StatusExtension = BackupStatusExtension;
+}
+
+/// The later fields of an AppBackup's spec.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct BackupSpecExtension {
+    /// The later fields of Velero's spec.
+    #[serde(default)]
+    pub template: BackupTemplateFields,
+}
+
+/// The later fields of an AppBackup's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct BackupStatusExtension {}
+
+impl Extensible for crate::AppRestore {
+    type SpecExtension = RestoreSpecExtension;
+    type StatusExtension = RestoreStatusExtension;
+}
+
+/// The later fields of an AppRestore's spec.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RestoreSpecExtension {
+    /// The later fields of Velero's spec.
+    #[serde(default)]
+    pub template: RestoreTemplateFields,
+}
+
+/// The later fields of an AppRestore's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RestoreStatusExtension {}
+
+impl Extensible for crate::DisasterOperation {
+    type SpecExtension = OperationSpecExtension;
+    type StatusExtension = OperationStatusExtension;
+}
+
+/// The later fields of a DisasterOperation's spec.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct OperationSpecExtension {
+    /// Makes a failover sync once more after the source has stopped, so that no write is lost. The application is down for
+    /// that sync: see the instance's condition `ExpectedDowntime`. With `force`, the failover continues if that sync cannot
+    /// be made.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lossless: bool,
+    /// The name of one of the instance's status.recoveryPoints. A drill starts it behind NetworkPolicies. The operation
+    /// `restore` makes it production, on the point's site.
+    #[schemars(length(min = 1, max = 63))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<String>,
+}
+
+/// The later fields of a DisasterOperation's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct OperationStatusExtension {}
+
+impl Extensible for crate::DisasterDrill {
+    type SpecExtension = DrillSpecExtension;
+    type StatusExtension = NoFields;
+}
+
+/// The later fields of a DisasterDrill's spec.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct DrillSpecExtension {
+    /// The name of one of the instance's status.recoveryPoints. A drill starts it behind NetworkPolicies. The operation
+    /// `restore` makes it production, on the point's site.
+    #[schemars(length(min = 1, max = 63))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<String>,
+}
