@@ -2,7 +2,7 @@
 //! `--within-site` it moves every replica to another node instead, so that the node can be retired.
 
 use farshore_api::meta::annotations::ALLOW_SINGLE_SITE;
-use farshore_api::policy_settings::PolicySettings;
+use farshore_api::policy_settings::PolicyAdditions;
 use farshore_api::protection_group::CurrentState;
 use farshore_api::protection_request::ProtectionPhase;
 use farshore_api::{DRBDReplicationPolicy, FailoverRequest, ProtectionGroup, ProtectionRequest};
@@ -308,7 +308,7 @@ impl Evacuate {
         let (groups, policies, settings) = futures::try_join!(
             session.list::<ProtectionGroup>(),
             session.list::<DRBDReplicationPolicy>(),
-            session.list::<PolicySettings>()
+            session.list::<PolicyAdditions>()
         )?;
         let is_strict = |request: &&ProtectionRequest| {
             let policy = policy::governing(&policies, &session.zone, request);

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::object::{annotation, items, label, name, text};
 use farshore_common::{Cause, Problem, words};
 use farshore_ramen_api::DRClusterConfig;
-use farshore_ramen_api::added::{ClusterConfigAdded, StorageAccessDetail, With};
+use farshore_ramen_api::added::StorageAccessDetail;
 use farshore_ramen_api::cluster::DRClusterConfigStatus;
 use farshore_ramen_api::conditions::PROCESSED;
+use farshore_ramen_api::extension::{ClusterConfigStatusExtension, Extended};
 use farshore_ramen_api::meta::labels::{GROUP_REPLICATION_ID, REPLICATION_ID, STORAGE_ID};
 use jiff::Timestamp;
 use serde_json::Value;
@@ -17,7 +18,7 @@ use crate::peer_classes::Classes;
 use crate::report::Report;
 
 /// A DRClusterConfig with all of its status.
-pub type Config = With<DRClusterConfig, ClusterConfigAdded>;
+pub type Config = Extended<DRClusterConfig>;
 
 /// What the decision needs.
 #[derive(Clone, Debug)]
@@ -33,7 +34,10 @@ pub struct Observed {
 }
 
 /// The status.
-pub fn decide(o: &Observed, now: Timestamp) -> (DRClusterConfigStatus, ClusterConfigAdded) {
+pub fn decide(
+    o: &Observed,
+    now: Timestamp,
+) -> (DRClusterConfigStatus, ClusterConfigStatusExtension) {
     let old = o.config.status.as_ref();
     let old = old.map_or(&[][..], |status| &status.conditions);
     let mut report = Report::new(old, o.config.metadata.generation, now);
@@ -71,7 +75,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> (DRClusterConfigStatus, ClusterCo
     (status, fencing(o))
 }
 
-fn fencing(o: &Observed) -> ClusterConfigAdded {
+fn fencing(o: &Observed) -> ClusterConfigStatusExtension {
     let classes = o.classes.fence.iter();
     let classes = Vec::from_iter(classes.filter(|class| !annotation(class, STORAGE_ID).is_empty()));
     let mut clients = BTreeMap::<&str, BTreeSet<String>>::new();
@@ -92,10 +96,10 @@ fn fencing(o: &Observed) -> ClusterConfigAdded {
         storage_provisioner: provisioner.into(),
         cidrs: cidrs.into_iter().collect(),
     };
-    ClusterConfigAdded {
-        network_fence_classes: classes.iter().map(|class| name(class).into()).collect(),
-        storage_access_details: clients.into_iter().map(detail).collect(),
-    }
+    let mut status = ClusterConfigStatusExtension::default();
+    status.network_fence_classes = classes.iter().map(|class| name(class).into()).collect();
+    status.storage_access_details = clients.into_iter().map(detail).collect();
+    status
 }
 
 /// The names of the classes that a cluster reports, by kind.
@@ -103,7 +107,7 @@ pub fn offered(config: Option<&Config>) -> [(Kind, Vec<String>); 6] {
     let status = config
         .and_then(|config| config.status.clone())
         .unwrap_or_default();
-    let fence = config.map(|config| config.added.network_fence_classes.clone());
+    let fence = config.map(|config| config.extension.status.network_fence_classes.clone());
     [
         (kinds::STORAGE_CLASS, status.storage_classes),
         (kinds::VR_CLASS, status.volume_replication_classes),
@@ -119,7 +123,7 @@ pub fn offered(config: Option<&Config>) -> [(Kind, Vec<String>); 6] {
 
 /// The networks that it reports, as the value of the annotation `detected-cidrs`.
 pub fn detected(config: &Config) -> String {
-    let details = config.added.storage_access_details.iter();
+    let details = config.extension.status.storage_access_details.iter();
     let all = BTreeSet::from_iter(details.flat_map(|detail| &detail.cidrs).map(String::as_str));
     Vec::from_iter(all).join(",")
 }

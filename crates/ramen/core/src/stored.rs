@@ -6,7 +6,7 @@ use farshore_common::meta::annotation;
 use farshore_common::object::{WithJson, items, name, namespace, text};
 use farshore_common::projection::Claim;
 use farshore_ramen_api::VolumeReplicationGroup;
-use farshore_ramen_api::added::VrgAdded;
+use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::meta::annotations;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Map, Value, json};
@@ -41,7 +41,7 @@ pub struct Stored {
     /// The VRG; absent if an upload was cut short.
     pub vrg: Option<VolumeReplicationGroup>,
     /// The added fields of its status.
-    pub added: VrgAdded,
+    pub added: VrgStatusExtension,
     /// PVs, PVCs and group replications.
     pub objects: Vec<Value>,
     /// Whether these were read.

@@ -5,8 +5,7 @@ use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
 use farshore_common::object::{items, name, namespace, text};
-use farshore_common::{CauseKind, Seen, status_differs};
-use farshore_ramen_api::added::With;
+use farshore_common::{CauseKind, Seen};
 use farshore_ramen_api::conditions::CRD_CURRENT;
 use farshore_ramen_api::{
     API_VERSION, DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy, VolumeReplicationGroup,
@@ -16,8 +15,7 @@ use farshore_ramen_core::crds::{Mismatch, Wanted, compare, conditions};
 use farshore_ramen_core::kinds;
 use farshore_runtime::frame::{self, Controller, Frame, Own, lock};
 use kube::CustomResourceExt;
-use kube::core::object::HasStatus;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 use tokio::time::sleep;
@@ -179,29 +177,4 @@ async fn show(
     };
     object["status"]["conditions"] = json!(new);
     objects.replace(&object, Some("status")).await.map(|_| true)
-}
-
-/// As [`Frame::write_status`], for a kind whose status has added fields.
-pub(crate) async fn write_status<K, A>(
-    frame: &Frame,
-    object: &mut K,
-    status: &K::Status,
-    old: &A,
-    new: &A,
-) -> Result<()>
-where
-    K: Own + HasStatus<Status: Clone + Serialize>,
-    A: Serialize + Sync,
-{
-    if status_differs(&object.status(), &Some(status)) || status_differs(old, new) {
-        let mut whole = json!(object);
-        whole["status"] = json!(status);
-        let whole = json!(With {
-            object: whole,
-            added: new
-        });
-        *object.meta_mut() = frame.beside(object).replace(&whole, Some("status")).await?;
-        *object.status_mut() = Some(status.clone());
-    }
-    Ok(())
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use farshore_common::Seen;
 use farshore_common::kind::Kind;
 use farshore_ramen_api::VolumeReplicationGroup;
-use farshore_ramen_api::added::{VrgAdded, With};
 use farshore_ramen_api::config::RamenConfig;
+use farshore_ramen_api::extension::Extended;
 use farshore_ramen_api::meta::NO_S3;
 use farshore_ramen_core::stored::{self, Stored, Stores, VRG_KEY};
 use farshore_ramen_core::vrg::Reading;
@@ -168,9 +168,11 @@ impl Store<'_> {
         reading: Reading,
     ) -> Result<Seen<Stored>, String> {
         let bucket = self.bucket(profile).await?;
-        let head: Option<With<VolumeReplicationGroup, VrgAdded>> =
+        let head: Option<Extended<VolumeReplicationGroup>> =
             object(&bucket, &format!("{vrg}/{VRG_KEY}")).await?;
-        let (head, added) = head.map(|head| (head.object, head.added)).unzip();
+        let (head, added) = head
+            .map(|head| (head.object, head.extension.status))
+            .unzip();
         let mut stored = Stored {
             vrg: head,
             added: added.unwrap_or_default(),
@@ -208,12 +210,12 @@ impl Store<'_> {
         for (key, _) in stale.iter().rev() {
             bucket.delete(&format!("{vrg}/{key}")).await?;
         }
-        let (head, added) = (format!("{vrg}/{VRG_KEY}"), &stored.added);
+        let head = format!("{vrg}/{VRG_KEY}");
         match &stored.vrg {
             Some(object) => {
-                bucket
-                    .put(&head, packed(&json!(With { object, added }))?)
-                    .await
+                let mut whole = Extended::from(object.clone());
+                whole.extension.status = stored.added.clone();
+                bucket.put(&head, packed(&json!(whole))?).await
             }
             None => bucket.delete(&head).await,
         }

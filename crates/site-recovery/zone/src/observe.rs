@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use farshore_common::object;
 use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::meta::annotations;
-use farshore_site_recovery_api::zone_settings::{ZoneLimits, ZoneSettings};
 use farshore_site_recovery_core::kinds::POLICY;
 use farshore_site_recovery_core::zone::{Claim, Cluster, Observed};
 use futures::future::try_join_all;
@@ -45,10 +45,9 @@ impl Zones {
         let noted = own.annotations().get(annotations::ZONE_IDENTITY);
         observed.noted_identity = noted.filter(|identity| !identity.is_empty()).cloned();
         observed.hub_uid = self.namespace_uid("kube-system").await?;
-        let settings = self.own::<ZoneSettings>(&namespace).unwatched();
-        observed.settings = settings.require(&name).await?.spec;
-        let limits = self.own::<ZoneLimits>(&namespace).unwatched();
-        observed.limits = limits.require(&name).await?.spec;
+        let zones = self.own::<Extended<ProtectionZone>>(&namespace).unwatched();
+        let later = zones.require(&name).await?.extension.spec;
+        (observed.settings, observed.limits) = (later.settings, later.limits);
         observed.controller = self.state.values.of_controller.clone();
         let spec =
             |mut policy: Value| Some((object::name(&policy).to_owned(), policy["spec"].take()));

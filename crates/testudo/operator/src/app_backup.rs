@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use farshore_common::extension::Extended;
 use farshore_common::object::name as name_of;
 use farshore_common::projection::Pod;
 use farshore_common::{Problem, Seen, text, words};
 use farshore_testudo_api::app_backup::{AppBackupPhase, FROZEN_PODS};
 use farshore_testudo_api::meta::annotations::FORCE_DELETE;
 use farshore_testudo_api::meta::finalizers;
-use farshore_testudo_api::upstream_fields::BackupSettings;
 use farshore_testudo_api::{AppBackup, BackupRestoreStatistics, Cluster, names, velero};
 use farshore_testudo_core::app_backup::{self, Backup, Observed, Step, manifests, volumes};
 use farshore_testudo_core::kinds;
@@ -79,8 +79,9 @@ fn may_have_schedule(app: &AppBackup) -> bool {
 
 async fn observe(cx: &Context, remote: &ClusterClient, mut app: AppBackup) -> Result<Observed> {
     if app_backup::needs_location(&app) {
-        let added = cx.hub::<BackupSettings>().get(&app.name_any()).await?;
-        if added.is_some_and(|a| a.spec.template.default_volumes_to_restic == Some(true)) {
+        let added = cx.hub::<Extended<AppBackup>>().get(&app.name_any()).await?;
+        if added.is_some_and(|a| a.extension.spec.template.default_volumes_to_restic == Some(true))
+        {
             app.spec.template.default_volumes_to_fs_backup = Some(true);
         }
     }

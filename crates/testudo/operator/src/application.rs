@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
+use farshore_common::extension::Extended;
 use farshore_common::kind::Kind;
 use farshore_common::{CauseKind, Seen};
 use farshore_runtime::frame::lock;
-use farshore_testudo_api::hold_settings::HoldSettings;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::{AppRestore, names};
@@ -62,7 +62,7 @@ async fn read(
         Depth::Replicas | Depth::Standby => &WorkloadKind::SCALED,
         Depth::Pods => &WorkloadKind::BASIC,
     };
-    let settings = cx.hub::<HoldSettings>().unwatched();
+    let settings = cx.hub::<Extended<DisasterInstance>>().unwatched();
     let settings = settings.get(&instance.name_any()).await?;
     let mut further = further_kinds(&remote, settings.as_ref()).await?;
     let mut application = Application::default();
@@ -121,7 +121,11 @@ pub(crate) async fn add_further(
     target: &mut Target,
 ) -> Result<()> {
     let has = |key: &str, name: &str| restore.labels().get(key) == Some(&names::label(name));
-    let instances = cx.hub::<HoldSettings>().unwatched().list("").await?;
+    let instances = cx
+        .hub::<Extended<DisasterInstance>>()
+        .unwatched()
+        .list("")
+        .await?;
     let instance = instances.iter().find(|instance| {
         let name = instance.name_any();
         has(labels::INSTANCE, &name) || has(labels::OWNER_NAME, &names::resource_sync(&name))
@@ -138,10 +142,10 @@ pub(crate) async fn add_further(
 /// The optional kinds, and the `holdKinds` of this instance as a cluster defines them.
 async fn further_kinds(
     cluster: &ClusterClient,
-    settings: Option<&HoldSettings>,
+    settings: Option<&Extended<DisasterInstance>>,
 ) -> Result<FurtherKinds> {
     let mut found = FurtherKinds::optional();
-    for entry in settings.iter().flat_map(|it| &it.spec.hold_kinds) {
+    for entry in settings.iter().flat_map(|it| &it.extension.spec.hold_kinds) {
         let resource = &entry.kind.resource;
         let is_known = |kind: &WorkloadKind| kinds::group_resource(kind.api()) == *resource;
         if found.usable.iter().any(is_known) {

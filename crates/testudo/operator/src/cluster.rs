@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use farshore_common::extension::Extended;
 use farshore_common::object::items;
 use farshore_common::{Cause, CauseKind};
 use farshore_runtime::kubeconfig::Stored;
 use farshore_runtime::metrics::{Figures, labels};
-use farshore_testudo_api::cluster_settings::ClusterSettings;
 use farshore_testudo_api::meta::annotations::{ENSURE_STORAGE, ENSURE_STORAGE_SOURCE};
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{Cluster, StorageRepository, velero};
@@ -38,11 +38,12 @@ pub(crate) async fn reconcile(cx: &Context, mut cluster: Cluster) -> Result<Requ
         cx.disconnect(&cluster.name_any());
         return Ok(Requeue::Change);
     };
-    let settings = cx
-        .hub::<ClusterSettings>()
+    let stored = cx
+        .hub::<Extended<Cluster>>()
         .require(&cluster.name_any())
         .await?;
-    let seen = observe(cx, &cluster, settings.spec.velero_namespace()).await;
+    let settings = stored.extension.spec.settings;
+    let seen = observe(cx, &cluster, settings.velero_namespace()).await;
     let installed = match &seen.probed {
         Ok(probe) => Some(velero_install::observe(cx, &cluster, probe).await),
         Err(_) => None,

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
+use farshore_common::extension::Extended;
 use farshore_common::kind::Kind;
 use farshore_common::{Cause, CauseKind, Note, Seen};
 use farshore_runtime::Process;
 use farshore_runtime::frame::{
     ClusterClient, Engine, Frame, Objects, Own, Readable, Watch, kubeconfig, lock,
 };
-use farshore_testudo_api::cluster_settings::ClusterSettings;
 use farshore_testudo_api::meta::{MANAGER, labels};
 use farshore_testudo_api::{
     API_VERSION, Cluster, DisasterInstance, GROUP, StorageRepository, names, velero,
@@ -92,11 +92,11 @@ impl Context {
         Box::pin(async move {
             let mut client = self.frame.cluster(name).await;
             // A stale name only delays: Velero's objects are not found there, or not processed.
-            let clusters = self.frame.unwatched().cached().own::<ClusterSettings>("");
+            let clusters = self.frame.unwatched().cached().own::<Extended<Cluster>>("");
             let settings = clusters.require(name).await;
             let spec = settings
                 .as_ref()
-                .map(|s| s.spec.clone())
+                .map(|s| s.extension.spec.settings.clone())
                 .unwrap_or_default();
             client.namespace = spec.velero_namespace().into();
             if let Err(why) = settings {

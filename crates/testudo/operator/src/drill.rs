@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::extension::Extended;
 use farshore_testudo_api::drill::DisasterDrill;
 use farshore_testudo_api::group::DisasterGroup;
 use farshore_testudo_api::instance::DisasterInstance;
@@ -13,14 +14,16 @@ use farshore_testudo_core::instance::Syncs;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
-use crate::extended::Extended;
-use crate::points::{self, WithPoint};
-use crate::{Context, Requeue, Result, application, instance};
+use crate::{Context, Requeue, Result, application, instance, points};
 
-pub(crate) async fn reconcile(cx: &Context, read: WithPoint<DisasterDrill>) -> Result<Requeue> {
-    let Extended(mut drill, request) = read;
+pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterDrill>) -> Result<Requeue> {
+    let Extended {
+        object: mut drill,
+        extension,
+        ..
+    } = read;
     cx.add_finalizer(&mut drill, finalizers::COMMON).await?;
-    let seen = Box::pin(observe(cx, drill, request.spec.point)).await?;
+    let seen = Box::pin(observe(cx, drill, extension.spec.point)).await?;
     let decision = decide(&seen, cx.now());
     let mut drill = seen.drill;
     cx.write_status(&mut drill, &decision.status).await?;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use farshore_common::extension::Extended;
 use farshore_common::{Seen, conditions, meta};
 use farshore_runtime::metrics::{self, Application, Figures};
 use farshore_testudo_api::app_restore::Part;
@@ -10,6 +11,7 @@ use farshore_testudo_api::hub_copy::RECOVERING;
 use farshore_testudo_api::instance::{DisasterInstance, FsmState, Rpo, Trend, condition};
 use farshore_testudo_api::meta::{finalizers, labels};
 use farshore_testudo_api::operation::{DisasterOperation, OperationState};
+use farshore_testudo_api::points::InstancePoints;
 use farshore_testudo_api::sync::{DataSync, ResourceSync};
 use farshore_testudo_api::{DisasterDrill, DisasterPolicy, names};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
@@ -24,13 +26,12 @@ use serde_json::{Value, json};
 
 use crate::application::{self, Depth};
 use crate::context::{labelled, owned_by};
-use crate::extended::Extended;
-use crate::points::{self, WithPoints};
 use crate::recoverable::{self, Refresh};
-use crate::{Context, Requeue, Result, in_use};
+use crate::{Context, Requeue, Result, in_use, points};
 
-pub(crate) async fn reconcile(cx: &Context, read: WithPoints) -> Result<Requeue> {
-    let Extended(mut instance, before) = read;
+pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) -> Result<Requeue> {
+    let before = InstancePoints::from(&read);
+    let (mut instance, stored) = (read.object, read.extension.status);
     // Its roles and its syncs are not back yet.
     if instance.annotations().contains_key(RECOVERING)
         && instance.metadata.deletion_timestamp.is_none()
@@ -60,8 +61,11 @@ pub(crate) async fn reconcile(cx: &Context, read: WithPoints) -> Result<Requeue>
     let mut decision = decide(&seen, cx.now());
     decision.notes.extend(discarded(&before, false));
     let status = with_points(&seen, &before, &requests, decision.status, cx.now());
-    let instance = seen.instance;
-    points::write_status(cx, &instance, &before.status, &status).await?;
+    let (mut instance, mut later) = (seen.instance, stored.clone());
+    later.recovery_points = status.recovery_points;
+    later.recovery_points_since = status.recovery_points_since;
+    cx.write_extended_status(&mut instance, &status.released, &stored, &later)
+        .await?;
     cx.publish(&instance, &decision.notes).await;
     for action in decision.actions {
         match action {

@@ -10,7 +10,6 @@ mod cluster;
 mod config;
 mod context;
 mod drill;
-mod extended;
 mod group;
 mod hub_access;
 mod hub_copy;

@@ -44,7 +44,6 @@ use farshore_common::conditions::{self, Truth, whole_second};
 use farshore_common::meta::{self, annotation};
 use farshore_common::text::{is_name, shell};
 use farshore_common::{Cause, CauseKind, Note, Problem, status_differs};
-use farshore_ramen_api::added::DrpcAdded;
 use farshore_ramen_api::conditions::{
     AVAILABLE, PEER_READY, PROTECTED, READY_TO_MOVE, ROLLED_BACK, STALLED,
 };
@@ -52,6 +51,7 @@ use farshore_ramen_api::config::RamenConfig;
 use farshore_ramen_api::drpc::{
     DRPlacementControlStatus, Phase, PreferredDecision, Primary, Progression, Stage,
 };
+use farshore_ramen_api::extension::DrpcStatusExtension;
 use farshore_ramen_api::meta::annotations;
 use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy, VolumeReplicationGroup};
 use jiff::{SignedDuration, Timestamp};
@@ -81,7 +81,7 @@ pub struct Observed {
     /// The DRPC.
     pub drpc: DRPlacementControl,
     /// The rest of its status.
-    pub added: DrpcAdded,
+    pub added: DrpcStatusExtension,
     /// The hub's settings.
     pub config: RamenConfig,
     /// Whether they allow `spec.retainNamespaceSCCAcrossPeers`.
@@ -144,7 +144,7 @@ pub struct Decision {
     /// The status, to be written first.
     pub status: DRPlacementControlStatus,
     /// The rest of it.
-    pub added: DrpcAdded,
+    pub added: DrpcStatusExtension,
     /// What to do then, in order.
     pub steps: Vec<Step>,
     /// Events.

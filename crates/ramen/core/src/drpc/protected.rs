@@ -6,13 +6,13 @@ use farshore_common::Problem;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::meta::{self, path};
 use farshore_ramen_api::VolumeReplicationGroup;
-use farshore_ramen_api::added::DrpcAdded;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
     DESTINATION_INFO_AVAILABLE, HOOKS_READY, KUBE_OBJECTS_PROTECTED, NO_CLUSTER_DATA_CONFLICT,
     PROTECTED, RECOVERABLE,
 };
 use farshore_ramen_api::drpc::{Phase, Primary, RequiredMode, ResourceConditions, Stage};
+use farshore_ramen_api::extension::DrpcStatusExtension;
 use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::meta::annotations::APP_NAMESPACE;
 use farshore_ramen_api::vrg::{Role, State};
@@ -107,7 +107,7 @@ fn remember_new_pvcs(pass: &mut Pass, home: &Site) {
 }
 
 /// The added fields of the status. While the application is on its way, the last known capture counts.
-pub(super) fn added(pass: &Pass) -> DrpcAdded {
+pub(super) fn added(pass: &Pass) -> DrpcStatusExtension {
     let (o, mut added) = (pass.o, pass.o.added.clone());
     let placed = (pass.status.primary.as_ref()).filter(|it| has_run_on(pass, it));
     let captured = placed.and_then(|primary| o.site(&primary.cluster)?.captured.clone());

@@ -60,7 +60,7 @@ impl DrpcEnv {
                 "metadata": {"name": "app", "namespace": "ns", "uid": "u", "generation": 1, "annotations": {annotations::APP_NAMESPACE: "ns"}},
                 "spec": {"placementRef": {"name": "p"}, "drPolicyRef": {"name": "policy"}, "pvcSelector": {}, "preferredCluster": "east"},
             })),
-            added: DrpcAdded::default(),
+            added: DrpcStatusExtension::default(),
             config: RamenConfig::default(),
             retains_scc: false,
             policy: Some(of(json!({

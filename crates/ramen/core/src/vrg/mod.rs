@@ -37,12 +37,12 @@ use farshore_common::projection::Pod;
 use farshore_common::text::shell;
 
 use farshore_common::{Cause, Note, Problem, object, status_differs};
-use farshore_ramen_api::added::VrgAdded;
 use farshore_ramen_api::conditions::{
     AUTO_CLEANUP, CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
     KUBE_OBJECTS_READY, NO_CLUSTER_DATA_CONFLICT, RECONCILED, STANDBY_READY,
 };
 use farshore_ramen_api::config::{self, RamenConfig};
+use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::meta::{NO_S3, annotations, finalizers, labels};
 use farshore_ramen_api::vrg::{Role, State, VolumeReplicationGroupStatus};
 use farshore_ramen_api::{Action, VolumeReplicationGroup};
@@ -67,7 +67,7 @@ pub struct Observed {
     /// The VRG.
     pub vrg: VolumeReplicationGroup,
     /// The rest of its status.
-    pub added: VrgAdded,
+    pub added: VrgStatusExtension,
     /// Namespace of the operator.
     pub operator_namespace: String,
     /// Its settings.
@@ -148,7 +148,7 @@ pub struct Decision {
     /// The status, to be written first.
     pub status: VolumeReplicationGroupStatus,
     /// The rest of it.
-    pub added: VrgAdded,
+    pub added: VrgStatusExtension,
     /// What to do then, in order.
     pub steps: Vec<Step>,
     /// Events.
@@ -162,7 +162,7 @@ impl Observed {
     pub fn new(vrg: VolumeReplicationGroup, operator_namespace: &str, config: RamenConfig) -> Self {
         Self {
             vrg,
-            added: VrgAdded::default(),
+            added: VrgStatusExtension::default(),
             operator_namespace: operator_namespace.into(),
             config,
             claims: Vec::new(),
@@ -370,7 +370,7 @@ impl Observed {
 struct Pass<'a> {
     o: &'a Observed,
     status: VolumeReplicationGroupStatus,
-    added: VrgAdded,
+    added: VrgStatusExtension,
     report: Report,
     steps: Vec<Step>,
     notes: Vec<Note>,

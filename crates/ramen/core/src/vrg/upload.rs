@@ -5,8 +5,8 @@ use std::time::Duration;
 use farshore_common::object::{name, namespace, path, text};
 use farshore_common::words::list;
 use farshore_common::{Problem, Seen, quantity};
-use farshore_ramen_api::added::VrgAdded;
 use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, NOT_REPLICATED};
+use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::meta::annotations;
 use farshore_ramen_api::vrg::VolumeReplicationGroupStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -113,15 +113,13 @@ pub(super) fn run(pass: &mut Pass, mut withheld: Vec<String>) -> bool {
 }
 
 /// Of the added status, only the last capture is stored.
-fn stored_captures(pass: &Pass) -> VrgAdded {
-    let mut kube_object_protection = pass.added.kube_object_protection.clone();
-    if let Some(status) = &mut kube_object_protection {
+fn stored_captures(pass: &Pass) -> VrgStatusExtension {
+    let mut stored = VrgStatusExtension::default();
+    stored.kube_object_protection = pass.added.kube_object_protection.clone();
+    if let Some(status) = &mut stored.kube_object_protection {
         status.progress = Default::default();
     }
-    VrgAdded {
-        kube_object_protection,
-        ..VrgAdded::default()
-    }
+    stored
 }
 
 pub(super) fn contents(pass: &Pass) -> Stored {

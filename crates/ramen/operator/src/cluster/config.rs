@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use farshore_common::CauseKind;
 use farshore_ramen_api::DRClusterConfig;
-use farshore_ramen_api::added::ClusterConfigAdded;
+use farshore_ramen_api::extension::ClusterConfigStatusExtension;
 use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_core::cluster_config::{Observed, decide};
 use farshore_ramen_core::kinds;
@@ -23,7 +23,7 @@ const RETRY: Duration = Duration::from_secs(60);
 pub(super) async fn reconcile(
     cx: &Context,
     mut config: DRClusterConfig,
-    added: ClusterConfigAdded,
+    added: ClusterConfigStatusExtension,
 ) -> Result<Requeue> {
     let frame = &cx.frame;
     if config.metadata.deletion_timestamp.is_some() {
@@ -52,7 +52,9 @@ pub(super) async fn reconcile(
         nodes,
     };
     let (status, new) = decide(&o, frame.now());
-    crate::crds::write_status(frame, &mut config, &status, &added, &new).await?;
+    frame
+        .write_extended_status(&mut config, &status, &added, &new)
+        .await?;
     Ok(match Box::pin(hub_copy::upload(cx, &config)).await? {
         true => Requeue::Change,
         false => Requeue::After(RETRY),

@@ -12,8 +12,8 @@ mod vrg;
 use std::sync::Arc;
 
 use farshore_ramen_api::VolumeReplicationGroup;
-use farshore_ramen_api::added::With;
 use farshore_ramen_api::config::CLUSTER;
+use farshore_ramen_api::extension::Extended;
 use farshore_ramen_core::vrg::Sibling;
 use farshore_runtime::frame::{self, Controller};
 use farshore_runtime::metrics::Metrics;
@@ -53,15 +53,27 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         let cx = Context::new(frame, CLUSTER, state);
         let controllers = vec![
             Controller::new(&cx, |cx, object| {
-                cx.guarded(object, |cx, With { object, added }| {
-                    Box::pin(config::reconcile(cx, object, added))
-                })
+                cx.guarded(
+                    object,
+                    |cx,
+                     Extended {
+                         object, extension, ..
+                     }| {
+                        Box::pin(config::reconcile(cx, object, extension.status))
+                    },
+                )
             }),
             Controller::new(&cx, |cx, object| Box::pin(listing::reconcile(cx, object))),
             Controller::new(&cx, |cx, object| {
-                cx.guarded(object, |cx, With { object, added }| {
-                    Box::pin(vrg::reconcile(cx, object, added))
-                })
+                cx.guarded(
+                    object,
+                    |cx,
+                     Extended {
+                         object, extension, ..
+                     }| {
+                        Box::pin(vrg::reconcile(cx, object, extension.status))
+                    },
+                )
             }),
         ];
         let led = Box::pin(leader::lead(&process, NAME, async {

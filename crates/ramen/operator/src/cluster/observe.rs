@@ -7,7 +7,7 @@ use std::time::Duration;
 use farshore_common::meta::path;
 use farshore_common::object::{self, namespace};
 use farshore_common::projection::Pod;
-use farshore_ramen_api::added::VrgAdded;
+use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::meta::labels::{CONSISTENCY_GROUP, VGR_OWNER};
 use farshore_ramen_api::{DRClusterConfig, VolumeReplicationGroup};
 use farshore_ramen_core::kinds::{self, Kind};
@@ -27,7 +27,7 @@ const ATTACHMENT_BY_VOLUME: Index = Index::of(&["/spec/source/persistentVolumeNa
 pub(super) async fn vrg(
     cx: &Context,
     vrg: VolumeReplicationGroup,
-    added: VrgAdded,
+    added: VrgStatusExtension,
 ) -> Result<Observed> {
     let frame = &cx.frame;
     let own = path(&vrg.metadata);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use farshore_common::CauseKind;
 use farshore_common::meta::{self, path};
 use farshore_ramen_api::VolumeReplicationGroup;
-use farshore_ramen_api::added::VrgAdded;
+use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_core::stored::Stored;
 use farshore_ramen_core::vrg::{Decision, Observed, Step, decide, unobserved};
@@ -24,7 +24,7 @@ const HELD_BACK: Duration = Duration::from_secs(5);
 pub(super) async fn reconcile(
     cx: &Context,
     mut vrg: VolumeReplicationGroup,
-    added: VrgAdded,
+    added: VrgStatusExtension,
 ) -> Result<Requeue> {
     let frame = &cx.frame;
     let mut o = match Box::pin(observe::vrg(cx, vrg.clone(), added.clone())).await {
@@ -33,7 +33,9 @@ pub(super) async fn reconcile(
             // The hub sees no log. An API server that is away cannot be told.
             if error.0.kind != CauseKind::Unreachable {
                 let status = unobserved(&vrg, &error.0, frame.now());
-                crate::crds::write_status(frame, &mut vrg, &status, &added, &added).await?;
+                frame
+                    .write_extended_status(&mut vrg, &status, &added, &added)
+                    .await?;
             }
             return Err(error);
         }
@@ -64,7 +66,9 @@ pub(super) async fn reconcile(
     if decision.steps.is_empty() && !claims_more(&o, &decision) {
         frame.rests_on(Evidence::NONE).await;
     }
-    crate::crds::write_status(frame, &mut o.vrg, &decision.status, &added, &decision.added).await?;
+    frame
+        .write_extended_status(&mut o.vrg, &decision.status, &added, &decision.added)
+        .await?;
     frame.publish(&o.vrg, &decision.notes).await;
     let done = Box::pin(act(cx, &mut o, &decision.steps)).await;
     Box::pin(super::kube_objects::act(cx, &o, &decision.steps)).await;

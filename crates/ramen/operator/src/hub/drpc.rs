@@ -5,8 +5,8 @@ use std::time::Duration;
 use farshore_common::meta::{self, path};
 use farshore_common::{CauseKind, Note};
 use farshore_ramen_api::DRPlacementControl;
-use farshore_ramen_api::added::DrpcAdded;
 use farshore_ramen_api::conditions::AVAILABLE;
+use farshore_ramen_api::extension::DrpcStatusExtension;
 use farshore_ramen_api::hub_copy::RECOVERING;
 use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_core::drpc::{
@@ -18,7 +18,7 @@ use serde_json::json;
 
 use super::transport::RemoteObject;
 use super::{Context, observe};
-use crate::{Result, crds, shared};
+use crate::{Result, shared};
 
 /// Pause after a step failed. It does not grow: somebody is waiting for this application.
 const RETRY: Duration = Duration::from_secs(3);
@@ -36,7 +36,7 @@ pub(super) fn pace(drpc: &DRPlacementControl) -> Pace {
 pub(super) async fn reconcile(
     cx: &Context,
     drpc: DRPlacementControl,
-    added: DrpcAdded,
+    added: DrpcStatusExtension,
 ) -> Result<Requeue> {
     if !meta::annotation(&drpc.metadata, RECOVERING).is_empty() {
         return Ok(Requeue::Change);
@@ -53,7 +53,11 @@ pub(super) async fn reconcile(
     }
 }
 
-async fn once(cx: &Context, mut drpc: DRPlacementControl, added: DrpcAdded) -> Result<Duration> {
+async fn once(
+    cx: &Context,
+    mut drpc: DRPlacementControl,
+    added: DrpcStatusExtension,
+) -> Result<Duration> {
     let frame = &cx.frame;
     let mut o = match Box::pin(observe::drpc(cx, drpc.clone(), added.clone())).await {
         Ok(o) => o,
@@ -62,7 +66,9 @@ async fn once(cx: &Context, mut drpc: DRPlacementControl, added: DrpcAdded) -> R
         }
         Err(error) => {
             let status = unobserved(&drpc, &error.0, frame.now());
-            crds::write_status(frame, &mut drpc, &status, &added, &added).await?;
+            frame
+                .write_extended_status(&mut drpc, &status, &added, &added)
+                .await?;
             return Err(error);
         }
     };
@@ -70,7 +76,9 @@ async fn once(cx: &Context, mut drpc: DRPlacementControl, added: DrpcAdded) -> R
     // One site is enough: the placement and the other site's VRG belong to the same application.
     if let Some(newer) = cx.state.claims.newer_hub(frame, sites).await? {
         let status = newer.drpc_status(&o.drpc, frame.now());
-        crds::write_status(frame, &mut o.drpc, &status, &added, &added).await?;
+        frame
+            .write_extended_status(&mut o.drpc, &status, &added, &added)
+            .await?;
         return Ok(SUPERSEDED);
     }
     if let Some(pause) = cx.state.polling.adjust(cx.state.transport, &o).await {
@@ -81,14 +89,9 @@ async fn once(cx: &Context, mut drpc: DRPlacementControl, added: DrpcAdded) -> R
     if decision.steps.is_empty() {
         frame.rests_on(Evidence::NONE).await;
     }
-    let written = crds::write_status(
-        frame,
-        &mut o.drpc,
-        &decision.status,
-        &added,
-        &decision.added,
-    )
-    .await;
+    let written = frame
+        .write_extended_status(&mut o.drpc, &decision.status, &added, &decision.added)
+        .await;
     if let Err(error) = &written {
         // No condition can carry this one.
         let is_new = o.last_error.as_ref() != Some(&error.0);

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use farshore_common::object::has_finalizer;
 use farshore_common::{Seen, meta};
-use farshore_ramen_api::added::{DrpcAdded, VrgAdded, With};
 use farshore_ramen_api::config::HUB;
+use farshore_ramen_api::extension::{DrpcStatusExtension, Extended};
 use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy, VolumeReplicationGroup};
 use farshore_ramen_core::drpc::{Delivery, Namespace, Observed, Placement, Site};
@@ -29,7 +29,7 @@ struct Settings {
 pub(super) async fn drpc(
     cx: &Context,
     drpc: DRPlacementControl,
-    added: DrpcAdded,
+    added: DrpcStatusExtension,
 ) -> Result<Observed> {
     let frame = &cx.frame;
     let mut o = Observed {
@@ -109,15 +109,18 @@ async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Res
     {
         delivery = Delivery::Refused(why);
     }
-    let view = decoded::<With<VolumeReplicationGroup, VrgAdded>>(shown.seen);
-    let captures = (view.present()).and_then(|vrg| vrg.added.kube_object_protection.as_ref());
+    let view = decoded::<Extended<VolumeReplicationGroup>>(shown.seen);
+    let captures =
+        (view.present()).and_then(|vrg| vrg.extension.status.kube_object_protection.as_ref());
     let capture = captures.and_then(|status| status.capture_to_recover_from.as_ref());
     let site = Site {
         name: cluster.into(),
         cluster: dr_cluster(cx, cluster).await?,
         sent,
         captured: capture.and_then(|capture| capture.end_time.clone()),
-        needs: view.present().and_then(|vrg| vrg.added.needs.clone()),
+        needs: view
+            .present()
+            .and_then(|vrg| vrg.extension.status.needs.clone()),
         view: view.map_into(|vrg| vrg.object),
         pending: shown.pending,
         delivery: match delivery {

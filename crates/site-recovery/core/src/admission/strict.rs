@@ -1,7 +1,7 @@
 //! Strict mode and `spec.paused` exclude each other: a strict VM whose replication is paused could not write.
 
 use farshore_common::{Seen, words};
-use farshore_site_recovery_api::policy_settings::PolicySettings;
+use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone};
 
 use super::{Asked, Change, Denial, Verdict, beside, known, known_all, name};
@@ -41,7 +41,7 @@ pub fn pauses(asked: &Asked<ProtectionRequest>) -> Option<&ProtectionRequest> {
 }
 
 /// The policy, if this change makes it strict.
-pub fn tightens(asked: &Asked<PolicySettings>) -> Option<&PolicySettings> {
+pub fn tightens(asked: &Asked<PolicyAdditions>) -> Option<&PolicyAdditions> {
     turned_on(asked, |policy| policy.spec.strict)
 }
 
@@ -49,7 +49,7 @@ pub fn tightens(asked: &Asked<PolicySettings>) -> Option<&PolicySettings> {
 pub fn pause(
     request: &ProtectionRequest,
     facts: &Facts,
-    settings: &Seen<Vec<PolicySettings>>,
+    settings: &Seen<Vec<PolicyAdditions>>,
 ) -> Verdict {
     let rules = || {
         let policy = facts.policy_of(request)?;
@@ -68,7 +68,7 @@ pub fn pause(
 
 /// A policy that is becoming strict, with the requests that are paused.
 pub fn tighten(
-    policy: &PolicySettings,
+    policy: &PolicyAdditions,
     facts: &Facts,
     paused: &Seen<Vec<ProtectionRequest>>,
 ) -> Verdict {

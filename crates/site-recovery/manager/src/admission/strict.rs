@@ -1,7 +1,7 @@
 //! Strict mode, of which the released type of a policy knows nothing.
 
 use farshore_site_recovery_api::ProtectionRequest;
-use farshore_site_recovery_api::policy_settings::PolicySettings;
+use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_core::admission::{Asked, Verdict, strict};
 use futures::future::join;
 
@@ -12,7 +12,7 @@ async fn facts(look: &Look) -> strict::Facts {
     strict::Facts { zone, policies }
 }
 
-pub(super) async fn policy(look: &Look, asked: Asked<PolicySettings>) -> Verdict {
+pub(super) async fn policy(look: &Look, asked: Asked<PolicyAdditions>) -> Verdict {
     let Some(policy) = strict::tightens(&asked) else {
         return Verdict::default();
     };

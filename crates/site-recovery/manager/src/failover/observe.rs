@@ -10,12 +10,12 @@ use farshore_common::{Cause, Seen, meta, object};
 use farshore_runtime::failure::timed_out;
 use farshore_runtime::frame::{ClusterClient, Evidence, Frame, Index};
 use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::zone::{SafetyCheckScope, ZoneCluster};
-use farshore_site_recovery_api::zone_settings::ZoneLimits;
 use farshore_site_recovery_api::{
-    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ReplicationGroupStatus,
-    VmRef, names,
+    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
+    ReplicationGroupStatus, VmRef, names,
 };
 use farshore_site_recovery_core::failover::{
     Needs, Neighbour, Observed, Side, accepted, arriving, first_ahead, first_queued, hooks,
@@ -209,10 +209,14 @@ pub(super) struct ZoneFailovers {
 impl ZoneFailovers {
     pub async fn read(hub: &Hub) -> Result<Self, ReconcileError> {
         let hub = hub.with(|frame: &Frame| frame.cached().unwatched());
-        let limits = hub.objects::<ZoneLimits>().get(&hub.zone).await?;
+        let zone = hub
+            .objects::<Extended<ProtectionZone>>()
+            .get(&hub.zone)
+            .await?;
+        let limits = zone.map(|zone| zone.extension.spec.limits);
         Ok(Self {
             requests: hub.objects().shared().list("").await?,
-            limit: limits.unwrap_or_default().spec.failing_over_vms(),
+            limit: limits.unwrap_or_default().failing_over_vms(),
         })
     }
 

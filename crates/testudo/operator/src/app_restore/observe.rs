@@ -1,12 +1,13 @@
 //! Reads what the decision about an AppRestore needs.
 
+use farshore_common::extension::Extended;
 use farshore_common::object::{find, items, label, name as name_of, phase, text};
 use farshore_common::projection::{Claim, Pod};
 use farshore_common::text::given;
 use farshore_common::{CauseKind, Seen};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
 use farshore_testudo_api::meta::labels;
-use farshore_testudo_api::upstream_fields::{RestoreSettings, RestoreTemplateFields};
+use farshore_testudo_api::upstream_fields::RestoreTemplateFields;
 use farshore_testudo_api::{AppRestore, Cluster, DataSync, names, velero};
 use farshore_testudo_core::app_restore::skeleton::{WORKLOADS, is_basic};
 use farshore_testudo_core::app_restore::{
@@ -68,8 +69,13 @@ async fn added_fields(cx: &Context, restore: &AppRestore) -> Result<RestoreTempl
     if restore.spec.standby.is_some() {
         return Ok(RestoreTemplateFields::default());
     }
-    let settings = cx.hub::<RestoreSettings>().get(&restore.name_any()).await?;
-    Ok(settings.unwrap_or_default().spec.template)
+    let settings = cx
+        .hub::<Extended<AppRestore>>()
+        .get(&restore.name_any())
+        .await?;
+    Ok(settings
+        .map(|it| it.extension.spec.template)
+        .unwrap_or_default())
 }
 
 /// The backup that Velero already restores, else the newest completed one of a Schedule.

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use farshore_common::extension::Extended;
 use farshore_common::object::{name, namespace, path, uid};
 use farshore_common::{Cause, CauseKind, Seen, meta};
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
-use farshore_testudo_api::operation_settings::OperationSettings;
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::operation::lossless::{self, Refusal, Stage};
 use farshore_testudo_core::operation::source_pods::{OPERATION, Planner, Source};
@@ -23,10 +23,10 @@ const CLEANUP_LIMIT: Duration = Duration::from_secs(30);
 /// `spec.lossless`.
 pub(super) async fn is_wanted(cx: &Context, operation: &DisasterOperation) -> Result<bool> {
     let settings = cx
-        .hub::<OperationSettings>()
+        .hub::<Extended<DisasterOperation>>()
         .get(&operation.name_any())
         .await?;
-    Ok(settings.is_some_and(|settings| settings.spec.lossless))
+    Ok(settings.is_some_and(|settings| settings.extension.spec.lossless))
 }
 
 pub(super) async fn observe(cx: &Context, seen: &Observed) -> Result<lossless::Observed> {

@@ -6,6 +6,7 @@ mod observe;
 
 use std::time::Duration;
 
+use farshore_common::extension::Extended;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_api::{DisasterInstance, names};
@@ -14,12 +15,14 @@ use farshore_testudo_core::schedule;
 use kube::ResourceExt;
 use serde_json::json;
 
-use crate::extended::Extended;
-use crate::points::WithPoint;
 use crate::{Context, Requeue, Result};
 
-pub(crate) async fn reconcile(cx: &Context, read: WithPoint<DisasterOperation>) -> Result<Requeue> {
-    let Extended(mut operation, request) = read;
+pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterOperation>) -> Result<Requeue> {
+    let Extended {
+        object: mut operation,
+        extension,
+        ..
+    } = read;
     if Box::pin(lossless::clean_up(cx, &mut operation)).await? {
         return Ok(Requeue::Change);
     }
@@ -51,7 +54,7 @@ pub(crate) async fn reconcile(cx: &Context, read: WithPoint<DisasterOperation>) 
             cx.now(),
         ),
         _ => decide(
-            &Box::pin(observe::instance(cx, &operation, request.spec.point)).await?,
+            &Box::pin(observe::instance(cx, &operation, extension.spec.point)).await?,
             cx.now(),
         ),
     };

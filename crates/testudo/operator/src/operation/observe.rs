@@ -1,11 +1,11 @@
 //! Reads what an operation goes by.
 
+use farshore_common::extension::Extended;
 use farshore_common::{Seen, isolation};
 use farshore_testudo_api::drill::DisasterDrill;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::operation::{DisasterOperation, OperationState, OperationType};
-use farshore_testudo_api::operation_settings::OperationSettings;
 use farshore_testudo_core::instance::Syncs;
 use farshore_testudo_core::operation::{
     Observed, checks, drill_steps, levels, looks_at, step_at_work,
@@ -40,9 +40,14 @@ pub(super) async fn group(
         group,
         instances,
         operations: cx.hub().list("").await?,
-        lossless: (cx.hub::<OperationSettings>().list("").await?.into_iter())
-            .filter_map(|settings| settings.metadata.name.filter(|_| settings.spec.lossless))
-            .collect(),
+        lossless: (cx
+            .hub::<Extended<DisasterOperation>>()
+            .list("")
+            .await?
+            .into_iter())
+        .filter(|it| it.extension.spec.lossless)
+        .filter_map(|it| it.object.metadata.name)
+        .collect(),
     })
 }
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::extension::Extended;
 use farshore_common::projection::Claim;
 use farshore_common::{Cause, CauseKind, Note, Seen, conditions};
+use farshore_testudo_api::DisasterInstance;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, RestorePhase};
-use farshore_testudo_api::instance_settings::InstanceSettings;
 use farshore_testudo_api::sync::condition::OBJECTS_OUTDATED;
 use farshore_testudo_api::{AppRestore, names};
 use farshore_testudo_core::app_restore::ROUTES;
@@ -95,14 +96,17 @@ async fn follow(
     if restore.phase() != RestorePhase::Succeeded {
         return write_record(cx, sync, &record).await.map(|()| None);
     }
-    let settings = cx.hub::<InstanceSettings>().get(&sync.instance).await?;
+    let settings = cx
+        .hub::<Extended<DisasterInstance>>()
+        .get(&sync.instance)
+        .await?;
     let mut seen = Observed {
         restore: spec.clone(),
         contents,
         results,
         record,
         selective: sync::templates::own_selector(&backup.spec.template).is_some(),
-        deletes: settings.is_some_and(|settings| settings.spec.propagate_deletions),
+        deletes: settings.is_some_and(|settings| settings.extension.spec.propagate_deletions),
         ..Observed::default()
     };
     let (primary, standby) = (cx.cluster(source).await, cx.cluster(&spec.cluster).await);

@@ -1,12 +1,12 @@
 //! Reads what the decision about a sync needs.
 
 use farshore_common::Problem;
+use farshore_common::extension::Extended;
 use farshore_common::object::name;
 use farshore_common::projection::{Claim, Pod};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
 use farshore_testudo_api::instance::StandbyLock;
-use farshore_testudo_api::snapshots::SnapshotSettings;
 use farshore_testudo_api::sync::{Cause, reason};
 use farshore_testudo_api::{
     Cluster, DisasterConfig, DisasterInstance, DisasterOperation, StorageRepository,
@@ -18,17 +18,17 @@ use farshore_testudo_core::sync::points::Points;
 use farshore_testudo_core::sync::{AnySync, Inventory, Observed};
 use farshore_testudo_core::{kinds, queue};
 
-use crate::points::{self, WithPoint};
-use crate::{Context, Result};
+use crate::{Context, Result, points};
 
 pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
     let (instance, kept) = points::instance(cx, Some(&sync.instance)).await?;
     let holder = lock_holder(cx, instance.as_ref()).await?;
-    let restore = (holder.as_ref()).and_then(|it| Some((&it.0, it.1.spec.point.as_deref()?)));
+    let restore =
+        (holder.as_ref()).and_then(|it| Some((&it.object, it.extension.spec.point.as_deref()?)));
     let mut observed = Observed {
         points: Points::of(sync.part, &kept, restore),
         sync,
-        last_sync: (holder.as_ref()).and_then(|it| queue::last_sync_trigger(&it.0)),
+        last_sync: (holder.as_ref()).and_then(|it| queue::last_sync_trigger(&it.object)),
         settings: cx.settings(),
         instance,
         config: None,
@@ -53,10 +53,10 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
     }
     if observed.sync.part == Part::Data {
         let settings = cx
-            .hub::<SnapshotSettings>()
+            .hub::<Extended<DisasterInstance>>()
             .get(&observed.sync.instance)
             .await?;
-        observed.from_snapshots = settings.is_some_and(|it| it.spec.sync_from_snapshots);
+        observed.from_snapshots = settings.is_some_and(|it| it.extension.spec.sync_from_snapshots);
     }
     if let Some(run) = &observed.sync.status.run {
         observed.restore = cx.hub().get(&observed.sync.app_restore(run)).await?;
@@ -83,16 +83,16 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
 async fn lock_holder(
     cx: &Context,
     instance: Option<&DisasterInstance>,
-) -> Result<Option<WithPoint<DisasterOperation>>> {
+) -> Result<Option<Extended<DisasterOperation>>> {
     let locked = instance.filter(|instance| instance.standby_lock() == Some(StandbyLock::Failover));
     let Some(current) = locked.and_then(DisasterInstance::current_operation) else {
         return Ok(None);
     };
     let holder = cx
-        .hub::<WithPoint<DisasterOperation>>()
+        .hub::<Extended<DisasterOperation>>()
         .get(&current.name)
         .await?;
-    Ok(holder.filter(|holder| holder.0.metadata.uid.as_ref() == Some(&current.uid)))
+    Ok(holder.filter(|holder| holder.metadata.uid.as_ref() == Some(&current.uid)))
 }
 
 async fn not_ready(

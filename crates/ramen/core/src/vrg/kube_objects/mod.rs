@@ -21,11 +21,12 @@ use std::time::Duration;
 
 use farshore_common::conditions::{self, whole_second};
 use farshore_common::{Problem, meta};
-use farshore_ramen_api::added::{Capture, KubeObjectProtectionStatus as Status, VrgAdded};
+use farshore_ramen_api::added::{Capture, KubeObjectProtectionStatus as Status};
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, HOOKS_READY, KUBE_OBJECTS_PROTECTED, KUBE_OBJECTS_READY,
     RECIPE_SUPPORTED,
 };
+use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::kube_objects::ENABLE;
 use jiff::{SignedDuration, Timestamp};
 pub use jobs::exclude_jobs;
@@ -122,7 +123,7 @@ fn unprotected(reason: &'static str, problem: Problem) -> Unprotected {
     (reason, problem.into())
 }
 
-fn last_capture(of: &VrgAdded) -> Option<&Capture> {
+fn last_capture(of: &VrgStatusExtension) -> Option<&Capture> {
     of.kube_object_protection
         .as_ref()?
         .capture_to_recover_from

@@ -1,7 +1,7 @@
 //! Strict policies and paused requests.
 
 use farshore_common::Seen;
-use farshore_site_recovery_api::policy_settings::PolicySettings;
+use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_core::admission::strict;
 use serde_json::json;
 
@@ -17,7 +17,7 @@ fn facts() -> strict::Facts {
     }
 }
 
-fn settings(name: &str, strict: bool) -> PolicySettings {
+fn settings(name: &str, strict: bool) -> PolicyAdditions {
     parsed(json!({"metadata": {"name": name}, "spec": {"strict": strict}}))
 }
 
