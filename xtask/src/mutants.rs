@@ -15,8 +15,8 @@ use anyhow::{Context, bail, ensure};
 /// Seeds within which each fault must show.
 const SEEDS: &str = "0..600";
 
-/// The profile of the root manifest in which the faulty programs are built.
-const PROFILE: &str = "mutants";
+/// Lines of a mutation's name and a seed that is known to detect it. A search can take a hundred runs.
+const KNOWN_SEEDS: &str = "testing/mutations/seeds.txt";
 
 /// The package whose scenarios a `NAME.test` names.
 const SCENARIOS: &str = "farshore-site-recovery-lab";
@@ -124,7 +124,7 @@ impl Programs {
         apply_all(patched.path())?;
         copy(patched.path(), &tree)?;
         let built = cargo(&format!(
-            "build --profile {PROFILE} --locked -p farshore-sim -p {SCENARIOS} --bins --test it --message-format json-render-diagnostics"
+            "build --locked -p farshore-sim -p {SCENARIOS} --bins --test it --message-format json-render-diagnostics"
         ))
         .current_dir(&tree)
         .env("CARGO_TARGET_DIR", place.join("target"))
@@ -143,7 +143,7 @@ impl Programs {
                 .then(|| program.into())
         });
         Ok(Self {
-            simulation: place.join("target").join(PROFILE).join("farshore-sim"),
+            simulation: place.join("target/debug/farshore-sim"),
             scenarios: scenarios.context("cargo has built no scenarios")?,
         })
     }
@@ -173,16 +173,26 @@ impl Programs {
                     replay,
                 )
             } else {
-                let found = violation(
-                    simulation()
-                        .args(["--seeds", SEEDS, "--first"])
-                        .env(VARIABLE, &name),
-                )?;
+                let search = |seeds: &str| {
+                    violation(
+                        simulation()
+                            .args(["--seeds", seeds, "--first"])
+                            .env(VARIABLE, &name),
+                    )
+                };
+                let mut found = match known_seed(&name)? {
+                    Some(seed) => search(&only(seed))?,
+                    None => None,
+                };
+                if found.is_none() {
+                    println!("{name}: searching seeds {SEEDS}. Put the result into {KNOWN_SEEDS}");
+                    found = search(SEEDS)?;
+                }
                 let Some((seed, line)) = found else {
                     return Ok(None);
                 };
                 let mut again = simulation();
-                again.arg("--seeds").arg(format!("{seed}..{}", seed + 1));
+                again.arg("--seeds").arg(only(seed));
                 (Some(line), again)
             };
         if let Some(output) = failure(control.env_remove(VARIABLE))? {
@@ -190,6 +200,21 @@ impl Programs {
         }
         Ok(by)
     }
+}
+
+fn known_seed(name: &str) -> anyhow::Result<Option<u64>> {
+    let text = std::fs::read_to_string(root().join(KNOWN_SEEDS)).context(KNOWN_SEEDS)?;
+    let seed = text
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    seed.map(|seed| seed.trim().parse())
+        .transpose()
+        .with_context(|| format!("{KNOWN_SEEDS}: the seed of {name}"))
+}
+
+/// The range that holds one seed.
+fn only(seed: u64) -> String {
+    format!("{seed}..{}", seed + 1)
 }
 
 /// The output of a command, if it fails.

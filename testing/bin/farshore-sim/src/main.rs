@@ -1,5 +1,6 @@
 //! `farshore-sim`: deterministic simulation of each engine, one run for each seed.
 
+use std::io::Write;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -46,6 +47,9 @@ struct Cli {
     /// Site Recovery only: lose a site in every run, followed by an unplanned failover.
     #[arg(long)]
     lost_sites: bool,
+    /// Print each schedule as a line of JSON instead of running it.
+    #[arg(long, conflicts_with = "schedule")]
+    list: bool,
     /// Print the log of each run.
     #[arg(long)]
     trace: bool,
@@ -132,6 +136,12 @@ fn run<E: Simulation>(cli: &Cli, generate: fn(u64) -> E::Schedule) -> anyhow::Re
         None if cli.every_moment => crash_points::<E>(cli, program)?,
         None => cli.seeds.clone().unwrap_or(0..100).map(generate).collect(),
     };
+    if cli.list {
+        for schedule in &schedules {
+            writeln!(std::io::stdout(), "{}", serde_json::to_string(schedule)?)?;
+        }
+        return Ok(true);
+    }
     run_all::<E>(cli, program, schedules)
 }
 
