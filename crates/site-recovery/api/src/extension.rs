@@ -2,6 +2,7 @@
 
 pub use farshore_common::extension::Extended;
 use farshore_common::extension::{Extensible, NoFields};
+use farshore_common::progress::Progress;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -46,7 +47,11 @@ impl Extensible for crate::ProtectionRequest {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub struct ProtectionStatusExtension {}
+pub struct ProtectionStatusExtension {
+    /// The sync of the disks, while one runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+}
 
 impl Extensible for crate::FailoverRequest {
     type SpecExtension = NoFields;
@@ -57,7 +62,11 @@ impl Extensible for crate::FailoverRequest {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub struct FailoverStatusExtension {}
+pub struct FailoverStatusExtension {
+    /// The resync that the failover waits for before it stops anything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+}
 
 impl Extensible for crate::TestFailover {
     type SpecExtension = NoFields;
@@ -68,4 +77,8 @@ impl Extensible for crate::TestFailover {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub struct TestFailoverStatusExtension {}
+pub struct TestFailoverStatusExtension {
+    /// The bytes of the disks that have passed the current step: their resync, their snapshots, or the start of their test VMs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+}
