@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::api::{self, Result};
+use crate::api::{self, Result, unless};
 use crate::discovery::{CLAIMS, PODS};
 use crate::files::size;
 use crate::ignore::{excluded_directories, is_ignored};
@@ -19,12 +18,11 @@ use crate::process::{
 use crate::repository::{self, snapshot_key};
 use crate::store::Store;
 use crate::switches::names_any;
-use crate::{DONE_DIRECTORY, File, PodVolume, Tree, Version, Volume};
+use crate::{DONE_DIRECTORY, File, PodVolume, Route, Tree, Version, Volume, lock};
 
 pub const RESTORE_WAIT: &str = "restore-wait";
 
 const FINALIZER: &str = "velero.io/pod-volume-finalizer";
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 pub fn start(process: &Arc<Process>) {
     let agent = process.clone();
@@ -277,17 +275,77 @@ impl Transfer<'_> {
         }
     }
 
-    /// Lets the time for one file pass.
-    async fn advance(&mut self, done: u64, total: u64) -> Result {
-        if self.reported.elapsed() >= PROGRESS_INTERVAL {
+    async fn report(&mut self, done: u64, total: u64) -> Result {
+        if self.reported.elapsed() >= self.agent.switches().timings.progress {
             self.reported = Instant::now();
             self.agent
                 .api
                 .report(self.copy, json!({"progress": progress(done, total)}))
                 .await?;
         }
+        Ok(())
+    }
+
+    /// Lets the time for one file pass.
+    async fn advance(&mut self, done: u64, total: u64) -> Result {
+        self.report(done, total).await?;
         tokio::time::sleep(self.agent.switches().timings.file).await;
         Ok(())
+    }
+
+    /// Lets the time for a file's bulk pass. Fails if the node or the object store is lost meanwhile.
+    async fn move_bulk(&mut self, route: Route, bulk: u64, done: u64, total: u64) -> Result {
+        let Some(flow) = self.agent.nodes.start_flow(&self.place.node, route, bulk) else {
+            return Ok(());
+        };
+        let repository = repository::format_key(match route {
+            Route::Download => self.copy.text("spec.sourceNamespace"),
+            Route::Read | Route::Upload => self.place.namespace.as_str(),
+        });
+        let interval = self.agent.switches().timings.progress;
+        while tokio::time::timeout_at(self.reported + interval, flow.finished())
+            .await
+            .is_err()
+        {
+            self.volume()?;
+            self.store.get(&repository).await?;
+            self.report(done + flow.done(), total).await?;
+        }
+        Ok(())
+    }
+
+    /// What the parent snapshot is found by. From 1.17 that includes the pod's name.
+    fn source(&self) -> [String; 3] {
+        let place = &self.place;
+        let name = match &place.persistent_volume {
+            Some(volume) if self.agent.version() == Version::V1_14 => volume.clone(),
+            _ => format!(
+                "{}/{}",
+                place.pod,
+                place.claim.as_ref().unwrap_or(&place.volume)
+            ),
+        };
+        let location = self.copy.text("spec.backupStorageLocation");
+        [location.into(), place.namespace.clone(), name]
+    }
+
+    /// Kopia skips a file that its parent snapshot has, and uploads no content that is in the repository.
+    async fn route_of(&self, path: &str, file: &File) -> Result<Option<Route>> {
+        let (own, mut route) = (self.source(), Route::Upload);
+        let uploads = lock(&self.agent.uploads).clone();
+        for (source, key) in uploads {
+            if source[..2] != own[..2] {
+                continue;
+            }
+            let snapshot = unless(404, self.store.get(&key).await)?.and_then(repository::decode);
+            match snapshot.unwrap_or_default().remove(path) {
+                Some(old) if old.content != file.content || old.bulk != file.bulk => {}
+                Some(old) if source == own && old.mtime == file.mtime => return Ok(None),
+                Some(_) => route = Route::Read,
+                None => {}
+            }
+        }
+        Ok(Some(route))
     }
 
     /// Reads each file at a moment of its own, so a snapshot is not one state of the volume.
@@ -317,27 +375,33 @@ impl Transfer<'_> {
             status["message"] = "volume was empty so no snapshot was taken".into();
             return Ok(status);
         }
+        let mut skipped = 0;
         for path in listed.into_keys() {
             self.advance(done, total).await?;
             if let Some(file) = self.volume()?.with(|tree| tree.get(&path).cloned()) {
-                done += file.content.len() as u64;
+                if file.bulk > 0 {
+                    match self.route_of(&path, &file).await? {
+                        Some(route) => self.move_bulk(route, file.bulk, done, total).await?,
+                        None => skipped += file.size(),
+                    }
+                }
+                done += file.size();
                 snapshot.insert(path, file);
             }
         }
         let id = &sha256(self.copy.uid())[..32];
-        self.store
-            .put(
-                &snapshot_key(&self.place.namespace, id),
-                repository::encode(&snapshot),
-            )
-            .await?;
+        let key = snapshot_key(&self.place.namespace, id);
+        self.store.put(&key, repository::encode(&snapshot)).await?;
+        if snapshot.values().any(|file| file.bulk > 0) {
+            lock(&self.agent.uploads).insert(self.source(), key);
+        }
         self.log(&format!(
             "Created snapshot with root k{id} and ID {id} in 0s"
         ));
         status["snapshotID"] = id.into();
         status["progress"] = progress(done, done);
         if self.agent.switches().version > Version::V1_17 {
-            status["incrementalBytes"] = done.into();
+            status["incrementalBytes"] = (done - skipped).into();
         }
         Ok(status)
     }
@@ -372,7 +436,14 @@ impl Transfer<'_> {
                 }
             }
             self.advance(done, total).await?;
-            done += file.content.len() as u64;
+            if file.bulk > 0 {
+                // The file is truncated first, so an interrupted restore loses the old content too.
+                self.volume()?
+                    .overwrite(path.clone(), File::new("", (agent.now)()));
+                self.move_bulk(Route::Download, file.bulk, done, total)
+                    .await?;
+            }
+            done += file.size();
             self.volume()?.overwrite(
                 path,
                 File {

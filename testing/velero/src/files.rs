@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use jiff::Timestamp;
 use sha2::{Digest, Sha256};
 
@@ -15,6 +16,8 @@ pub const DONE_DIRECTORY: &str = ".velero/";
 pub struct File {
     /// Its bytes.
     pub content: Bytes,
+    /// Further bytes that take time to copy, and no memory. They change whenever `content` does.
+    pub bulk: u64,
     /// Time of the last modification. A restore preserves it.
     pub mtime: Timestamp,
     /// Time of the last change of the inode. A restore cannot preserve it.
@@ -34,6 +37,7 @@ impl File {
     pub fn new(content: impl Into<Bytes>, now: Timestamp) -> Self {
         Self {
             content: content.into(),
+            bulk: 0,
             mtime: now,
             ctime: now,
             uid: 0,
@@ -42,6 +46,11 @@ impl File {
             inode: None,
         }
     }
+
+    /// Its size in bytes.
+    pub fn size(&self) -> u64 {
+        self.content.len() as u64 + self.bulk
+    }
 }
 
 /// Files by their path in the volume, without a leading slash.
@@ -49,7 +58,7 @@ pub type Tree = BTreeMap<String, File>;
 
 /// The size of all files, in bytes.
 pub fn size(tree: &Tree) -> u64 {
-    tree.values().map(|file| file.content.len() as u64).sum()
+    tree.values().map(File::size).sum()
 }
 
 /// How many names the file at a path has.
@@ -68,7 +77,7 @@ pub fn checksum(tree: &Tree) -> String {
         .iter()
         .filter(|(path, _)| !path.starts_with(DONE_DIRECTORY))
     {
-        hash.update(format!("{path}\0{}\0", file.content.len()));
+        hash.update(format!("{path}\0{}\0", file.size()));
         hash.update(&file.content);
     }
     format!("{:x}", hash.finalize())
@@ -147,11 +156,35 @@ pub struct PodVolume {
     pub persistent_volume: Option<String>,
 }
 
+/// How a node agent moves the bytes of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Route {
+    /// It reads them, and finds that the repository has them.
+    Read,
+    /// From the volume to the object store.
+    Upload,
+    /// From the object store to the volume.
+    Download,
+}
+
+/// Bytes on their way. Dropping it stops them.
+pub trait Flow: Send + Sync {
+    /// The bytes that have arrived.
+    fn done(&self) -> u64;
+    /// Waits until all have.
+    fn finished(&self) -> BoxFuture<'_, ()>;
+}
+
 /// What Velero needs from the nodes of its cluster.
 pub trait Nodes: Send + Sync {
     /// The files of a volume, or `None` if the node cannot reach them. Asked again for each file, so a node that loses
     /// power fails the copy halfway.
     fn volume(&self, volume: &PodVolume) -> Option<Volume>;
+
+    /// Starts to move the [`File::bulk`] of a file on a node. `None` if that takes no time.
+    fn start_flow(&self, _node: &str, _route: Route, _bytes: u64) -> Option<Box<dyn Flow>> {
+        None
+    }
 
     /// Adds a line to the log of a pod.
     fn log(&self, _namespace: &str, _pod: &str, _at: Timestamp, _line: String) {}

@@ -36,7 +36,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 pub use api::Error;
-pub use files::{DONE_DIRECTORY, File, Nodes, PodVolume, Tree, Volume};
+pub use files::{DONE_DIRECTORY, File, Flow, Nodes, PodVolume, Route, Tree, Volume};
 pub use install::{crds, install, install_in};
 pub use modifiers::Modifiers;
 pub use restore::actions::prepare_pod;
@@ -91,6 +91,7 @@ impl Velero {
             nodes: options.nodes,
             object_store: options.object_store,
             switches: Mutex::new(Arc::new(options.switches)),
+            uploads: Mutex::default(),
             changed: Notify::new(),
         };
         Self {

@@ -38,6 +38,8 @@ pub struct Shared {
     pub nodes: Arc<dyn Nodes>,
     pub object_store: ObjectStore,
     pub switches: Mutex<Arc<Switches>>,
+    /// The latest snapshot with bulk of each source, by its location, namespace and name.
+    pub uploads: Mutex<BTreeMap<[String; 3], String>>,
     /// A cache or a switch has changed.
     pub changed: Notify,
 }

@@ -24,6 +24,10 @@ pub fn snapshot_key(namespace: &str, id: &str) -> String {
     format!("kopia/{namespace}/{id}")
 }
 
+pub fn format_key(namespace: &str) -> String {
+    format!("kopia/{namespace}/kopia.repository")
+}
+
 /// Opens or initializes a repository, and records the outcome in its BackupRepository.
 pub async fn ensure(server: &Process, location: &str, namespace: &str) -> Result {
     let opened = open(server, location, namespace).await;
@@ -55,7 +59,7 @@ pub async fn ensure(server: &Process, location: &str, namespace: &str) -> Result
 
 async fn open(server: &Process, location: &str, namespace: &str) -> Result {
     let store = Store::named(server, location)?;
-    let key = format!("kopia/{namespace}/kopia.repository");
+    let key = format_key(namespace);
     let password = sha256(&server.secret(PASSWORD_SECRET, PASSWORD_KEY)?);
     let switches = server.switches();
     let overlooked = store.read_only
@@ -80,14 +84,20 @@ async fn open(server: &Process, location: &str, namespace: &str) -> Result {
 /// A line of JSON that describes the files, followed by their contents.
 pub fn encode(tree: &Tree) -> Vec<u8> {
     let describe = |(path, file): (&String, &File)| {
-        json!([
+        let mut entry = json!([
             path,
             file.content.len(),
             file.mtime.to_string(),
             file.uid,
             file.gid,
             file.mode
-        ])
+        ]);
+        if let Some(fields) = entry.as_array_mut()
+            && file.bulk > 0
+        {
+            fields.push(file.bulk.into());
+        }
+        entry
     };
     let mut bytes = format!("{}\n", tree.iter().map(describe).collect::<Value>()).into_bytes();
     for file in tree.values() {
@@ -110,6 +120,7 @@ pub fn decode(mut bytes: Bytes) -> Option<Tree> {
                 uid: number(3)?,
                 gid: number(4)?,
                 mode: number(5)?,
+                bulk: entry[6].as_u64().unwrap_or(0),
                 ..file
             },
         );

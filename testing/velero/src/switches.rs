@@ -64,6 +64,8 @@ pub struct Timings {
     pub phase: Duration,
     /// The time to copy one file. What the application writes meanwhile gets into a backup in part.
     pub file: Duration,
+    /// How often a copy reports its progress.
+    pub progress: Duration,
     /// `--store-validation-frequency`, for locations that name none.
     pub validation: Duration,
     /// `--backup-sync-period`, for locations that name none.
@@ -83,6 +85,7 @@ impl Default for Timings {
         Self {
             phase: Duration::from_millis(50),
             file: Duration::from_millis(2),
+            progress: Duration::from_secs(10),
             validation: Duration::from_secs(60),
             backup_sync: Duration::from_secs(60),
             sync_tick: Duration::from_secs(60),

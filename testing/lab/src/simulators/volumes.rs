@@ -108,6 +108,9 @@ async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>) -> Requeue {
     let mut patch = json!({ "metadata": { "annotations": { "pv.kubernetes.io/bind-completed": "yes" } }, "spec": { "volumeName": name } });
     if let Some(apps) = sim.apps_of_claim(claim) {
         apps.bind(namespace, name_of(claim), &name);
+        if !sim.profile.is_quick() {
+            apps.fill_at_first_write(&name, bytes(&spec["resources"]["requests"]["storage"]));
+        }
     }
     patch["metadata"]["finalizers"] = claims::finalizers(claim, true);
     if spec["storageClassName"].is_null() {

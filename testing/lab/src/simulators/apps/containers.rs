@@ -386,6 +386,11 @@ impl State {
                 last_write: last_write(&mount.volume),
             });
         }
+        if let Some((_, pv)) = &mount.claim
+            && let Some(capacity) = self.to_fill.remove(pv)
+        {
+            programs::fill(&mount.volume, pv, capacity, now);
+        }
         mount.written |= !ends;
         if !self.resting {
             programs::write(&mount.volume, &pod.name, now);

@@ -116,6 +116,8 @@ struct State {
     /// By the pod's UID.
     pods: BTreeMap<String, Sandbox>,
     starts: Vec<Start>,
+    /// The capacity of each PersistentVolume that its first writer fills.
+    to_fill: BTreeMap<String, u64>,
     refused_images: BTreeSet<String>,
     nodes_down: BTreeSet<String>,
     resting: bool,
@@ -254,6 +256,10 @@ impl Apps {
         state
             .claims
             .insert((namespace.into(), claim.into()), pv.into());
+    }
+
+    pub(super) fn fill_at_first_write(&self, pv: &str, capacity: u64) {
+        self.state().to_fill.insert(pv.into(), capacity);
     }
 
     /// Makes a snapshot or a clone of the files of a volume, if it has any and the copy does not exist.

@@ -1,14 +1,28 @@
 //! What the containers that touch files do to them.
 
-use farshore_velero_sim::Volume;
 use farshore_velero_sim::files::{DONE_DIRECTORY, links};
 use farshore_velero_sim::ignore::CACHE_SIGNATURE;
+use farshore_velero_sim::{File, Volume};
 use jiff::Timestamp;
 
 use crate::rng::Rng;
 
 const SEGMENTS: u64 = 6;
 const TABLES: u64 = 4;
+/// The data that never changes, and the data that changes between any two backups.
+const COLD: &str = "tables/cold";
+const HOT: &str = "tables/hot";
+
+/// Fills three quarters of a new volume with data that takes no memory. A hundredth of it is hot.
+pub(super) fn fill(volume: &Volume, name: &str, capacity: u64, now: Timestamp) {
+    let used = capacity / 4 * 3;
+    volume.with(|tree| {
+        for (path, bulk) in [(COLD, used - used / 100), (HOT, used / 100)] {
+            let file = File::new(name.to_owned(), now);
+            tree.entry(path.into()).or_insert(File { bulk, ..file });
+        }
+    });
+}
 
 /// One step of the writer, which treats its volume as a database would: it adds a log segment, deletes the oldest,
 /// rewrites a table, and keeps its position in `head`. No two steps write the same bytes.
@@ -24,6 +38,11 @@ pub(super) fn write(volume: &Volume, pod: &str, now: Timestamp) {
     let mut records = || format!("{now} {pod} {step}\n").repeat(draw.between(4, 40) as usize);
     volume.write(&format!("log/{step:08}"), records(), now);
     volume.write(&format!("tables/{}", step % TABLES), records(), now);
+    volume.with(|tree| {
+        if let Some(hot) = tree.get_mut(HOT) {
+            (hot.content, hot.mtime, hot.ctime) = (records().into(), now, now);
+        }
+    });
     volume.write("head", step.to_string(), now);
     volume.with(|tree| tree.remove(&format!("log/{:08}", step.saturating_sub(SEGMENTS))));
 }
@@ -47,7 +66,7 @@ pub(super) fn unlink(volume: &Volume) {
 pub(super) fn prune(
     name: &str,
     volume: &Volume,
-    backup_bytes: usize,
+    backup_bytes: u64,
     pod_start: Timestamp,
 ) -> String {
     volume.with(|tree| {
@@ -57,10 +76,7 @@ pub(super) fn prune(
         let (fresh, old): (Vec<_>, Vec<_>) = counted.partition(|(_, file)| file.ctime > pod_start);
         let (files, bytes) = (
             fresh.len(),
-            fresh
-                .iter()
-                .map(|(_, file)| file.content.len())
-                .sum::<usize>(),
+            fresh.iter().map(|(_, file)| file.size()).sum::<u64>(),
         );
         let linked = fresh
             .iter()

@@ -14,6 +14,7 @@ use futures::StreamExt;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
+use super::nodes::SiteNodes;
 use super::{Options, Site, Testudo, programs};
 use crate::{BUCKET, NAMESPACE, Oracle, REGISTRATION, SITES};
 
@@ -71,7 +72,12 @@ impl Testudo {
             let velero = Velero::new(velero::Options {
                 client: sim.client.clone(),
                 now: now.clone(),
-                nodes: apps.clone(),
+                nodes: Arc::new(SiteNodes {
+                    site: name,
+                    apps: apps.clone(),
+                    profile: lab.profile,
+                    bandwidth: lab.bandwidth.clone(),
+                }),
                 object_store: Arc::new(move |url: &str| wire.store_at(url)),
                 switches: options.velero.clone(),
                 shutdown: lab.shutdown.clone(),

@@ -1,6 +1,7 @@
 //! Testudo's part of a running lab.
 
 mod install;
+mod nodes;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
