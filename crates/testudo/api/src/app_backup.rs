@@ -69,7 +69,7 @@ pub struct AppBackupSpec {
     /// Passed to the Velero Schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub use_owner_references_in_backup: Option<bool>,
-    /// Timeout of a backup, excluding its time in Velero's queue. Default 2h.
+    /// Timeout of a backup, excluding its time in Velero's queue. The default, 2h, counts from the last progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = super::DURATION))]
     pub timeout: Option<String>,

@@ -108,7 +108,7 @@ pub struct AppRestoreSpec {
     /// Cancels the restore, or retries a failed one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<RestoreAction>,
-    /// Timeout of the restore, such as `1h`, excluding its time in Velero's queue.
+    /// Timeout of the restore, excluding its time in Velero's queue. The default, `1h`, counts from the last progress.
     #[schemars(regex(pattern = r"^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<String>,

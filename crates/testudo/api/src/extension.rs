@@ -2,6 +2,7 @@
 
 pub use farshore_common::extension::Extended;
 use farshore_common::extension::{Extensible, NoFields};
+use farshore_common::progress::Progress;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -95,7 +96,27 @@ impl Extensible for crate::DataSync {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub struct SyncStatusExtension {}
+pub struct SyncStatusExtension {
+    /// Progress of the run's backup, and then of its restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+    /// What the downtime of a lossless failover is predicted from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timing: Option<SyncTiming>,
+}
+
+/// How long the parts of a sync take, without the time in Velero's queues.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct SyncTiming {
+    /// The backup of the last successful run.
+    pub backup_seconds: i64,
+    /// The restore of that run.
+    pub restore_seconds: i64,
+    /// The slowest backup so far. That is usually the first, which uploads every file.
+    pub slowest_backup_seconds: i64,
+}
 
 impl Extensible for crate::ResourceSync {
     type SpecExtension = NoFields;
@@ -121,7 +142,14 @@ pub struct BackupSpecExtension {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub struct BackupStatusExtension {}
+pub struct BackupStatusExtension {
+    /// Progress of the oldest running backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+    /// While it is queued: the bytes that Velero's other running copies have left.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes_ahead: Option<i64>,
+}
 
 impl Extensible for crate::AppRestore {
     type SpecExtension = RestoreSpecExtension;
@@ -142,7 +170,14 @@ pub struct RestoreSpecExtension {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub struct RestoreStatusExtension {}
+pub struct RestoreStatusExtension {
+    /// Progress of all volumes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+    /// While it is queued: the bytes that Velero's other running copies have left.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes_ahead: Option<i64>,
+}
 
 impl Extensible for crate::DisasterOperation {
     type SpecExtension = OperationSpecExtension;
@@ -170,11 +205,21 @@ pub struct OperationSpecExtension {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub struct OperationStatusExtension {}
+pub struct OperationStatusExtension {
+    /// Progress of the latest backup or restore that it has waited for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+    /// How long the last sync of a lossless failover takes, as predicted before the stop.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub predicted_sync_seconds: Option<i64>,
+    /// While the application is stopped: when the current step times out, whatever its progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollback_deadline: Option<Time>,
+}
 
 impl Extensible for crate::DisasterDrill {
     type SpecExtension = DrillSpecExtension;
-    type StatusExtension = NoFields;
+    type StatusExtension = DrillStatusExtension;
 }
 
 /// The later fields of a DisasterDrill's spec.
@@ -187,4 +232,14 @@ pub struct DrillSpecExtension {
     #[schemars(length(min = 1, max = 63))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub point: Option<String>,
+}
+
+/// The later fields of a DisasterDrill's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct DrillStatusExtension {
+    /// Progress of its restores.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
 }

@@ -72,6 +72,7 @@ pub struct DisasterInstanceSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_sync_policy: Option<String>,
     /// Timeout of one operation step, backup or restore, in minutes. Default 60, or as set in the OperatorRuntimeConfig.
+    /// 60 counts from the last progress of a copy; any other value counts all time.
     #[schemars(range(min = 1, max = 1440))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation_timeout_minutes: Option<i32>,
