@@ -55,7 +55,7 @@ pub struct Figures {
     pub vm_stop: Duration,
     /// What a guest or an application changes on each volume, besides the records that the lab checks.
     pub guest_write_rate: u64,
-    /// The largest volume that the lab's storage classes provision.
+    /// The largest disk that scenarios and simulations use. Only a pool's size refuses a larger one.
     pub largest_disk: Option<u64>,
     /// What each snapshot costs a cluster's snapshot controller.
     pub snapshot_time: Duration,

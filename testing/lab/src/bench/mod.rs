@@ -13,6 +13,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::lab::{Lab, LabOptions};
+use crate::profile::Profile;
 use crate::servers::relay::Relay;
 use crate::servers::temporary;
 use crate::subprocesses::TempDir;
@@ -78,6 +79,38 @@ pub fn real_time() -> Result<(LabOptions, TempDir)> {
         ..LabOptions::virtual_time(1)
     };
     Ok((options, dir))
+}
+
+/// Options of a benchmark's lab. The quick profile runs in real time, to show what computing takes. Production would take
+/// hours, so it must run [`in_virtual_time`].
+pub fn lab_options(profile: Profile) -> Result<(LabOptions, Option<TempDir>)> {
+    if profile.is_quick() {
+        return real_time().map(|(options, dir)| (options, Some(dir)));
+    }
+    let mut options = LabOptions::virtual_time(1).with_profile(profile);
+    options.timings.guest_write = Duration::from_secs(5);
+    Ok((options, None))
+}
+
+/// The conditions of a benchmark, for its first line.
+pub fn conditions(profile: Profile) -> String {
+    let time = if profile.is_quick() {
+        "real"
+    } else {
+        "virtual"
+    };
+    format!("profile {profile}, in {time} time")
+}
+
+/// Runs it in a runtime of its own, on this thread alone.
+pub fn in_virtual_time(what: impl Future<Output = Result<()>>) -> Result<()> {
+    tokio::task::block_in_place(|| {
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        let runtime = runtime.enable_time().start_paused(true).build();
+        runtime
+            .context("starting a runtime for virtual time")?
+            .block_on(what)
+    })
 }
 
 /// Another URL for a server on this machine, at which everything that it says arrives so much later.

@@ -2,6 +2,8 @@
 
 mod install;
 mod recorded;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -192,6 +194,9 @@ impl Lab {
                     bandwidth: options.bandwidth.clone(),
                     timings: options.timings.clone(),
                     down: Default::default(),
+                    reservations: Default::default(),
+                    pools: Default::default(),
+                    snapshot_queue: Default::default(),
                     clock: options.clock.clone(),
                     shutdown: shutdown.clone(),
                 });

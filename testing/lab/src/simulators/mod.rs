@@ -9,8 +9,10 @@ pub(crate) mod kubelet;
 mod nodes;
 pub mod placement;
 mod pods;
+mod pools;
 pub mod probes;
 pub mod quotas;
+pub mod requests;
 pub mod snapshots;
 mod volumes;
 pub mod webhooks;
@@ -106,6 +108,11 @@ pub struct Sim {
     pub timings: Timings,
     /// Nodes without power, and since when.
     pub down: Mutex<BTreeMap<String, Instant>>,
+    /// What pods and VM instances take of each node.
+    pub reservations: requests::Reservations,
+    pub(crate) pools: pools::Pools,
+    /// Held while the snapshot controller waits for its rate limit. Waiters are served in order.
+    pub(crate) snapshot_queue: tokio::sync::Mutex<()>,
     /// The time.
     pub clock: farshore_runtime::Clock,
     /// The end of the lab.
@@ -207,6 +214,15 @@ impl Sim {
             self.processes.kill_on(&self.cluster, node);
         }
         nodes::report(self, node).await
+    }
+
+    /// Destroys a volume or a snapshot, and frees its room.
+    fn destroy(&self, name: &str) {
+        self.storage.remove(&self.cluster, name);
+        self.pools.free(name);
+        if let Some(apps) = &self.apps {
+            apps.destroy(name);
+        }
     }
 
     fn host<'a>(&'a self, node: &'a str) -> Host<'a> {

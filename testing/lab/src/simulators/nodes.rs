@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use farshore_common::quantity;
 use kube::Api;
 use kube::api::{DynamicObject, Patch, PatchParams};
 use serde_json::json;
@@ -28,8 +29,10 @@ pub(super) async fn install(sim: &Sim, count: usize) -> Result<(), SimError> {
             "spec": {},
         });
         present_is_fine(nodes.create(node).await)?;
+        let figures = sim.profile.figures();
         let resources = json!({
-            "cpu": "8", "memory": "32Gi", "pods": "250", "ephemeral-storage": "100Gi",
+            "cpu": figures.node_cpus.to_string(), "memory": quantity::text(figures.node_memory as i64),
+            "pods": figures.node_pods.to_string(), "ephemeral-storage": "100Gi",
             "hugepages-2Mi": "8Gi", "hugepages-1Gi": "8Gi",
         });
         let status = json!({

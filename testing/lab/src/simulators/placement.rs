@@ -1,12 +1,15 @@
-//! The scheduler's filters for a pod or a VM: node selector and affinity, taints, and the topology of volumes. Written
-//! apart from the product's, so that they share no mistake.
+//! The scheduler's filters for a pod or a VM: node selector and affinity, taints, requests, and the topology and room
+//! of volumes. Written apart from the product's, so that they share no mistake.
 
 use std::collections::BTreeMap;
 
+use farshore_common::quantity;
 use serde_json::{Value, json};
 
+use super::pools::Pool;
+use super::requests::{Consumer, Requests};
 use super::{SELECTED_NODE, Sim, SimError, access_modes};
-use crate::objects::{Objects, is_deleting, items, name_of, selects, text};
+use crate::objects::{Objects, is_deleting, items, name_of, selects, text, uid_of};
 
 const EXCLUSIVE: &str =
     "node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode";
@@ -20,6 +23,10 @@ pub struct Constraints<'a> {
     pub spec: &'a Value,
     /// Claims whose volumes must be reachable from it.
     pub claims: &'a [String],
+    /// For whom room is reserved on the chosen node.
+    pub consumer: Consumer,
+    /// How much.
+    pub requests: Requests,
 }
 
 /// The answer of the scheduler.
@@ -54,14 +61,9 @@ enum NoNode {
 }
 
 /// Chooses the first node in name order that fits, and tells it to the claims that wait for their first consumer.
-/// `insufficient` names a resource that a node has too little of. The reason to wait reads as the real scheduler's.
-pub async fn choose(
-    sim: &Sim,
-    constraints: &Constraints<'_>,
-    insufficient: &(dyn Fn(&Value) -> Option<String> + Sync),
-) -> Result<Choice, SimError> {
-    let objection = |node: &Value| Some(format!("Insufficient {}", insufficient(node)?));
-    let (nodes, why) = match find(sim, constraints, &objection).await? {
+/// The reason to wait reads as the real scheduler's.
+pub async fn choose(sim: &Sim, constraints: &Constraints<'_>) -> Result<Choice, SimError> {
+    let (nodes, why) = match find(sim, constraints, &|_| None).await? {
         Ok(node) => return Ok(Choice::Node(node)),
         Err(NoNode::Claim(refusal)) => (
             sim.objects("Node", "").list("").await?.len(),
@@ -128,7 +130,7 @@ async fn find(
                 .push(volume["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"].clone());
         } else if let Some(class) = waiting_class(sim, &claim).await? {
             topologies.push(allowed_terms(&class));
-            late.push(name);
+            late.push((claim, class));
         } else if claim.is_null() {
             return wait(
                 "is not bound",
@@ -145,17 +147,54 @@ async fn find(
     for node in sim.objects("Node", "").list("").await? {
         let name = name_of(&node);
         let other = || objection(&node).map(|why| Refusal::new(why.clone(), why));
-        if let Some(refusal) = refusal(sim, &node, constraints.spec, &topologies).or_else(other) {
+        if let Some(refusal) = refusal(sim, &node, constraints.spec, &topologies)
+            .or_else(other)
+            .or_else(|| lacks_storage(sim, name, &late))
+            .or_else(|| reserve(sim, &node, constraints).err())
+        {
             refusals.push((name.into(), refusal));
             continue;
         }
-        for claim in late {
+        for (claim, _) in &late {
             let selected = json!({ "metadata": { "annotations": { SELECTED_NODE: name } } });
-            claims.patch(claim, selected).await?;
+            let patched = claims.patch(name_of(claim), selected).await;
+            patched.inspect_err(|_| sim.reservations.release(&constraints.consumer))?;
         }
         return Ok(Ok(name.into()));
     }
     Ok(Err(NoNode::Nodes(refusals)))
+}
+
+fn reserve(sim: &Sim, node: &Value, constraints: &Constraints<'_>) -> Result<(), Refusal> {
+    let reserved = sim
+        .reservations
+        .reserve(&constraints.consumer, node, &constraints.requests);
+    reserved.map_err(|resource| match resource.as_str() {
+        "pods" => Refusal::new("has too many pods", "Too many pods"),
+        _ => Refusal::new(
+            format!("has insufficient {resource}"),
+            format!("Insufficient {resource}"),
+        ),
+    })
+}
+
+/// As with storage capacity tracking, each of these claims with its class must fit by itself.
+fn lacks_storage(sim: &Sim, node: &str, claims: &[(Value, Value)]) -> Option<Refusal> {
+    let fits = |(claim, class): &(Value, Value)| {
+        let size = quantity::bytes(text(&claim["spec"]["resources"]["requests"]["storage"]));
+        let (pool, volume) = (
+            Pool::new(sim.profile, class, Some(node)),
+            format!("pvc-{}", uid_of(claim)),
+        );
+        sim.pools
+            .has_room(&pool, &volume, size.map_or(0, i64::unsigned_abs))
+    };
+    (!claims.iter().all(fits)).then(|| {
+        Refusal::new(
+            "has too little free storage",
+            "node(s) did not have enough free storage",
+        )
+    })
 }
 
 /// The class of a claim that waits for its first consumer.

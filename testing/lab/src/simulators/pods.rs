@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::apps::{containers, scheduler};
 use super::placement::{Choice, Constraints, bound_volume, choose};
+use super::requests::{Consumer, pod_requests};
 use super::workloads::{JOB_DURATION, JOB_EXIT_CODE};
 use super::{Requeue, Sim, SimError, absent_is_fine, access_modes, drive, watch};
 use crate::objects::{condition, items, name_of, resource, text};
@@ -115,13 +116,15 @@ async fn schedule(sim: &Sim, pod: &Pod) -> Requeue {
         namespace: &namespace,
         spec: &pod.data["spec"],
         claims: &claims(pod),
+        consumer: consumer(pod),
+        requests: pod_requests(&pod.data["spec"]),
     };
     let (_turn, choice) = match sim.apps_of_pod(pod) {
         Some(apps) => (
             Some(apps.scheduling.lock().await),
             Box::pin(scheduler::choose(sim, &json!(pod), constraints)).await?,
         ),
-        None => (None, choose(sim, &constraints, &|_| None).await?),
+        None => (None, choose(sim, &constraints).await?),
     };
     match choice {
         Choice::Node(node) => {
@@ -129,7 +132,8 @@ async fn schedule(sim: &Sim, pod: &Pod) -> Requeue {
                 "apiVersion": "v1", "kind": "Binding", "metadata": { "name": name, "namespace": namespace },
                 "target": { "apiVersion": "v1", "kind": "Node", "name": node },
             });
-            absent_is_fine(sim.beside(pod, "Pod").post(&name, "binding", binding).await)?;
+            let bound = sim.beside(pod, "Pod").post(&name, "binding", binding).await;
+            absent_is_fine(bound.inspect_err(|_| sim.reservations.release(&consumer(pod))))?;
             Ok(None)
         }
         Choice::Wait(why) => {
@@ -328,7 +332,7 @@ async fn continue_running(sim: &Sim, pod: &Pod, node: &str) -> Requeue {
     Ok(None)
 }
 
-/// Stops what runs for pods that no longer exist.
+/// Counts the requests of pods, and stops what runs for those that no longer exist.
 async fn collect(sim: Arc<Sim>) {
     let mut events = std::pin::pin!(watcher(sim.all("Pod"), watch()));
     loop {
@@ -339,14 +343,32 @@ async fn collect(sim: Arc<Sim>) {
         };
         match event {
             Some(Ok(Event::Delete(pod))) => stop(&sim, &pod),
-            Some(Ok(_)) => {}
+            Some(Ok(Event::Apply(pod) | Event::InitApply(pod))) => count_requests(&sim, &pod),
+            Some(Ok(Event::Init)) => sim.reservations.release_pods(),
+            Some(Ok(Event::InitDone)) => {}
             Some(Err(_)) => tokio::time::sleep(RETRY).await,
             None => return,
         }
     }
 }
 
+fn consumer(pod: &Pod) -> Consumer {
+    Consumer::Pod(pod.uid().unwrap_or_default())
+}
+
+fn count_requests(sim: &Sim, pod: &Pod) {
+    let has_ended = matches!(text(&pod.data["status"]["phase"]), "Succeeded" | "Failed");
+    // The instance of a launcher is counted already.
+    if has_ended || pod.labels().contains_key("kubevirt.io/created-by") {
+        sim.reservations.release(&consumer(pod));
+    } else if let Some(node) = node_of(pod) {
+        sim.reservations
+            .record(&consumer(pod), node, pod_requests(&pod.data["spec"]));
+    }
+}
+
 fn stop(sim: &Sim, pod: &Pod) {
+    sim.reservations.release(&consumer(pod));
     let uid = pod.uid().unwrap_or_default();
     sim.addresses.forget(&uid);
     sim.processes.stop(&uid);

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::crds::{definition, open, remove_status};
 use super::placement::bound_volume;
 use super::{CLASS, PROVISIONER, Requeue, Sim, SimError, drive, present_is_fine};
-use crate::objects::{annotation, name_of, namespace_of, or_null, text, uid_of};
+use crate::objects::{annotation, is_deleting, name_of, namespace_of, or_null, text, uid_of};
 use crate::storage::{BLOCK_BYTES, Volume};
 use crate::wait::eventually;
 
@@ -19,6 +19,12 @@ const SNAPSHOT: &str = "VolumeSnapshot";
 const CONTENT: &str = "VolumeSnapshotContent";
 const MODE_CHANGE: &str = "snapshot.storage.kubernetes.io/allow-volume-mode-change";
 const RETRY: Duration = Duration::from_millis(500);
+/// After the driver has refused a snapshot.
+const BACKOFF: Duration = Duration::from_secs(30);
+/// The controller's nine requests for a snapshot: before the cut, and until it is reported. Each batch queues behind those
+/// of all other snapshots, so of many that are created together, even the first is ready late.
+const REQUESTS_TO_CUT: u32 = 5;
+const REQUESTS_TO_REPORT: u32 = 4;
 /// The snapshot controller does not react to claims: it sees that one is gone only at its next resync.
 const RESYNC: Duration = Duration::from_secs(900);
 /// The snapshot controller's own finalizer: what is behind a snapshot goes before it.
@@ -65,14 +71,29 @@ fn finalizers(names: Value) -> Value {
     json!({ "metadata": { "finalizers": names } })
 }
 
+/// Waits until the controller's rate limit has let so many more requests pass.
+async fn throttle(sim: &Sim, requests: u32) {
+    let each = sim.profile.figures().snapshot_time / (REQUESTS_TO_CUT + REQUESTS_TO_REPORT);
+    if !each.is_zero() {
+        let _turn = sim.snapshot_queue.lock().await;
+        tokio::time::sleep(each * requests).await;
+    }
+}
+
 async fn snapshot(sim: Arc<Sim>, snapshot: Arc<DynamicObject>) -> Requeue {
     let (namespace, name) = (
         snapshot.namespace().unwrap_or_default(),
         snapshot.name_any(),
     );
     let (snapshots, contents) = (sim.objects(SNAPSHOT, &namespace), sim.objects(CONTENT, ""));
-    let (spec, status) = (&snapshot.data["spec"], &snapshot.data["status"]);
-    if snapshot.metadata.deletion_timestamp.is_some() {
+    // The cache may lack the status just written, and a snapshot must not queue twice.
+    let live = snapshots.get(&name).await?;
+    let uid = snapshot.uid().unwrap_or_default();
+    if uid_of(&live) != uid {
+        return Ok(None);
+    }
+    let (spec, status) = (&live["spec"], &live["status"]);
+    if is_deleting(&live) {
         let claims = sim.objects("PersistentVolumeClaim", &namespace);
         let is_restoring = |claim: &Value| {
             let source = &claim["spec"]["dataSource"];
@@ -97,7 +118,6 @@ async fn snapshot(sim: Arc<Sim>, snapshot: Arc<DynamicObject>) -> Requeue {
     if snapshot.finalizers().is_empty() {
         or_null(snapshots.patch(&name, finalizers(json!([FINALIZER]))).await)?;
     }
-    let (now, uid) = (sim.clock.time(), snapshot.uid().unwrap_or_default());
     let (content, size) = if let Some(claim) = spec["source"]["persistentVolumeClaimName"].as_str()
     {
         let Some(volume) = bound_volume(&sim, &namespace, claim).await? else {
@@ -120,6 +140,13 @@ async fn snapshot(sim: Arc<Sim>, snapshot: Arc<DynamicObject>) -> Requeue {
             size(&bytes),
         );
         if sim.storage.volume(&sim.cluster, &handle).is_none() {
+            if let Err(why) = sim.pools.snapshot(volume, &handle) {
+                let message = format!("failed to take snapshot of the volume {volume}: {why}");
+                let status = json!({ "readyToUse": false, "error": { "message": message } });
+                snapshots.merge_status(&name, status).await?;
+                return Ok(Some(BACKOFF));
+            }
+            throttle(&sim, REQUESTS_TO_CUT).await;
             let copy = bytes.copy();
             copy.driver_state(|node: &mut Node| node.0 = affinity.clone());
             copy.place(&sim.storage, &sim.cluster, &handle);
@@ -145,6 +172,8 @@ async fn snapshot(sim: Arc<Sim>, snapshot: Arc<DynamicObject>) -> Requeue {
         };
         (bound.to_owned(), size(&bytes))
     };
+    let now = sim.clock.time();
+    throttle(&sim, REQUESTS_TO_REPORT).await;
     let status = json!({
         "boundVolumeSnapshotContentName": content, "creationTime": now, "readyToUse": true,
         "restoreSize": size.to_string(), "error": null,
@@ -167,10 +196,7 @@ async fn content(sim: Arc<Sim>, content: Arc<DynamicObject>) -> Requeue {
     ) {
         (false, []) if ours => json!(["lab.farshore.io/snapshot"]),
         (true, [_, ..]) => {
-            sim.storage.remove(&sim.cluster, handle);
-            if let Some(apps) = &sim.apps {
-                apps.destroy(handle);
-            }
+            sim.destroy(handle);
             Value::Null
         }
         _ => return Ok(None),

@@ -2,7 +2,7 @@
 //!
 //! The parameters of a class are quantities: it provisions nothing below `minimumSize`, rounds sizes up to a multiple of
 //! `roundUpTo`, and makes each device larger than its capacity by `hiddenExtra`. A class that waits for the first consumer is
-//! node-local.
+//! node-local. With `clones: copy`, a claim from a snapshot is bound only when its bytes are copied. `pools` has the limits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,16 +13,23 @@ use kube::runtime::reflector::ObjectRef;
 use serde_json::{Value, json};
 
 use super::apps::claims::{self, Source};
+use super::pools::Pool;
 use super::{
     CLASS, PROVISIONER, Requeue, SELECTED_NODE, Sim, SimError, access_modes, drive, hash_of,
     present_is_fine, snapshots, watch,
 };
+use crate::bandwidth::Channel;
 use crate::objects::{is_deleting, name_of, namespace_of, or_null, resource, text, uid_of};
+use crate::storage::BLOCK_BYTES;
 
 const PV: &str = "PersistentVolume";
 const PVC: &str = "PersistentVolumeClaim";
 /// The class whose volumes belong to the node of their first consumer, as those of LVM or of local disks do.
 const LOCAL_CLASS: &str = "lab-local";
+/// The class whose clones are full copies, as those of Longhorn and CephFS are.
+const COPY_CLASS: &str = "lab-copy";
+/// How often a copy looks whether its claim still exists, and an expansion whether its pool has room.
+const RECHECK: Duration = Duration::from_secs(10);
 
 pub(super) async fn install(sim: &Sim) -> Result<(), SimError> {
     let class = json!({
@@ -36,7 +43,14 @@ pub(super) async fn install(sim: &Sim) -> Result<(), SimError> {
         "provisioner": PROVISIONER, "reclaimPolicy": "Delete", "volumeBindingMode": "WaitForFirstConsumer",
         "allowVolumeExpansion": true,
     });
-    for class in [class, local] {
+    let mut classes = vec![class, local];
+    if !sim.profile.is_quick() {
+        classes.push(json!({
+            "metadata": { "name": COPY_CLASS }, "provisioner": PROVISIONER, "parameters": { "clones": "copy" },
+            "reclaimPolicy": "Delete", "volumeBindingMode": "Immediate", "allowVolumeExpansion": true,
+        }));
+    }
+    for class in classes {
         present_is_fine(sim.objects("StorageClass", "").create(class).await)?;
     }
     Ok(())
@@ -189,6 +203,10 @@ async fn grow(sim: &Sim, claim: &Value) -> Requeue {
         return Ok(None);
     };
     let ((capacity, device), name) = (sizes(&class, asked), text(&spec["volumeName"]));
+    if let Err(why) = sim.pools.grow(name, device) {
+        warn(sim, claim, "VolumeResizeFailed", &why).await?;
+        return Ok(Some(RECHECK));
+    }
     if let Some(volume) = sim.storage.volume(&sim.cluster, name) {
         volume.grow(device);
     }
@@ -250,8 +268,17 @@ async fn provision(
         Ok(bytes) => bytes,
         Err(why) => return refuse(sim, claim, &why).await,
     };
-    bytes.grow(device);
     if sim.storage.volume(&sim.cluster, &name).is_none() {
+        let pool = Pool::new(sim.profile, &class, if local { node } else { None });
+        if let Err(why) = sim.pools.allocate(pool, &name, device) {
+            return refuse(sim, claim, &why).await;
+        }
+        let is_copy = class["parameters"]["clones"] == "copy" && spec["dataSource"].is_object();
+        if is_copy && !copy(sim, claim, bytes.blocks() * BLOCK_BYTES as u64).await {
+            sim.destroy(&name);
+            return Ok(None);
+        }
+        bytes.grow(device);
         bytes.place(&sim.storage, &sim.cluster, &name);
     }
     let mut volume = json!({
@@ -271,25 +298,51 @@ async fn provision(
     Ok(Some(name))
 }
 
+/// Takes the time of a full copy on the disks of a claim's node, or else the first. False if the claim was deleted meanwhile.
+async fn copy(sim: &Sim, claim: &Value, bytes: u64) -> bool {
+    let first = format!("{}-1", sim.cluster);
+    let node = claim["metadata"]["annotations"][SELECTED_NODE]
+        .as_str()
+        .unwrap_or(&first);
+    let transfer = sim.bandwidth.start(&[Channel::disks(node)], bytes, None);
+    while !transfer.finished_within(RECHECK).await {
+        transfer.set_paused(!sim.is_up(node));
+        let live = sim
+            .objects(PVC, namespace_of(claim))
+            .get(name_of(claim))
+            .await;
+        if sim.shutdown.is_cancelled()
+            || live.is_ok_and(|live| uid_of(&live) != uid_of(claim) || is_deleting(&live))
+        {
+            return false;
+        }
+    }
+    true
+}
+
 /// Leaves a claim without a volume, and says why in an event.
 async fn refuse(sim: &Sim, claim: &Value, why: &str) -> Result<Option<String>, SimError> {
+    let class = &claim["spec"]["storageClassName"];
+    let message = format!("failed to provision volume with StorageClass {class}: {why}");
+    warn(sim, claim, "ProvisioningFailed", &message).await?;
+    Ok(None)
+}
+
+async fn warn(sim: &Sim, claim: &Value, reason: &str, message: &str) -> Result<(), SimError> {
     let name = format!(
         "{}.{}",
         name_of(claim),
-        hash_of(&json!([uid_of(claim), why]))
+        hash_of(&json!([uid_of(claim), message]))
     );
-    let (events, class) = (
-        sim.objects("Event", namespace_of(claim)),
-        &claim["spec"]["storageClassName"],
-    );
+    let events = sim.objects("Event", namespace_of(claim));
     if events.get(&name).await?.is_null() {
         let event = json!({
-            "metadata": { "name": name }, "involvedObject": reference(claim), "type": "Warning", "reason": "ProvisioningFailed",
-            "message": format!("failed to provision volume with StorageClass {class}: {why}"), "lastTimestamp": sim.clock.time(),
+            "metadata": { "name": name }, "involvedObject": reference(claim), "type": "Warning", "reason": reason,
+            "message": message, "lastTimestamp": sim.clock.time(),
         });
         present_is_fine(events.create(event).await)?;
     }
-    Ok(None)
+    Ok(())
 }
 
 /// Deletes a volume of the lab's class, and its bytes, once its claim is gone.
@@ -310,9 +363,6 @@ async fn reclaim(sim: Arc<Sim>, volume: Arc<DynamicObject>) -> Requeue {
         return Ok(Some(Duration::from_secs(30)));
     }
     sim.objects(PV, "").delete(name).await?;
-    sim.storage.remove(&sim.cluster, name);
-    if let Some(apps) = &sim.apps {
-        apps.destroy(name);
-    }
+    sim.destroy(name);
     Ok(None)
 }

@@ -1,7 +1,6 @@
-//! What an application's pod asks of a node beyond `placement`: host ports, memory, claims that serve one pod only, and
+//! What an application's pod asks of a node beyond `placement`: host ports, claims that serve one pod only, and
 //! distance from the other pods of its namespace.
 
-use farshore_common::quantity;
 use serde_json::Value;
 
 use crate::objects::{Objects, items, namespace_of, selects, text};
@@ -112,17 +111,10 @@ fn refusal(pod: &Value, node: &Value, rivals: &[Value]) -> Option<String> {
     let here = rivals
         .iter()
         .filter(|p| p["spec"]["nodeName"] == node["metadata"]["name"]);
-    if let Some(port) = here
+    let port = here
         .flat_map(host_ports)
-        .find(|port| host_ports(pod).contains(port))
-    {
-        return Some(format!("has the host port {port} in use"));
-    }
-    let memory = |resources: &Value| quantity::bytes(text(&resources["memory"])).unwrap_or(0);
-    let asked: i64 = items(&pod["spec"]["containers"])
-        .map(|c| memory(&c["resources"]["requests"]))
-        .sum();
-    (asked > memory(&node["status"]["allocatable"])).then(|| "has insufficient memory".into())
+        .find(|port| host_ports(pod).contains(port))?;
+    Some(format!("has the host port {port} in use"))
 }
 
 fn host_ports(pod: &Value) -> Vec<u64> {

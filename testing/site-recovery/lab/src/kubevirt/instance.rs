@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::quantity;
 use farshore_lab::objects::{is_deleting, items, name_of, or_null, text, uid_of};
 use farshore_lab::simulators::placement::{Choice, Constraints, bound_volume, choose};
+use farshore_lab::simulators::requests::{Consumer, Requests, millis, stated_requests};
 use farshore_lab::simulators::{Requeue, SCHEDULABLE, Sim, SimError, access_modes};
 use kube::ResourceExt;
 use kube::api::DynamicObject;
@@ -54,6 +54,11 @@ pub(super) async fn reconcile(site: Site, vmi: Arc<DynamicObject>) -> Requeue {
         return instance.terminate().await;
     }
     let status = &vmi.data["status"];
+    if let Some(node) = status["nodeName"].as_str() {
+        site.sim
+            .reservations
+            .record(&instance.consumer(), node, requests(instance.spec));
+    }
     match (text(&status["phase"]), status["nodeName"].as_str()) {
         ("Failed" | "Succeeded", _) => {
             instance.power_off().await;
@@ -75,6 +80,10 @@ impl Instance<'_> {
             .runs(&self.sim.cluster, &self.vm, &self.uid)
     }
 
+    fn consumer(&self) -> Consumer {
+        Consumer::Instance(self.vm.clone())
+    }
+
     async fn power_off(&self) {
         if self.runs() {
             self.site.guests.stop(&self.sim.cluster, &self.vm).await;
@@ -82,6 +91,7 @@ impl Instance<'_> {
         self.sim
             .storage
             .detach_everywhere(&self.sim.cluster, &self.vm);
+        self.sim.reservations.release(&self.consumer());
     }
 
     /// Asks the guest to shut down, kills it at the end of its grace period, and lets the object go.
@@ -174,8 +184,10 @@ impl Instance<'_> {
             namespace: &self.namespace,
             spec: &spec,
             claims,
+            consumer: self.consumer(),
+            requests: requests(&spec),
         };
-        match choose(self.sim, &constraints, &|node| insufficient(&spec, node)).await? {
+        match choose(self.sim, &constraints).await? {
             Choice::Node(node) => {
                 let status = json!({ "phase": "Scheduled", "nodeName": node, "conditions": [not_running()] });
                 self.report(status).await.map(|()| None)
@@ -388,26 +400,37 @@ impl Instance<'_> {
     }
 }
 
-/// A resource of which a node has less than the instance asks for.
-fn insufficient(spec: &Value, node: &Value) -> Option<String> {
-    let (domain, has) = (&spec["domain"], &node["status"]["allocatable"]);
-    let amount = |value: &Value| quantity::bytes(text(value)).unwrap_or(0);
-    let memory =
-        amount(&domain["resources"]["requests"]["memory"]).max(amount(&domain["memory"]["guest"]));
+/// What an instance's launcher would request, without KubeVirt's overhead. What the instance does not state is free.
+fn requests(spec: &Value) -> Requests {
+    let (domain, cpu) = (&spec["domain"], &spec["domain"]["cpu"]);
+    let mut requests = stated_requests(&domain["resources"]);
+    let memory = requests
+        .remove("memory")
+        .unwrap_or_else(|| millis(&domain["memory"]["guest"]));
     let pages = domain["memory"]["hugepages"]["pageSize"].as_str();
-    let memory = (
+    requests.insert(
         pages.map_or("memory".into(), |size| format!("hugepages-{size}")),
         memory,
     );
-    let devices = ["gpus", "hostDevices"]
-        .into_iter()
-        .flat_map(|list| items(&domain["devices"][list]));
-    let mut asked = devices
-        .filter_map(|device| Some((device["deviceName"].as_str()?.to_owned(), 1)))
-        .chain([memory]);
-    asked
-        .find(|(name, wanted)| amount(&has[name]) < *wanted)
-        .map(|(name, _)| name)
+    if cpu.is_object() {
+        let count = |field: &str| i128::from(cpu[field].as_u64().unwrap_or(1));
+        // By default, KubeVirt puts ten virtual processors on a real one.
+        let each = if cpu["dedicatedCpuPlacement"] == true {
+            1000
+        } else {
+            100
+        };
+        requests
+            .entry("cpu".into())
+            .or_insert(count("sockets") * count("cores") * count("threads") * each);
+    }
+    for device in items(&domain["devices"]["gpus"]).chain(items(&domain["devices"]["hostDevices"]))
+    {
+        if let Some(name) = device["deviceName"].as_str() {
+            *requests.entry(name.into()).or_default() += 1000;
+        }
+    }
+    requests
 }
 
 fn volume_status(using: &Use) -> Value {
