@@ -12,6 +12,7 @@ pub mod hold;
 pub mod hub;
 pub mod isolation;
 pub mod kind;
+pub mod kubevirt;
 pub mod lease;
 pub mod meta;
 pub mod needs;

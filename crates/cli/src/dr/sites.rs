@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_api::meta::{annotations, labels};
 use farshore_api::testudo::DisasterDrill;
 use farshore_api::{ProtectionRequest, ProtectionZone};
+use farshore_common::kubevirt::Vm;
 use farshore_common::object::{self, annotation, label};
 use farshore_site_recovery_core::protection::STATE_LABEL;
-use farshore_site_recovery_core::vm::{Source, volumes};
 use farshore_workloads::board::is_replica;
 use futures::future::join_all;
 use kube::Client;
@@ -90,10 +90,8 @@ impl Contents {
     fn namespaces_with_data(&self, inventory: &Inventory) -> BTreeSet<&str> {
         let mut disks = BTreeSet::new();
         for vm in &self.vms {
-            for volume in volumes(vm) {
-                if let Source::Claim(claim) = volume.source {
-                    disks.insert(format!("{}/{claim}", object::namespace(vm)));
-                }
+            for claim in Vm(vm).volumes().filter_map(|it| it.claim()) {
+                disks.insert(format!("{}/{claim}", object::namespace(vm)));
             }
         }
         for request in inventory.resources.all::<ProtectionRequest>() {

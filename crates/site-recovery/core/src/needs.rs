@@ -7,6 +7,7 @@ use farshore_common::kind::{
     CONFIG_MAP, Kind, PERSISTENT_VOLUME_CLAIM, PRIORITY_CLASS, SECRET, SERVICE, SERVICE_ACCOUNT,
     kind,
 };
+use farshore_common::kubevirt::{Volume, VolumeSource};
 use farshore_common::object::items;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -150,8 +151,9 @@ pub fn of(vm: &Value) -> Vec<Need> {
             &volume["containerDisk"]["imagePullSecret"],
             never,
         );
-        let base = &volume["ephemeral"]["persistentVolumeClaim"]["claimName"];
-        note(PERSISTENT_VOLUME_CLAIM, home, base, never);
+        if let VolumeSource::Ephemeral(base) = Volume(volume).source() {
+            note(PERSISTENT_VOLUME_CLAIM, home, &Value::from(base), never);
+        }
         let sysprep = &volume["sysprep"];
         note(SECRET, home, &sysprep["secret"]["name"], never);
         note(CONFIG_MAP, home, &sysprep["configMap"]["name"], never);

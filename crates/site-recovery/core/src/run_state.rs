@@ -9,7 +9,8 @@
 
 use std::fmt;
 
-use farshore_common::object::{is_deleted, items};
+use farshore_common::kubevirt::{Vm, Vmi};
+use farshore_common::object::is_deleted;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_group::{CurrentState, GroupVmStatus};
 use jiff::{SignedDuration, Timestamp};
@@ -49,7 +50,11 @@ impl Guest {
     pub fn of(instance: Option<&Value>) -> Self {
         instance.map_or(Self::Absent, |instance| {
             let phase = instance["status"]["phase"].as_str().unwrap_or_default();
-            Self::in_phase(phase, is_deleted(instance), is_pod_terminating(instance))
+            Self::in_phase(
+                phase,
+                is_deleted(instance),
+                Vmi(instance).is_pod_terminating(),
+            )
         })
     }
 
@@ -65,12 +70,6 @@ impl Guest {
     }
 }
 
-/// Whether KubeVirt reports that the launcher pod of an instance is going away.
-pub(crate) fn is_pod_terminating(instance: &Value) -> bool {
-    items(&instance["status"]["conditions"])
-        .any(|c| c["type"] == "Ready" && c["reason"] == "PodTerminating")
-}
-
 /// The owner's choice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Choice {
@@ -82,15 +81,15 @@ struct Choice {
 impl Choice {
     /// What the spec says, and for the strategies that leave it open, the instance.
     fn shown(machine: &Value, guest: Guest) -> Self {
-        let strategy = strategy(machine);
+        let strategy = Vm(machine).run_strategy_name();
         // A crash is not the owner's choice: the loss of a node looks the same.
         let alive = matches!(guest, Guest::Alive | Guest::Terminating | Guest::Failed)
-            && !has_request(machine, "Stop");
+            && !Vm(machine).has_request("Stop");
         // The VM's status can be ahead of the instance that was read.
-        let shown = machine["status"]["printableStatus"].as_str();
+        let shown = Vm(machine).printable_status();
         let appears = guest == Guest::Absent && matches!(shown, Some("Starting" | "Running"));
         let returns = evicted_at(machine).is_some() && needs_restart(machine);
-        let runs = alive || appears || returns || has_request(machine, "Start");
+        let runs = alive || appears || returns || Vm(machine).has_request("Start");
         let on = match strategy {
             _ if vm::is_halted(machine) => false,
             Some(MANUAL) => runs,
@@ -131,7 +130,9 @@ impl Choice {
         match Self::remembered(machine) {
             Some(kept) if vm::is_halted(machine) => kept,
             // Started by the first of our two writes, or by `virtctl start`, which knows no other strategy.
-            Some(kept) if kept.needs_instance() && strategy(machine) == Some(ALWAYS) => {
+            Some(kept)
+                if kept.needs_instance() && Vm(machine).run_strategy_name() == Some(ALWAYS) =>
+            {
                 Self { on: true, ..kept }
             }
             _ => Self::shown(machine, guest),
@@ -156,16 +157,6 @@ impl fmt::Display for Choice {
             Some(name) => write!(f, "off:runStrategy:{name}"),
         }
     }
-}
-
-/// `spec.runStrategy`; none where the VM uses `spec.running`.
-fn strategy(machine: &Value) -> Option<&str> {
-    let spec = &machine["spec"];
-    (!spec["running"].is_boolean()).then(|| spec["runStrategy"].as_str().unwrap_or(HALTED))
-}
-
-fn has_request(machine: &Value, action: &str) -> bool {
-    items(&machine["status"]["stateChangeRequests"]).any(|request| request["action"] == action)
 }
 
 /// Sets one of the two fields, which exclude each other.
@@ -209,17 +200,22 @@ pub fn stop(machine: &mut Value, guest: Guest) {
 pub fn hold(machine: &mut Value, guest: Guest) {
     let choice = Choice::of(machine, guest);
     remember(machine, Some(&choice));
-    write(machine, strategy(machine).map(|_| HALTED), false);
+    write(
+        machine,
+        Vm(machine).run_strategy_name().map(|_| HALTED),
+        false,
+    );
 }
 
 /// Keeps the run state of a held VM if its new manifest only repeats the owner's choice. Returns whether it does.
 pub fn keep_held(old: &Value, new: &mut Value) -> bool {
     let repeats = Choice::remembered(old).is_some_and(|kept| {
         // For `spec.running`, on or off is the whole choice.
-        kept.strategy.as_deref() == strategy(new) && (kept.on || kept.strategy.is_some())
+        kept.strategy.as_deref() == Vm(new).run_strategy_name()
+            && (kept.on || kept.strategy.is_some())
     }) && !vm::is_halted(new);
     if repeats {
-        write(new, strategy(old), !vm::is_halted(old));
+        write(new, Vm(old).run_strategy_name(), !vm::is_halted(old));
     }
     repeats
 }
@@ -255,7 +251,7 @@ pub fn finish_start(machine: &mut Value, guest: Guest) -> bool {
     let Some(kept) = Choice::remembered(machine).filter(|_| !vm::is_halted(machine)) else {
         return true;
     };
-    if kept.needs_instance() && strategy(machine) == Some(ALWAYS) {
+    if kept.needs_instance() && Vm(machine).run_strategy_name() == Some(ALWAYS) {
         if guest != Guest::Alive {
             return false;
         }
@@ -274,7 +270,8 @@ pub fn record_eviction(machine: &mut Value, now: Timestamp) {
 }
 
 fn needs_restart(machine: &Value) -> bool {
-    matches!(strategy(machine), Some(MANUAL | RERUN)) && !has_request(machine, "Stop")
+    matches!(Vm(machine).run_strategy_name(), Some(MANUAL | RERUN))
+        && !Vm(machine).has_request("Stop")
 }
 
 fn evicted_at(machine: &Value) -> Option<Timestamp> {
@@ -305,7 +302,7 @@ pub fn withheld_strategy(machine: &Value) -> Option<String> {
 /// Marks a halted VM of which nothing is remembered as one to start, which is what release 0.1.0 meant by that.
 pub fn assume_running(machine: &mut Value) {
     if vm::is_halted(machine) && Choice::remembered(machine).is_none() {
-        let strategy = strategy(machine).map(|_| ALWAYS.into());
+        let strategy = Vm(machine).run_strategy_name().map(|_| ALWAYS.into());
         remember(machine, Some(&Choice { strategy, on: true }));
     }
 }

@@ -1,12 +1,13 @@
-//! KubeVirt VirtualMachines as JSON: what they run from, whether they shall run, and what protection
-//! changes in them. Every change is returned as a JSON merge patch that carries the resourceVersion
+//! Comparing and editing VirtualMachines, which [`farshore_common::kubevirt`] reads.
+//! Every change is returned as a JSON merge patch that carries the resourceVersion
 //! it was computed from, so that it fails rather than overwrites.
 
 use std::collections::BTreeSet;
 
+use farshore_common::kubevirt::{self, Vm, Vmi, VolumeSource};
 use serde_json::{Map, Value, json};
 
-/// One volume of a VM.
+/// What identifies a volume when manifests are compared. How it is attached does not count.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Volume {
     /// Its name in the VM.
@@ -22,47 +23,43 @@ pub enum Source {
     Claim(String),
     /// Anything else: it stays on its side (containerDisk, cloudInitNoCloud, configMap, …).
     Other(String),
+    /// It cannot be read, and may be on any claim.
+    Malformed,
+}
+
+impl Volume {
+    /// Whether it is on this claim, or that cannot be ruled out.
+    pub fn may_use(&self, claim: &str) -> bool {
+        match &self.source {
+            Source::Claim(own) => own == claim,
+            Source::Other(_) => false,
+            Source::Malformed => true,
+        }
+    }
+}
+
+impl From<kubevirt::Volume<'_>> for Volume {
+    fn from(volume: kubevirt::Volume) -> Self {
+        let source = match volume.source() {
+            VolumeSource::Claim(claim) => Source::Claim(claim.into()),
+            VolumeSource::Malformed => Source::Malformed,
+            _ => Source::Other(volume.kind().unwrap_or_default().into()),
+        };
+        Self {
+            name: volume.name().into(),
+            source,
+        }
+    }
 }
 
 /// The volumes of a VM, in its order.
 pub fn volumes(vm: &Value) -> Vec<Volume> {
-    let list = vm.pointer("/spec/template/spec/volumes");
-    volumes_of(list.and_then(Value::as_array).map_or(&[], Vec::as_slice))
+    Vm(vm).volumes().map(Into::into).collect()
 }
 
 /// The volumes of a VirtualMachineInstance.
 pub fn attached(instance: &Value) -> Vec<Volume> {
-    let list = instance["spec"]["volumes"].as_array();
-    volumes_of(list.map_or(&[], Vec::as_slice))
-}
-
-/// The volumes of a list as it stands in a VM.
-pub fn volumes_of(list: &[Value]) -> Vec<Volume> {
-    list.iter()
-        .filter_map(|v| {
-            Some(Volume {
-                name: v.get("name")?.as_str()?.into(),
-                source: source(v),
-            })
-        })
-        .collect()
-}
-
-fn source(volume: &Value) -> Source {
-    for (kind, key) in [
-        ("persistentVolumeClaim", "claimName"),
-        ("dataVolume", "name"),
-    ] {
-        let Some(source) = volume.get(kind) else {
-            continue;
-        };
-        let claim = source.get(key).and_then(Value::as_str).unwrap_or_default();
-        return Source::Claim(claim.into());
-    }
-    let kind = volume
-        .as_object()
-        .and_then(|v| v.keys().find(|k| *k != "name"));
-    Source::Other(kind.cloned().unwrap_or_default())
+    Vmi(instance).volumes().map(Into::into).collect()
 }
 
 /// Takes the VM off every network but the pod network, with the interfaces there.
@@ -98,20 +95,13 @@ pub fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
 
 /// Whether the VM shall not run: `running: false`, `runStrategy: Halted`, or neither is set.
 pub fn is_halted(vm: &Value) -> bool {
-    match (
-        vm["spec"]["running"].as_bool(),
-        vm["spec"]["runStrategy"].as_str(),
-    ) {
-        (Some(running), _) => !running,
-        (None, strategy) => strategy.is_none_or(|name| name == "Halted"),
-    }
+    Vm(vm).is_halted()
 }
 
 /// Whether KubeVirt holds a request to start the VM. It makes one when an instance of a `RerunOnFailure` VM fails, keeps it when
 /// the VM is halted meanwhile, and then sets the run strategy to `Always` as soon as admission lets it.
 pub fn has_start_request(vm: &Value) -> bool {
-    let requests = vm["status"]["stateChangeRequests"].as_array();
-    requests.is_some_and(|all| all.iter().any(|request| request["action"] == "Start"))
+    Vm(vm).has_request("Start")
 }
 
 /// Sets or removes an annotation.

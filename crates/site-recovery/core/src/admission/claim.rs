@@ -1,7 +1,8 @@
 //! The claims of a protected VM, on a workload cluster: they are not deleted, and nothing else writes to a backing claim.
 //! Claims carry no mark that a selector could use, so what cannot be read is allowed: it is most likely not ours.
 
-use farshore_common::object::{Object, items, name, namespace, owners, path, phase, text};
+use farshore_common::kubevirt::InstanceSpec;
+use farshore_common::object::{Object, name, namespace, owners, path, phase, text};
 use farshore_common::text::shell;
 use farshore_common::{Seen, quantity};
 use farshore_site_recovery_api::{DRBDResource, names};
@@ -83,13 +84,9 @@ pub fn taken(asked: &Asked<Value>) -> Option<(&Value, Vec<&str>)> {
         let spec = object
             .pointer("/spec/template/spec")
             .unwrap_or(&object["spec"]);
-        let writable =
-            items(&spec["volumes"]).filter(|v| v["persistentVolumeClaim"]["readOnly"] != true);
-        let claims = writable.filter_map(|v| {
-            let claim = v["persistentVolumeClaim"]["claimName"].as_str();
-            claim.or(v["dataVolume"]["name"].as_str())
-        });
-        claims.collect()
+        // A pod names its claims as an instance does.
+        let writable = InstanceSpec(spec).volumes().filter(|v| !v.is_read_only());
+        writable.filter_map(|v| v.claim()).collect()
     }
     let (before, new) = match &asked.change {
         Change::Create { new } => (Vec::new(), new),

@@ -5,6 +5,7 @@ mod backing;
 
 use backing::{Disk, Obstacle};
 pub use backing::{Facts, Storage};
+use farshore_common::kubevirt::Volume;
 use farshore_common::object::{self, items, namespace, text};
 use farshore_common::{CauseKind, Seen};
 use serde_json::{Value, json};
@@ -129,11 +130,11 @@ pub fn complete(content: &Value, facts: &Facts) -> Result<Vec<Value>, Verdict> {
         machine.pointer_mut("/spec/template/spec/volumes"),
     );
     for volume in volumes.and_then(Value::as_array_mut).into_iter().flatten() {
-        let claim = &volume["persistentVolumeClaim"]["claimName"];
-        let Some(disk) = disks.iter().find(|disk| *claim == disk.frontend) else {
+        let claim = Volume(volume).direct_claim();
+        let Some(disk) = disks.iter().find(|disk| claim == Some(&disk.frontend)) else {
             continue;
         };
-        volume["persistentVolumeClaim"]["claimName"] = json!(object::name(disk.claim));
+        *volume = Volume(volume).on_claim(object::name(disk.claim));
         backups.retain(|backup| backup["volumeName"] != volume["name"]);
         backups.push(backup(content, text(&volume["name"]), disk.claim));
     }

@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use farshore_common::object::{self, Object, items, text};
+use farshore_common::kubevirt::Vmi;
+use farshore_common::object::{self, Object};
 use farshore_common::projection::Pod;
 use farshore_common::{Cause, Problem};
 use farshore_site_recovery_api::conditions::resource::{
@@ -29,17 +30,12 @@ impl User {
 
     /// The uses by a VirtualMachineInstance.
     pub fn of_instance(instance: &Value) -> Vec<Self> {
-        let claims = items(&instance["spec"]["volumes"]).filter_map(|volume| {
-            let source = &volume["persistentVolumeClaim"];
-            let claim = source["claimName"]
-                .as_str()
-                .or(volume["dataVolume"]["name"].as_str())?;
-            Some((claim, source["readOnly"] != true))
-        });
+        let volumes = Vmi(instance).volumes();
+        let claims = volumes.filter_map(|it| Some((it.claim()?, !it.is_read_only())));
         Self::all(
             instance,
             UserKind::Instance,
-            text(&instance["status"]["nodeName"]),
+            Vmi(instance).node().unwrap_or_default(),
             claims,
         )
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::kubevirt::Volume;
 use farshore_site_recovery_api::meta::annotations;
 use serde_json::{Map, Value, json};
 
@@ -172,17 +173,6 @@ pub(crate) fn pin_node(vm: &mut Value, node: &str) {
     vm::set(vm, &path, json!(node));
 }
 
-/// A volume on another claim, attached in the same way.
-pub(super) fn on_claim(volume: &Value, claim: &str) -> Value {
-    let mut source = json!({"claimName": claim});
-    for flag in ["readOnly", "hotpluggable"] {
-        if volume["persistentVolumeClaim"][flag] == true || volume["dataVolume"][flag] == true {
-            source[flag] = json!(true);
-        }
-    }
-    json!({"name": volume["name"], "persistentVolumeClaim": source})
-}
-
 /// A VM like this one that knows nothing of protection and has no run state: its volumes of these names are on these
 /// claims. It prefers its node to others: node-local storage restores a snapshot only where that was taken.
 pub fn detached(vm: &Value, claims: &BTreeMap<String, String>) -> Value {
@@ -201,7 +191,7 @@ pub fn detached(vm: &Value, claims: &BTreeMap<String, String>) -> Value {
     for volume in volumes.into_iter().flatten() {
         let claim = volume["name"].as_str().and_then(|name| claims.get(name));
         if let Some(claim) = claim {
-            *volume = on_claim(volume, claim);
+            *volume = Volume(volume).on_claim(claim);
         }
     }
     if let Some(node) = vm["spec"]["template"]["spec"]["nodeSelector"][HOSTNAME].as_str() {

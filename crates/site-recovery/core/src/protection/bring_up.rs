@@ -5,6 +5,7 @@
 //! disks are never written below DRBD once DRBD holds them.
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::kubevirt::Vm;
 use farshore_common::{Problem, Seen};
 use farshore_site_recovery_api::conditions::{
     request as condition, resource as resource_condition,
@@ -299,9 +300,7 @@ fn waiting_to_protect(
     if conditions::get(&decision.status.conditions, condition::VM_STOPPED)
         .is_some_and(|c| c.reason == condition::STARTING)
     {
-        let state = machine["status"]["printableStatus"]
-            .as_str()
-            .unwrap_or("not running");
+        let state = Vm(machine).printable_status().unwrap_or("not running");
         let cause = ctx.about_vm(ctx.source, format!("it is {state}"));
         return Problem::new(format!("Starting the VM on {}", ctx.source), cause);
     }

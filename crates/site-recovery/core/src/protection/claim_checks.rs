@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::kubevirt::{Vm, Vmi};
 use farshore_common::{Cause, CauseKind, ObjectRef, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
@@ -14,7 +15,7 @@ use serde_json::Value;
 use super::context::RequestContext;
 use super::verdict::{Verdict, cannot, not_yet, refuse, wait};
 use super::volumes::{self, Fate, Planned};
-use super::{backing, block_tracking, disks, join_checks, node_storage};
+use super::{backing, block_tracking, join_checks, node_storage};
 use crate::MOST_DISKS;
 
 /// Where CDI notes on a claim how far the pod is that fills it: DRBD would not see what that writes.
@@ -74,13 +75,9 @@ fn block_size(ctx: &RequestContext, vm: &Value, name: &str, claim: &str) -> Resu
     if let Some(why) = unread.filter(|why| why.kind != CauseKind::Forbidden) {
         return wait(condition::CLUSTER_UNREACHABLE, not_yet(why));
     }
-    let own = volumes::disk(&vm["spec"]["template"]["spec"], name);
+    let own = Vm(vm).template().disk(name);
     let preference = ctx.s.preference().filter(|_| own["cdrom"].is_null());
-    let running = ctx
-        .s
-        .vmi
-        .present()
-        .map(|vmi| volumes::disk(&vmi["spec"], name));
+    let running = ctx.s.vmi.present().map(|vmi| Vmi(vmi).spec().disk(name));
     let sizes = [
         Some(&own["blockSize"]),
         preference.map(|it| &it["devices"]["preferredDiskBlockSize"]),
@@ -172,7 +169,12 @@ fn supported(ctx: &RequestContext, vm: &Value, planned: &[Planned]) -> Result<()
     let mut refused = Vec::new();
     let mut used = BTreeMap::new();
     for Planned { name, claim, fate } in planned {
-        let Some(claim) = claim else { continue };
+        let Some(claim) = claim else {
+            if let Fate::Refused(why) = fate {
+                refused.push(format!("volume {name} {why}"));
+            }
+            continue;
+        };
         if let Some(why) = refusal(ctx, name, claim, fate) {
             refused.push(why);
         } else if let Some(first) = used.insert(claim, name) {
@@ -181,15 +183,10 @@ fn supported(ctx: &RequestContext, vm: &Value, planned: &[Planned]) -> Result<()
             ));
         }
     }
-    let named = |volume: &&Value| planned.iter().any(|p| volume["name"] == p.name);
-    let running = ctx
-        .s
-        .vmi
-        .present()
-        .and_then(|i| i["spec"]["volumes"].as_array());
-    for volume in running.into_iter().flatten().filter(|v| !named(v)) {
-        let name = volume["name"].as_str().unwrap_or_default();
-        if disks::is_hotpluggable(std::slice::from_ref(volume), name) {
+    let running = ctx.s.vmi.present().map(Vmi);
+    for volume in running.into_iter().flat_map(Vmi::volumes) {
+        let name = volume.name();
+        if volume.is_hotpluggable() && planned.iter().all(|p| p.name != name) {
             refused.push(format!(
                 "volume {name} is hotplugged and not in the manifest, so a restart would lose it"
             ));

@@ -4,6 +4,7 @@
 //! device, that is QEMU's main loop, which also serves the monitor, the console and the guest agent.
 
 use farshore_common::Problem;
+use farshore_common::kubevirt::{InstanceSpec, Vmi};
 use farshore_common::object::{has_finished, items, text};
 use farshore_common::words;
 use farshore_site_recovery_api::meta::annotations::DISK_IO;
@@ -113,15 +114,15 @@ pub(super) fn problem(ctx: &RequestContext) -> Option<Problem> {
     let instance = ctx.s.vmi.present().filter(|vmi| !has_finished(*vmi));
     let mut blocking = replicated(ctx);
     blocking.retain(|name| {
-        volumes::disk(spec, name)["io"] == "native"
-            || instance.is_some_and(|vmi| volumes::disk(&vmi["spec"], name)["io"] != THREADS)
+        InstanceSpec(spec).disk(name)["io"] == "native"
+            || instance.is_some_and(|vmi| Vmi(vmi).spec().disk(name)["io"] != THREADS)
     });
     if blocking.is_empty() {
         return None;
     }
     let advice = match blocking
         .iter()
-        .all(|name| volumes::disk(spec, name)["io"] == THREADS)
+        .all(|name| InstanceSpec(spec).disk(name)["io"] == THREADS)
     {
         true => "The VM has it from its next start. Restart it while it can write",
         false => {

@@ -4,14 +4,15 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::object::{items, name};
+use farshore_common::kubevirt::{Vm, Vmi, Volume};
+use farshore_common::object::name;
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde_json::{Value, json};
 
 pub use super::blueprint::detached;
-use super::blueprint::{on_claim, pin_node};
+use super::blueprint::pin_node;
 use super::originals::{self, Originals};
 use super::volumes::{Fate, Planned};
 use super::{disk_io, identity, volumes};
@@ -20,7 +21,8 @@ use crate::vm::{self, Source};
 
 /// The volumes of a VM as they are without protection.
 pub fn unprotected_volumes(vm: &Value) -> Vec<vm::Volume> {
-    vm::volumes_of(&originals::volumes(vm))
+    let all = originals::volumes(vm);
+    all.iter().map(|it| Volume(it).into()).collect()
 }
 
 /// On a VM: when an edit of it as the standby was last overwritten, and the fields.
@@ -68,10 +70,12 @@ fn on_frontend(volume: &ProtectedVolume) -> vm::Volume {
     }
 }
 
-/// Whether one of these volumes is on a disk's backing claim or its frontend.
+/// Whether one of these volumes may be on a disk's backing claim or its frontend.
 pub(super) fn uses(volumes: &[vm::Volume], disk: &ProtectedVolume) -> bool {
-    let either = [disk.pvc.clone(), names::frontend_pvc(&disk.pvc)].map(Source::Claim);
-    volumes.iter().any(|v| either.contains(&v.source))
+    let frontend = names::frontend_pvc(&disk.pvc);
+    volumes
+        .iter()
+        .any(|v| v.may_use(&disk.pvc) || v.may_use(&frontend))
 }
 
 /// The replicated disks that the owner has taken out of the VM's manifest. One disk always stays.
@@ -116,11 +120,12 @@ pub fn unreplicated(
     instance: Option<&Value>,
     replicated: &[ProtectedVolume],
 ) -> Vec<String> {
-    let plugged = instance
-        .and_then(|i| i.pointer("/spec/volumes"))
-        .and_then(Value::as_array);
+    let is_hotplugged = |name: &str| {
+        let mut all = instance.map(Vmi).into_iter().flat_map(Vmi::volumes);
+        all.any(|it| it.name() == name && it.is_hotpluggable())
+    };
     let mut told = BTreeMap::new();
-    let running = vm::volumes_of(plugged.map_or(&[], Vec::as_slice));
+    let running = instance.map(vm::attached).unwrap_or_default();
     let named = vm::volumes(vm);
     for volume in named.iter().chain(&running) {
         let clause = match &volume.source {
@@ -139,7 +144,7 @@ pub fn unreplicated(
                 // KubeVirt takes a disk out of a running VM only if it was plugged into that.
                 let left = if named.iter().any(|v| v.name == volume.name) {
                     ""
-                } else if plugged.is_some_and(|all| is_hotpluggable(all, &volume.name)) {
+                } else if is_hotplugged(&volume.name) {
                     ", hotplugged"
                 } else {
                     ", removed from the manifest but attached until the VM restarts"
@@ -150,6 +155,7 @@ pub fn unreplicated(
                 )
             }
             Source::Other(_) => continue,
+            Source::Malformed => format!("volume {} (malformed)", volume.name),
         };
         told.entry(volume.name.clone()).or_insert(clause);
     }
@@ -158,8 +164,9 @@ pub fn unreplicated(
 
 /// Whether the volume of this name, in a list of volumes, can be plugged into a running VM.
 pub(super) fn is_hotpluggable(all: &[Value], name: &str) -> bool {
-    let flagged = |v: &Value| on_claim(v, "")["persistentVolumeClaim"]["hotpluggable"] == true;
-    all.iter().any(|v| v["name"] == name && flagged(v))
+    all.iter()
+        .map(Volume)
+        .any(|it| it.name() == name && it.is_hotpluggable())
 }
 
 /// Moves the VM onto its replicated disks and pins it to their node. Here and below, `node` is the node's label
@@ -174,9 +181,9 @@ pub fn swap(vm: &mut Value, replicated: &[ProtectedVolume], node: &str) {
             let Some(r) = replicated.iter().find(named).filter(|r| !gone.contains(r)) else {
                 continue;
             };
-            let frontend = on_claim(volume, &names::frontend_pvc(&r.pvc));
+            let frontend = Volume(volume).on_claim(&names::frontend_pvc(&r.pvc));
             claims.push(r.pvc.clone());
-            claims.extend(volume["dataVolume"]["name"].as_str().map(String::from));
+            claims.extend(Volume(volume).data_volume().map(String::from));
             if *volume != frontend {
                 kept.volumes.retain(|k| k["name"] != volume["name"]);
                 kept.volumes.push(std::mem::replace(volume, frontend));
@@ -222,13 +229,13 @@ fn take_templates(vm: &mut Value, claims: &[String], kept: &mut Originals) {
 pub fn complete_originals(vm: &mut Value, replicated: &[ProtectedVolume]) {
     let mut kept = Originals::of(vm).unwrap_or_default();
     let before = kept.volumes.len();
-    for volume in items(&vm["spec"]["template"]["spec"]["volumes"]) {
-        let is_noted = kept.volumes.iter().any(|k| k["name"] == volume["name"]);
-        let claim = &volume["persistentVolumeClaim"]["claimName"];
-        let mut all = replicated.iter();
-        let found = all.find(|r| volume["name"] == r.name && *claim == names::frontend_pvc(&r.pvc));
-        if let Some(r) = found.filter(|_| !is_noted) {
-            kept.volumes.push(on_claim(volume, &r.pvc));
+    for volume in Vm(vm).volumes() {
+        let is_noted = kept.volumes.iter().any(|k| k["name"] == volume.name());
+        let found = replicated.iter().find(|r| {
+            volume.name() == r.name && volume.direct_claim() == Some(&names::frontend_pvc(&r.pvc))
+        });
+        if !is_noted && let Some(r) = found {
+            kept.volumes.push(volume.on_claim(&r.pvc));
         }
     }
     if kept.volumes.len() > before {
@@ -240,10 +247,10 @@ pub fn complete_originals(vm: &mut Value, replicated: &[ProtectedVolume]) {
 pub(super) fn keep_copy(vm: &mut Value, copy: &ProtectedVolume) {
     if let Some(mut kept) = Originals::of(vm) {
         for volume in kept.volumes.iter_mut().filter(|k| k["name"] == copy.name) {
-            let template = volume["dataVolume"]["name"].as_str();
+            let template = Volume(volume).data_volume();
             let templates = &mut kept.data_volume_templates;
             templates.retain(|t| Some(name(t)) != template);
-            *volume = on_claim(volume, &copy.pvc);
+            *volume = Volume(volume).on_claim(&copy.pvc);
         }
         kept.write_to(vm);
     }
@@ -331,7 +338,7 @@ pub fn with_disk(standby: &Value, source: &Value, new: &ProtectedVolume) -> Valu
 /// The standby without a volume. A drive that the source has left empty stays.
 pub(super) fn without_disk(standby: &Value, source: &Value, name: &str) -> Value {
     let is_ejected = vm::volumes(source).iter().all(|v| v.name != name)
-        && volumes::disk(&source["spec"]["template"]["spec"], name).is_object();
+        && Vm(source).template().disk(name).is_object();
     let mut vm = standby.clone();
     for (list, stays) in [("volumes", false), ("domain/devices/disks", is_ejected)] {
         if let Some(Value::Array(all)) = vm.pointer_mut(&format!("/spec/template/spec/{list}")) {
@@ -509,5 +516,18 @@ mod tests {
         swap(&mut vm, &replicated(), "n1");
         restore(&mut vm);
         assert_eq!(vm, before);
+    }
+
+    #[test]
+    fn a_malformed_volume_is_reported_and_not_taken_for_a_removed_disk() {
+        let root =
+            json!({"name": "root", "persistentVolumeClaim": {"claimName": "db01-root-drbd"}});
+        let data = json!({"name": "data", "persistentVolumeClaim": {}});
+        let vm = json!({"spec": {"template": {"spec": {"volumes": [root, data]}}}});
+        assert!(removed(&vm, &replicated()).is_empty());
+        assert_eq!(
+            unreplicated(&vm, None, &replicated()),
+            ["volume data (malformed)"]
+        );
     }
 }

@@ -283,7 +283,7 @@ fn candidates(ctx: &RequestContext, machine: &Value) -> Vec<(String, String)> {
     let new = vm::volumes(machine).into_iter().filter(|v| !known(v));
     new.filter_map(|v| match v.source {
         Source::Claim(pvc) => Some((v.name, pvc)),
-        Source::Other(_) => None,
+        Source::Other(_) | Source::Malformed => None,
     })
     .collect()
 }

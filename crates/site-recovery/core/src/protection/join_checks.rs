@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::context::{RequestContext, Which};
 use super::{Side, backing, disks, node_storage};
-use crate::vm::{self, Source};
+use crate::vm;
 
 /// Whether a side's DRBDResource gets the disk now. The source gets it first, to check and measure it.
 pub(super) fn is_due(ctx: &RequestContext, new: &ProtectedVolume, which: Which) -> bool {
@@ -140,7 +140,5 @@ pub(super) fn in_use(ctx: &RequestContext, pvc: &str) -> bool {
     let Some(instance) = ctx.s.vmi.present() else {
         return ctx.s.vmi.unknown().is_some();
     };
-    vm::attached(instance)
-        .iter()
-        .any(|v| v.source == Source::Claim(pvc.into()))
+    vm::attached(instance).iter().any(|v| v.may_use(pvc))
 }

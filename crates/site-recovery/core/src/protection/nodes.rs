@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::Seen;
+use farshore_common::kubevirt::Vmi;
 use farshore_site_recovery_api::VmRef;
 use serde_json::Value;
 
@@ -39,7 +40,7 @@ pub(super) fn check(
 ) -> Result<Eligible, Ineligible> {
     let hints = ctx.seen.request.spec.placement.clone().unwrap_or_default();
     let instance = ctx.s.vmi.present();
-    let running_on = instance.and_then(|i| i["status"]["nodeName"].as_str());
+    let running_on = instance.and_then(|i| Vmi(i).node());
     let running_on = running_on.filter(|node| !node.is_empty());
     let mut eligible = Eligible::default();
     for (which, field, hint) in [

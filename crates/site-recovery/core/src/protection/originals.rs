@@ -1,5 +1,6 @@
 //! The annotation `original-volumes`: what protection has replaced in a VM.
 
+use farshore_common::kubevirt::{Vm, Volume};
 use farshore_site_recovery_api::meta::annotations;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -56,7 +57,7 @@ pub(super) fn follow(standby: &mut Value, primary: &Value) {
 
 /// Whether a volume is what protection made of this original. Its owner may have given it another claim since.
 pub(super) fn stands_for(volume: &Value, original: &Value) -> bool {
-    let claim = volume["persistentVolumeClaim"]["claimName"].as_str();
+    let claim = Volume(volume).direct_claim();
     let suffix = farshore_site_recovery_api::names::frontend_pvc("");
     volume["name"] == original["name"] && claim.is_some_and(|claim| claim.ends_with(&suffix))
 }
@@ -64,10 +65,9 @@ pub(super) fn stands_for(volume: &Value, original: &Value) -> bool {
 /// The volumes of a VM's manifest as they are without protection.
 pub(super) fn volumes(vm: &Value) -> Vec<Value> {
     let kept = Originals::of(vm).unwrap_or_default().volumes;
-    let all = vm["spec"]["template"]["spec"]["volumes"].as_array();
-    let original = |v: &Value| {
+    let original = |Volume(v): Volume| {
         let found = kept.iter().find(|k| stands_for(v, k));
         found.unwrap_or(v).clone()
     };
-    all.into_iter().flatten().map(original).collect()
+    Vm(vm).volumes().map(original).collect()
 }

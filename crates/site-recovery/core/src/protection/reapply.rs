@@ -1,11 +1,12 @@
 //! The owner's manifest knows nothing of protection. When it is applied again, it gets what protection has changed in the stored VM.
 
-use farshore_common::object::{items, name, text};
+use farshore_common::kubevirt::Volume;
+use farshore_common::object::{items, name};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::names;
 use serde_json::Value;
 
-use super::blueprint::{OUR_PREFIX, missing, on_claim, pin_node};
+use super::blueprint::{OUR_PREFIX, missing, pin_node};
 use super::originals::Originals;
 use super::{disk_io, disks, identity, volumes};
 use crate::placement::HOSTNAME;
@@ -91,9 +92,8 @@ fn keep_frontends(old: &Value, new: &mut Value, resource: &str) -> Vec<String> {
     let all = new.pointer_mut("/spec/template/spec/volumes");
     for volume in all.and_then(Value::as_array_mut).into_iter().flatten() {
         let stored = named(&old["spec"]["template"]["spec"]["volumes"], volume);
-        let frontend = text(&stored["persistentVolumeClaim"]["claimName"]);
-        let claim = volume["persistentVolumeClaim"]["claimName"].as_str();
-        let Some(claim) = claim.or(volume["dataVolume"]["name"].as_str()) else {
+        let frontend = Volume(stored).direct_claim().unwrap_or_default();
+        let Some(claim) = Volume(volume).claim() else {
             continue;
         };
         let mut copies = volumes::copy_names(resource, claim).into_iter();
@@ -101,7 +101,7 @@ fn keep_frontends(old: &Value, new: &mut Value, resource: &str) -> Vec<String> {
             || copies.any(|copy| frontend == names::frontend_pvc(&copy))
         {
             claims.push(claim.to_owned());
-            *volume = on_claim(volume, frontend);
+            *volume = Volume(volume).on_claim(frontend);
         }
     }
     claims

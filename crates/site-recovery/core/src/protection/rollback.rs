@@ -2,6 +2,7 @@
 //! because DRBD does not see what the VM writes from then on. It is not tried again by itself.
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::kubevirt::Vm;
 use farshore_common::{Cause, Problem, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::conditions::resource::UP;
@@ -53,9 +54,7 @@ pub(super) fn due(
             Some(ctx.about_resource(ctx.source, cause))
         }
         (Stage::Starting, lasted) if swapped && lasted >= TIMEOUT => {
-            let state = machine["status"]["printableStatus"]
-                .as_str()
-                .unwrap_or("no status");
+            let state = Vm(machine).printable_status().unwrap_or("no status");
             let cause = format!("the VM did not start on its replicated disks ({state})");
             Some(ctx.about_vm(ctx.source, cause))
         }

@@ -3,7 +3,7 @@
 //! The source's DRBDResource is created staged, and its agent measures the disks. Then the target's is created, staged
 //! too. When both agents are prepared, the standby VM is created and DRBD comes up on the target. Only then may the VM stop.
 
-use farshore_common::object::items;
+use farshore_common::kubevirt::Vmi;
 use farshore_common::{Cause, Problem, conditions, words};
 use farshore_site_recovery_api::conditions::resource as resource_condition;
 use farshore_site_recovery_api::meta::annotations;
@@ -246,8 +246,7 @@ pub(super) fn progress(ctx: &RequestContext) -> Problem {
 pub(super) fn busy(ctx: &RequestContext, vm: &Value) -> Option<Cause> {
     let busy = |cause: String| Some(ctx.about_vm(ctx.source, cause));
     let vmi = ctx.s.vmi.present();
-    let is_paused = |c: &Value| c["type"] == "Paused" && c["status"] == "True";
-    if vmi.is_some_and(|vmi| items(&vmi["status"]["conditions"]).any(is_paused)) {
+    if vmi.is_some_and(|vmi| Vmi(vmi).is_paused()) {
         return busy(format!("the VM is paused on cluster {}", ctx.source));
     }
     let migrating = vmi

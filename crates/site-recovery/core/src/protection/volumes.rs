@@ -1,12 +1,12 @@
 //! What protection does with each volume of a VM, as far as its manifest decides that.
 
-use farshore_common::object::{items, text};
+use farshore_common::kubevirt::{Device, Vm, Vmi, Volume, VolumeSource};
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde_json::Value;
 
 use super::originals;
-use crate::vm::{Source, Volume, volumes_of};
+use crate::vm;
 
 /// Name of the replicated volume that holds KubeVirt's persistent TPM and EFI state. The VM does not list it.
 pub const STATE: &str = "persistent-state";
@@ -40,83 +40,62 @@ pub struct Planned {
 
 /// The volumes of a VM, as they are without protection, in its order.
 pub fn plan(vm: &Value) -> Vec<Planned> {
-    let devices = &vm["spec"]["template"]["spec"]["domain"]["devices"];
-    let planned = |volume: &Value| {
-        let name = volume["name"].as_str()?;
-        let device = |list: &str| {
-            let mut all = devices[list].as_array().into_iter().flatten();
-            all.find(|d| d["name"] == name).unwrap_or(&Value::Null)
-        };
-        let claim = [
-            &volume["persistentVolumeClaim"]["claimName"],
-            &volume["dataVolume"]["name"],
-        ];
-        let claim = claim.into_iter().find_map(Value::as_str);
-        let fate = match claim {
-            Some(claim) => of_claim(claim, volume, device("disks"), device("filesystems")),
-            None => of_other(volume),
-        };
-        Some(Planned {
-            name: name.into(),
-            claim: claim.map(Into::into),
-            fate,
-        })
+    let spec = Vm(vm).template();
+    let planned = |volume: Volume| Planned {
+        name: volume.name().into(),
+        claim: volume.claim().map(Into::into),
+        fate: fate_of(volume.source(), spec.device(volume)),
     };
-    let all = originals::volumes(vm);
-    all.iter().filter_map(planned).collect()
-}
-
-/// A volume's entry of `disks` in the spec of an instance or a template; null if it has none.
-pub(super) fn disk<'a>(spec: &'a Value, name: &str) -> &'a Value {
-    let mut all = items(&spec["domain"]["devices"]["disks"]);
-    all.find(|disk| disk["name"] == name)
-        .unwrap_or(&Value::Null)
-}
-
-fn is_read_only(volume: &Value, disk: &Value) -> bool {
-    volume["persistentVolumeClaim"]["readOnly"] == true
-        || disk["disk"]["readonly"] == true
-        || disk["cdrom"].is_object() && disk["cdrom"]["readonly"] != false
+    originals::volumes(vm)
+        .iter()
+        .map(Volume)
+        .map(planned)
+        .collect()
 }
 
 /// The volumes on claims that the guest may write to, as the manifest has them now.
-pub(crate) fn writable(vm: &Value) -> Vec<Volume> {
-    let spec = &vm["spec"]["template"]["spec"];
-    let all = items(&spec["volumes"]).filter(|v| !is_read_only(v, disk(spec, text(&v["name"]))));
-    let mut all = volumes_of(&Vec::from_iter(all.cloned()));
-    all.retain(|v| matches!(v.source, Source::Claim(_)));
-    all
+pub(crate) fn writable(vm: &Value) -> Vec<vm::Volume> {
+    let spec = Vm(vm).template();
+    spec.volumes()
+        .filter(|v| v.claim().is_some() && !spec.device(*v).is_read_only)
+        .map(Into::into)
+        .collect()
 }
 
-fn of_claim(claim: &str, volume: &Value, disk: &Value, filesystem: &Value) -> Fate {
+fn of_claim(claim: &str, device: Device) -> Fate {
     let refused = |what: &str| Fate::Refused(format!("(PersistentVolumeClaim {claim}) {what}"));
-    if !filesystem.is_null() {
+    if device.is_filesystem {
         refused("is a virtiofs file system, and only disks are replicated")
-    } else if !disk["lun"].is_null() {
+    } else if device.is_lun {
         refused("is a LUN, and a DRBD device passes no SCSI commands through")
-    } else if is_read_only(volume, disk) {
+    } else if device.is_read_only {
         Fate::Copied
-    } else if disk["shareable"] == true {
+    } else if device.is_shareable {
         refused("is shareable, and the writes of other VMs would bypass DRBD")
     } else {
         Fate::Replicated
     }
 }
 
-fn of_other(volume: &Value) -> Fate {
-    let ephemeral = &volume["ephemeral"]["persistentVolumeClaim"]["claimName"];
-    if let Some(path) = volume["hostDisk"]["path"].as_str() {
-        Fate::LeftBehind(format!("is a hostDisk ({path}) and stays on its node"))
-    } else if let Some(claim) = ephemeral.as_str() {
-        Fate::LeftBehind(format!(
+fn fate_of(source: VolumeSource, device: Device) -> Fate {
+    match source {
+        VolumeSource::Claim(claim) => of_claim(claim, device),
+        VolumeSource::Recreated => Fate::Recreated,
+        VolumeSource::HostDisk(path) => {
+            Fate::LeftBehind(format!("is a hostDisk ({path}) and stays on its node"))
+        }
+        VolumeSource::Ephemeral(claim) => Fate::LeftBehind(format!(
             "is ephemeral, and its PersistentVolumeClaim {claim} is not replicated"
-        ))
-    } else if let Some(claim) = volume["memoryDump"]["claimName"].as_str() {
-        Fate::LeftBehind(format!(
+        )),
+        VolumeSource::MemoryDump(claim) => Fate::LeftBehind(format!(
             "is a memory dump, and its PersistentVolumeClaim {claim} is not replicated"
-        ))
-    } else {
-        Fate::Recreated
+        )),
+        VolumeSource::Unknown(kind) => Fate::LeftBehind(format!(
+            "has the unknown kind {kind}, and is not replicated"
+        )),
+        VolumeSource::Malformed => {
+            Fate::Refused("is malformed: check spec.template.spec.volumes".into())
+        }
     }
 }
 
@@ -134,7 +113,7 @@ pub(super) fn state_claim_of(instance: &Value) -> Option<&str> {
     // Its entry has the name of the claim, or in later releases one that begins like KubeVirt's own claims.
     let found = all.find(|v| {
         let name = v["name"].as_str().unwrap_or_default();
-        let listed = items(&instance["spec"]["volumes"]).any(|listed| listed["name"] == name);
+        let listed = Vmi(instance).volumes().any(|listed| listed.name() == name);
         let named = name.starts_with("persistent-state-for")
             || v["persistentVolumeClaimInfo"]["claimName"] == name;
         named && !listed && v["hotplugVolume"].is_null()
@@ -258,6 +237,7 @@ mod tests {
         let disk = json!({"disk": {}});
         for (volume, name) in [
             (json!({"hostDisk": {"path": "/d.img"}}), "/d.img"),
+            (json!({"nvme": {}}), "nvme"),
             (
                 json!({"ephemeral": {"persistentVolumeClaim": {"claimName": "golden"}}}),
                 "golden",
@@ -270,6 +250,10 @@ mod tests {
             );
         }
         assert_eq!(fate(&json!({"containerDisk": {}}), &disk), Fate::Recreated);
+        assert!(matches!(
+            fate(&json!({"dataVolume": {}}), &disk),
+            Fate::Refused(_)
+        ));
     }
 
     #[test]

@@ -53,7 +53,10 @@ fn an_eviction_is_forgotten_if_it_does_not_happen_or_the_owner_stops_the_vm() {
         assert!(wants_running(&vm, Guest::Absent));
         vm["status"]["stateChangeRequests"] = requests;
         restart_after_eviction(&mut vm, guest, now + EVICTION_TIMEOUT);
-        assert_eq!((strategy(&vm), evicted_at(&vm)), (Some(MANUAL), None));
+        assert_eq!(
+            (Vm(&vm).run_strategy_name(), evicted_at(&vm)),
+            (Some(MANUAL), None)
+        );
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_common::Note;
+use farshore_common::kubevirt::{RunStrategy, Vm};
 use farshore_runtime::frame::{Controller, Evidence, Pace};
 use farshore_runtime::reconcile::{During, ReconcileError, Requeue};
 use farshore_site_recovery_api::ProtectionGroup;
@@ -88,8 +89,7 @@ async fn reconcile(cx: &Context, group: ProtectionGroup) -> Result<Requeue, Reco
 
 /// Whether it runs, and would be started again if its guest had just shut down.
 fn runs_always(member: &Member) -> bool {
-    let always =
-        |vm: &Value| vm["spec"]["runStrategy"] == "Always" || vm["spec"]["running"] == true;
+    let always = |vm: &Value| Vm(vm).run_strategy() == RunStrategy::Always;
     member.instance.is_some() && member.object.as_deref().is_some_and(always)
 }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use farshore_common::kubevirt::Vmi;
 use farshore_common::{Seen, object};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::reconcile::ReconcileError;
@@ -76,8 +77,12 @@ async fn drain(
     let cached = frame.cached();
     let resource =
         |r: Arc<DRBDResource>| (r.spec.node_name.as_deref() == Some(name)).then(|| (*r).clone());
-    let instance =
-        |it: Value| (it["status"]["nodeName"] == name).then(|| (VmRef::of(&it), Instance::of(&it)));
+    let instance = |it: Value| {
+        Vmi(&it)
+            .node()
+            .is_some_and(|node| node == name)
+            .then(|| (VmRef::of(&it), Instance::of(&it)))
+    };
     let pod = |pod: Pod| (pod.spec.as_ref()?.node_name.as_deref() == Some(name)).then_some(pod);
     let resources = cached
         .own::<DRBDResource>("")

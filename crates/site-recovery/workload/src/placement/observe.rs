@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::Seen;
+use farshore_common::kubevirt::Vmi;
 use farshore_runtime::frame::{Evidence, Objects, lock};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{components, labels};
@@ -349,10 +350,7 @@ async fn vm_node(
         .wake_on(&["/status/nodeName"])
         .evidence(VM_NODE);
     let instance = instances.get_if_served(vm).await?.unwrap_or_default();
-    Ok(instance["status"]["nodeName"]
-        .as_str()
-        .filter(|n| !n.is_empty())
-        .map(Into::into))
+    Ok(Vmi(&instance).node().map(Into::into))
 }
 
 /// Node of a pod that uses one of the VM's PVCs.

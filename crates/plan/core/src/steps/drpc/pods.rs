@@ -1,14 +1,15 @@
 //! Whether an application runs where Ramen has placed it. Ramen only decides the placement; GitOps or a restore deploys it.
 
 use farshore_common::kind::{CRON_JOB, DEPLOYMENT, Kind, POD, STATEFUL_SET};
-use farshore_common::{CauseKind, LocalRef, ObjectRef, meta, pod, words};
+use farshore_common::kubevirt::{RunStrategy, Vm, VolumeSource};
+use farshore_common::{CauseKind, ObjectRef, meta, object, pod, words};
 use farshore_ramen_api::DRPlacementControl;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::batch::v1::CronJob;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Pod, PodSpec};
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::facts::{Key, Query, VM};
 use crate::sites::{self, Identity};
@@ -25,52 +26,6 @@ pub(super) enum Pods {
     Unread(String),
     /// Why they cannot be seen. A recovery does not wait for a credential.
     Unverified(String),
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Vm {
-    spec: VmSpec,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct VmSpec {
-    running: Option<bool>,
-    run_strategy: Option<String>,
-    template: VmTemplate,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct VmTemplate {
-    spec: VmVolumes,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct VmVolumes {
-    volumes: Vec<VmVolume>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct VmVolume {
-    persistent_volume_claim: Option<PersistentVolumeClaimVolumeSource>,
-    data_volume: Option<LocalRef>,
-}
-
-impl Vm {
-    fn claims(&self) -> impl Iterator<Item = &String> {
-        self.spec.template.spec.volumes.iter().filter_map(|it| {
-            let claim = it.persistent_volume_claim.as_ref().map(|it| &it.claim_name);
-            claim.or(it.data_volume.as_ref().map(|it| &it.name))
-        })
-    }
-
-    fn is_halted(&self) -> bool {
-        self.spec.running == Some(false) || self.spec.run_strategy.as_deref() == Some("Halted")
-    }
 }
 
 /// One application on the run's target.
@@ -141,15 +96,28 @@ impl Application<'_> {
 
     /// Its state if neither a pod nor a controller uses the claims.
     fn without_pods(&self) -> Result<Pods, Pods> {
-        let (crons, vms) = (self.list::<CronJob>(CRON_JOB), self.list::<Vm>(VM));
-        let (mut jobs, mut vms) = (
+        let (crons, vms) = (self.list::<CronJob>(CRON_JOB), self.list::<Value>(VM));
+        let (mut jobs, all) = (
             crons?
                 .into_iter()
                 .filter_map(|cron| cron.spec?.job_template.spec),
             vms?,
         );
-        vms.retain(|vm| vm.claims().any(|claim| self.claims.contains(claim)));
-        let is_manual = |vm: &Vm| vm.spec.run_strategy.as_deref() == Some("Manual");
+        let mut vms = Vec::new();
+        for vm in all.iter().map(Vm) {
+            if vm
+                .volumes()
+                .any(|it| it.source() == VolumeSource::Malformed)
+            {
+                let name = object::path(vm.0);
+                return Err(Pods::Unread(format!("VM {name} has a malformed volume")));
+            }
+            let mut claims = vm.volumes().filter_map(|it| it.claim());
+            if claims.any(|claim| self.claims.iter().any(|own| own == claim)) {
+                vms.push(vm);
+            }
+        }
+        let is_manual = |vm: &Vm| vm.run_strategy() == RunStrategy::Manual;
         Ok(if vms.iter().any(|vm| !vm.is_halted() && !is_manual(vm)) {
             Pods::NotReady("its VM has no pod".into())
         } else if vms.iter().any(is_manual) {

@@ -1,12 +1,13 @@
 //! A VirtualMachineInstance as a group sees it, and why it does not start or stop.
 
+use farshore_common::kubevirt::{Vm, Vmi};
 use farshore_common::object::{is_deleted, items, text};
 use farshore_common::words;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::run_state::{Guest, is_pod_terminating};
+use crate::run_state::Guest;
 
 /// A VirtualMachineInstance.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -39,27 +40,25 @@ impl Instance {
     pub fn of(object: &Value) -> Self {
         let time = |value: &Value| value.as_str()?.parse::<Timestamp>().ok();
         let status = &object["status"];
-        let condition = |type_: &str| items(&status["conditions"]).find(|c| c["type"] == type_);
-        let ready = condition("Ready");
+        let ready = items(&status["conditions"]).find(|c| c["type"] == "Ready");
         let ready_since = ready
             .filter(|r| r["status"] == "True")
             .and_then(|r| time(&r["lastTransitionTime"]));
         let running = items(&status["phaseTransitionTimestamps"]).find(|p| p["phase"] == "Running");
         let running_since = running.and_then(|p| time(&p["phaseTransitionTimestamp"]));
-        let node = status["nodeName"].as_str().filter(|n| !n.is_empty());
         let finalizers = items(&object["metadata"]["finalizers"]);
         Self {
             phase: status["phase"].as_str().unwrap_or("Pending").into(),
-            node: node.map(Into::into),
+            node: Vmi(object).node().map(Into::into),
             ready: ready.map(|r| r["status"] == "True"),
             since: ready_since
                 .or(running_since)
                 .or(time(&object["metadata"]["creationTimestamp"])),
             deleting: is_deleted(object),
-            pod_terminating: is_pod_terminating(object),
+            pod_terminating: Vmi(object).is_pod_terminating(),
             eviction_strategy: object["spec"]["evictionStrategy"].as_str().map(Into::into),
             finalizers: finalizers.map(|f| text(f).into()).collect(),
-            paused: condition("Paused").is_some_and(|c| c["status"] == "True"),
+            paused: Vmi(object).is_paused(),
             message: complaint(object),
         }
     }
@@ -115,13 +114,9 @@ impl Instance {
 /// What KubeVirt reports as wrong with a VirtualMachine or its instance, the cause before its consequences.
 pub fn complaint(object: &Value) -> Option<String> {
     // Only a VM's printable status tells of these.
-    let printed = object["status"]["printableStatus"]
-        .as_str()
-        .filter(|status| {
-            status.contains("Err")
-                || status.ends_with("BackOff")
-                || status.starts_with("WaitingFor")
-        });
+    let printed = Vm(object).printable_status().filter(|status| {
+        status.contains("Err") || status.ends_with("BackOff") || status.starts_with("WaitingFor")
+    });
     trouble(object, "Failure", "True")
         .or_else(|| trouble(object, "PodScheduled", "False"))
         .or_else(|| trouble(object, "Synchronized", "False"))

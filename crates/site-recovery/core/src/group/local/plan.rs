@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use farshore_common::kubevirt::Vm;
 use farshore_common::text::shell;
 use farshore_common::{Cause, ObjectRef, Problem, conditions, meta};
 use farshore_site_recovery_api::VmRef;
@@ -190,7 +191,7 @@ fn start_one(
         let Some(mut cause) = instance.why_not_up(machine) else {
             return Ok(());
         };
-        let strategy = machine["spec"]["runStrategy"].as_str();
+        let strategy = Vm(machine).run_strategy_name();
         if let (Guest::Failed, Some(name @ ("Manual" | "Once"))) = (guest, strategy) {
             cause = format!("{cause}, and the run strategy {name} does not restart it");
         }
