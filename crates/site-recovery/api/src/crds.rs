@@ -31,6 +31,7 @@ pub(crate) fn job_template(_: &mut SchemaGenerator) -> Schema {
 
 #[cfg(test)]
 mod tests {
+    use farshore_common::extension::Extended;
     use serde::de::DeserializeOwned;
     use serde_json::{Value, json};
 
@@ -207,12 +208,12 @@ mod tests {
                 .map(|e| e.to_string())
         }
         let decoders = [
-            decode::<crate::ProtectionZone>,
-            decode::<crate::DRBDReplicationPolicy>,
-            decode::<crate::ProtectionRequest>,
-            decode::<crate::ProtectionGroup>,
-            decode::<crate::FailoverRequest>,
-            decode::<crate::TestFailover>,
+            decode::<Extended<crate::ProtectionZone>>,
+            decode::<Extended<crate::DRBDReplicationPolicy>>,
+            decode::<Extended<crate::ProtectionRequest>>,
+            decode::<Extended<crate::ProtectionGroup>>,
+            decode::<Extended<crate::FailoverRequest>>,
+            decode::<Extended<crate::TestFailover>>,
             decode::<crate::ReplicationGroupStatus>,
             decode::<crate::RPOEvent>,
             decode::<crate::DRBDResource>,

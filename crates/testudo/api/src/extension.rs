@@ -243,3 +243,34 @@ pub struct DrillStatusExtension {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::DisasterInstance;
+
+    #[test]
+    fn later_fields_are_read_and_written_with_the_object() {
+        let mut stored =
+            json!({"metadata": {"name": "shop"}, "spec": {"config": "c", "namespaces": ["shop"]}});
+        let read = Extended::<DisasterInstance>::deserialize(&stored).unwrap();
+        assert_eq!(json!(read), json!(read.object));
+
+        stored = json!(read);
+        // An empty object turns the points on.
+        stored["spec"]["recoveryPoints"] = json!({});
+        stored["spec"]["holdKinds"] = json!([{"resource": "a.example.com", "fields": [{"path": "/spec/paused", "value": "true"}]}]);
+        stored["status"] =
+            json!({"primaryCluster": "east", "recoveryPointsSince": "2026-01-01T00:00:00Z"});
+        let read: Extended<DisasterInstance> = serde_json::from_str(&stored.to_string()).unwrap();
+        assert_eq!(json!(read)["spec"], stored["spec"]);
+        let released = InstancePoints::deserialize(&stored).unwrap();
+        assert_eq!(json!(read)["status"], json!(released.status));
+        assert_eq!(InstancePoints::from(&read), released);
+
+        stored["spec"]["holdKinds"] = json!("all");
+        assert!(Extended::<DisasterInstance>::deserialize(&stored).is_err());
+    }
+}
