@@ -106,7 +106,8 @@ pub struct Step {
     /// The steps that must complete first. A planned run stops this step's workload before theirs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub depends_on: Vec<String>,
-    /// Timeout in seconds. In a planned run, a workload's stop and its start each have it.
+    /// Timeout in seconds. In a planned run, a workload's stop and its start each have it. The default counts from the
+    /// last progress of a copy; any other value counts all time.
     #[serde(default = "fifteen_minutes")]
     #[schemars(range(min = 10, max = 86400))]
     pub timeout_seconds: i32,
@@ -148,8 +149,11 @@ pub struct Step {
     pub approval: Option<Approval>,
 }
 
+/// The `timeoutSeconds` of a step that sets none.
+pub const DEFAULT_TIMEOUT_SECONDS: i32 = 900;
+
 fn fifteen_minutes() -> i32 {
-    900
+    DEFAULT_TIMEOUT_SECONDS
 }
 
 string_enum! {
