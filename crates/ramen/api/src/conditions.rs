@@ -29,6 +29,8 @@ pub const GLOBAL_ACTION: &str = "GlobalAction";
 pub const READY_TO_MOVE: &str = "ReadyToMove";
 /// DRPC: an action is past its deadline. It goes on.
 pub const STALLED: &str = "Stalled";
+/// DRPC: True while the storage copies data that protection or an action waits for. That counts as progress.
+pub const SYNCING: &str = "Syncing";
 /// DRPC: its relocation has failed, and the application returns to the source. Absent after an edit of the spec.
 pub const ROLLED_BACK: &str = "RolledBack";
 /// DRPC, VRG: fields are set that have no effect.
@@ -48,6 +50,8 @@ pub const KUBE_OBJECTS_READY: &str = "KubeObjectsReady";
 pub const NO_CLUSTER_DATA_CONFLICT: &str = "NoClusterDataConflict";
 /// Primary VRG: False while a relocation must not stop its application, else absent.
 pub const FINAL_SYNC_PREPARED: &str = "FinalSyncPrepared";
+/// Secondary VRG: True while a relocation has removed its application and the storage sends the last writes, else absent.
+pub const FINAL_SYNC_RUNNING: &str = "FinalSyncRunning";
 /// VRG: workloads are removed by Ramen. Always Unused.
 pub const AUTO_CLEANUP: &str = "AutoCleanup";
 /// VRG: a field of its Recipe has no effect. Present only while False.

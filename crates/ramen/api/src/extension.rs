@@ -2,6 +2,7 @@
 
 pub use farshore_common::extension::Extended;
 use farshore_common::extension::{Extensible, NoFields};
+use farshore_common::progress::Progress;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -21,6 +22,16 @@ pub struct DrpcStatusExtension {
     /// When the capture ended from which a failover would restore the application's resources.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_kube_object_protection_time: Option<Time>,
+    /// The first sync or resync that the condition Syncing names. The storage reports only completed syncs, so this counts
+    /// whole PVCs by their requested size.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+    /// When the running relocation stopped the application, or was released from its hold.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop_time: Option<Time>,
+    /// When that relocation rolls back, unless it has placed the application on the target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollback_time: Option<Time>,
 }
 
 impl Extensible for crate::VolumeReplicationGroup {

@@ -68,6 +68,8 @@ pub mod annotations {
     pub const IS_CG_ENABLED: &str = "drplacementcontrol.ramendr.openshift.io/is-cg-enabled";
     /// On a DRPC, naming a cluster: fail over to it although its copy is old or lacks PVCs. Removed once it has been used.
     pub const ACCEPT_DATA_LOSS: &str = "ramendr.openshift.io/accept-data-loss";
+    /// On a DRPC, a duration such as `45m`: how long a relocation may keep the application stopped before it rolls back.
+    pub const RELOCATION_TIMEOUT: &str = "ramendr.openshift.io/relocation-timeout";
     /// On a VRG: a number that rises with each promotion of one of the application's VRGs.
     pub const EPOCH: &str = "ramendr.openshift.io/epoch";
     /// On a secondary VRG: `status.needs` of the primary, as JSON.
