@@ -2,6 +2,7 @@
 
 mod command;
 pub mod dist;
+pub mod doctests;
 pub mod fuzz;
 pub mod layers;
 pub mod mutants;

@@ -24,3 +24,9 @@ fn every_package_has_the_files_that_its_crate_includes() {
 fn every_deliberate_fault_still_applies() {
     xtask::mutants::apply_all(tempfile::tempdir().unwrap().path()).unwrap();
 }
+
+#[test]
+fn no_example_in_the_documentation_is_skipped() {
+    let skipped = xtask::doctests::skipped().unwrap();
+    assert!(skipped.is_empty(), "{}", skipped.join("\n"));
+}
