@@ -1,7 +1,5 @@
 //! Refusals, hangs, missing modules, bad files and second agents.
 
-use std::time::Duration;
-
 use farshore_agent::host::{Host, Options};
 use farshore_agent::kernel::{Kernel, KernelError, Owner, Volumes};
 use farshore_needs::needs;
@@ -104,17 +102,21 @@ async fn the_shared_secret_is_in_no_error_and_no_report() {
 #[tokio::test]
 async fn a_command_that_hangs_is_killed_with_its_children_and_holds_up_its_own_resource_alone() {
     let node = Node::with(Series::V9);
-    drop(node.up("05-connected-uptodate.a").await);
-    let host = Host::open(Options {
-        deadline: Duration::from_secs(15),
-        ..node.options()
-    })
-    .await
-    .unwrap();
+    let host = node.up("05-connected-uptodate.a").await;
     // One process that the kill must reach, and one that it cannot, as if it were stuck in the kernel.
+    node.pipe("hanging");
     node.pipe("release");
-    node.write("on-primary", "setsid timeout 300 cat release & sleep 3000");
-    let hung = host.primary("r0", false).await;
+    node.write(
+        "on-primary",
+        "sleep 3000 & setsid timeout 300 cat hanging release >&2 & wait",
+    );
+    let skip_to_the_deadline = async {
+        node.send("hanging", "").await;
+        tokio::time::pause();
+        tokio::time::sleep(node.options().deadline).await;
+        tokio::time::resume();
+    };
+    let (hung, ()) = tokio::join!(host.primary("r0", false), skip_to_the_deadline);
     assert!(
         matches!(&hung, Err(KernelError::TimedOut { command }) if command.ends_with("primary r0")),
         "{hung:?}"
