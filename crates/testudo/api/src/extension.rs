@@ -61,6 +61,9 @@ pub struct InstanceSpecExtension {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct InstanceStatusExtension {
+    /// Progress of the syncs, until the standby has its first complete backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
     /// The recovery points, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recovery_points: Vec<KeptPoint>,
@@ -110,12 +113,12 @@ pub struct SyncStatusExtension {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct SyncTiming {
-    /// The backup of the last successful run.
+    /// The first backup of the present primary, which reads and uploads every file.
+    pub first_backup_seconds: i64,
+    /// The latest successful backup after that, or 0.
     pub backup_seconds: i64,
-    /// The restore of that run.
+    /// The latest successful restore.
     pub restore_seconds: i64,
-    /// The slowest backup so far. That is usually the first, which uploads every file.
-    pub slowest_backup_seconds: i64,
 }
 
 impl Extensible for crate::ResourceSync {
