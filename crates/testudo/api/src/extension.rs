@@ -70,6 +70,12 @@ pub struct InstanceStatusExtension {
     /// When spec.recoveryPoints was set. Earlier backups become no points, because Velero expires them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_points_since: Option<Time>,
+    /// How long the backup of a lossless failover's last sync is expected to take. Recovery plans predict from it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_backup_seconds: Option<i64>,
+    /// The same for its restore, without waiting for those of other instances.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_restore_seconds: Option<i64>,
 }
 
 /// The released view has the rules for which points can be tested and restored.
