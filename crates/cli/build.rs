@@ -1,15 +1,11 @@
-//! Sets how many of this package's tests run at once.
+//! Starts all of this package's tests at once. Those with a lab mostly wait, and `tests/it/queue.rs` limits them.
 //!
-//! They follow labs in real time and mostly wait, so one test for each core leaves the machine idle. Cargo passes the
-//! variable on to this package's test programs alone; `.cargo/config.toml` would also slow down those that only compute.
-
-const TESTS_PER_CORE: usize = 4;
+//! Cargo passes the variable on to this package's test programs alone. In `.cargo/config.toml` it would also reach those
+//! that only compute, and slow them down.
 
 fn main() {
     println!("cargo::rerun-if-env-changed=RUST_TEST_THREADS");
     if std::env::var_os("RUST_TEST_THREADS").is_none() {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let threads = cores * TESTS_PER_CORE;
-        println!("cargo::rustc-env=RUST_TEST_THREADS={threads}");
+        println!("cargo::rustc-env=RUST_TEST_THREADS=64");
     }
 }

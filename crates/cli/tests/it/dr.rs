@@ -3,6 +3,7 @@
 use farshore_needs::needs;
 use serde_json::Value;
 
+use crate::night::until;
 use crate::reader::Reader;
 use crate::terminal::{Running, Terminal, on_tty, page, says};
 
@@ -185,7 +186,7 @@ fn testudo_fails_over_and_a_plan_brings_it_back(t: &Terminal, page: &mut Reader<
 
 #[needs(kubectl, script)]
 #[test]
-fn kubectl_dr_protects_and_shows_a_workload_of_each_engine() {
+fn kubectl_dr_protects_shows_and_recovers_a_workload_of_each_engine() {
     let t = lab(&["--all"]);
     let mut page = Reader::of(&t, &[PAGE]).without(&[PLANNED, LOST_SITE].concat());
     says(
@@ -259,6 +260,9 @@ fn kubectl_dr_protects_and_shows_a_workload_of_each_engine() {
         assert!(out.starts_with(offered), "{typed}: {out}");
     }
     page.finish();
+
+    t.does(UNTIL_RECOVERABLE);
+    each_engine_recovers_from_a_lost_site(&t);
     assert!(t.close());
 }
 
@@ -317,13 +321,10 @@ fn kubectl_dr_tests_and_fails_over_with_each_engine() {
     assert!(t.close());
 }
 
-#[needs(kubectl, script)]
-#[test]
-fn kubectl_dr_recovers_each_engine_from_a_lost_site() {
-    let t = protected_lab();
-    let mut page = Reader::of(&t, &LOST_SITE);
+fn each_engine_recovers_from_a_lost_site(t: &Terminal) {
+    let mut page = Reader::of(t, &LOST_SITE);
     t.fault("east down");
-    t.does("n=0; until kubectl dr status | grep -q '3 active workloads'; do test $((n += 1)) -lt 180; sleep 1; done");
+    until(t, "kubectl dr status | grep -q '3 active workloads'");
     let (status, command) = (t.does("kubectl dr status"), page.take("--from east"));
     assert!(
         status.starts_with("Cluster east is unreachable"),
@@ -355,7 +356,7 @@ fn kubectl_dr_recovers_each_engine_from_a_lost_site() {
     };
     assert!(colored("env -u NO_COLOR") && !colored("NO_COLOR=1"));
     says(
-        &confirm(&t, &command),
+        &confirm(t, &command),
         &["only disconnected", "kubectl dr protect di/shop"],
     );
     t.does("kubectl dr wait --for cluster=west");
@@ -371,11 +372,10 @@ fn kubectl_dr_recovers_each_engine_from_a_lost_site() {
         &t.exits(4, "kubectl dr failback shop --yes"),
         &["no standby"],
     );
-    says(&confirm(&t, &page.take("unprotect billing")), &["Deleted"]);
+    says(&confirm(t, &page.take("unprotect billing")), &["Deleted"]);
 
     t.fault("hub down");
     says(&t.exits(3, "kubectl dr status"), &["kubectl dr recover"]);
     t.fault("hub up");
     page.finish();
-    assert!(t.close());
 }

@@ -64,7 +64,7 @@ fn testudos_hub_and_east_are_lost_and_west_alone_starts_the_application() {
     // Without schedules, so that the hub is lost at the same point in every run.
     terminal.does(
         "kubectl --context east apply -f examples/testudo/2-shop.yaml
-        kubectl --context east -n shop wait sts/db --for=jsonpath='{.status.readyReplicas}'=2
+        kubectl --context east -n shop wait sts/db --for=jsonpath='{.status.readyReplicas}'=2 --timeout=2m
         sed /SyncPolicy/d examples/testudo/3-instance.yaml | kubectl apply -f -
         kubectl wait di/shop --for=condition=Protected --timeout=5m",
     );

@@ -9,6 +9,7 @@ mod lost_hub;
 mod night;
 mod plans;
 mod points;
+mod queue;
 mod quickstart;
 mod ramen;
 mod reader;

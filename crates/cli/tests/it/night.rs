@@ -3,7 +3,7 @@
 use farshore_needs::needs;
 
 use crate::reader::Reader;
-use crate::terminal::{Terminal, says};
+use crate::terminal::{Running, Terminal, says};
 
 pub const PAGE: &str = "docs/a-site-is-lost.md";
 const COLUMNS: usize = 80;
@@ -11,7 +11,7 @@ const COLUMNS: usize = 80;
 /// Repeats a check for at most five minutes.
 pub fn until(t: &Terminal, check: &str) {
     t.does(&format!(
-        "n=0; until {check}; do test $((n += 1)) -lt 300; sleep 1; done"
+        "n=0; until {check}; do test $((n += 1)) -lt 150; sleep 2; done"
     ));
 }
 
@@ -43,9 +43,12 @@ fn last_line_of_status(t: &Terminal) -> String {
 fn approved(t: &Terminal, command: &str, approve: &str) -> [String; 2] {
     std::thread::scope(|scope| {
         let run = scope.spawn(|| typed(t, command));
-        until(
-            t,
-            "kubectl dr --context west run list | grep -q WaitingForApproval",
+        let watch =
+            "kubectl --context west -n dr-plans get recoveryruns --watch --request-timeout=10m >&2";
+        Running::start(t, watch).says("WaitingForApproval");
+        says(
+            &t.does("kubectl dr --context west run list"),
+            &["WaitingForApproval"],
         );
         says(&last_line_of_status(t), &["run approve"]);
         let approval = typed(t, approve);
@@ -148,7 +151,7 @@ fn from_the_loss_of_hub_and_site_to_the_failback_in_8_commands_and_900_words() {
             .1
             .contains("pg/trilio")
     );
-    t.does("kubectl --context east -n database wait --for=condition=Ready vm/db01");
+    t.does("kubectl --context east -n database wait --for=condition=Ready vm/db01 --timeout=2m");
 
     let all = screens.join("\n");
     let words = all.split_whitespace().count();

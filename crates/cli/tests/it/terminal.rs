@@ -4,10 +4,13 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use crate::queue::{self, Slot};
+
 /// A running `farshore up` in a folder with the project's examples and charts; ended if the test fails.
 pub struct Terminal {
     up: Child,
     place: tempfile::TempDir,
+    _slot: Slot,
 }
 
 impl Drop for Terminal {
@@ -73,16 +76,23 @@ impl Terminal {
             std::os::unix::fs::symlink(root().join(folder), place.path().join(folder)).unwrap();
         }
         let engine = std::env::var("FARSHORE_ENGINE").unwrap_or_else(|_| "embedded".into());
+        let (slot, _starting) = queue::wait_for_turn(&engine);
         let mut up = Command::new(farshore())
             .args(["up", "--engine", &engine])
             .args(arguments)
+            // Several labs share each core, so more threads would only wake each other.
+            .env("TOKIO_WORKER_THREADS", "1")
             .current_dir(place.path())
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
         let mut lines = BufReader::new(up.stdout.take().unwrap()).lines();
         assert!(lines.any(|line| line.unwrap().starts_with("lab is ready")));
-        Self { up, place }
+        Self {
+            up,
+            place,
+            _slot: slot,
+        }
     }
 
     /// Where commands are typed.
@@ -104,6 +114,8 @@ impl Terminal {
             .env("KUBECONFIG", ".farshore/kubeconfig")
             .env("HOME", self.folder())
             .env("PATH", std::env::join_paths(path).unwrap())
+            // kubectl and Helm end too soon to gain from more threads or from collecting garbage.
+            .envs([("GOMAXPROCS", "1"), ("GOGC", "800")])
             .stdin(Stdio::null())
             .current_dir(self.folder());
         shell

@@ -3,6 +3,7 @@
 use farshore_needs::needs;
 use serde_json::Value;
 
+use crate::night::until;
 use crate::quickstart;
 use crate::reader::Reader;
 use crate::terminal::{Terminal, says};
@@ -79,9 +80,7 @@ fn whatif_predicts_the_losses_of_a_zone() {
         "kubectl -n dr-metro wait --for=condition=Recoverable pr/db01 pr/web01 --timeout=120s",
     );
     // The zone probes east only once a minute, and it counts as unreachable until then.
-    terminal.does(
-        "n=0; until pgctl whatif --lose site west; do test $((n += 1)) -lt 120; sleep 1; done",
-    );
+    until(&terminal, "pgctl whatif --lose site west");
     says(
         &terminal.does("pgctl whatif --lose site west"),
         &["1 unplanned failover", "--to east"],

@@ -252,7 +252,7 @@ done"#,
     let config =
         "kubectl -n ramen-system get configmap ramen-hub-operator-config -o jsonpath='{.data.*}'";
     assert!(terminal.does(config).contains("ramenOpsNamespace: theirs"));
-    terminal.does("kubectl apply -f examples/ramen/1-policy.yaml && kubectl wait drcluster east --for=condition=Validated=False");
+    terminal.does("kubectl apply -f examples/ramen/1-policy.yaml && kubectl wait drcluster east --for=condition=Validated=False --timeout=2m");
 
     for words in ["uninstall", "annotate"] {
         pages.follow(words, &[]);
