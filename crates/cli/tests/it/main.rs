@@ -4,6 +4,7 @@
 
 mod dr;
 mod helm;
+mod installed;
 mod link;
 mod lost_hub;
 mod night;

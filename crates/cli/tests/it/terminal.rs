@@ -1,8 +1,8 @@
 //! A person at a terminal: a lab that stays up, and commands typed beside it.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Lines};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
 
 use crate::queue::{self, Slot};
 
@@ -71,10 +71,17 @@ impl Terminal {
 
     /// As [`Self::open`], with more arguments for `farshore up`.
     pub fn open_with(arguments: &[&str]) -> Self {
-        let place = tempfile::tempdir().unwrap();
+        let (terminal, _) = Self::in_empty_folder(arguments);
         for folder in ["examples", "charts", "deploy"] {
-            std::os::unix::fs::symlink(root().join(folder), place.path().join(folder)).unwrap();
+            std::os::unix::fs::symlink(root().join(folder), terminal.folder().join(folder))
+                .unwrap();
         }
+        terminal
+    }
+
+    /// A lab without the project's files, and what it prints after `lab is ready`.
+    pub fn in_empty_folder(arguments: &[&str]) -> (Self, Lines<BufReader<ChildStdout>>) {
+        let place = tempfile::tempdir().unwrap();
         let engine = std::env::var("FARSHORE_ENGINE").unwrap_or_else(|_| "embedded".into());
         let (slot, _starting) = queue::wait_for_turn(&engine);
         let mut up = Command::new(farshore())
@@ -88,11 +95,12 @@ impl Terminal {
             .unwrap();
         let mut lines = BufReader::new(up.stdout.take().unwrap()).lines();
         assert!(lines.any(|line| line.unwrap().starts_with("lab is ready")));
-        Self {
+        let terminal = Self {
             up,
             place,
             _slot: slot,
-        }
+        };
+        (terminal, lines)
     }
 
     /// Where commands are typed.
@@ -159,7 +167,7 @@ impl Terminal {
     }
 
     /// Ends the lab with Ctrl-C; whether it ended well.
-    pub fn close(mut self) -> bool {
+    pub fn stop_lab(&mut self) -> bool {
         let pid = self.up.id().to_string();
         assert!(
             Command::new("kill")
@@ -168,7 +176,12 @@ impl Terminal {
                 .unwrap()
                 .success()
         );
-        let ended = self.up.wait().unwrap().success();
+        self.up.wait().unwrap().success()
+    }
+
+    /// As [`Self::stop_lab`], and checks that the lab's default folder is gone.
+    pub fn close(mut self) -> bool {
+        let ended = self.stop_lab();
         assert!(
             !self.folder().join(".farshore").exists(),
             "the lab leaves nothing behind"
@@ -196,7 +209,7 @@ pub fn on_tty(columns: u16, answer: &str, command: &str) -> String {
 /// A command that runs while the test goes on.
 pub struct Running {
     child: Child,
-    stderr: std::io::Lines<BufReader<std::process::ChildStderr>>,
+    stderr: Lines<BufReader<std::process::ChildStderr>>,
 }
 
 impl Running {

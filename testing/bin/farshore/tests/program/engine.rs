@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 /// A running `farshore up`; killed if the test fails.
-pub struct Up(pub Child);
+struct Up(Child);
 
 impl Drop for Up {
     fn drop(&mut self) {
@@ -31,7 +31,7 @@ impl Up {
         up
     }
 
-    pub fn signal(&self, signal: &str) {
+    fn signal(&self, signal: &str) {
         let pid = self.0.id().to_string();
         let sent = Command::new("kill").args([signal, &pid]).status().unwrap();
         assert!(sent.success());
