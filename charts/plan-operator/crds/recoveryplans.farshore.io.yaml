@@ -291,7 +291,8 @@ spec:
                       default: 900
                       description: >-
                         Timeout in seconds. In a planned run, a workload's stop and its start each have
-                        it.
+                        it. The default counts from the last progress of a copy; any other value counts
+                        all time.
                       format: int32
                       maximum: 86400.0
                       minimum: 10.0

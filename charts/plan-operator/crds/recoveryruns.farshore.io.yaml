@@ -260,6 +260,16 @@ spec:
                 description: "In a test: for each step, the value or hash of each of its fields, and of its workload's, when the run began."
                 nullable: true
                 type: object
+              lastProgressTimes:
+                additionalProperties:
+                  description: >-
+                    Time is a wrapper around time.Time which supports correct marshaling to YAML
+                    and JSON.  Wrappers are provided for many of the factory methods that the time
+                    package offers.
+                  format: date-time
+                  type: string
+                description: "For each running action that has copied data: when it last made progress. A default timeout counts from then."
+                type: object
               message:
                 description: Progress, or the result with its cause.
                 nullable: true
@@ -530,7 +540,8 @@ spec:
                           default: 900
                           description: >-
                             Timeout in seconds. In a planned run, a workload's stop and its start each have
-                            it.
+                            it. The default counts from the last progress of a copy; any other value counts
+                            all time.
                           format: int32
                           maximum: 86400.0
                           minimum: 10.0
@@ -602,6 +613,37 @@ spec:
                     type: integer
                 required:
                 - message
+                type: object
+              progress:
+                description: The copies of data that the running actions wait for, in sum.
+                nullable: true
+                properties:
+                  bytesDone:
+                    description: The most bytes that were done so far.
+                    format: int64
+                    type: integer
+                  bytesPerSecond:
+                    description: The recent rate, once it has been measured.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  bytesTotal:
+                    description: The bytes to do in all, as far as they are known.
+                    format: int64
+                    type: integer
+                  lastProgressTime:
+                    description: When the remaining work last shrank, or was first seen.
+                    format: date-time
+                    type: string
+                  secondsLeft:
+                    description: The time left at that rate, from `lastProgressTime`.
+                    format: int64
+                    nullable: true
+                    type: integer
+                required:
+                - bytesDone
+                - bytesTotal
+                - lastProgressTime
                 type: object
               rpoSeconds:
                 description: The largest `dataLoss.seconds` of the steps. Absent if one is unknown.

@@ -458,6 +458,39 @@ spec:
                 - epoch
                 - stage
                 type: object
+              progress:
+                description: >-
+                  The first sync or resync that the condition Syncing names. The storage reports
+                  only completed syncs, so this counts whole PVCs by their requested size.
+                nullable: true
+                properties:
+                  bytesDone:
+                    description: The most bytes that were done so far.
+                    format: int64
+                    type: integer
+                  bytesPerSecond:
+                    description: The recent rate, once it has been measured.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  bytesTotal:
+                    description: The bytes to do in all, as far as they are known.
+                    format: int64
+                    type: integer
+                  lastProgressTime:
+                    description: When the remaining work last shrank, or was first seen.
+                    format: date-time
+                    type: string
+                  secondsLeft:
+                    description: The time left at that rate, from `lastProgressTime`.
+                    format: int64
+                    nullable: true
+                    type: integer
+                required:
+                - bytesDone
+                - bytesTotal
+                - lastProgressTime
+                type: object
               progression:
                 description: >-
                   The current step of the action. Completed once the other cluster is a secondary
@@ -592,6 +625,20 @@ spec:
                         type: string
                     type: object
                 type: object
+              rollbackTime:
+                description: >-
+                  When that relocation rolls back, unless it has placed the application on the
+                  target.
+                format: date-time
+                nullable: true
+                type: string
+              stopTime:
+                description: >-
+                  When the running relocation stopped the application, or was released from its
+                  hold.
+                format: date-time
+                nullable: true
+                type: string
             type: object
         title: DRPlacementControl
         type: object

@@ -481,6 +481,37 @@ spec:
                   `siterecovery.trilio.io/point`.
                 nullable: true
                 type: string
+              progress:
+                description: The resync that the failover waits for before it stops anything.
+                nullable: true
+                properties:
+                  bytesDone:
+                    description: The most bytes that were done so far.
+                    format: int64
+                    type: integer
+                  bytesPerSecond:
+                    description: The recent rate, once it has been measured.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  bytesTotal:
+                    description: The bytes to do in all, as far as they are known.
+                    format: int64
+                    type: integer
+                  lastProgressTime:
+                    description: When the remaining work last shrank, or was first seen.
+                    format: date-time
+                    type: string
+                  secondsLeft:
+                    description: The time left at that rate, from `lastProgressTime`.
+                    format: int64
+                    nullable: true
+                    type: integer
+                required:
+                - bytesDone
+                - bytesTotal
+                - lastProgressTime
+                type: object
               resumable:
                 description: "After Failed: whether a new request to the same target continues this one."
                 nullable: true

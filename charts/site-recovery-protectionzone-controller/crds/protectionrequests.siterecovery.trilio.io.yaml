@@ -437,6 +437,37 @@ spec:
                 - null
                 nullable: true
                 type: string
+              progress:
+                description: The sync of the disks, while one runs.
+                nullable: true
+                properties:
+                  bytesDone:
+                    description: The most bytes that were done so far.
+                    format: int64
+                    type: integer
+                  bytesPerSecond:
+                    description: The recent rate, once it has been measured.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  bytesTotal:
+                    description: The bytes to do in all, as far as they are known.
+                    format: int64
+                    type: integer
+                  lastProgressTime:
+                    description: When the remaining work last shrank, or was first seen.
+                    format: date-time
+                    type: string
+                  secondsLeft:
+                    description: The time left at that rate, from `lastProgressTime`.
+                    format: int64
+                    nullable: true
+                    type: integer
+                required:
+                - bytesDone
+                - bytesTotal
+                - lastProgressTime
+                type: object
               roleEpoch:
                 description: A counter that increases with each role change.
                 format: int64

@@ -304,7 +304,9 @@ spec:
                     type: array
                 type: object
               timeout:
-                description: Timeout of a backup, excluding its time in Velero's queue. Default 2h.
+                description: >-
+                  Timeout of a backup, excluding its time in Velero's queue. The default, 2h,
+                  counts from the last progress.
                 nullable: true
                 pattern: ^(([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?|[0-9]{1,6}\.[0-9]{1,9}[hms])$
                 type: string
@@ -403,6 +405,11 @@ spec:
                     nullable: true
                     type: integer
                 type: object
+              bytesAhead:
+                description: "While it is queued: the bytes that Velero's other running copies have left."
+                format: int64
+                nullable: true
+                type: integer
               clusters:
                 description: Clusters with Velero objects that are deleted together with this AppBackup.
                 items:
@@ -599,6 +606,37 @@ spec:
                 description: The current problem, and how to fix it.
                 nullable: true
                 type: string
+              progress:
+                description: Progress of the oldest running backup.
+                nullable: true
+                properties:
+                  bytesDone:
+                    description: The most bytes that were done so far.
+                    format: int64
+                    type: integer
+                  bytesPerSecond:
+                    description: The recent rate, once it has been measured.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  bytesTotal:
+                    description: The bytes to do in all, as far as they are known.
+                    format: int64
+                    type: integer
+                  lastProgressTime:
+                    description: When the remaining work last shrank, or was first seen.
+                    format: date-time
+                    type: string
+                  secondsLeft:
+                    description: The time left at that rate, from `lastProgressTime`.
+                    format: int64
+                    nullable: true
+                    type: integer
+                required:
+                - bytesDone
+                - bytesTotal
+                - lastProgressTime
+                type: object
               reason:
                 description: >-
                   ReconcileError, InvalidSpec, TimeoutExceeded, BackupFailed or

@@ -417,7 +417,9 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
               timeout:
-                description: Timeout of the restore, such as `1h`, excluding its time in Velero's queue.
+                description: >-
+                  Timeout of the restore, excluding its time in Velero's queue. The default,
+                  `1h`, counts from the last progress.
                 nullable: true
                 pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                 type: string
@@ -430,6 +432,11 @@ spec:
             description: Progress of a restore.
             nullable: true
             properties:
+              bytesAhead:
+                description: "While it is queued: the bytes that Velero's other running copies have left."
+                format: int64
+                nullable: true
+                type: integer
               differences:
                 additionalProperties:
                   type: string
@@ -480,6 +487,37 @@ spec:
                 - null
                 nullable: true
                 type: string
+              progress:
+                description: Progress of all volumes.
+                nullable: true
+                properties:
+                  bytesDone:
+                    description: The most bytes that were done so far.
+                    format: int64
+                    type: integer
+                  bytesPerSecond:
+                    description: The recent rate, once it has been measured.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  bytesTotal:
+                    description: The bytes to do in all, as far as they are known.
+                    format: int64
+                    type: integer
+                  lastProgressTime:
+                    description: When the remaining work last shrank, or was first seen.
+                    format: date-time
+                    type: string
+                  secondsLeft:
+                    description: The time left at that rate, from `lastProgressTime`.
+                    format: int64
+                    nullable: true
+                    type: integer
+                required:
+                - bytesDone
+                - bytesTotal
+                - lastProgressTime
+                type: object
               reason:
                 description: Why the restore did not succeed.
                 nullable: true

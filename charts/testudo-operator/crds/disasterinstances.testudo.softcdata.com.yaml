@@ -163,7 +163,8 @@ spec:
               operationTimeoutMinutes:
                 description: >-
                   Timeout of one operation step, backup or restore, in minutes. Default 60, or as
-                  set in the OperatorRuntimeConfig.
+                  set in the OperatorRuntimeConfig. 60 counts from the last progress of a copy;
+                  any other value counts all time.
                 format: int32
                 maximum: 1440.0
                 minimum: 1.0
@@ -1015,6 +1016,18 @@ spec:
                 description: Name of its DataSync.
                 nullable: true
                 type: string
+              expectedBackupSeconds:
+                description: >-
+                  How long the backup of a lossless failover's last sync is expected to take.
+                  Recovery plans predict from it.
+                format: int64
+                nullable: true
+                type: integer
+              expectedRestoreSeconds:
+                description: The same for its restore, without waiting for those of other instances.
+                format: int64
+                nullable: true
+                type: integer
               fsmState:
                 description: The state.
                 enum:
@@ -1063,6 +1076,37 @@ spec:
                 description: "The cluster that runs the application: the source of syncs."
                 nullable: true
                 type: string
+              progress:
+                description: Progress of the syncs, until the standby has its first complete backup.
+                nullable: true
+                properties:
+                  bytesDone:
+                    description: The most bytes that were done so far.
+                    format: int64
+                    type: integer
+                  bytesPerSecond:
+                    description: The recent rate, once it has been measured.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  bytesTotal:
+                    description: The bytes to do in all, as far as they are known.
+                    format: int64
+                    type: integer
+                  lastProgressTime:
+                    description: When the remaining work last shrank, or was first seen.
+                    format: date-time
+                    type: string
+                  secondsLeft:
+                    description: The time left at that rate, from `lastProgressTime`.
+                    format: int64
+                    nullable: true
+                    type: integer
+                required:
+                - bytesDone
+                - bytesTotal
+                - lastProgressTime
+                type: object
               reason:
                 description: Why the instance is not protected, in CamelCase.
                 nullable: true

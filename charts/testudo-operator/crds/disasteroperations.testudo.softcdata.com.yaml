@@ -1174,6 +1174,44 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              predictedSyncSeconds:
+                description: >-
+                  How long the last sync of a lossless failover takes, as predicted before the
+                  stop.
+                format: int64
+                nullable: true
+                type: integer
+              progress:
+                description: Progress of the latest backup or restore that it has waited for.
+                nullable: true
+                properties:
+                  bytesDone:
+                    description: The most bytes that were done so far.
+                    format: int64
+                    type: integer
+                  bytesPerSecond:
+                    description: The recent rate, once it has been measured.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  bytesTotal:
+                    description: The bytes to do in all, as far as they are known.
+                    format: int64
+                    type: integer
+                  lastProgressTime:
+                    description: When the remaining work last shrank, or was first seen.
+                    format: date-time
+                    type: string
+                  secondsLeft:
+                    description: The time left at that rate, from `lastProgressTime`.
+                    format: int64
+                    nullable: true
+                    type: integer
+                required:
+                - bytesDone
+                - bytesTotal
+                - lastProgressTime
+                type: object
               reason:
                 description: Why the operation failed, in CamelCase.
                 nullable: true
@@ -1223,6 +1261,11 @@ spec:
                 - primaryCluster
                 - secondaryCluster
                 type: object
+              rollbackDeadline:
+                description: "While the application is stopped: when the current step times out, whatever its progress."
+                format: date-time
+                nullable: true
+                type: string
               schedulesWerePaused:
                 default: false
                 description: >-

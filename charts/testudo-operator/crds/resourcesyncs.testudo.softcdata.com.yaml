@@ -443,6 +443,37 @@ spec:
                 description: Number of runs that lasted past the next scheduled time, which was then skipped.
                 format: int64
                 type: integer
+              progress:
+                description: Progress of the run's backup, and then of its restore.
+                nullable: true
+                properties:
+                  bytesDone:
+                    description: The most bytes that were done so far.
+                    format: int64
+                    type: integer
+                  bytesPerSecond:
+                    description: The recent rate, once it has been measured.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  bytesTotal:
+                    description: The bytes to do in all, as far as they are known.
+                    format: int64
+                    type: integer
+                  lastProgressTime:
+                    description: When the remaining work last shrank, or was first seen.
+                    format: date-time
+                    type: string
+                  secondsLeft:
+                    description: The time left at that rate, from `lastProgressTime`.
+                    format: int64
+                    nullable: true
+                    type: integer
+                required:
+                - bytesDone
+                - bytesTotal
+                - lastProgressTime
+                type: object
               reason:
                 description: Why the last run failed.
                 nullable: true
@@ -573,6 +604,27 @@ spec:
                 - null
                 nullable: true
                 type: string
+              timing:
+                description: What the downtime of a lossless failover is predicted from.
+                nullable: true
+                properties:
+                  backupSeconds:
+                    description: The latest successful backup after that, or 0.
+                    format: int64
+                    type: integer
+                  firstBackupSeconds:
+                    description: The first backup of the present primary, which reads and uploads every file.
+                    format: int64
+                    type: integer
+                  restoreSeconds:
+                    description: The latest successful restore.
+                    format: int64
+                    type: integer
+                required:
+                - backupSeconds
+                - firstBackupSeconds
+                - restoreSeconds
+                type: object
               torn:
                 description: >-
                   The run that left the volumes on its target partly written. Cleared when a
