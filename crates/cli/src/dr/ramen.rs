@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::inventory::Inventory;
 use super::object::{Kind, Object};
 use super::proposal::{Proposal, Write, manifest};
+use crate::cluster::host;
 use crate::exit::Exit;
 
 /// The ids of an application and of the others of its global group, whatever the flags select.
@@ -43,7 +44,8 @@ pub fn failover(
         false => (Action::Failover, "Fail over"),
     };
     let request = Request { action, target };
-    let found = match ramen::assess(hub, drpc, request, &inventory.board.unusable(&object.pair)) {
+    let unusable = inventory.board.unusable(&object.pair);
+    let found = match ramen::assess(hub, drpc, request, &unusable, host::clock().now()) {
         Ok(found) => found,
         Err(why) => return Ok(proposal.blocked(why)),
     };

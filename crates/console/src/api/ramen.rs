@@ -52,13 +52,19 @@ pub(super) async fn plan_of(call: Call, action: Action, target: &str) -> Result<
     let request = Request { action, target };
     named(target)?;
     let summary = BoardSummary::of(&call, &id_of(&drpc)).await;
-    let (objects, caution) = related(call.hub(), &drpc).await?;
-    let mut plan = match ramen::assess(&objects, &drpc, request, &summary.unusable) {
+    let (objects, caution) = related(call.hub(), &drpc, action).await?;
+    let mut plan = match ramen::assess(
+        &objects,
+        &drpc,
+        request,
+        &summary.unusable,
+        call.console.clock.now(),
+    ) {
         Ok(found) => Plan::from(found),
         Err(why) => Plan::blocked(&why),
     };
     plan.cautions.extend(caution);
-    plan.downtime = Some(summary.downtime);
+    plan.downtime.get_or_insert(summary.downtime);
     let each = |drpc: &DRPlacementControl| Planned {
         name: path(&drpc.metadata),
         steps: match request.keeps(drpc) {
@@ -87,6 +93,7 @@ pub(super) async fn plan_of(call: Call, action: Action, target: &str) -> Result<
 async fn related(
     hub: &hub::Hub,
     drpc: &DRPlacementControl,
+    action: Action,
 ) -> Result<(HubObjects, Option<String>)> {
     let (mut objects, mut caution) = (HubObjects::default(), None);
     let policy = drpc.spec.dr_policy_ref.name.as_deref().unwrap_or_default();
@@ -98,7 +105,12 @@ async fn related(
         }
         objects.add(Arc::new(policy));
     }
-    if let Some(group) = drpc.global_group() {
+    // The downtime of a relocation depends on the syncs of all others.
+    if action == Action::Relocate
+        && let Ok(all) = hub.list::<DRPlacementControl>(None, "").await
+    {
+        all.into_iter().for_each(|it| objects.add(Arc::new(it)));
+    } else if let Some(group) = drpc.global_group() {
         let selector = format!("{}={group}", labels::GLOBAL_VGR);
         match hub.list::<DRPlacementControl>(None, &selector).await {
             Ok(all) => all.into_iter().for_each(|it| objects.add(Arc::new(it))),

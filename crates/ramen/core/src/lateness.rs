@@ -6,6 +6,13 @@ use jiff::{SignedDuration, Timestamp};
 const INTERVALS: i64 = 3;
 /// For the transfer, and for the report's way to the hub.
 const ALLOWANCE: SignedDuration = SignedDuration::from_mins(1);
+/// Bytes per second of one volume, when about 200 share a link of 1 Gbit/s.
+const SLOWEST_RATE: i64 = 512 << 10;
+
+/// How long a full copy counts as making progress. csi-addons reports nothing about a sync before its end.
+pub(crate) fn longest_copy(bytes: i64) -> SignedDuration {
+    SignedDuration::from_secs(bytes / SLOWEST_RATE)
+}
 
 /// The time from which a sync at `last` is late. None if the interval leaves the timing to the storage.
 pub fn deadline(interval: &str, last: Timestamp) -> Option<Timestamp> {

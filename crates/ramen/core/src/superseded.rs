@@ -4,7 +4,9 @@ use farshore_common::conditions::Truth;
 use farshore_common::hub::{COPIED, Refusal, Stored, epoch_in};
 use farshore_common::{Cause, Problem, meta};
 use farshore_ramen_api::cluster::DRClusterStatus;
-use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY, PROTECTED, READY_TO_MOVE, VALIDATED};
+use farshore_ramen_api::conditions::{
+    AVAILABLE, PEER_READY, PROTECTED, READY_TO_MOVE, SYNCING, VALIDATED,
+};
 use farshore_ramen_api::drpc::DRPlacementControlStatus;
 use farshore_ramen_api::hub_copy::{SUPERSEDED, SUPERSEDED_BY};
 use farshore_ramen_api::{DRCluster, DRPlacementControl};
@@ -82,6 +84,7 @@ impl Superseded {
             report.set(type_, Truth::False, SUPERSEDED, self.problem());
         }
         report.remove(READY_TO_MOVE);
+        report.remove(SYNCING);
         status.conditions = report.conditions;
         status
     }

@@ -1,13 +1,16 @@
 //! The failover or relocation of a DRPC. A global group acts only when all members ask for the same.
 
 use farshore_api::ramen::conditions::{PEER_READY, PROTECTED, RECOVERABLE};
+use farshore_api::ramen::meta::annotations::RELOCATION_TIMEOUT;
 use farshore_api::ramen::policy::DrType;
 use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
 use farshore_common::conditions::{get, is_true};
 use farshore_common::meta::path;
+use farshore_common::progress::rounded;
 use farshore_common::words;
-use farshore_ramen_core::drpc::removal_notice;
+use farshore_ramen_core::drpc::{downtime, removal_notice};
 use farshore_ramen_core::fence;
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::Severity::{Refused, Stalls, Unknown, Warning};
@@ -80,6 +83,7 @@ pub fn assess(
     drpc: &DRPlacementControl,
     asked: Request,
     unusable: &[Unusable],
+    now: Timestamp,
 ) -> Result<Assessment, String> {
     let (target, policy, all) = (asked.target, policy(objects, drpc), members(objects, drpc));
     let clusters = policy.map_or(&[][..], |policy| &policy.spec.dr_clusters);
@@ -119,6 +123,9 @@ pub fn assess(
         out.findings.extend(former_members(objects, drpc));
     }
     let leaving = Vec::from_iter(all.into_iter().filter(|it| !asked.keeps(it)));
+    if planned {
+        add_downtime(&mut out, objects, &leaving, now);
+    }
     let at_risk = match source.filter(|_| policy.is_some_and(shares_storage)) {
         _ if planned => "None: the last writes are sent before the target is promoted.".into(),
         _ if leaving.is_empty() => format!("None: it last ran on {target}."),
@@ -144,6 +151,37 @@ pub fn assess(
     Ok(out)
 }
 
+/// A global group waits for its slowest member, and rolls back with the first that times out.
+fn add_downtime(
+    out: &mut Assessment,
+    objects: &HubObjects,
+    leaving: &[&DRPlacementControl],
+    now: Timestamp,
+) {
+    let Some(limit) = leaving.iter().map(|it| downtime::limit(it).as_secs()).min() else {
+        return;
+    };
+    let all = Vec::from_iter(objects.all::<DRPlacementControl>());
+    let predicted = leaving
+        .iter()
+        .filter_map(|it| downtime::predict(it, policy(objects, it)?, &all, now))
+        .max();
+    if predicted.is_some_and(|seconds| seconds > limit) {
+        out.add(Warning, format!("The relocation is expected to time out. Wait for other syncs to end, or allow more time with the annotation {RELOCATION_TIMEOUT}."));
+    }
+    let expected = match predicted {
+        Some(seconds) => format!(
+            "About {}, plus the time to remove and start the application.",
+            rounded(seconds)
+        ),
+        None => "Unknown: the storage has reported no regular sync.".into(),
+    };
+    out.downtime = Some(format!(
+        "{expected} It rolls back after {}.",
+        rounded(limit)
+    ));
+}
+
 /// What is in the way of one DRPC, apart from its source. Without its source, no application is Protected.
 pub(crate) fn check_member(
     objects: &HubObjects,
@@ -156,6 +194,12 @@ pub(crate) fn check_member(
     let mut refuse = |why: &str| found.push(Finding::new(Refused, &own, why));
     for (_, why) in drpc.refusals(asked.action, asked.target) {
         refuse(&why);
+    }
+    if planned
+        && !asked.keeps(drpc)
+        && let Err(why) = downtime::chosen_timeout(drpc)
+    {
+        refuse(&format!("Its {why}."));
     }
     if policy(objects, drpc).is_some_and(shares_storage)
         && let Err(problem) =

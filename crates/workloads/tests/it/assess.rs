@@ -23,7 +23,14 @@ fn hub(case: &Case) -> HubObjects {
 fn worst(hub: &HubObjects, case: &Case, action: Action) -> Option<Severity> {
     let found = if case.is_ramen {
         let (drpc, target) = (hub.find("default", case.name).unwrap(), &*case.target);
-        ramen::assess(hub, drpc, ramen::Request { action, target }, &[]).unwrap()
+        ramen::assess(
+            hub,
+            drpc,
+            ramen::Request { action, target },
+            &[],
+            jiff::Timestamp::UNIX_EPOCH,
+        )
+        .unwrap()
     } else {
         let request = testudo::Request::failover(action == Action::Relocate);
         testudo::assess(hub.find("default", case.name).unwrap(), request, &[])

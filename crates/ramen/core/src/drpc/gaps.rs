@@ -8,7 +8,7 @@ use farshore_ramen_api::policy::{PeerClass, PeerClasses};
 use jiff::Timestamp;
 
 use super::desired_vrg::is_metro;
-use super::{Observed, Site, namespaces, recoverable};
+use super::{Observed, Site, namespaces, recoverable, syncing};
 use crate::{fence, lateness};
 
 pub(super) struct Gap {
@@ -43,11 +43,31 @@ pub(super) fn first(o: &Observed, home: &Site, standby: &Site, now: Timestamp) -
         return Some(problem.into());
     }
     let (cause, passing) = namespaces::lacking(standby)
-        .or_else(|| [home, standby].into_iter().find_map(|site| lags(o, site)))?;
+        .or_else(|| [home, standby].into_iter().find_map(|site| lags(o, site)))
+        // A prepared relocation cannot wait for hours if its last capture ages, or other members of its group are stopped.
+        .or_else(|| {
+            Some((
+                first_sync(home)?,
+                !o.protects_kube_objects() && o.group().is_none(),
+            ))
+        })?;
     Some(Gap {
         problem: unusable(cause),
         passing,
     })
+}
+
+/// A relocation would keep the application stopped until the whole of these volumes is copied.
+pub(super) fn first_sync(home: &Site) -> Option<Cause> {
+    let unsynced = syncing::unsynced(home);
+    if unsynced.is_empty() {
+        return None;
+    }
+    let state = format!(
+        "waits for the first sync of PVC {}",
+        syncing::names(&unsynced)
+    );
+    Some(Cause::of(home.object(), state))
 }
 
 fn fenced(o: &Observed, standby: &Site) -> Option<Problem> {

@@ -20,6 +20,7 @@ mod converge;
 mod delete;
 mod deploy;
 mod desired_vrg;
+pub mod downtime;
 mod failover;
 mod gaps;
 mod ignored;
@@ -31,6 +32,7 @@ mod recoverable;
 mod relocate;
 mod rollback;
 mod site;
+mod syncing;
 #[cfg(test)]
 mod tests;
 mod underway;
@@ -42,10 +44,11 @@ use std::time::Duration;
 pub use consensus::Peer;
 use farshore_common::conditions::{self, Truth, whole_second};
 use farshore_common::meta::{self, annotation};
+use farshore_common::progress::Timeout;
 use farshore_common::text::{is_name, shell};
 use farshore_common::{Cause, CauseKind, Note, Problem, status_differs};
 use farshore_ramen_api::conditions::{
-    AVAILABLE, PEER_READY, PROTECTED, READY_TO_MOVE, ROLLED_BACK, STALLED,
+    AVAILABLE, CRD_CURRENT, PEER_READY, PROTECTED, READY_TO_MOVE, ROLLED_BACK, STALLED, SYNCING,
 };
 use farshore_ramen_api::config::RamenConfig;
 use farshore_ramen_api::drpc::{
@@ -66,7 +69,7 @@ use super::Write;
 use super::report::{Report, holds, with_last_error};
 use super::stored::Stores;
 
-/// After so long an action is called stalled. It continues: half an action is worse than a slow one.
+/// After so long without a sync, an action is called stalled. It continues: half an action is worse than a slow one.
 const DEADLINE: SignedDuration = SignedDuration::from_mins(10);
 /// After this time, the message of a routine step adds its cause and a command.
 const SLOW: Duration = Duration::from_secs(10);
@@ -172,6 +175,13 @@ impl Observed {
         self.last_error.as_ref().filter(|error| {
             error.kind != CauseKind::Unreachable && !lacks_permission_to_label(error)
         })
+    }
+
+    /// Whether the later fields of the status are stored. One that an old CRD drops would be written at each look.
+    fn has_current_crd(&self) -> bool {
+        self.drpc
+            .condition(CRD_CURRENT)
+            .is_none_or(|it| it.status != "False")
     }
 
     /// Whether its action is too young for the cause of a wait to be of interest.
@@ -442,7 +452,9 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     protected::report(&mut pass);
     let ignores_app_namespace = vrg_namespace::is_ignored(&pass);
     ignored::report(&mut pass, ignores_app_namespace);
-    let added = protected::added(&pass);
+    let mut added = protected::added(&pass);
+    rollback::set_deadline(&pass, &mut added);
+    syncing::report(&mut pass, &mut added);
     let requeue = match watch_clock(&mut pass) {
         true => idle_interval(&pass),
         false if pass.is_recent() => SLOW,
@@ -498,6 +510,7 @@ pub fn unobserved(
     report.init(PEER_READY, Truth::False, "Initiating", "Initialization");
     report.set(PROTECTED, false, "Error", problem);
     report.remove(READY_TO_MOVE);
+    report.remove(SYNCING);
     status.conditions = report.conditions;
     status
 }
@@ -513,6 +526,10 @@ fn idle_interval(pass: &Pass) -> Duration {
         return SLOW;
     }
     let home = o.site(pass.last_placed());
+    // A first sync is reported only once it has lasted.
+    if pass.is_recent() && home.is_some_and(|home| !syncing::unsynced(home).is_empty()) {
+        return SLOW;
+    }
     let late = home.and_then(gaps::late_from).filter(|from| *from > now);
     let late = late.map(|from| from.duration_since(now).unsigned_abs());
     let namespaces = (!o.drpc.spec.protected_namespaces.is_empty()).then_some(POLL);
@@ -573,7 +590,12 @@ fn watch_clock(pass: &mut Pass) -> bool {
     if completed && pass.status.action_duration.is_empty() {
         pass.status.action_duration = format!("{took:#}").replace(' ', "");
     }
-    if !pass.status.action_duration.is_empty() || took < DEADLINE {
+    let has_ended = !pass.status.action_duration.is_empty();
+    if has_ended && !conditions::is_true(&pass.report.conditions, SYNCING) {
+        pass.report.remove(SYNCING);
+    }
+    let deadline = Timeout::new(None, DEADLINE).deadline(now - took, syncing::last_progress(pass));
+    if has_ended || now < deadline {
         pass.report.remove(STALLED);
         return completed;
     }

@@ -14,8 +14,8 @@ use farshore_ramen_api::{Action, DRPlacementControl, VolumeReplicationGroup};
 
 use super::site::DesiredState;
 use super::{
-    Delivery, Observed, Outcome, Pass, Site, Step, at, blocked, consensus, converge, desired_vrg,
-    failover, gaps, refused, routine,
+    Delivery, Observed, Outcome, Pass, Placement, Site, Step, at, blocked, consensus, converge,
+    desired_vrg, downtime, failover, gaps, refused, routine,
 };
 use crate::epoch;
 
@@ -110,6 +110,9 @@ fn may_begin(pass: &mut Pass, primary: &Primary, target: &Site, source: &Site) -
     failover::is_unfenced(pass.o, target, NOT_STARTED)?;
     if primary.stage == Stage::Promoting && pass.last_placed() == target.name {
         return Ok(());
+    }
+    if let Err(why) = downtime::chosen_timeout(&pass.o.drpc) {
+        return refused("ValidationFailed", pass.o.invalid(NOT_STARTED, why));
     }
     if let Some(fault) = (source.retirement())
         .or_else(|| source.fault())
@@ -212,6 +215,14 @@ fn stop(pass: &mut Pass, primary: &Primary, source: &Site, target: &Site) -> Out
         ..DesiredState::new(primary, Role::Primary, primary.action)
     };
     desired_vrg::send(pass, source, &want);
+    let still_runs = clearing.is_some() || matches!(pass.o.placement, Placement::Manual);
+    if still_runs && let Some(cause) = gaps::first_sync(source) {
+        return step(
+            Progression::PreparingFinalSync,
+            "The application is not stopped",
+            cause,
+        );
+    }
     match (clearing, source.answer(&want)) {
         (Some(write), Some(status))
             if status.prepare_for_final_sync_complete && source.is_true(CLUSTER_DATA_PROTECTED) =>

@@ -4,18 +4,21 @@
 use std::borrow::Cow;
 
 use farshore_common::hold::{self, HOLD_UNTIL, Hold};
-use farshore_common::meta::path;
+use farshore_common::meta::{self, path};
 use farshore_common::object::is_deleted;
+use farshore_common::progress::rounded;
 use farshore_common::words::list;
 use farshore_common::{Cause, Note, Problem, conditions};
 use farshore_ramen_api::Action;
-use farshore_ramen_api::conditions::{PEER_READY, ROLLED_BACK};
+use farshore_ramen_api::conditions::{AVAILABLE, FINAL_SYNC_RUNNING, PEER_READY, ROLLED_BACK};
 use farshore_ramen_api::drpc::Stage;
+use farshore_ramen_api::extension::DrpcStatusExtension;
+use farshore_ramen_api::meta::annotations::RELOCATION_TIMEOUT;
 use farshore_ramen_api::vrg::Role;
 use jiff::{SignedDuration, Timestamp};
 
 use super::underway::{home, is_rolled_back, is_under_way};
-use super::{Observed, Peer, checks, converge, gaps, recover};
+use super::{Observed, Pass, Peer, Site, checks, converge, downtime, gaps, recover};
 use crate::report::Report;
 
 /// How long a relocation is under way before an error ends it. Most errors pass sooner.
@@ -130,13 +133,24 @@ fn reason_to_return(o: &Observed, home: &str, report: &Report) -> Option<Cause> 
     // A target that was told to promote must be demoted first.
     let unreachable = source.view.unknown().is_some()
         || (primary.cluster == target.name && target.view.unknown().is_some());
-    if unreachable || report.now < began.last_transition_time.0 + GRACE {
+    if unreachable {
+        return None;
+    }
+    if deadline(o, &o.added).is_some_and(|at| report.now >= at) {
+        let limit = rounded(downtime::limit(&o.drpc).as_secs());
+        let waits = if primary.cluster == home {
+            source
+        } else {
+            target
+        };
+        return Some(format!("it timed out after {limit} of downtime (the annotation {RELOCATION_TIMEOUT} allows more), and {}", waits.unready()).into());
+    }
+    if report.now < began.last_transition_time.0 + GRACE {
         return None;
     }
     // You may be deleting the application at this moment, and would delete what has just been brought back.
-    let is_being_removed = source.role() == Some(Role::Secondary)
-        && source.failure().is_none()
-        && !source.reports(Role::Secondary);
+    let is_being_removed =
+        source.role() == Some(Role::Secondary) && source.failure().is_none() && !is_vacated(source);
     if converge::is_by_hand(o) && is_being_removed {
         return None;
     }
@@ -149,4 +163,43 @@ fn reason_to_return(o: &Observed, home: &str, report: &Report) -> Option<Cause> 
         .or_else(|| o.failure().cloned())
         .or(lacks)
         .or(gap.map(|gap| gap.problem.cause))
+}
+
+/// Whether the application and its PVCs are gone from the source.
+fn is_vacated(source: &Site) -> bool {
+    source.reports(Role::Secondary) || source.is_true(FINAL_SYNC_RUNNING)
+}
+
+fn deadline(o: &Observed, added: &DrpcStatusExtension) -> Option<Timestamp> {
+    added
+        .stop_time
+        .as_ref()?
+        .0
+        .checked_add(downtime::limit(&o.drpc))
+        .ok()
+}
+
+/// Records since when a relocation keeps the application stopped, and when it will roll back.
+pub(super) fn set_deadline(pass: &Pass, added: &mut DrpcStatusExtension) {
+    let (o, home) = (pass.o, pass.last_placed());
+    let leaves = o.drpc.spec.action == Some(Action::Relocate)
+        && o.drpc.spec.target() != home
+        && is_under_way(&o.drpc);
+    // A hold has a deadline of its own.
+    let is_held = pass
+        .report
+        .current(AVAILABLE)
+        .is_some_and(|it| it.reason == hold::HELD);
+    if !leaves || is_held || !o.has_current_crd() {
+        (added.stop_time, added.rollback_time) = (None, None);
+        return;
+    }
+    let is_stopped = match converge::is_by_hand(o) {
+        true => o.site(home).is_some_and(is_vacated),
+        false => o.placement.active().is_empty(),
+    };
+    if is_stopped && added.stop_time.is_none() {
+        added.stop_time = Some(meta::time(pass.report.now));
+    }
+    added.rollback_time = deadline(o, added).map(meta::time);
 }

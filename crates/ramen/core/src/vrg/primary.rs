@@ -124,7 +124,7 @@ fn replicate<'a>(
     }
     pass.status.pvcgroups.clear();
     for (unit, pvcs) in &units {
-        let verdict = promote(pass, unit, pvcs[0], agreed);
+        let verdict = promote(pass, unit, pvcs, agreed);
         for pvc in pvcs {
             let verdict = match agreed {
                 // What a PVC was told for an older spec says nothing of this one.
@@ -256,10 +256,10 @@ fn unbound(pass: &mut Pass, claim: &Pvc) -> Verdict {
 fn promote(
     pass: &mut Pass,
     unit: &ReplicationRef,
-    pvc: &ClassifiedPvc,
+    pvcs: &[&ClassifiedPvc],
     agreed: &Result<(), String>,
 ) -> Verdict {
-    let o = pass.o;
+    let (o, pvc) = (pass.o, pvcs[0]);
     let own = label(pvc.claim, labels::CONSISTENCY_GROUP);
     let (write, verdict) = match unit.find(o) {
         None if unit.existing(o).is_some() => {
@@ -277,9 +277,10 @@ fn promote(
         }
         Some(found) => {
             unit.end_stuck_deletion(pass, found);
+            let unsynced = summary::unsynced_bytes(pass, pvcs, found);
             let verdict = match unit.verdict(o, found, Role::Primary) {
                 Verdict::Replicating => unit
-                    .late(pass, found)
+                    .late(pass, found, unsynced)
                     .map_or(Verdict::Replicating, Verdict::Degraded),
                 verdict => verdict,
             };

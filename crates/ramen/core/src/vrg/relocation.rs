@@ -10,7 +10,7 @@ use farshore_common::projection::{Claim, Pod};
 use farshore_common::words::list;
 use farshore_common::{Note, Problem, meta};
 use farshore_ramen_api::Action;
-use farshore_ramen_api::conditions::FINAL_SYNC_PREPARED;
+use farshore_ramen_api::conditions::{FINAL_SYNC_PREPARED, FINAL_SYNC_RUNNING};
 use farshore_ramen_api::meta::{annotations, global_vgr, labels};
 use farshore_ramen_api::vrg::Role;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -129,6 +129,7 @@ pub fn bystanders(group: &str, claims: &[Pvc], pods: &[Pod]) -> Vec<String> {
 /// Sets FinalSyncPrepared on a primary, and returns whether its application may be stopped.
 pub(super) fn prepare(pass: &mut Pass) -> bool {
     let o = pass.o;
+    pass.report.remove(FINAL_SYNC_RUNNING);
     if !o.bystanders.is_empty() {
         let problem = Problem::new(
             "The group's storage would turn read-only under other pods",

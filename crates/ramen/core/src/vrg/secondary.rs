@@ -9,7 +9,8 @@ use farshore_common::{Problem, conditions};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
-    DESTINATION_INFO_AVAILABLE, FINAL_SYNC_PREPARED, GLOBAL_SECONDARY, STANDBY_READY,
+    DESTINATION_INFO_AVAILABLE, FINAL_SYNC_PREPARED, FINAL_SYNC_RUNNING, GLOBAL_SECONDARY,
+    STANDBY_READY,
 };
 use farshore_ramen_api::vrg::Role;
 use serde_json::Value;
@@ -43,6 +44,7 @@ pub(super) fn run(pass: &mut Pass) {
     relocation::delete_stateful_set_claims(pass);
     let foreign = foreign::on_secondary(pass);
     let (held, left): (Vec<&Pvc>, Vec<&Pvc>) = o.members().partition(|claim| o.holds(claim));
+    report_final_sync(pass, &held);
     let mut units = BTreeMap::<ReplicationRef, Vec<&Pvc>>::new();
     for claim in held {
         units
@@ -107,6 +109,20 @@ pub(super) fn run(pass: &mut Pass) {
             format!("{unit} is resyncing"),
         );
     }
+}
+
+/// Without GitOps, this is how the hub learns that the application is down.
+fn report_final_sync(pass: &mut Pass, held: &[&Pvc]) {
+    let o = pass.o;
+    if o.vrg.spec.action != Some(Action::Relocate)
+        || held.is_empty()
+        || held.iter().any(|claim| busy(o, claim).is_some())
+    {
+        return pass.report.remove(FINAL_SYNC_RUNNING);
+    }
+    let message = "The application is removed, and its volumes are being demoted";
+    pass.report
+        .set(FINAL_SYNC_RUNNING, true, "Demoting", message);
 }
 
 /// Sets StandbyReady, if the stores were read. A promotion needs one of them.

@@ -2,20 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::Problem;
-use farshore_common::object::{label, name, namespace, text};
+use farshore_common::object::{annotation, label, name, namespace, text};
 use farshore_common::words::{list, list_by};
+use farshore_common::{Problem, conditions, quantity};
 use farshore_ramen_api::conditions::{DATA_PROTECTED, DATA_READY, NOT_REPLICATED};
+use farshore_ramen_api::meta::annotations::RESTORED;
 use farshore_ramen_api::meta::labels::{
     GROUP_REPLICATION_ID, MAINTENANCE_MODES, REPLICATION_ID, STORAGE_ID,
 };
 use farshore_ramen_api::vrg::{Identifier, ProtectedPvc};
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::Pass;
 use super::classify::ClassifiedPvc;
 use super::verdict::Verdict;
+use crate::kinds::VGR;
 use crate::report::Report;
 use crate::stored::Pvc;
 
@@ -36,6 +38,35 @@ pub(super) fn entry<'a>(pass: &'a Pass, claim: &Pvc) -> Option<&'a ProtectedPvc>
         .protected_pvcs
         .iter()
         .find(|entry| entry.namespace == namespace(claim) && entry.name == name(claim))
+}
+
+/// Whether a PVC joined a group after that group's last sync began, and so is not part of that sync.
+fn joined_after_last_sync(pass: &Pass, claim: &Pvc, replication: &Value) -> bool {
+    // A restored PVC has come from the other cluster, which has its data.
+    if replication["kind"] != VGR.kind || !annotation(claim, RESTORED).is_empty() {
+        return false;
+    }
+    let last = text(&replication["status"]["lastSyncTime"]).parse::<Timestamp>();
+    let (Some(entry), Ok(last)) = (entry(pass, claim), last) else {
+        return false;
+    };
+    // On a replicating primary this condition is False from the PVC's first entry on.
+    let joined = conditions::get(&entry.conditions, DATA_PROTECTED);
+    entry.last_sync_time.is_none()
+        && joined.is_some_and(|it| it.status == "False" && last < it.last_transition_time.0)
+}
+
+/// The size of those PVCs of a replication that wait for their first sync.
+pub(super) fn unsynced_bytes(pass: &Pass, pvcs: &[&ClassifiedPvc], replication: &Value) -> i64 {
+    let never_synced = replication["status"]["lastSyncTime"].is_null();
+    pvcs.iter()
+        .filter(|pvc| never_synced || joined_after_last_sync(pass, pvc.claim, replication))
+        .filter_map(|pvc| {
+            quantity::bytes(text(
+                &pvc.claim.json()["spec"]["resources"]["requests"]["storage"],
+            ))
+        })
+        .fold(0, i64::saturating_add)
 }
 
 impl PvcState {
@@ -60,7 +91,7 @@ impl PvcState {
         };
         let spec = &pvc.claim.spec;
         let status = replication
-            .filter(|_| verdict.is_reached())
+            .filter(|found| verdict.is_reached() && !joined_after_last_sync(pass, pvc.claim, found))
             .map_or(&Value::Null, |found| &found["status"]);
         let entry = ProtectedPvc {
             storage_class_name: name(pvc.storage).into(),

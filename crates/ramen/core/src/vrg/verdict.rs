@@ -149,12 +149,16 @@ impl ReplicationRef {
     }
 
     /// Why the last sync of a primary is too old. Else the VRG is looked at again when it will be.
-    pub fn late(&self, pass: &mut Pass, found: &Value) -> Option<String> {
+    /// `unsynced` is the size of the PVCs that wait for their first sync.
+    pub fn late(&self, pass: &mut Pass, found: &Value, unsynced: i64) -> Option<String> {
+        if unsynced > 0 && object::true_condition(found, "Replicating").is_some() {
+            return None;
+        }
         let time = |value: &Value| text(value).parse::<Timestamp>().ok();
         let (interval, last) = (interval(pass.o), time(&found["status"]["lastSyncTime"]));
         let since = last.or_else(|| time(&condition(found, "Completed")?["lastTransitionTime"]))?;
         let allowed = lateness::deadline(interval, since)?.duration_since(since);
-        if !pass.has_lasted(Some(since), allowed) {
+        if !pass.has_lasted(Some(since), allowed + lateness::longest_copy(unsynced)) {
             return None;
         }
         let state = match last {

@@ -1,5 +1,7 @@
 //! A relocation checks first, and does not leave the application stopped.
 
+use farshore_ramen_api::conditions::FINAL_SYNC_RUNNING;
+
 use super::*;
 
 impl DrpcEnv {
@@ -256,4 +258,92 @@ fn a_member_that_turns_invalid_is_no_longer_ready() {
     env.o.placement = Placement::Missing;
     env.run();
     assert!(!Peer::from(&env.o.drpc).ready);
+}
+
+#[test]
+fn a_stopped_application_returns_at_a_deadline_that_allows_for_its_last_sync() {
+    for (by_hand, chosen, minutes) in [(false, "", 55), (false, "2m", 2), (true, "", 55)] {
+        let mut env = DrpcEnv::deployed();
+        if by_hand {
+            env.o.placement = Placement::Manual;
+        }
+        env.annotate(annotations::RELOCATION_TIMEOUT, chosen);
+        env.ask(RELOCATE, "west");
+        while env.site("east").role() == Some(Role::Primary) {
+            env.answer();
+            env.step();
+        }
+        env.answer();
+        env.shown("east").state = None;
+        env.o.drpc.status.as_mut().unwrap().last_group_sync_duration = "20m0s".into();
+        env.run();
+        assert_eq!(env.o.added.stop_time.is_none(), by_hand);
+        env.reports("east", [FINAL_SYNC_RUNNING, "True", "Demoting", ""]);
+        env.step();
+
+        let deadline =
+            env.o.added.stop_time.clone().unwrap().0 + SignedDuration::from_mins(minutes);
+        assert_eq!(env.o.added.rollback_time, Some(Time(deadline)));
+        env.now = deadline - SignedDuration::from_secs(2);
+        env.step();
+        assert_eq!(env.says(ROLLED_BACK), "");
+        env.step();
+        env.deaf.clear();
+        env.run();
+        env.assert_says(AVAILABLE, "False RolledBack", "timed out after");
+        assert_eq!(env.o.added.rollback_time, None);
+    }
+}
+
+#[test]
+fn a_malformed_timeout_stops_nothing() {
+    let mut env = DrpcEnv::deployed();
+    env.annotate(annotations::RELOCATION_TIMEOUT, "45");
+    env.ask(RELOCATE, "west");
+    assert_eq!(env.run(), NOTHING);
+    env.assert_says(AVAILABLE, "False ValidationFailed", "not a duration");
+}
+
+#[test]
+fn a_first_sync_of_hours_is_waited_for_while_the_application_runs() {
+    for has_begun in [false, true] {
+        let mut env = DrpcEnv::declared();
+        env.o.policy.as_mut().unwrap().spec.scheduling_interval = "5m".into();
+        env.run();
+        env.ask(RELOCATE, "west");
+        if has_begun {
+            env.run_to("east", Stage::Vacating);
+            env.answer();
+        }
+        let pvc = |name, size| json!({"name": name, "conditions": [condition("DataReady", 1)], "resources": {"requests": {"storage": size}}});
+        let mut synced = pvc("data", "8Gi");
+        synced["lastSyncTime"] = json!(env.now);
+        (synced["lastSyncDuration"], synced["lastSyncBytes"]) =
+            (json!("1m20s"), json!(8_i64 << 30));
+        env.shown("east").protected_pvcs = of(json!([synced, pvc("archive", "4Ti")]));
+        env.run();
+        env.now += SignedDuration::from_hours(9);
+        assert_eq!(env.run(), NOTHING);
+        assert_eq!(env.o.placement.active(), ["east"]);
+        env.assert_says(AVAILABLE, "False", "first sync of PVC /archive");
+        env.assert_says(SYNCING, "True FirstSync", "archive");
+        let progress = env.o.added.progress.clone().unwrap();
+        assert_eq!(
+            (progress.bytes_done, progress.seconds_left),
+            (8 << 30, Some(40_960))
+        );
+
+        env.deaf.clear();
+        env.claims = &["data", "archive"];
+        for _ in 0..16 {
+            assert_eq!([env.says(STALLED), env.says(ROLLED_BACK)], ["", ""]);
+            env.answer();
+            env.step();
+        }
+        assert_eq!(env.o.placement.active(), ["west"]);
+        assert_eq!(
+            (env.says(SYNCING), &env.o.added.progress),
+            (String::new(), &None)
+        );
+    }
 }

@@ -141,6 +141,32 @@ fn a_sync_turns_late_without_an_event_but_never_at_0m() {
 }
 
 #[test]
+fn a_first_sync_has_time_by_its_size_and_no_earlier_sync_of_a_group_replaces_it() {
+    let hours = Duration::from_hours;
+    for (mut o, last) in [
+        (running(false), None),
+        (running(true), Some(now() - hours(1))),
+    ] {
+        edit(&mut o.claims[0], |claim| {
+            claim["spec"]["resources"] = json!({"requests": {"storage": "100Gi"}})
+        });
+        o.replications[0]["status"]["lastSyncTime"] = json!(last);
+        o.vrg.status.as_mut().unwrap().protected_pvcs[0].last_sync_time = None;
+        let waiting = decide(&o, now() + hours(5));
+        assert_says(&waiting, DATA_PROTECTED, "False Replicating", &[]);
+        assert_eq!(waiting.status.last_group_sync_time, None);
+        assert_says(
+            &decide(&o, now() + hours(60)),
+            DATA_PROTECTED,
+            "False Error",
+            &[],
+        );
+        o.replications[0]["status"]["lastSyncTime"] = json!(now());
+        assert!(decide(&o, now()).status.last_group_sync_time.is_some());
+    }
+}
+
+#[test]
 fn a_group_is_primary_only_when_the_storage_has_answered_this_request() {
     let mut demoted = running(true);
     demoted.replications[0]["status"]["state"] = json!("Secondary");

@@ -1,0 +1,182 @@
+//! The condition Syncing and `status.progress`: the copies that take time by the size of the data.
+//!
+//! csi-addons reports nothing about a sync before its end. So progress counts whole PVCs, and a sync is taken to advance
+//! for as long as the storage reports no error and its size can explain its duration.
+
+use farshore_common::progress::Progress;
+use farshore_common::words::{bytes, list_by};
+use farshore_common::{conditions, quantity};
+use farshore_ramen_api::conditions::{DATA_PROTECTED, DATA_READY, FINAL_SYNC_RUNNING, SYNCING};
+use farshore_ramen_api::drpc::Phase;
+use farshore_ramen_api::extension::DrpcStatusExtension;
+use farshore_ramen_api::meta::UNSCHEDULED;
+use farshore_ramen_api::vrg::{ProtectedPvc, Role};
+use jiff::{SignedDuration, Timestamp};
+
+use super::{Pass, Site};
+use crate::lateness;
+
+const FIRST_SYNC: &str = "FirstSync";
+const RESYNC: &str = "Resync";
+const FINAL_SYNC: &str = "FinalSync";
+/// A shorter sync shows the storage's latency, not its rate.
+const MEASURABLE_SECONDS: i64 = 10;
+
+fn pvcs(site: &Site) -> &[ProtectedPvc] {
+    site.status().map_or(&[], |status| &status.protected_pvcs)
+}
+
+fn size(pvc: &ProtectedPvc) -> Option<i64> {
+    quantity::bytes(pvc.resources.as_ref()?.0.get("requests")?["storage"].as_str()?)
+}
+
+fn total_size<'a>(all: impl IntoIterator<Item = &'a ProtectedPvc>) -> i64 {
+    all.into_iter()
+        .filter_map(size)
+        .fold(0, i64::saturating_add)
+}
+
+pub(super) fn names(all: &[&ProtectedPvc]) -> String {
+    list_by(all, |pvc| format!("{}/{}", pvc.namespace, pvc.name))
+}
+
+/// The PVCs of a primary that wait for their first sync. Storage without a schedule reports no syncs, so none is known.
+pub(super) fn unsynced(home: &Site) -> Vec<&ProtectedPvc> {
+    let Some(spec) = home.view.present().map(|vrg| &vrg.spec) else {
+        return Vec::new();
+    };
+    let scheduled = spec
+        .async_
+        .iter()
+        .any(|it| it.scheduling_interval != UNSCHEDULED);
+    if !scheduled || spec.role() != Some(Role::Primary) {
+        return Vec::new();
+    }
+    // A PVC that is not ready has no sync time either, as while the rest of its global group is demoted.
+    let is_ready = |pvc: &ProtectedPvc| conditions::is_true(&pvc.conditions, DATA_READY);
+    let all = pvcs(home).iter();
+    all.filter(|pvc| pvc.last_sync_time.is_none() && is_ready(pvc))
+        .collect()
+}
+
+/// The PVCs whose replicas a former primary is resyncing.
+fn resyncing<'a>(pass: &Pass, home: &'a Site, peer: &'a Site) -> Option<Vec<&'a ProtectedPvc>> {
+    if peer.role() != Some(Role::Secondary)
+        || !peer.reports(Role::Secondary)
+        || peer.condition(DATA_PROTECTED)?.reason != "Replicating"
+    {
+        return None;
+    }
+    // A global group resyncs as a whole, and the sizes of its other members are not known here.
+    if pass.o.group().is_some() {
+        return Some(pvcs(home).iter().collect());
+    }
+    let began = peer.condition(DATA_READY)?.last_transition_time.0;
+    if pass.report.now.duration_since(began) > lateness::longest_copy(total_size(pvcs(peer))) {
+        return None;
+    }
+    let all = pvcs(peer).iter();
+    Some(
+        all.filter(|pvc| !conditions::is_true(&pvc.conditions, DATA_PROTECTED))
+            .collect(),
+    )
+}
+
+/// A sync that is under way.
+struct Running<'a> {
+    reason: &'static str,
+    home: &'a Site,
+    pending: Vec<&'a ProtectedPvc>,
+}
+
+fn running<'a>(pass: &Pass<'a>, has_deadline: bool) -> Option<Running<'a>> {
+    // A sync that takes seconds is not worth a status write.
+    let is_brief = pass.is_recent() && !conditions::is_true(&pass.report.conditions, SYNCING);
+    if is_brief || pass.status.phase == Some(Phase::Deleting) {
+        return None;
+    }
+    let (home, peer) = pass.o.pair(&pass.status.primary.as_ref()?.cluster)?;
+    // The primary reports an error until its peer has resynced.
+    let (reason, pending) = if let Some(pending) = resyncing(pass, home, peer) {
+        (RESYNC, pending)
+    } else if home.failure().is_some() {
+        return None;
+    } else if has_deadline && home.is_true(FINAL_SYNC_RUNNING) {
+        (FINAL_SYNC, pvcs(home).iter().collect())
+    } else {
+        (FIRST_SYNC, unsynced(home))
+    };
+    (!pending.is_empty()).then_some(Running {
+        reason,
+        home,
+        pending,
+    })
+}
+
+/// Sets the condition and the progress.
+pub(super) fn report(pass: &mut Pass, added: &mut DrpcStatusExtension) {
+    let before = added.progress.take();
+    let Some(sync) = running(pass, added.rollback_time.is_some()) else {
+        // Its transition time is the action's last progress.
+        if conditions::get(&pass.report.conditions, SYNCING).is_some() {
+            pass.report
+                .set(SYNCING, false, "Idle", "No sync is known to make progress.");
+        }
+        return;
+    };
+    let left = total_size(sync.pending.iter().copied());
+    let (names, size) = (names(&sync.pending), bytes(left));
+    let message = match sync.reason {
+        FINAL_SYNC => format!("Sending the last writes of PVC {names}."),
+        RESYNC => format!("Resyncing PVC {names} (up to {size})."),
+        _ => format!("Waiting for the first sync of PVC {names} (up to {size})."),
+    };
+    let old = conditions::get(&pass.report.conditions, SYNCING);
+    let continues = old.is_some_and(|it| it.reason == sync.reason);
+    let began = match old {
+        Some(old) if continues => old.last_transition_time.0,
+        _ => pass.report.now,
+    };
+    pass.report.set(SYNCING, true, sync.reason, message);
+    if !continues {
+        pass.report.restart(SYNCING);
+    }
+    if sync.reason == FINAL_SYNC || !pass.o.has_current_crd() {
+        return;
+    }
+    let total = total_size(pvcs(sync.home)).max(left);
+    added.progress = Some(match before {
+        Some(same) if continues && (same.bytes_done, same.bytes_total) == (total - left, total) => {
+            same
+        }
+        _ => {
+            let mut progress = Progress::observe(None, total - left, total, pass.report.now);
+            progress.seconds_left = seconds_left(&sync, pass.report.now.duration_since(began));
+            progress
+        }
+    });
+}
+
+/// Volumes are copied side by side, so the largest ends last. The rate is that of the longest sync that has ended.
+fn seconds_left(sync: &Running, elapsed: SignedDuration) -> Option<i64> {
+    let measured = pvcs(sync.home).iter().filter_map(|pvc| {
+        let took = pvc.last_sync_duration.parse::<SignedDuration>().ok()?;
+        Some((took.as_secs(), pvc.last_sync_bytes?))
+    });
+    let (seconds, sent) = measured.max()?;
+    if seconds < MEASURABLE_SECONDS || sent < seconds {
+        return None;
+    }
+    let largest = sync.pending.iter().copied().filter_map(size).max()?;
+    let left = largest / (sent / seconds) - elapsed.as_secs();
+    (left > 0).then_some(left)
+}
+
+/// When a sync was last taken to advance.
+pub(super) fn last_progress(pass: &Pass) -> Option<Timestamp> {
+    let syncing = conditions::get(&pass.report.conditions, SYNCING)?;
+    Some(match &*syncing.status {
+        "True" => pass.report.now,
+        _ => syncing.last_transition_time.0,
+    })
+}
