@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::classes::{GLOBAL, GLOBAL_2, METRO, OFFLOADED};
-use super::simulators::gitops::{APP, DESTINATION, FIRST_CLUSTER, KEEP_CLAIMS, REMOVE_AFTER};
+use super::simulators::gitops::{APP, DESTINATION, FIRST_CLUSTER, KEEP_CLAIMS, REMOVE_AFTER, SIZE};
 
 /// One Deployment with the claims `<name>-0`, `<name>-1` and so on, all labelled `app: <name>`.
 #[derive(Clone, Debug)]
@@ -16,6 +16,8 @@ pub struct App {
     pub destination: Option<String>,
     /// The StorageClass of each claim.
     pub classes: Vec<String>,
+    /// The size of each claim, if not `1Gi`.
+    pub size: Option<String>,
     /// Its DRPolicy.
     pub policy: String,
     /// Where it runs first.
@@ -63,6 +65,7 @@ impl App {
             namespace: format!("{name}-ns"),
             destination: None,
             classes: vec![class.into()],
+            size: None,
             policy: policy.into(),
             cluster: "east".into(),
             rule: false,
@@ -77,6 +80,12 @@ impl App {
     /// With one more claim.
     pub fn and_claim(mut self, class: &str) -> Self {
         self.classes.push(class.into());
+        self
+    }
+
+    /// With claims of this size, such as `4Ti`.
+    pub fn sized(mut self, size: &str) -> Self {
+        self.size = Some(size.into());
         self
     }
 
@@ -110,6 +119,9 @@ impl App {
     pub fn placement(&self, scheduled: bool) -> Value {
         let mut annotations =
             json!({ APP: self.classes.join(","), DESTINATION: self.site_namespace() });
+        if let Some(size) = &self.size {
+            annotations[SIZE] = json!(size);
+        }
         if scheduled {
             annotations[FIRST_CLUSTER] = json!(self.cluster);
         }

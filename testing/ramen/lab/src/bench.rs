@@ -37,6 +37,10 @@ async fn measure(vrgs: usize, transport: Transport) -> Result<()> {
     let apps = Vec::from_iter((0..vrgs).map(|n| App::global(&format!("app{n:03}"))));
     let begun = Instant::now();
     user.protect(&apps).await?;
+    // At the interval 0m only the storage shows a first sync.
+    while user.ramen.array.lacks_a_replica() {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
     println!(
         "  all deployed and protected after {} s",
         begun.elapsed().as_secs()

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use farshore_lab::profile::Profile;
 use farshore_lab::rng::Rng;
 use farshore_ramen_lab::Oracle;
 use farshore_ramen_lab::classes::{GLOBAL, GLOBAL_2, OFFLOADED, REGIONAL};
 use farshore_simulation::faults::random_wire_fault;
+use farshore_simulation::simulation::profile_of;
 
 use super::app_name;
 use super::schedule::Action::{self, Disable, DisableAll, Disaster, Enable, Move};
@@ -28,7 +30,7 @@ const VENDOR_FAULTS: [VendorFault; 7] = [
 
 /// The schedule of a seed.
 pub fn schedule(seed: u64) -> Schedule {
-    let checkpoint = checkpoint(seed / SEEDS_PER_CHECKPOINT);
+    let checkpoint = checkpoint(seed / SEEDS_PER_CHECKPOINT, profile_of(seed));
     let (rng, apps) = (&mut Rng::new(seed, "actions"), checkpoint.apps.len());
     let mut actions = Vec::from_iter(checkpoint.actions.is_empty().then_some(Enable(apps)));
     for _ in 0..rng.between(1, 2) {
@@ -128,7 +130,7 @@ fn incident(rng: &mut Rng, discovered: bool) -> Step {
     }
 }
 
-fn checkpoint(seed: u64) -> Checkpoint {
+fn checkpoint(seed: u64, profile: Profile) -> Checkpoint {
     let rng = &mut Rng::new(seed, "world");
     let count = *rng.one_of(&[1, 2, 2, 2, 3, 3, 4]);
     let (mixed, unscheduled) = (rng.chance(35), rng.chance(65));
@@ -149,6 +151,7 @@ fn checkpoint(seed: u64) -> Checkpoint {
     let first = Enable(count - usize::from(count > 2));
     Checkpoint {
         seed,
+        profile,
         direct: seed % 2 == 1,
         // A state alone counts only in a global group.
         talkative: rng.chance(30) || apps.iter().any(|app| app.class == OFFLOADED),

@@ -1,6 +1,7 @@
 //! What users of Ramen do and what goes wrong meanwhile, as data. Applications are counted from 0.
 
 use farshore_lab::faults::FaultKind as Wire;
+use farshore_lab::profile::Profile;
 use farshore_simulation::steps::{self, StepSchedule};
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +16,9 @@ pub type Fault = steps::Fault<FaultKind>;
 pub struct Checkpoint {
     /// Seed of names and of the order of things.
     pub seed: u64,
+    /// The sizes and rates.
+    #[serde(default, skip_serializing_if = "Profile::is_quick")]
+    pub profile: Profile,
     /// Whether the hub reaches the sites by kubeconfigs, without Open Cluster Management.
     pub direct: bool,
     /// Whether the vendor reports conditions and generations for the interval `0m`, too.

@@ -1,7 +1,8 @@
 //! The storage array of both sites. A volume has a copy on each; every pod that mounts it writes a numbered record each
-//! second; the secondary copy follows one record behind.
+//! second; the secondary copy follows one record behind, or in the profile production by `mirror`.
 
 mod fence;
+mod mirror;
 mod recorded;
 mod volume;
 
@@ -16,9 +17,10 @@ use super::Records;
 use super::knobs::Setting;
 use farshore_lab::objects::{label, name_of, namespace_of, text};
 use farshore_lab::simulators::apps::Driver;
+pub(super) use mirror::Syncs;
 pub use volume::Role;
 pub(super) use volume::Standing;
-use volume::Volume;
+use volume::{Link, Volume};
 
 const WRITE_EVERY: Duration = Duration::from_secs(1);
 
@@ -59,6 +61,8 @@ struct State {
     /// Sites and nodes without power.
     down: BTreeSet<String>,
     link_cut: bool,
+    /// `None` if syncs take no time.
+    rates: Option<mirror::Rates>,
     /// Its simulators hear of each change of the link.
     setting: Option<Arc<Setting>>,
     /// The CIDRs that are fenced.
@@ -82,6 +86,14 @@ pub(super) struct Group<'a> {
 impl State {
     fn connected(&self) -> bool {
         !self.link_cut && super::SITES.iter().all(|site| !self.down.contains(*site))
+    }
+
+    fn link(&self) -> Link {
+        match (self.connected(), &self.rates) {
+            (false, _) => Link::Down,
+            (true, None) => Link::Instant,
+            (true, Some(_)) => Link::Limited,
+        }
     }
 
     /// Calls `change` for each volume of a group; the first complaint is returned.
@@ -225,9 +237,9 @@ impl Array {
         alone: bool,
     ) -> Result<(), String> {
         let mut state = self.state();
-        let connected = state.connected();
+        let link = state.link();
         state.each(group, |volume| {
-            volume.promote(site, connected, alone)?;
+            volume.promote(site, link, alone)?;
             volume.lun = group.lun.map(str::to_owned);
             Ok(())
         })
@@ -241,9 +253,9 @@ impl Array {
         resync: Option<Duration>,
     ) -> Result<Standing, String> {
         let mut state = self.state();
-        let (connected, mut worst) = (state.connected(), Standing::InSync);
+        let (link, mut worst) = (state.link(), Standing::InSync);
         state.each(group, |volume| {
-            worst = worst.max(volume.demote(site, connected, resync)?);
+            worst = worst.max(volume.demote(site, link, resync)?);
             Ok(())
         })?;
         Ok(worst)
@@ -263,7 +275,12 @@ impl Array {
         loop {
             tokio::time::sleep(WRITE_EVERY).await;
             let state = &mut *self.state();
-            if state.connected() {
+            let connected = state.connected();
+            if let Some(rates) = &state.rates {
+                for volume in state.volumes.values_mut() {
+                    volume.advance(rates, connected);
+                }
+            } else if connected {
                 state.volumes.values_mut().for_each(Volume::replicate);
             }
             for ((site, _), pod) in state

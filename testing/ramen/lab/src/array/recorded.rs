@@ -101,5 +101,6 @@ fn volume(entry: &Value) -> Result<Volume> {
         visited: items(&entry["visited"]).map(site).collect(),
         acknowledged: parse(&entry["acknowledged"])?,
         replicated: parse(&entry["replicated"])?,
+        ..Volume::default()
     })
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::mirror::Mirror;
 use crate::{Records, SITES, peer_of};
 
 /// Where the one copy of a stretched volume is.
@@ -31,6 +32,14 @@ pub(crate) enum Standing {
     Diverged,
 }
 
+/// How data reaches the other site now.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Link {
+    Down,
+    Instant,
+    Limited,
+}
+
 #[derive(Clone, Default)]
 pub(super) struct Replica {
     pub role: Role,
@@ -40,7 +49,7 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    fn can_follow(&self, records: &Records) -> bool {
+    pub fn can_follow(&self, records: &Records) -> bool {
         self.records.missing_in(records) == 0
     }
 }
@@ -56,6 +65,7 @@ pub(super) struct Volume {
     pub visited: BTreeSet<&'static str>,
     pub acknowledged: Records,
     pub replicated: Records,
+    pub mirror: Mirror,
 }
 
 impl Volume {
@@ -70,7 +80,7 @@ impl Volume {
         self.copies.get(site).or(self.copies.get(BOTH))
     }
 
-    fn role(&self, site: &str) -> Option<Role> {
+    pub fn role(&self, site: &str) -> Option<Role> {
         self.copy(site).map(|copy| copy.role)
     }
 
@@ -152,13 +162,8 @@ impl Volume {
         }
     }
 
-    pub fn promote(
-        &mut self,
-        site: &'static str,
-        connected: bool,
-        alone: bool,
-    ) -> Result<(), String> {
-        let rival = connected && self.role(peer_of(site)) == Some(Role::Primary);
+    pub fn promote(&mut self, site: &'static str, link: Link, alone: bool) -> Result<(), String> {
+        let rival = link != Link::Down && self.role(peer_of(site)) == Some(Role::Primary);
         let copy = self
             .copies
             .get_mut(site)
@@ -170,7 +175,8 @@ impl Volume {
             return Err(format!("is still primary on {}", peer_of(site)));
         }
         (copy.role, copy.resync_at) = (Role::Primary, None);
-        if connected {
+        self.mirror.promoted(site);
+        if link == Link::Instant {
             self.send(site, Instant::now());
         }
         Ok(())
@@ -179,16 +185,19 @@ impl Volume {
     pub fn demote(
         &mut self,
         site: &'static str,
-        connected: bool,
+        link: Link,
         resync: Option<Duration>,
     ) -> Result<Standing, String> {
         let peer = peer_of(site);
         let superseded = self.role(peer) == Some(Role::Primary);
         let was_primary = self.role(site) == Some(Role::Primary);
-        if was_primary && !superseded {
+        if was_primary && !superseded && link == Link::Limited {
+            self.mirror.flushing = Some(site);
+        } else if was_primary && !superseded {
             // What the other site is still resyncing is part of the flush.
             let resynced = self.copy(peer).and_then(|copy| copy.resync_at);
-            let flushed = connected && self.send(site, resynced.unwrap_or_else(Instant::now));
+            let flushed =
+                link == Link::Instant && self.send(site, resynced.unwrap_or_else(Instant::now));
             if !flushed && resync.is_none() {
                 return Err(format!("cannot be flushed to {peer}"));
             }
@@ -206,7 +215,7 @@ impl Volume {
         };
         copy.role = Role::Secondary;
         self.visited.remove(site);
-        let diverged = !copy.can_follow(&theirs);
+        let diverged = !copy.can_follow(&theirs) || self.mirror.flushing == Some(site);
         if superseded && (was_primary || diverged) && copy.resync_at.is_none() {
             copy.resync_at = resync.map(|takes| Instant::now() + takes);
         }
@@ -225,6 +234,7 @@ impl Volume {
         {
             copy.role = Role::Unreplicated;
             self.lun = None;
+            self.mirror = Mirror::default();
             self.copies.retain(|_, copy| copy.role != Role::Secondary);
         }
     }

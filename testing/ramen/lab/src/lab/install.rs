@@ -40,10 +40,12 @@ impl Ramen {
 
     /// The array of a lab that is about to start. The [`Apps`] of each site need its [driver](Array::driver).
     pub fn prepare(lab: &LabOptions) -> Result<Array> {
-        Ok(match &lab.recording {
+        let array = match &lab.recording {
             Some(recording) => Array::load(&recording.below("array"))?,
             None => Array::default(),
-        })
+        };
+        array.limit(lab);
+        Ok(array)
     }
 
     /// Installs Ramen into a lab that was started with the drivers of this array.

@@ -70,7 +70,9 @@ impl State {
             .parse()
             .ok()
             .filter(|m| *m > 0)?;
-        let replica = self.array.records(peer, handle).unwrap_or_default();
+        let Some(replica) = self.array.records(peer, handle) else {
+            return Some(format!("has had no first sync to {peer}"));
+        };
         // An application writes one record each second.
         let behind = self.array.records(home, handle)?.missing_in(&replica);
         let own = seen.get(VR, namespace_of(claim), name_of(claim));

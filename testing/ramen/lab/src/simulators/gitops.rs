@@ -15,6 +15,10 @@ use crate::PVC;
 
 /// The StorageClass of each claim, with commas between. The claims are `<name>-0`, `<name>-1` and so on.
 pub const APP: &str = "lab.farshore.io/app";
+/// The size of each claim; `1Gi` without it.
+pub const SIZE: &str = "lab.farshore.io/size";
+/// The names of further claims, with commas between. They have the first claim's class, and no pod mounts them.
+pub const SPARE_CLAIMS: &str = "lab.farshore.io/spare-claims";
 /// Where it is placed before it has a DRPC, as Open Cluster Management's scheduler would have done.
 pub const FIRST_CLUSTER: &str = "lab.farshore.io/first-cluster";
 /// Its namespace on the sites, if not that of the Placement.
@@ -202,15 +206,26 @@ fn manifests(placement: &Value) -> Vec<(&'static str, Value)> {
     let app = name_of(placement);
     let labels = json!({ "app": app });
     let (mut all, mut volumes, mut mounts) = (Vec::new(), Vec::new(), Vec::new());
-    for (n, class) in annotation(placement, APP).split(',').enumerate() {
-        let name = format!("{app}-{n}");
+    let size = match annotation(placement, SIZE) {
+        "" => "1Gi",
+        size => size,
+    };
+    let mut add_claim = |name: &str, class: &str| {
         let spec = json!({
-            "storageClassName": class.trim(), "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } },
+            "storageClassName": class.trim(), "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": size } },
         });
         all.push((
             PVC,
             json!({ "metadata": { "name": name, "labels": labels }, "spec": spec }),
         ));
+    };
+    let classes = Vec::from_iter(annotation(placement, APP).split(','));
+    for name in annotation(placement, SPARE_CLAIMS).split_terminator(',') {
+        add_claim(name, classes[0]);
+    }
+    for (n, class) in classes.into_iter().enumerate() {
+        let name = format!("{app}-{n}");
+        add_claim(&name, class);
         volumes.push(json!({ "name": name, "persistentVolumeClaim": { "claimName": name } }));
         mounts.push(json!({ "name": name, "mountPath": format!("/data/{n}") }));
     }

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::vendor_status::{Member, Outcome, Report};
+use super::vendor_status::{Member, Outcome, Report, interval};
 use super::{
     Again, Change, Key, Queue, RETRY, Seen, Simulator, Site, ensure, key, report, set_finalizer,
 };
@@ -32,6 +32,7 @@ pub(super) fn start(site: &Site) {
         site: site.clone(),
         asked: BTreeMap::new(),
         members: BTreeMap::new(),
+        grown: BTreeSet::new(),
     };
     site.run(
         controller,
@@ -47,6 +48,8 @@ struct Controller {
     asked: BTreeMap<Key, (Value, Instant)>,
     /// The handles that each object covered when it was last looked at.
     members: BTreeMap<Key, BTreeSet<String>>,
+    /// The groups that have gained a volume, and have not mirrored since. They sync out of turn.
+    grown: BTreeSet<Key>,
 }
 
 impl Simulator for Controller {
@@ -76,6 +79,7 @@ impl Simulator for Controller {
             if object.is_null() {
                 self.asked.remove(key);
                 self.members.remove(key);
+                self.grown.remove(key);
                 return Ok(None);
             }
             if knobs.paused
@@ -160,10 +164,11 @@ impl Controller {
             }
         }
         let handles = BTreeSet::from_iter(members.iter().map(|member| member.handle.to_owned()));
-        let before = self
-            .members
-            .insert(key.clone(), handles.clone())
-            .unwrap_or_default();
+        let before = self.members.insert(key.clone(), handles.clone());
+        let before = before.unwrap_or_else(|| handles.clone());
+        if !handles.is_subset(&before) {
+            self.grown.insert(key.clone());
+        }
         site.array.disable(
             site.name,
             &Group {
@@ -188,12 +193,19 @@ impl Controller {
             self.content(object, &members, knobs.destination).await?;
         }
         let outcome = self.carry_out(object, &group, knobs);
+        let grown = matches!(outcome, Outcome::Promoted(None)) && self.grown.remove(key);
+        for member in &members {
+            site.array
+                .schedule(member.handle, member.size, interval(&class), grown);
+        }
         let (status, again) = Report {
             site: &site,
             object,
             class: &class,
             members: &members,
             knobs,
+            grown,
+            syncs: site.array.syncs(&group),
         }
         .of(outcome);
         report(&objects, object, status).await?;
@@ -324,10 +336,13 @@ fn members<'a>(
             .as_str()
             .filter(|_| covers(claim))
         {
-            let handle = seen.get(PV, "", volume)["spec"]["csi"]["volumeHandle"].as_str();
+            let spec = &seen.get(PV, "", volume)["spec"];
+            let handle = spec["csi"]["volumeHandle"].as_str();
+            let size = farshore_common::quantity::bytes(text(&spec["capacity"]["storage"]));
             members.push(Member {
                 claim: name_of(claim),
                 volume,
+                size: size.unwrap_or(0).unsigned_abs(),
                 handle: handle
                     .with_context(|| format!("PersistentVolume {volume} is not there"))?,
             });

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{RETRY, Site};
-use crate::array::Standing;
+use crate::array::{Standing, Syncs};
 use crate::{Destination, NAMESPACE, VR, Vendor};
 
 /// A bound claim that is replicated.
@@ -15,6 +15,7 @@ pub(super) struct Member<'a> {
     pub claim: &'a str,
     pub volume: &'a str,
     pub handle: &'a str,
+    pub size: u64,
 }
 
 /// What came of a spec.
@@ -33,15 +34,17 @@ pub(super) struct Report<'a> {
     pub class: &'a Value,
     pub members: &'a [Member<'a>],
     pub knobs: &'a Vendor,
+    /// Whether it has just gained a volume.
+    pub grown: bool,
+    /// `None` if syncs take no time.
+    pub syncs: Option<Syncs>,
 }
 
 impl Report<'_> {
     /// The status, and when it may be another without an event.
     pub fn of(&self, outcome: Outcome) -> (Value, Option<Duration>) {
         let external = self.object["spec"]["external"] == true;
-        let interval = interval(text(
-            &self.class["spec"]["parameters"]["schedulingInterval"],
-        ));
+        let interval = interval(self.class);
         let state_suffices = interval.is_zero() && namespace_of(self.object) == NAMESPACE;
         let detailed = !external || self.knobs.conditions.unwrap_or(!state_suffices);
         let before = self.object["status"]["state"].as_str().unwrap_or("Unknown");
@@ -70,15 +73,19 @@ impl Report<'_> {
             let claims = self.members.iter().map(|m| json!({ "name": m.claim }));
             status["persistentVolumeClaimsRefList"] = claims.collect();
         }
+        let retry = match self.syncs {
+            Some(syncs) if syncs.running => syncs.next_change,
+            _ => RETRY,
+        };
         let again = match outcome {
             Outcome::Promoted(stopped) => {
                 let every = self.knobs.sync_every.unwrap_or(interval);
                 let next = self.last_sync(&mut status, every, stopped.is_none());
                 // No event announces the end of a resync.
-                stopped.filter(|_| detailed).map(|_| RETRY).or(next)
+                stopped.filter(|_| detailed).map(|_| retry).or(next)
             }
             Outcome::Demoted(Standing::InSync) => None,
-            _ => Some(RETRY),
+            _ => Some(retry),
         };
         (status, again)
     }
@@ -157,11 +164,26 @@ impl Report<'_> {
             return None;
         }
         let now = self.site.clock.now() + self.knobs.clock_offset;
+        if let Some(syncs) = self.syncs {
+            for field in ["lastSyncTime", "lastSyncDuration", "lastSyncBytes"] {
+                if let Some(old) = self.object["status"].get(field) {
+                    status[field] = old.clone();
+                }
+            }
+            if let Some(last) = syncs.last
+                && mirrors
+            {
+                status["lastSyncTime"] = json!(format!("{:.0}", now - last.began.elapsed()));
+                status["lastSyncDuration"] = json!(format!("{}s", last.took.as_secs()));
+                status["lastSyncBytes"] = json!(last.bytes);
+            }
+            return Some(syncs.next_change);
+        }
         let age = |last: Timestamp| now.duration_since(last).unsigned_abs();
         let mut last = text(&self.object["status"]["lastSyncTime"])
             .parse::<Timestamp>()
             .ok();
-        if last.is_none_or(|last| age(last) >= every) && mirrors {
+        if (self.grown || last.is_none_or(|last| age(last) >= every)) && mirrors {
             last = Some(now);
         }
         if let Some(last) = last {
@@ -173,8 +195,9 @@ impl Report<'_> {
     }
 }
 
-/// Digits and `m`, `h` or `d`; anything else is zero.
-fn interval(text: &str) -> Duration {
+/// The interval of a class: digits and `m`, `h` or `d`; anything else is zero.
+pub(super) fn interval(class: &Value) -> Duration {
+    let text = text(&class["spec"]["parameters"]["schedulingInterval"]);
     let seconds = [('m', 60), ('h', 3600), ('d', 86400)]
         .into_iter()
         .find_map(|(unit, seconds)| Some(text.strip_suffix(unit)?.parse::<u64>().ok()? * seconds));

@@ -13,6 +13,7 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
+use super::simulators::gitops::SPARE_CLAIMS;
 use super::{App, DRPC, Options, Ramen, Removal};
 
 /// The DRClusters, and the DRPolicies `policy-0m` and `policy-5m`.
@@ -20,6 +21,8 @@ const POLICY: &str = include_str!("../../examples/ramen/1-policy.yaml");
 /// How long a user waits for anything.
 const TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Both in the profile production, where data takes time.
+const PRODUCTION_WAIT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_hours(1));
 
 /// A user of a Ramen lab.
 pub struct User {
@@ -80,10 +83,11 @@ impl User {
         wanted: Box<dyn Fn(&Value) -> bool + Send + Sync + 'a>,
     ) -> BoxFuture<'a, Result<Value>> {
         Box::pin(async move {
-            match objects
-                .until(name, (POLL_INTERVAL, TIMEOUT), &*wanted)
-                .await
-            {
+            let pace = match self.lab.profile.is_quick() {
+                true => (POLL_INTERVAL, TIMEOUT),
+                false => PRODUCTION_WAIT,
+            };
+            match objects.until(name, pace, &*wanted).await {
                 Err(error) => bail!("{error}\n{}", self.describe().await),
                 found => found,
             }
@@ -233,6 +237,13 @@ impl User {
             .patch(&app.name, removal.patch())
             .await
             .map(drop)?)
+    }
+
+    /// Sets the claims that GitOps creates for an application beside those that it mounts. It deletes none for this.
+    pub async fn set_spare_claims(&self, app: &App, names: &[String]) -> Result<()> {
+        let placements = self.objects(self.hub(), app.placement_kind(), &app.namespace);
+        let patch = json!({ "metadata": { "annotations": { SPARE_CLAIMS: names.join(",") } } });
+        Ok(placements.patch(&app.name, patch).await.map(drop)?)
     }
 
     /// Waits until an application's DRPC is as wanted, and returns it.

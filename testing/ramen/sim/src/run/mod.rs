@@ -32,6 +32,9 @@ use super::{app_name, is_work, operator};
 /// The namespace of the DRPCs and VRGs of discovered applications.
 const OPS_NAMESPACE: &str = "ramen-ops";
 
+/// Enough for the first syncs of all applications.
+const FIRST_SYNCS: Duration = Duration::from_mins(2);
+
 /// A run under way.
 struct RamenRun {
     checkpoint: Checkpoint,
@@ -89,7 +92,7 @@ impl RamenRun {
             ramen.transport = Transport::Direct;
         }
         let user = User::start(
-            lab_options(checkpoint.seed, 1, Default::default()),
+            lab_options(checkpoint.seed, 1, checkpoint.profile),
             ramen,
             CancellationToken::new(),
         )
@@ -233,6 +236,9 @@ impl RamenRun {
             self.act(*action, 0).await?;
             self.converges_unaided().await?;
         }
+        // At the interval 0m only the storage shows a first sync, and its user waits for that.
+        self.within(FIRST_SYNCS, || !self.user.ramen.array.lacks_a_replica())
+            .await?;
         // Time for some records to be written and replicated.
         sleep(Duration::from_secs(3)).await;
         self.trace.event(CHECKPOINT_REACHED);

@@ -17,6 +17,8 @@ mod moving;
 mod needs;
 mod oracle;
 mod owning;
+mod pairs;
+mod production;
 mod quiet;
 mod relocating;
 mod schemas;
@@ -35,6 +37,7 @@ use anyhow::Result;
 use farshore_ramen_lab::{Options, User};
 use tokio_util::sync::CancellationToken;
 
+use farshore_lab::profile::Profile;
 use farshore_lab::scenario::{options, pass};
 
 /// A user whose lab's invariants are checked when the test ends.
@@ -61,6 +64,14 @@ async fn lab_of(ramen: Options) -> Result<CheckedUser> {
     Ok(CheckedUser(
         User::start(options(), ramen, CancellationToken::new()).await?,
     ))
+}
+
+/// A lab in the profile production, with its DRClusters and DRPolicies.
+async fn production_lab(ramen: Options) -> Result<CheckedUser> {
+    let lab = options().with_profile(Profile::Production);
+    let user = CheckedUser(User::start(lab, ramen, CancellationToken::new()).await?);
+    Box::pin(user.register()).await?;
+    Ok(user)
 }
 
 /// A lab without our operators, in which a test plays Ramen.
