@@ -32,6 +32,7 @@ struct Guest {
     node: String,
     stop: CancellationToken,
     task: JoinHandle<()>,
+    started: Instant,
     asked_to_shut_down: Option<Instant>,
 }
 
@@ -70,6 +71,13 @@ impl Guests {
             .is_some_and(|g| g.uid == uid)
     }
 
+    /// How long ago a guest was powered on, if it runs.
+    pub fn uptime(&self, cluster: &str, vm: &str) -> Option<Duration> {
+        let inner = self.lock();
+        let guest = inner.running.get(&(cluster.into(), vm.into()))?;
+        Some(guest.started.elapsed())
+    }
+
     /// Powers a guest on.
     pub fn start(
         &self,
@@ -101,6 +109,7 @@ impl Guests {
             node: node.into(),
             stop,
             task,
+            started: Instant::now(),
             asked_to_shut_down: None,
         };
         let before = inner.running.insert((cluster.into(), vm.into()), guest);

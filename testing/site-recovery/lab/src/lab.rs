@@ -107,7 +107,8 @@ impl SiteRecoveryLab {
     /// Creates the simulators that must exist before the lab starts.
     pub fn prepare(options: &LabOptions, shutdown: &CancellationToken) -> Result<Prepared> {
         let (storage, guests) = (options.storage.clone(), Guests::default());
-        let drbd = Drbd::new(storage.clone(), drbd::Options::default(), shutdown.clone());
+        let drbd = Drbd::new(storage.clone(), drbd::Options::default(), shutdown.clone())
+            .with_profile(options.profile, &options.bandwidth);
         if let Some(recording) = &options.recording {
             recorded::restore(recording, &storage, &drbd, &guests, &options.timings)?;
         }

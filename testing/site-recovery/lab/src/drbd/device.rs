@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use farshore_agent::kernel::KernelError;
+use farshore_lab::bandwidth::Transfer;
 use farshore_site_recovery_api::drbd::{DiskState, Role};
 
 use super::Shared;
+use super::rates::Load;
 use super::state::{Key, Place, State};
 
 /// An open device of a Primary; dropping it closes it. It fails for good when its node crashes.
@@ -69,6 +71,27 @@ impl Device {
     /// Size in 4 KiB blocks.
     pub fn size_blocks(&self) -> u64 {
         self.blocks
+    }
+
+    /// The blocks in `[from, to)` that are not zeros on some side.
+    pub(super) fn written(&self, from: u64, to: u64) -> Vec<u64> {
+        let state = self.shared.lock();
+        let sides = [
+            state.resources.get(&self.key),
+            state.reachable_peer(&self.key),
+        ];
+        Vec::from_iter(
+            sides
+                .into_iter()
+                .flatten()
+                .flat_map(|side| side.data.written(from, to)),
+        )
+    }
+
+    /// The transfer for writing so many bytes, unless the profile is quick.
+    pub(super) fn transfer(&self, bytes: u64) -> Option<Transfer> {
+        let state = self.shared.lock();
+        state.transfer(&state.write_path(&self.key), bytes, None)
     }
 
     /// Waits while strict mode holds a write. Its process cannot exit until then, even after SIGKILL.
@@ -146,6 +169,7 @@ impl Drop for Device {
             .filter(|r| r.life == self.life)
         {
             resource.openers.remove(&self.handle);
+            resource.load = Load::default();
             resource.fails_io &= !resource.openers.is_empty();
             state.touch(&self.key.0);
         }
@@ -195,6 +219,7 @@ fn begin(state: &mut State, key: &Key, life: u64, block: u64, data: Bytes) -> io
             m.dirty.set(block, block + 1);
         });
         own.data.write(block, data);
+        state.mark_load(key);
         return Ok(Progress::Done);
     }
     own.md(|m| {
@@ -208,6 +233,7 @@ fn begin(state: &mut State, key: &Key, life: u64, block: u64, data: Bytes) -> io
     if !good && let Some(peer) = state.reachable_peer(key) {
         peer.md(|m| m.dirty.unset(block, block + 1));
     }
+    state.replicate_load(key);
     Ok(Progress::Sent(number))
 }
 

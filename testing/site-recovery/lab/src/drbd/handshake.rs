@@ -128,6 +128,7 @@ impl State {
             return;
         };
         (own.connection, own.peer_up_to_date) = (None, false);
+        own.load.replication = None;
         own.md(|m| {
             // Without quorum they wait, and are sent again when the peer is back.
             let under_way = match own.config.strict {
@@ -257,6 +258,9 @@ impl State {
         {
             return;
         }
+        for side in [a, b] {
+            meeting.dirty.union(&self.activity_log(side));
+        }
         self.join(a, b, Some(verdict), &meeting.dirty, now);
     }
 
@@ -288,6 +292,7 @@ impl State {
                 lag: Duration::ZERO,
                 sync: None,
                 verifies_until: None,
+                verify_reads: None,
                 verify_step: None,
             },
         );

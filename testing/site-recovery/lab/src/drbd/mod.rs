@@ -18,6 +18,7 @@ mod kernel;
 mod metadata;
 mod network;
 mod node_storage;
+mod rates;
 mod recorded;
 mod state;
 mod sync;
@@ -45,7 +46,7 @@ use state::{Place, State};
 /// Speeds of the simulated hardware.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Speed of a sync, in bytes of device per second, per volume.
+    /// Speed of a sync, in bytes of device per second, per volume. The profile production has its own rates.
     pub sync_bytes_per_second: u64,
     /// One way over the replication link.
     pub latency: Duration,

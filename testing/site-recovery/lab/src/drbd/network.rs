@@ -4,10 +4,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use farshore_agent::kernel::{Network, PROBE_TIMEOUT, Transfer};
+use farshore_lab::bandwidth::Channel;
 use farshore_site_recovery_core::drbd::link_test::{Received, TRANSFER_BYTES, TRANSFER_TIME};
 use farshore_site_recovery_core::drbd::model::Conflict;
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::kernel::NodeKernel;
 
@@ -61,7 +63,7 @@ impl Network for NodeKernel {
         }))
     }
 
-    /// The link is as fast as a sync.
+    /// A test gets what a sync would get of the link.
     fn send<'a>(
         &'a self,
         from: IpAddr,
@@ -73,10 +75,19 @@ impl Network for NodeKernel {
             let listener = self.shared.lock().listeners.remove(&to);
             let listener = listener.filter(|l| !l.is_closed());
             let listener = listener.ok_or("Connection refused (os error 111)")?;
-            let rate = self.shared.lock().options.sync_bytes_per_second;
-            let bytes = TRANSFER_BYTES.min(rate * TRANSFER_TIME.as_secs());
-            let micros = bytes * 1_000_000 / rate;
-            tokio::time::sleep(Duration::from_micros(micros)).await;
+            let link = [Channel::link_from(&self.place.cluster)];
+            let transfer = self.shared.lock().transfer(&link, TRANSFER_BYTES, None);
+            let (bytes, micros) = if let Some(transfer) = transfer {
+                let began = Instant::now();
+                transfer.finished_within(TRANSFER_TIME).await;
+                (transfer.done(), began.elapsed().as_micros() as u64)
+            } else {
+                let rate = self.shared.lock().options.sync_bytes_per_second;
+                let bytes = TRANSFER_BYTES.min(rate * TRANSFER_TIME.as_secs());
+                let micros = bytes * 1_000_000 / rate;
+                tokio::time::sleep(Duration::from_micros(micros)).await;
+                (bytes, micros)
+            };
             let _ = listener.send(Received { bytes, micros });
             Ok(MTU)
         })

@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use farshore_agent::kernel::KernelError;
+use farshore_lab::bandwidth::{Bandwidth, Transfer};
 use farshore_lab::storage::{BLOCK_BYTES, Volume};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_core::drbd::link_test::Received;
@@ -16,6 +17,7 @@ use tokio::time::Instant;
 use super::Options;
 use super::metadata::{Generation, Metadata, served_blocks};
 use super::node_storage::NodeStorage;
+use super::rates::Load;
 
 /// A node of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,6 +71,7 @@ pub(crate) struct Resource {
     pub(crate) failed_on_peer: Vec<u64>,
     /// Blocks written to its disk since it is up.
     pub(crate) written: u64,
+    pub(crate) load: Load,
 }
 
 impl Resource {
@@ -111,8 +114,9 @@ pub(crate) struct Connection {
     /// How much later than the timeout that is noticed.
     pub(crate) lag: Duration,
     pub(crate) sync: Option<Resync>,
-    /// When the running verification ends.
+    /// When the running verification ends, unless it has more to read.
     pub(crate) verifies_until: Option<Instant>,
+    pub(crate) verify_reads: Option<Transfer>,
     pub(crate) verify_step: Option<VerifyStep>,
 }
 
@@ -122,6 +126,8 @@ pub(crate) struct Resync {
     /// Dirty blocks at its start.
     pub(crate) total: u64,
     pub(crate) next: Instant,
+    /// Its share of the link and the disks. In the profile quick, it has a fixed rate.
+    pub(crate) transfer: Option<Transfer>,
     /// Whether the source holds writes. The bitmaps are not exchanged before it has acknowledged them.
     pub(crate) blocked: bool,
 }
@@ -158,6 +164,9 @@ pub(super) struct Node {
 /// Everything.
 pub(crate) struct State {
     pub(crate) options: Options,
+    /// None in the profile quick.
+    pub(super) bandwidth: Option<Bandwidth>,
+    pub(super) guest_write_rate: u64,
     pub(crate) link_up: bool,
     pub(super) blocked_ports: Option<RangeInclusive<u16>>,
     pub(super) stagger: Duration,
@@ -177,6 +186,8 @@ impl State {
     pub(crate) fn new(options: Options) -> Self {
         Self {
             options,
+            bandwidth: None,
+            guest_write_rate: 0,
             link_up: true,
             blocked_ports: None,
             stagger: Duration::ZERO,
@@ -350,6 +361,7 @@ impl State {
                 suspended: false,
                 failed_on_peer: Vec::new(),
                 written: 0,
+                load: Load::default(),
             },
         );
         self.touch(place);

@@ -1,13 +1,13 @@
-//! Synchronisation: ten times a second the first dirty blocks go from source to target.
+//! Synchronisation: at each tick, the first dirty blocks go from source to target.
 
 use std::time::Duration;
 
-use farshore_lab::storage::BLOCK_BYTES;
 use farshore_site_recovery_api::drbd::DiskState;
 use tokio::time::Instant;
 
 use super::bitmap::Bitmap;
 use super::metadata::{Handshake, handshake};
+use super::rates::{BLOCK, REPORT_INTERVAL};
 use super::state::{Key, Resync, State, percent};
 
 const TICK: Duration = Duration::from_millis(100);
@@ -55,11 +55,17 @@ impl State {
         let target_is_primary = to.role == farshore_site_recovery_api::drbd::Role::Primary;
         from.md(|m| m.last_primary = !target_is_primary);
         to.md(|m| m.last_primary = target_is_primary);
+        let transfer = self.transfer(
+            &self.write_path(source),
+            total * BLOCK,
+            self.resync_cap(target),
+        );
         if let Some(connection) = self.connections.get_mut(&id) {
             connection.sync = Some(Resync {
                 source: source.clone(),
                 total,
                 next: now + TICK,
+                transfer,
                 blocked,
             });
         }
@@ -118,18 +124,36 @@ impl State {
             .map(|(id, _)| *id)
             .collect();
         for id in due {
-            let reachable = self
-                .connections
-                .get(&id)
-                .is_some_and(|c| c.silent_since.is_none());
-            let budget = (self.options.sync_bytes_per_second / 10 / BLOCK_BYTES as u64).max(1);
-            if let Some(sync) = self.connections.get_mut(&id).and_then(|c| c.sync.as_mut()) {
-                sync.next = now + TICK;
-            }
-            if reachable {
+            if let Some(budget) = self.budget(id) {
                 self.copy(id, budget);
             }
+            let interval = self.adjust_transfer(id).unwrap_or(TICK);
+            if let Some(sync) = self.connections.get_mut(&id).and_then(|c| c.sync.as_mut()) {
+                sync.next = now + interval;
+            }
         }
+    }
+
+    /// The blocks that a sync has moved since its last tick; none if its peer is unreachable.
+    fn budget(&self, id: u64) -> Option<u64> {
+        let connection = self.connections.get(&id)?;
+        let blocks = match &connection.sync.as_ref()?.transfer {
+            Some(transfer) => transfer.take().div_ceil(BLOCK),
+            None => (self.options.sync_bytes_per_second / 10 / BLOCK).max(1),
+        };
+        connection.silent_since.is_none().then_some(blocks)
+    }
+
+    /// Makes a sync's transfer follow the bitmap, the link and the settings. Returns the time until its next tick.
+    fn adjust_transfer(&self, id: u64) -> Option<Duration> {
+        let connection = self.connections.get(&id)?;
+        let sync = connection.sync.as_ref()?;
+        let transfer = sync.transfer.as_ref()?;
+        transfer.set_paused(sync.blocked || connection.silent_since.is_some());
+        transfer.set_cap(self.resync_cap(connection.other(&sync.source)));
+        transfer.set_left(self.resources.get(&sync.source)?.md(|m| m.dirty.count()) * BLOCK);
+        let left = transfer.time_left().unwrap_or(REPORT_INTERVAL);
+        Some(left.clamp(TICK, REPORT_INTERVAL))
     }
 
     fn copy(&mut self, id: u64, mut budget: u64) {
@@ -139,7 +163,7 @@ impl State {
         let Some(sync) = &connection.sync else {
             return;
         };
-        let total = sync.total;
+        let (total, reports_each_tick) = (sync.total, sync.transfer.is_some());
         let (source, target) = (sync.source.clone(), connection.other(&sync.source).clone());
         let (Some(from), Some(to)) = (self.resources.get(&source), self.resources.get(&target))
         else {
@@ -177,7 +201,7 @@ impl State {
         }
         if left == 0 {
             self.finish_sync(id);
-        } else if percent(total, left) != before {
+        } else if reports_each_tick || percent(total, left) != before {
             self.touch(&source.0);
             self.touch(&target.0);
         }

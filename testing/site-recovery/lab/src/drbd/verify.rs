@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use farshore_agent::kernel::KernelError;
+use farshore_lab::bandwidth::Channel;
 use farshore_lab::storage::BLOCK_BYTES;
 use farshore_site_recovery_core::drbd::model::VerifyStep;
 use tokio::time::Instant;
 
 use super::Drbd;
+use super::rates::BLOCK;
 use super::state::{Key, State, refused};
 
+/// The least that it takes.
 const DURATION: Duration = Duration::from_secs(10);
 
 impl Drbd {
@@ -31,6 +34,7 @@ impl State {
         let own = self.resource(key)?;
         let (strict, dirty) = (own.config.strict, own.md(|m| m.dirty.clone()));
         let id = own.connection.unwrap_or_default();
+        let (bytes, cap) = (own.blocks * BLOCK, self.resync_cap(key));
         let Some(connection) = self.connections.get_mut(&id) else {
             return Err(refused(
                 key,
@@ -53,6 +57,12 @@ impl State {
             self.begin_sync(id, key, &peer, false, &dirty, now);
         } else {
             connection.verifies_until = Some(now + DURATION);
+            // Only checksums cross the link.
+            let disks = [key, &peer].map(|side| Channel::disks(&side.0.node));
+            connection.verify_reads = self
+                .bandwidth
+                .as_ref()
+                .map(|all| all.start(&disks, bytes, cap));
         }
         self.touch(&key.0);
         self.touch(&peer.0);
@@ -71,7 +81,15 @@ impl State {
                 connection.verifies_until = Some(now + DURATION);
                 continue;
             };
-            connection.verifies_until = None;
+            let has_more = connection
+                .verify_reads
+                .as_ref()
+                .is_some_and(|reads| reads.left() > 0);
+            if has_more && !a.detached && !b.detached {
+                connection.verifies_until = Some(now + DURATION);
+                continue;
+            }
+            (connection.verifies_until, connection.verify_reads) = (None, None);
             touched.extend(connection.sides.iter().map(|side| side.0.clone()));
             if a.detached || b.detached {
                 connection.verify_step = None;

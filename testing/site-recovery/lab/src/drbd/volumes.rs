@@ -1,10 +1,12 @@
 //! The simulated volumes of a node. A Filesystem volume is mounted at the path that a block volume has for its device.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 use farshore_agent::kernel::{Attachment, Done, KernelError, Owner, Volumes};
+use farshore_lab::bandwidth::Channel;
 use farshore_lab::storage::{BLOCK_BYTES, DISK_IMAGE, Volume};
 use farshore_site_recovery_api::drbd_resource::{BackingDisk, VolumeMode};
 use farshore_site_recovery_core::drbd::model::{Disk, Holder};
@@ -12,11 +14,13 @@ use futures::future::BoxFuture;
 
 use super::Device;
 use super::kernel::{DEVICES, NodeKernel};
+use super::rates::BLOCK;
 use super::state::Place;
 use crate::persistent_state;
 
-const BLOCK: u64 = BLOCK_BYTES as u64;
-/// The writes of one call of `restore`, in place of a time.
+/// How long one call of `restore` works, as on a real node.
+const RESTORE_SLICE: Duration = Duration::from_secs(5);
+/// The most writes of such a call, which also ends it in the profile quick.
 const RESTORED_AT_ONCE: usize = 64;
 
 fn bytes(volume: &Volume) -> i64 {
@@ -148,6 +152,15 @@ impl Volumes for NodeKernel {
         Box::pin(async move {
             self.up()?;
             let (from, to) = (self.content(from)?, self.content(to)?);
+            // The same disks read and write.
+            let disks = [&self.place.node; 2].map(|node| Channel::disks(node));
+            let transfer = self
+                .shared
+                .lock()
+                .transfer(&disks, bytes.unsigned_abs(), None);
+            if let Some(transfer) = transfer {
+                transfer.finished().await;
+            }
             let start = offset.unsigned_abs() / BLOCK;
             let end = (offset + bytes).unsigned_abs().div_ceil(BLOCK);
             for block in [from.written(start, end), to.written(start, end)].concat() {
@@ -169,10 +182,16 @@ impl Volumes for NodeKernel {
         Box::pin(async move {
             let (device, from) = (self.open_alone(minor, "restore")?, self.content(from)?);
             let (zeros, mut written) = (Bytes::from(vec![0_u8; BLOCK_BYTES]), 0);
-            for block in range.start.unsigned_abs() / BLOCK..device.size_blocks() {
-                if written == RESTORED_AT_ONCE {
-                    return Ok((block * BLOCK).cast_signed());
-                }
+            let mut end = device.size_blocks();
+            let start = end.min(range.start.unsigned_abs() / BLOCK);
+            if let Some(transfer) = device.transfer((end - start) * BLOCK) {
+                transfer.finished_within(RESTORE_SLICE).await;
+                end = start + transfer.done() / BLOCK;
+            }
+            // A device without quorum or without data holds up a part that is all zeros, too.
+            device.read(start).await.map_err(failed)?;
+            let blocks = [from.written(start, end), device.written(start, end)];
+            for block in BTreeSet::from_iter(blocks.concat()) {
                 let both = [from.read(block), device.read(block).await.map_err(failed)?];
                 let [wanted, present] = both.map(|data| data.filter(|data| *data != zeros));
                 if wanted != present {
@@ -180,6 +199,13 @@ impl Volumes for NodeKernel {
                     device.write(block, data).await.map_err(failed)?;
                     written += 1;
                 }
+                if written == RESTORED_AT_ONCE {
+                    end = block + 1;
+                    break;
+                }
+            }
+            if end < device.size_blocks() {
+                return Ok((end * BLOCK).cast_signed());
             }
             Ok(range.end)
         })

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_lab::objects::{is_deleting, items, name_of, or_null, text, uid_of};
+use farshore_lab::objects::{condition, is_deleting, items, name_of, or_null, text, uid_of};
+use farshore_lab::profile::Profile;
 use farshore_lab::simulators::placement::{Choice, Constraints, bound_volume, choose};
 use farshore_lab::simulators::requests::{Consumer, Requests, millis, stated_requests};
 use farshore_lab::simulators::{Requeue, SCHEDULABLE, Sim, SimError, access_modes};
@@ -19,6 +20,14 @@ use crate::guest::Disk;
 use crate::guests::Guests;
 
 const RETRY: Duration = Duration::from_millis(500);
+/// How soon a guest that has crashed is noticed.
+const RECHECK: Duration = Duration::from_secs(5);
+/// The part of a boot until the instance is Running. A quick guest needs no more.
+const POWER_ON: Duration = Profile::Quick.figures().vm_boot;
+/// The last part of a shutdown, which nothing cuts short.
+const POWER_OFF: Duration = Profile::Quick.figures().vm_stop;
+const AGENT_CONNECTED: &str = "AgentConnected";
+const PROBE_FAILS: &str = "ContainersNotReady";
 const DEFAULT_GRACE_SECONDS: u64 = 30;
 
 /// The simulators of one site, with the disks and the guests of its VMs.
@@ -65,7 +74,7 @@ pub(super) async fn reconcile(site: Site, vmi: Arc<DynamicObject>) -> Requeue {
             Ok(None)
         }
         (_, Some(node)) if !site.sim.is_up(node) => Ok(Some(RETRY)),
-        ("Running", Some(_)) if instance.runs() => Ok(Some(Duration::from_secs(5))),
+        ("Running", Some(_)) if instance.runs() => instance.finish_boot().await,
         // It crashed, or its node was without power in between.
         ("Running", Some(_)) => instance.report(ended("Failed")).await.map(|()| None),
         (_, Some(node)) => instance.boot(node).await,
@@ -97,15 +106,15 @@ impl Instance<'_> {
     /// Asks the guest to shut down, kills it at the end of its grace period, and lets the object go.
     async fn terminate(&self) -> Requeue {
         if self.runs() {
-            let grace = self.spec["terminationGracePeriodSeconds"].as_u64();
-            let grace = Duration::from_secs(grace.unwrap_or(DEFAULT_GRACE_SECONDS));
+            let grace = grace_period(self.spec);
             let (guests, usual) = (&self.site.guests, self.sim.timings.vm_stop);
             let needed = guests.shutdown_time(&self.vm).unwrap_or(usual).min(grace);
             let left = needed.saturating_sub(guests.ask_to_shut_down(&self.sim.cluster, &self.vm));
-            if left <= usual {
+            if left <= POWER_OFF {
                 tokio::time::sleep(left).await;
             } else if !self.launcher_was_deleted().await? {
-                return Ok(Some(RETRY.min(left - usual)));
+                let poll = if usual > POWER_OFF { RECHECK } else { RETRY };
+                return Ok(Some(poll.min(left - POWER_OFF)));
             }
         }
         self.power_off().await;
@@ -260,7 +269,7 @@ impl Instance<'_> {
                     return self.wait(json!({ "conditions": conditions })).await;
                 }
             };
-            tokio::time::sleep(sim.timings.vm_boot).await;
+            tokio::time::sleep(POWER_ON).await;
             let live = sim.beside(self.vmi, VMI).get(&self.vmi.name_any()).await?;
             if is_deleting(&live) || live["metadata"]["uid"] != self.uid || !sim.is_up(node) {
                 self.power_off().await;
@@ -275,12 +284,44 @@ impl Instance<'_> {
                 sim.timings.guest_write,
             );
         }
+        let ready = if sim.timings.vm_boot > POWER_ON && self.spec["readinessProbe"].is_object() {
+            unmet(
+                "Ready",
+                PROBE_FAILS,
+                "containers with unready status: [compute]",
+            )
+        } else {
+            self.met("Ready")
+        };
         let running = json!({
             "phase": "Running", "nodeName": node, "interfaces": self.interfaces(),
             "volumeStatus": Vec::from_iter(claims.iter().map(volume_status)),
-            "conditions": [{ "type": "Ready", "status": "True", "lastTransitionTime": sim.clock.now() }],
+            "conditions": [ready],
         });
         self.report(running).await.map(|()| None)
+    }
+
+    /// When a slow guest has booted, its agent connects and its readiness probe passes.
+    async fn finish_boot(&self) -> Requeue {
+        let boot = self.sim.timings.vm_boot.saturating_sub(POWER_ON);
+        if boot.is_zero() || condition(&self.vmi.data, AGENT_CONNECTED).is_object() {
+            return Ok(Some(RECHECK));
+        }
+        let uptime = self.site.guests.uptime(&self.sim.cluster, &self.vm);
+        let left = boot.saturating_sub(uptime.unwrap_or_default());
+        if !left.is_zero() {
+            return Ok(Some(left.min(RECHECK)));
+        }
+        let mut conditions = Vec::from_iter(items(&self.vmi.data["status"]["conditions"]).cloned());
+        for probed in conditions.iter_mut().filter(|c| c["reason"] == PROBE_FAILS) {
+            *probed = self.met("Ready");
+        }
+        conditions.push(self.met(AGENT_CONNECTED));
+        self.wait(json!({ "conditions": conditions })).await
+    }
+
+    fn met(&self, kind: &str) -> Value {
+        json!({ "type": kind, "status": "True", "lastTransitionTime": self.sim.clock.now() })
     }
 
     /// Attaches and opens the claims, or returns why the guest cannot start now.
@@ -431,6 +472,12 @@ fn requests(spec: &Value) -> Requests {
         }
     }
     requests
+}
+
+/// How long the guest of an instance with this spec may take to shut down.
+pub(crate) fn grace_period(spec: &Value) -> Duration {
+    let seconds = spec["terminationGracePeriodSeconds"].as_u64();
+    Duration::from_secs(seconds.unwrap_or(DEFAULT_GRACE_SECONDS))
 }
 
 fn volume_status(using: &Use) -> Value {

@@ -22,7 +22,7 @@ use crate::guests::Guests;
 pub use admission::Webhook;
 pub(crate) use disks::{image, state_claim};
 use instance::Site;
-pub(crate) use instance::ended;
+pub(crate) use instance::{ended, grace_period};
 pub(crate) use instancetypes::install as install_instancetypes;
 pub(crate) use launcher::launcher;
 pub(crate) use machine::run_strategy;

@@ -16,7 +16,7 @@ use crate::kubevirt::{self, Webhook};
 const HOLD: &str = "lab.farshore.io/hold";
 const POLL: (Duration, Duration) = (Duration::from_millis(200), TIMEOUT);
 /// How often, and how many times, a drain repeats an eviction that was answered with 429.
-const EVICTION_RETRY: (Duration, u32) = (Duration::from_secs(5), 24);
+const EVICTION_RETRY: (Duration, u64) = (Duration::from_secs(5), 24);
 /// How long a drain waits for the pod that stands in for a launcher.
 const LAUNCHER_START: Duration = Duration::from_secs(5);
 /// How long the guest of an evicted launcher takes to shut down.
@@ -114,6 +114,8 @@ impl User<'_> {
         let (name, namespace) = (name_of(pod), namespace_of(pod));
         let (pods, (pause, mut tries)) =
             (self.lab.objects(cluster, "Pod", namespace), EVICTION_RETRY);
+        // An anchor stays until its guest has shut down.
+        tries += self.lab.profile.figures().vm_stop.as_secs() / pause.as_secs();
         let eviction = json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name, "namespace": namespace } });
         loop {
             match or_null(pods.post(name, "eviction", eviction.clone()).await) {
@@ -158,7 +160,16 @@ impl User<'_> {
         // The instance is not deleted. It ends as if the guest had shut itself down, and the run strategy decides the rest.
         let ended = kubevirt::ended("Succeeded");
         let terminating = json!({ "conditions": ended["conditions"] });
-        for (status, lasts) in [(terminating, SHUTDOWN), (ended, Duration::ZERO)] {
+        let shutdown = self
+            .lab
+            .profile
+            .figures()
+            .vm_stop
+            .min(kubevirt::grace_period(&instance["spec"]));
+        for (status, lasts) in [
+            (terminating, shutdown.max(SHUTDOWN)),
+            (ended, Duration::ZERO),
+        ] {
             let live = instances.get(name).await?;
             if uid_of(&live) != uid || has_ended(&live) {
                 break;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use farshore_lab::lab::{apply, namespace, secret};
 use farshore_lab::objects::{Objects, condition, text};
+use farshore_lab::profile::Profile;
 use farshore_lab::topology::SITES;
 use farshore_lab::wait::{TIMEOUT, eventually};
 use farshore_site_recovery_api::FailoverRequest;
@@ -75,6 +76,16 @@ impl Vm {
     }
 }
 
+/// The grace period that [`wait_for_guest`] sets.
+pub const GRACE_PERIOD: Duration = Duration::from_secs(180);
+
+/// Gives a VirtualMachine a readiness probe and a grace period, so that KubeVirt waits for a slow guest's boot and shutdown.
+pub fn wait_for_guest(machine: &mut Value) {
+    let spec = &mut machine["spec"]["template"]["spec"];
+    spec["terminationGracePeriodSeconds"] = json!(GRACE_PERIOD.as_secs());
+    spec["readinessProbe"] = json!({ "guestAgentPing": {} });
+}
+
 /// Whether a condition is there with this status.
 pub fn has_condition(conditions: &[Condition], kind: &str, status: &str) -> bool {
     conditions
@@ -109,15 +120,21 @@ impl<'a> User<'a> {
         self.lab.objects("hub", kind, &self.namespace())
     }
 
+    /// How often the user polls, and for how long. In production, that covers the first sync of the largest disk.
+    pub fn patience(&self) -> (Duration, Duration) {
+        match self.lab.profile {
+            Profile::Quick => (Duration::from_millis(100), TIMEOUT),
+            Profile::Production => (Duration::from_secs(2), Duration::from_hours(12)),
+        }
+    }
+
     async fn until(
         &self,
         kind: &str,
         name: &str,
         wanted: &(dyn Fn(&Value) -> bool + Sync),
     ) -> anyhow::Result<Value> {
-        self.hub(kind)
-            .until(name, (Duration::from_millis(100), TIMEOUT), wanted)
-            .await
+        self.hub(kind).until(name, self.patience(), wanted).await
     }
 
     /// Objects of a kind in the zone's namespace on the hub.
@@ -294,14 +311,13 @@ impl<'a> User<'a> {
 
     /// Waits until a failover ends and returns it.
     pub async fn failover_ended(&self, name: &str) -> anyhow::Result<FailoverRequest> {
-        let requests: Api<FailoverRequest> = self.api();
-        eventually(&format!("the end of failover {name}"), || async {
-            let request = requests.get(name).await?;
-            let state = request.status.as_ref().and_then(|s| s.state);
-            let ended = state.is_some_and(|s| s.is_terminal(request.spec.queue));
-            Ok(ended.then_some(request))
-        })
-        .await
+        let ended = |request: &Value| {
+            let state = serde_json::from_value::<FailoverState>(request["status"]["state"].clone());
+            state.is_ok_and(|state| state.is_terminal(request["spec"]["queue"] == true))
+        };
+        Ok(serde_json::from_value(
+            self.until("FailoverRequest", name, &ended).await?,
+        )?)
     }
 
     /// Runs a planned failover, which must complete.

@@ -6,6 +6,7 @@ mod counts;
 mod drbd_kernel;
 mod drbd_pair;
 mod drbd_properties;
+mod drbd_rates;
 mod guest;
 mod pair;
 mod peers;

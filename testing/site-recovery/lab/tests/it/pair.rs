@@ -6,9 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use farshore_agent::kernel::SharedKernel;
+use farshore_lab::bandwidth::Bandwidth;
+use farshore_lab::profile::Profile;
 use farshore_lab::storage::{BLOCK_BYTES, Storage, Volume};
 use farshore_site_recovery_api::drbd::{ConnectionState, Protocol, ReplicationState};
-use farshore_site_recovery_core::drbd::model::{Host, ResourceConfig, ResourceState};
+use farshore_site_recovery_core::drbd::model::{
+    Host, ResourceConfig, ResourceState, metadata_bytes,
+};
 use farshore_site_recovery_lab::drbd::{Device, Drbd, Options};
 use tokio_util::sync::CancellationToken;
 
@@ -34,6 +38,10 @@ pub fn block(text: &str) -> Bytes {
 impl Pair {
     /// Both nodes up, volumes of so many blocks attached, fresh metadata, nothing configured.
     pub async fn new(blocks: u64) -> Self {
+        Self::in_profile(blocks, Profile::Quick, &Bandwidth::default()).await
+    }
+
+    pub async fn in_profile(blocks: u64, profile: Profile, bandwidth: &Bandwidth) -> Self {
         let options = Options {
             sync_bytes_per_second: 10 * BLOCK_BYTES as u64 * 10,
             latency: Duration::from_millis(1),
@@ -42,13 +50,18 @@ impl Pair {
         let storage = Storage::new();
         for cluster in CLUSTERS {
             storage.create(cluster, "data", blocks * BLOCK_BYTES as u64);
-            storage.create(cluster, "meta", 1 << 20);
+            storage.create(
+                cluster,
+                "meta",
+                metadata_bytes((blocks * BLOCK_BYTES as u64) as i64) as u64,
+            );
             for pv in ["data", "meta"] {
                 storage.attach(cluster, "n1", "anchor", pv);
             }
         }
         let stop = CancellationToken::new();
-        let drbd = Drbd::new(storage.clone(), options, stop.clone());
+        let drbd =
+            Drbd::new(storage.clone(), options, stop.clone()).with_profile(profile, bandwidth);
         let kernels = CLUSTERS.map(|cluster| drbd.kernel(cluster, "n1"));
         let pair = Self {
             drbd,
