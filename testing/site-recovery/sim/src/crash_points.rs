@@ -54,6 +54,7 @@ fn flow(before: Vec<EventKind>, asked: Option<EventKind>) -> Schedule {
     events.extend(asked.map(event(BEGINS)));
     Schedule {
         checkpoint: Checkpoint {
+            profile: Default::default(),
             seed: 0,
             nodes: 1,
             webhooks: false,
@@ -63,6 +64,8 @@ fn flow(before: Vec<EventKind>, asked: Option<EventKind>) -> Schedule {
                 vms: vec![1],
                 offline: false,
                 variant: None,
+                disk_mib: None,
+                waits_for_guests: false,
             }],
             setup: Phase::default(),
         },

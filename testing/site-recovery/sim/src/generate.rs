@@ -1,6 +1,7 @@
 //! Generates a schedule from a seed. Most faults are placed close to a failover, where they matter most.
 
 mod everyday;
+mod profile;
 
 use std::time::Duration;
 
@@ -54,7 +55,7 @@ pub fn schedule(seed: u64) -> Schedule {
     if Rng::new(seed, "lost sites").chance(12) {
         with_a_lost_site(seed)
     } else {
-        everyday::add_tasks(without_a_lost_site(seed))
+        profile::apply(everyday::add_tasks(without_a_lost_site(seed)))
     }
 }
 
@@ -85,6 +86,8 @@ fn without_a_lost_site(seed: u64) -> Schedule {
         vms: vec![1],
         offline: false,
         variant: None,
+        disk_mib: None,
+        waits_for_guests: false,
     }];
     // Most zones are small: what can go wrong with two of a thing goes wrong in few of them.
     if rng.chance(20) {
@@ -94,6 +97,8 @@ fn without_a_lost_site(seed: u64) -> Schedule {
             vms: vec![1],
             offline: false,
             variant: None,
+            disk_mib: None,
+            waits_for_guests: false,
         });
     }
     if rng.chance(25) {
@@ -126,6 +131,7 @@ fn without_a_lost_site(seed: u64) -> Schedule {
     Schedule {
         incident: rng.chance(15).then(|| *rng.one_of(&INCIDENTS)),
         checkpoint: Checkpoint {
+            profile: Default::default(),
             seed: checkpoint_seed,
             nodes,
             webhooks,
@@ -301,7 +307,7 @@ pub fn with_a_lost_site(seed: u64) -> Schedule {
         what,
     }));
     events.extend(lost.chain([event]));
-    everyday::add_tasks(schedule)
+    profile::apply(everyday::add_tasks(schedule))
 }
 
 fn hook(rng: &mut Rng) -> Hook {

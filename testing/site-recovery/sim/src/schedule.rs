@@ -1,9 +1,12 @@
 //! A schedule as data: the zone, what its users do, and what goes wrong. It can be saved, replayed and shortened.
 
+use std::time::Duration;
+
 use farshore_lab::faults::{Fault, Route};
 use farshore_lab::fence::CrashPoint;
+use farshore_lab::profile::Profile;
 use farshore_simulation::schedule::AnySchedule;
-use farshore_site_recovery_lab::user::Vm;
+use farshore_site_recovery_lab::user::{Vm, wait_for_guest};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -106,6 +109,9 @@ pub enum AfterUnprotection {
 pub struct Checkpoint {
     /// Seed of names, of the order of things and of the draws of wire faults.
     pub seed: u64,
+    /// The sizes and rates of the lab.
+    #[serde(default, skip_serializing_if = "Profile::is_quick")]
+    pub profile: Profile,
     /// Worker nodes of each workload cluster.
     pub nodes: usize,
     /// Whether the zone has admission webhooks.
@@ -115,6 +121,30 @@ pub struct Checkpoint {
     pub groups: Vec<Group>,
     /// While the zone and the protection are set up; times count from the start of the lab.
     pub setup: Phase,
+}
+
+impl Checkpoint {
+    /// How much longer than in the profile quick its guests take to shut down and to boot.
+    pub fn restart_time(&self) -> Duration {
+        let restart = |profile: Profile| profile.figures().vm_stop + profile.figures().vm_boot;
+        restart(self.profile) - restart(Profile::Quick)
+    }
+
+    /// How long the link takes for all its disks.
+    pub fn sync_time(&self) -> Duration {
+        let disks = self
+            .groups
+            .iter()
+            .flat_map(Group::machines)
+            .flat_map(|vm| vm.disks);
+        let bytes: u64 = disks.map(|(_, mib)| u64::from(mib) << 20).sum();
+        Duration::from_secs(
+            self.profile
+                .figures()
+                .link_rate
+                .map_or(0, |rate| bytes / rate),
+        )
+    }
 }
 
 /// One group of VMs.
@@ -127,6 +157,12 @@ pub struct Group {
     pub home: String,
     /// Disks of each of its VMs.
     pub vms: Vec<usize>,
+    /// The size of each disk, if not 8 MiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_mib: Option<u32>,
+    /// Whether its VMs have a readiness probe and a long grace period.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub waits_for_guests: bool,
     /// Whether the VMs are off while their disks are copied for the first time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub offline: bool,
@@ -185,6 +221,9 @@ impl Group {
             }
             if manifest["kind"] == "VirtualMachine" {
                 manifest["spec"]["runStrategy"] = json!(self.run_strategy(vm));
+                if self.waits_for_guests {
+                    wait_for_guest(manifest);
+                }
                 let spec = &mut manifest["spec"]["template"]["spec"];
                 spec["nodeSelector"] = json!({ "kubernetes.io/os": "linux" });
                 if self.is(Variant::PersistentState) {
@@ -198,7 +237,12 @@ impl Group {
     /// Its VMs.
     pub fn machines(&self) -> Vec<Vm> {
         let vm = |(n, disks): (usize, &usize)| {
-            Vm::new(&self.name, &format!("{}{n}", self.name), *disks, 8)
+            Vm::new(
+                &self.name,
+                &format!("{}{n}", self.name),
+                *disks,
+                self.disk_mib.unwrap_or(8),
+            )
         };
         self.vms.iter().enumerate().map(vm).collect()
     }

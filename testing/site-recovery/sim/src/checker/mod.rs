@@ -15,6 +15,7 @@ mod starts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use farshore_apiserver::Commit;
 use farshore_lab::storage::Storage;
@@ -27,7 +28,7 @@ use farshore_site_recovery_api::conditions::request::STRICT;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, labels, taints};
 use farshore_site_recovery_lab::guest::Verdict;
 use farshore_site_recovery_lab::guests::Guests;
-use farshore_site_recovery_lab::user::Vm;
+use farshore_site_recovery_lab::user::{GRACE_PERIOD, Vm};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use tokio::sync::Notify;
@@ -64,6 +65,8 @@ struct Inner {
     vms: BTreeMap<String, (String, Vm)>,
     /// When the hub or the manager is kept from working, in order.
     hindered: Vec<(Timestamp, Timestamp)>,
+    /// What slow guests add to a rollback.
+    slow_rollback: Duration,
     /// When each VM was last seen running on a cluster: VM, cluster.
     ran: BTreeMap<(String, String), Timestamp>,
     /// When each group was last to be stopped.
@@ -149,6 +152,11 @@ impl Checker {
             model: ZoneModel::default(),
             vms: checkpoint.groups.iter().flat_map(of).collect(),
             hindered: Vec::new(),
+            slow_rollback: if checkpoint.profile.is_quick() {
+                Duration::ZERO
+            } else {
+                2 * GRACE_PERIOD
+            },
             ran: BTreeMap::new(),
             paused: BTreeMap::new(),
             protected: BTreeSet::new(),
@@ -392,7 +400,7 @@ impl Inner {
         let now = self.clock.now();
         let late = self.model.all("hub", "FailoverRequest").find_map(|f| {
             let deadline: Timestamp = text(f, "/status/deadline").parse().ok()?;
-            let late = !ended(f) && now > latest_end(deadline, &self.hindered);
+            let late = !ended(f) && now > latest_end(deadline, &self.hindered) + self.slow_rollback;
             late.then(|| {
                 format!(
                     "FailoverRequest {} is {} although it timed out at {deadline}: {}",

@@ -252,8 +252,9 @@ impl SiteRecoveryRun<'_> {
         let claims = self
             .lab
             .objects(&home, "PersistentVolumeClaim", &vm.namespace);
-        let size = json!({ "spec": { "resources": { "requests": { "storage": "16Mi" } } } });
-        if let Some((claim, _)) = vm.disks.first() {
+        if let Some((claim, mib)) = vm.disks.first() {
+            let doubled = format!("{}Mi", 2 * mib);
+            let size = json!({ "spec": { "resources": { "requests": { "storage": doubled } } } });
             let _ = claims.patch(claim, size).await;
         }
     }

@@ -177,7 +177,7 @@ impl SiteRecoveryRun<'_> {
     async fn fail_over(&self, group: &Group, target: &str) -> Result<String, Broken> {
         const NAME: &str = "incident";
         let mut request = self.user.failover_manifest(NAME, &group.name, target);
-        request["spec"]["timeoutSeconds"] = json!(120);
+        request["spec"]["timeoutSeconds"] = json!(120 + self.checkpoint.restart_time().as_secs());
         if let Err(refusal) = self.user.apply("hub", &request).await {
             return Ok(format!("{refusal:#}"));
         }

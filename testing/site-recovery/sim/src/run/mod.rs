@@ -32,7 +32,7 @@ use crate::schedule::{Checkpoint, Group, Schedule, Variant};
 /// Name of the zone.
 const ZONE: &str = "metro";
 /// How long a user waits for anything to come about when nothing is broken any more: retries are a
-/// minute apart, and one thing waits for the other.
+/// minute apart, and one thing waits for the other. The profile adds a full sync and a restart.
 const TIMEOUT: Duration = Duration::from_secs(480);
 /// How often a user looks.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -69,7 +69,7 @@ pub(crate) async fn run(checkpoint: &Checkpoint, forks: &mut Forks<Schedule>) ->
     let trace = Trace::new(FIELDS);
     let options = LabOptions {
         webhooks: checkpoint.webhooks,
-        ..lab_options(checkpoint.seed, checkpoint.nodes, Default::default())
+        ..lab_options(checkpoint.seed, checkpoint.nodes, checkpoint.profile)
     };
     let clock = options.clock.clone();
     let lab = match SiteRecoveryLab::start(options, CancellationToken::new()).await {
@@ -185,7 +185,8 @@ impl SiteRecoveryRun<'_> {
         F: Fn() -> Fut,
         Fut: Future<Output = anyhow::Result<bool>>,
     {
-        let limit = Instant::now() + TIMEOUT;
+        let timeout = TIMEOUT + self.checkpoint.sync_time() + self.checkpoint.restart_time();
+        let limit = Instant::now() + timeout;
         let mut last = String::new();
         loop {
             match look().await {
@@ -196,7 +197,7 @@ impl SiteRecoveryRun<'_> {
             if Instant::now() >= limit {
                 let text = format!(
                     "timed out after {} s waiting for {what}{last}",
-                    TIMEOUT.as_secs()
+                    timeout.as_secs()
                 );
                 return Err(broken("converges", text));
             }
@@ -311,9 +312,13 @@ impl SiteRecoveryRun<'_> {
             let request = stored("ProtectionRequest", &vm.name);
             let source = text(&request, "/spec/sourceCluster");
             let runs = group.run_strategy(vm) != "Halted";
+            let uptime = self.lab.guests.uptime(source, &vm.key());
+            let is_booting = group.waits_for_guests
+                && uptime.is_some_and(|up| up < self.lab.profile.figures().vm_boot);
             text(&request, "/status/phase") == "Protected"
                 && !has_open_task(&request)
                 && self.lab.guests.places(&vm.key()) == runs.then_some(source).as_slice()
+                && !is_booting
                 && on.is_none_or(|cluster| cluster == source)
         })
     }

@@ -37,8 +37,11 @@ impl Fixture {
             vms: vec![1],
             offline: false,
             variant: None,
+            disk_mib: None,
+            waits_for_guests: false,
         };
         let checkpoint = Checkpoint {
+            profile: Default::default(),
             seed: 0,
             nodes: 1,
             webhooks: false,
