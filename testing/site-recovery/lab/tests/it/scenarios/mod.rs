@@ -23,6 +23,7 @@ mod explain;
 mod failover;
 mod gather;
 mod interruption;
+mod life;
 mod link_check;
 mod links;
 mod lost_hub;
