@@ -197,6 +197,12 @@ pub fn difference(old: &Value, new: &Value) -> Option<Value> {
     (!patch.is_empty()).then_some(Value::Object(patch))
 }
 
+/// How long a guest may take to shut down, from the spec of its instance or template. KubeVirt's default is 30 s.
+pub fn grace_seconds(spec: &Value) -> i64 {
+    let grace = spec["terminationGracePeriodSeconds"].as_i64();
+    grace.unwrap_or(30).clamp(0, i32::MAX.into())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

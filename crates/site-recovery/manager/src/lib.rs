@@ -19,6 +19,7 @@ mod policy;
 mod protection;
 mod reads;
 mod site_groups;
+mod status;
 mod test_failover;
 
 use farshore_runtime::{Process, ProcessError, beside, frame, leader};

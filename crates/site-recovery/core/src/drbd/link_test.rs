@@ -191,39 +191,6 @@ pub fn throughputs(zone: &ProtectionZone) -> BTreeMap<String, Throughput> {
     all
 }
 
-/// Assumed where the policy sets no maximum and the link was not measured: about a link of 1 Gbit/s.
-const ASSUMED_KIB_PER_SECOND: i64 = 100 * 1024;
-
-/// What limits a first sync.
-#[derive(Clone, Copy)]
-pub struct Limits {
-    /// The policy's maximum in KiB per second; 0 is unlimited.
-    pub max_kibps: i64,
-    /// What `kubectl dr check --link` has measured.
-    pub link: Option<Throughput>,
-}
-
-impl Limits {
-    /// Bytes per second, and where that figure is from.
-    pub fn rate(self) -> (i64, String) {
-        let maximum = (self.max_kibps > 0).then(|| self.max_kibps.saturating_mul(1024));
-        match (self.link, maximum) {
-            (Some(link), _) if maximum.is_none_or(|it| link.bytes_per_second < it) => (
-                link.bytes_per_second,
-                format!(
-                    "the link's throughput at {}; slower disks take longer",
-                    farshore_common::words::moment(link.measured_at)
-                ),
-            ),
-            (_, Some(maximum)) => (maximum, "the policy's maximum".into()),
-            (_, None) => (
-                ASSUMED_KIB_PER_SECOND * 1024,
-                "the policy sets no maximum, and `kubectl dr check --link` has not measured the link".into(),
-            ),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;

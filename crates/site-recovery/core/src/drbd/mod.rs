@@ -11,6 +11,7 @@ pub(crate) mod point_due;
 pub mod res_file;
 pub mod restore;
 pub mod skew;
+pub mod sync;
 pub(crate) mod verification;
 
 use farshore_site_recovery_api::DRBDResource;

@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::Note;
 use farshore_common::conditions::Truth;
+use farshore_common::progress::Timeout;
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::conditions::failover as reason;
+use jiff::SignedDuration;
 
 use super::journal::Journal;
 use super::observed::Observed;
 use super::unplanned;
 
-/// The least that a planned failover waits, unless the group sets `vmStopTimeoutSeconds`.
+/// The least that a planned failover waits, unless the group sets another `vmStopTimeoutSeconds`.
 const DEFAULT_SECONDS: i64 = 120;
 /// Time for KubeVirt to remove an instance that was killed.
 const CLEANUP_SECONDS: i64 = 30;
@@ -28,13 +30,18 @@ pub(super) struct StopTimeouts {
 
 /// The longest that the guests may take: the start orders stop one after the other.
 pub(super) fn seconds(seen: &Observed) -> i64 {
+    by_start_order(seen).sum()
+}
+
+/// The longest grace period of each start order.
+pub(super) fn by_start_order(seen: &Observed) -> impl Iterator<Item = i64> {
     let mut waves: BTreeMap<i32, i64> = BTreeMap::new();
     for member in seen.source.members() {
         let guest = member.vm_ref.as_ref().and_then(|vm| seen.guests.get(vm));
         let wave = waves.entry(member.start_order).or_default();
         *wave = guest.map_or(0, |g| g.grace_seconds).max(*wave);
     }
-    waves.values().sum()
+    waves.into_values()
 }
 
 /// How many start orders have stopped once this one has. The highest stops first.
@@ -57,7 +64,14 @@ pub(super) fn timeouts(seen: &Observed, left: i64) -> StopTimeouts {
         power_off: None,
     };
     if !unplanned::is(seen) {
-        return waits(own.unwrap_or(needed.max(DEFAULT_SECONDS)));
+        let default = SignedDuration::from_secs(DEFAULT_SECONDS);
+        let timeout = Timeout::new(own.map(SignedDuration::from_secs), default);
+        let limit = timeout.limit().as_secs();
+        return waits(if timeout.is_chosen() {
+            limit
+        } else {
+            limit.max(needed)
+        });
     }
     let own = own.unwrap_or(i64::MAX);
     let usual = own.min(unplanned::STOP_LIMIT.as_secs().cast_signed());

@@ -12,8 +12,6 @@ use serde_json::{Value, json};
 
 use crate::placement::Constraints;
 
-/// KubeVirt's default for `terminationGracePeriodSeconds`.
-const DEFAULT_GRACE_SECONDS: i64 = 30;
 /// Less than KubeVirt adds to the memory of any launcher pod.
 const MEMORY_OVERHEAD: i64 = 200 << 20;
 
@@ -58,12 +56,9 @@ impl Guest {
         let millicores = format!("{}m", vcpus.saturating_mul(100));
         requests.entry("cpu".into()).or_insert(millicores);
         labels.insert("kubevirt.io".into(), "virt-launcher".into());
-        let grace = spec["terminationGracePeriodSeconds"].as_i64();
         Self {
             running: phase(instance) == "Running",
-            grace_seconds: grace
-                .unwrap_or(DEFAULT_GRACE_SECONDS)
-                .clamp(0, i32::MAX.into()),
+            grace_seconds: crate::vm::grace_seconds(spec),
             requests: requests.into_iter().collect(),
             labels: labels.into_iter().collect(),
             image: match text(&instance["status"]["launcherContainerImageVersion"]) {

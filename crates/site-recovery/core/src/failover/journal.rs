@@ -4,17 +4,19 @@ use std::time::Duration;
 
 use farshore_common::Note;
 use farshore_common::conditions::{self, Truth, whole_second};
+use farshore_common::progress::Progress;
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::{
     FailoverRequestStatus, FailoverState, FailoverStep, SafetyCheckStatus, StepState,
 };
 use farshore_site_recovery_api::restore::{CLONING, POINT_RESTORED};
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::observed::Observed;
 use super::step::{Decision, Step};
-use super::{accepted, lock};
+use super::{accepted, lock, timeout};
+use crate::drbd::sync;
 
 /// Why a failover ends or turns back.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +41,7 @@ impl Failure {
 #[derive(Clone, Debug)]
 pub struct Journal {
     status: FailoverRequestStatus,
+    progress: Option<Progress>,
     notes: Vec<Note>,
     now: Timestamp,
     generation: Option<i64>,
@@ -50,6 +53,7 @@ impl Journal {
     pub fn open(seen: &Observed, now: Timestamp) -> Self {
         let mut journal = Self {
             status: seen.request.status.clone().unwrap_or_default(),
+            progress: seen.progress.clone(),
             notes: Vec::new(),
             now: whole_second(now),
             generation: seen.request.metadata.generation,
@@ -148,13 +152,53 @@ impl Journal {
 
     /// Lets the whole timeout run from this time.
     pub fn restart_timeout(&mut self, seen: &Observed, from: Timestamp) {
-        let budget = seen
-            .request
-            .spec
-            .timeout_seconds
-            .unwrap_or(seen.zone.spec.failover.budget_seconds);
-        let deadline = whole_second(from).checked_add(SignedDuration::from_secs(budget.into()));
-        self.status.deadline = Some(Time(deadline.unwrap_or(from)));
+        let deadline = timeout::configured(seen).deadline(whole_second(from), None);
+        self.status.deadline = Some(Time(deadline));
+    }
+
+    /// When the timeout began to run.
+    fn timed_from(&self) -> Timestamp {
+        let start = self.status.start_time.as_ref().map(|at| at.0);
+        self.waited_until().or(start).unwrap_or(self.now)
+    }
+
+    fn postpone(&mut self, deadline: Timestamp) {
+        self.status.deadline = self.deadline().max(Some(deadline)).map(Time);
+    }
+
+    /// Lets a default timeout run from this progress.
+    pub(super) fn progressed(&mut self, seen: &Observed, at: Timestamp) {
+        let timeout = timeout::configured(seen);
+        if !timeout.is_chosen() {
+            self.postpone(timeout.deadline(self.timed_from(), Some(at)));
+        }
+    }
+
+    /// Fixes the deadline for the time in which the VMs are down. `released` is the end of a plan's hold.
+    pub(super) fn allow_for_guests(&mut self, seen: &Observed, released: Option<Timestamp>) {
+        let timeout = timeout::configured(seen);
+        let extra = timeout::while_stopped(seen) - timeout.limit();
+        if extra.is_positive() {
+            let last = released.or(self.resync().map(Progress::last_progress));
+            self.postpone(timeout.deadline(self.timed_from(), last.map(whole_second)) + extra);
+        }
+    }
+
+    /// The resync that was waited for, once it has made progress.
+    pub(super) fn resync(&self) -> Option<&Progress> {
+        sync::measured(self.progress.as_ref())
+    }
+
+    /// Records how much the target has of the disks.
+    pub(super) fn observe_resync(&mut self, seen: &Observed) {
+        let Some(resources) = seen.target.resources.present() else {
+            return;
+        };
+        let resources = resources.values().map(|it| &**it);
+        self.progress = Some(sync::progress(self.progress.as_ref(), resources, self.now));
+        if let Some(at) = self.resync().map(Progress::last_progress) {
+            self.progressed(seen, at);
+        }
     }
 
     /// The lock is ours: the budget runs from the moment it was taken.
@@ -370,6 +414,7 @@ impl Journal {
         conditions::observed(&mut self.status.conditions, generation);
         Decision {
             status: self.status,
+            progress: self.progress,
             steps,
             notes: self.notes,
             requeue,
@@ -406,6 +451,7 @@ impl Journal {
     }
 
     fn stamp_end(&mut self) {
+        self.progress = None;
         self.status.completion_time = Some(Time(self.now));
         let start = self.status.start_time.as_ref().map(|start| start.0);
         let waits = conditions::is_true(&self.status.conditions, reason::WAITING_FOR_TURN);

@@ -48,7 +48,7 @@
 //! 3. **Unknown is never good news.** An unreachable cluster has not stopped its VMs, has
 //!    not lost its taints and is not Primary.
 //! 4. **It ends.** The timeout runs from the moment the lock was taken; what still waits when it is
-//!    over is given up.
+//!    over is given up. The default one runs from the last progress of a resync, and allows for slow guests (`timeout`).
 //!
 //! This reconciler never writes a VirtualMachine.
 
@@ -69,6 +69,7 @@ pub mod safety;
 pub mod scheduling;
 pub mod stages;
 pub mod step;
+mod timeout;
 pub mod turn;
 pub mod unplanned;
 pub mod vm_status;
@@ -93,7 +94,7 @@ pub use step::{Decision, LockPurpose, Step};
 /// Time for a rollback to be observed, after which the request fails and says so.
 pub const ROLLBACK_LIMIT: Duration = Duration::from_secs(60);
 /// Time for what is in the way before anything is stopped to go away: the lock keeps others waiting,
-/// and the group cannot be changed. A resync that runs has the whole budget.
+/// and the group cannot be changed. A resync is waited for while it makes progress.
 pub const PREFLIGHT_LIMIT: Duration = Duration::from_secs(60);
 /// How often an active failover looks again when no change woke it.
 pub const LOOK_AGAIN: Duration = Duration::from_secs(2);

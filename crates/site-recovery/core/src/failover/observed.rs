@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use farshore_common::progress::Progress;
 use farshore_common::{Cause, ObjectRef, Seen, meta};
 use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
 use farshore_site_recovery_api::failover_request::{FailoverRequest, FailoverState};
@@ -31,6 +32,8 @@ use crate::points::record;
 pub struct Observed {
     /// The request, as it was when it was first seen ([`accepted::hold`](super::accepted::hold)).
     pub request: FailoverRequest,
+    /// Its `status.progress`.
+    pub progress: Option<Progress>,
     /// Fields of its spec that were changed since.
     pub changed: Vec<&'static str>,
     /// Its zone.
@@ -304,7 +307,15 @@ pub fn last_move<'a>(
         let down = step(FailoverState::StoppingOnSource)?.start_time.0;
         let up = step(FailoverState::StartingOnTarget)?.end_time.as_ref()?.0;
         let done = status.state == Some(FailoverState::Completed);
-        done.then(|| (up, other.metadata.name.clone(), up.duration_since(down)))
+        // An unplanned failover may have waited for no guest to shut down, so one of the same type predicts better.
+        let is_alike = other.spec.failover_type == request.spec.failover_type;
+        done.then(|| {
+            (
+                (is_alike, up),
+                other.metadata.name.clone(),
+                up.duration_since(down),
+            )
+        })
     });
     let (_, name, took) = last.max()?;
     Some((name?, took))

@@ -8,8 +8,7 @@ use farshore_site_recovery_api::conditions::{
     failover as reason, group as group_condition, request as condition,
     resource::{DEVICE_HELD, NODE_DRAINED},
 };
-use farshore_site_recovery_api::drbd::{ConnectionState, ReplicationState, Role};
-use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
+use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::meta::{components, labels, taints};
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState, GroupVmStatus};
@@ -25,6 +24,7 @@ use super::journal::Failure;
 use super::observed::Side;
 use super::{readiness, scheduling, unplanned};
 use crate::drbd::skew::{Skew, is_usable};
+use crate::drbd::sync;
 use crate::zone::access;
 use crate::{message, placement, refs};
 
@@ -249,16 +249,40 @@ pub fn disks(seen: &FailoverContext) -> Option<Obstacle> {
     in_sync(seen)
 }
 
-/// Whether disks are being made equal now: that ends by itself, and may take the whole budget.
+/// Whether a disk of the group is syncing.
 pub fn resync_runs(seen: &FailoverContext) -> bool {
-    let sides = [&seen.source, &seen.target];
-    let statuses = seen.vms.iter().flat_map(|m| sides.map(|s| s.status(&m.vm)));
-    let syncs = |s: &DRBDVolumeStatusEntry| {
-        use ReplicationState::{Established, Off};
-        s.connection_state == ConnectionState::Connected
-            && !matches!(s.replication_state, Established | Off)
+    seen.vms.iter().any(|member| is_syncing(seen, &member.vm))
+}
+
+fn is_syncing(seen: &FailoverContext, vm: &VmRef) -> bool {
+    let sides = [&seen.source, &seen.target].map(|side| side.resource(vm).present().copied());
+    sides.into_iter().flatten().any(sync::runs)
+}
+
+/// Whether the running syncs will remove this obstacle.
+pub(super) fn ends_with_resync(seen: &FailoverContext, obstacle: &Obstacle) -> bool {
+    let will_be_protected = |member: &ProtectionRequest| {
+        let phase = member.status.as_ref().and_then(|s| s.phase);
+        let vm = member.vm();
+        // A member's phase lags behind the end of its sync.
+        let has_just_synced = out_of_sync(&seen.target, &vm).is_none()
+            && (member.condition(condition::PROTECTED))
+                .is_some_and(|it| it.reason == condition::RESYNCING);
+        !leaves(seen, member)
+            && (phase == Some(ProtectionPhase::Protected)
+                || has_just_synced
+                || is_syncing(seen, &vm))
     };
-    statuses.flatten().any(|s| s.volumes.iter().any(syncs))
+    let is_about_disks = match obstacle.reason {
+        reason::NOT_IN_SYNC | reason::TARGET_INCONSISTENT => true,
+        reason::MEMBERS_NOT_PROTECTED => {
+            !unplanned::is(seen)
+                && seen.unresolved.is_empty()
+                && seen.members.iter().all(|it| will_be_protected(it))
+        }
+        _ => false,
+    };
+    is_about_disks && resync_runs(seen)
 }
 
 /// The clusters are reachable.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use farshore_common::progress::Progress;
 use farshore_common::{Note, meta};
 use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverType};
 use farshore_site_recovery_api::protection_group::DesiredState;
@@ -119,6 +120,9 @@ pub enum LockPurpose {
 pub struct Decision {
     /// The new status of the request.
     pub status: FailoverRequestStatus,
+    /// Its field `progress`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
     /// The writes, in order.
     pub steps: Vec<Step>,
     /// Transitions to tell as Events.

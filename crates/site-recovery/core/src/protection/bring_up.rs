@@ -6,6 +6,7 @@
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::kubevirt::Vm;
+use farshore_common::progress::Timeout;
 use farshore_common::{Problem, Seen};
 use farshore_site_recovery_api::conditions::{
     request as condition, resource as resource_condition,
@@ -22,6 +23,7 @@ use super::{
     Decision, MOVING, Side, Step, dependencies, disk_io, disks, drbd_volumes, recoverable, report,
     resource, roles, rollback, staging, state,
 };
+use crate::drbd::sync;
 use crate::{message, run_state};
 
 /// Reason of waits without a better one.
@@ -172,7 +174,10 @@ fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, epoch
 fn is_stalled(ctx: &RequestContext, decision: &Decision) -> bool {
     let all = &decision.status.conditions;
     let apart = message::since(all, condition::CONNECTED, Truth::False, ctx.now);
+    let timeout = Timeout::new(None, downtime::TIMEOUT);
+    let last_progress = decision.progress.as_ref().map(|it| it.last_progress());
     ctx.t.unknown().is_some()
+        || last_progress.is_some_and(|at| ctx.now >= timeout.deadline(at, None))
         || health::fault(ctx.target, ctx.t).is_some()
         || ctx.now.duration_since(apart) >= AFTER_FAULT
 }
@@ -236,7 +241,9 @@ fn phase(
     {
         // However long it takes, a running sync is not stuck.
         Some(t) if t.reason == condition::RESYNCING && ctx.seen.trouble.is_none() => {
-            let line = format!("Syncing the disks to {} ({}%).", ctx.target, health.percent);
+            let done = sync::measured(decision.progress.as_ref())
+                .map_or_else(|| format!("{}%", health.percent), ToString::to_string);
+            let line = format!("Syncing the disks to {} ({done}).", ctx.target);
             ctx.not_protected(decision, reason, line);
         }
         Some(t)

@@ -23,6 +23,7 @@ use super::{
     Decision, Side, backing, claim_checks, disks, leave, originals, replace_node, validate,
 };
 use crate::MOST_DISKS;
+use crate::drbd::sync;
 use crate::vm::{self, Source};
 
 const AFTER_REMOVAL: &str = "its sync starts when an earlier disk is fully removed; a running VM holds that disk until it is restarted";
@@ -110,6 +111,11 @@ pub(crate) fn decide(
     }
     if here.connection_state != ConnectionState::Connected {
         return Some("its sync waits for DRBD to connect".into());
+    }
+    if let Some(progress) = sync::measured(decision.progress.as_ref()) {
+        return Some(format!(
+            "its initial sync is running (all disks: {progress})"
+        ));
     }
     let percent = here.sync_percent.clamp(0, 99);
     Some(format!("its initial sync is at {percent}%"))

@@ -70,8 +70,10 @@ use std::time::Duration;
 pub use backing::STATE_LABEL;
 use context::RequestContext;
 use farshore_common::conditions::{self, Truth};
+use farshore_common::progress::Progress;
 use farshore_common::{Note, meta};
 use farshore_site_recovery_api::conditions::{request as condition, zone as zone_condition};
+use farshore_site_recovery_api::drbd::ConnectionState;
 use farshore_site_recovery_api::drbd_volume::DRBDVolumeStatus;
 use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
@@ -85,6 +87,7 @@ use serde_json::Value;
 pub use side::{ClaimUser, DryRun, Found, Namespace, Revision, Side, Site};
 pub use source_first::needs_only_source;
 
+use crate::drbd::sync;
 use crate::ignored;
 use crate::needs::Need;
 
@@ -145,6 +148,12 @@ pub struct Observed {
     /// Whether the request's namespace or CRD is being deleted; read only while the request is.
     #[serde(default)]
     pub swept: bool,
+    /// The request's `status.progress`; read only if it [`may_have_progress`].
+    #[serde(default)]
+    pub progress: Option<Progress>,
+    /// The bytes that each disk of other VMs has to sync in the same direction; read only when a replica begins to move.
+    #[serde(default)]
+    pub other_syncs: Vec<i64>,
 }
 
 /// One write. VMs and DRBDResources are those of the request's VM.
@@ -320,6 +329,9 @@ pub enum Step {
 pub struct Decision {
     /// The status, written before the steps.
     pub status: ProtectionRequestStatus,
+    /// Its field `progress`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
     /// The writes, in order.
     pub steps: Vec<Step>,
     /// What to tell.
@@ -349,6 +361,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     status.observed_generation = seen.request.metadata.generation;
     let mut decision = Decision {
         status,
+        progress: sync_progress(seen, now),
         steps: Vec::new(),
         notes: Vec::new(),
         requeue: Some(MOVING),
@@ -406,7 +419,27 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     );
     ignored::report(&fields, &mut decision.status.conditions, generation, now);
     note_phase(&seen.request, &old, &mut decision);
+    if !may_have_progress(&decision.status) {
+        decision.progress = None;
+    }
     decision
+}
+
+/// Whether this status can have the field `progress`. The others are not decoded a second time, which saves memory.
+pub fn may_have_progress(status: &ProtectionRequestStatus) -> bool {
+    status.joining.is_some()
+        || status.volumes.iter().any(|it| {
+            it.connection_state == Some(ConnectionState::Connected) && it.sync_percent != Some(100)
+        })
+}
+
+fn sync_progress(seen: &Observed, now: Timestamp) -> Option<Progress> {
+    let source = &seen.sides.get(&seen.request.spec.source_cluster)?.resource;
+    if source.unknown().is_some() {
+        return seen.progress.clone();
+    }
+    let resource = source.present().filter(|it| sync::runs(it))?;
+    Some(sync::progress(seen.progress.as_ref(), [resource], now))
 }
 
 fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decision) {

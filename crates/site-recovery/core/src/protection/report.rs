@@ -4,6 +4,7 @@ use super::context::RequestContext;
 use super::health::{self, Degradation, Health};
 use super::{Decision, MOVING, SETTLED, Side, WAITING, disks, role_change, roles};
 use crate::drbd::skew::{self, Skew};
+use crate::drbd::sync;
 use crate::zone::access;
 use crate::{message, refs, replication};
 use farshore_common::Problem;
@@ -305,6 +306,9 @@ pub(crate) fn phase(
         WAITING
     });
     let mut told = Problem::new(at_stake(ctx, health), &trouble.cause).advise(&trouble.advice);
+    if let Some(progress) = sync::measured(decision.progress.as_ref()) {
+        told = told.advise(format!("In sync: {progress}"));
+    }
     let mut reason = trouble.reason;
     if ctx.seen.request.spec.paused {
         reason = "Paused";

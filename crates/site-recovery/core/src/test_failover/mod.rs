@@ -25,6 +25,7 @@ pub mod isolation;
 pub mod objects;
 mod point;
 pub mod preflight;
+mod progress;
 pub mod snapshots;
 mod state;
 pub mod test_vms;
@@ -34,6 +35,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_common::conditions::{self, whole_second};
+use farshore_common::progress::Progress;
 use farshore_common::{Cause, Note, Problem, Seen, meta};
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::meta::{ZONE_NAMESPACE_PREFIX, finalizers};
@@ -62,7 +64,9 @@ use crate::points::contents::Contents;
 pub const MOVING: Duration = Duration::from_secs(1);
 /// How often a test looks whether its copies still run, and whether a failover began.
 pub const STANDING: Duration = Duration::from_secs(10);
-/// Time until the standby can be snapshotted, and then until every snapshot is cut.
+/// A test that has not started after this time waits for large disks, and looks again as rarely as one that runs.
+const SLOW_AFTER: SignedDuration = SignedDuration::from_secs(300);
+/// Time without progress until the standby can be snapshotted, and as much again for the snapshots.
 pub const SNAPSHOT_LIMIT: SignedDuration = SignedDuration::from_secs(300);
 
 /// Everything that a decision depends on.
@@ -70,6 +74,8 @@ pub const SNAPSHOT_LIMIT: SignedDuration = SignedDuration::from_secs(300);
 pub struct Observed {
     /// The test.
     pub test: TestFailover,
+    /// Its `status.progress`.
+    pub progress: Option<Progress>,
     /// Its zone, if that exists.
     pub zone: Option<ProtectionZone>,
     /// Its group, if that exists.
@@ -214,6 +220,9 @@ pub enum Step {
 pub struct Decision {
     /// The status, written before the steps.
     pub status: TestFailoverStatus,
+    /// Its field `progress`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
     /// The writes, in order.
     pub steps: Vec<Step>,
     /// What to tell.
@@ -282,6 +291,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let status = seen.test.status.clone().unwrap_or_default();
     let mut decision = Decision {
         status,
+        progress: seen.progress.clone(),
         steps: vec![],
         notes: vec![],
         requeue: None,
@@ -396,6 +406,7 @@ fn ended(
 
 /// Writes down how the test went, and has what it made removed. `Complete` follows when nothing of it is left.
 fn conclude(ctx: &TestContext, decision: &mut Decision, end: Result<String, Failure>) {
+    decision.progress = None;
     let begun = decision.status.test_namespace.is_some();
     decision.status.phase = Some(if begun {
         TestPhase::CleaningUp
@@ -424,9 +435,7 @@ fn conclude(ctx: &TestContext, decision: &mut Decision, end: Result<String, Fail
 
 /// Goes through the phases as far as what is seen allows.
 fn go_on(ctx: &TestContext, decision: &mut Decision) {
-    decision.status.expiry_time.get_or_insert(Time(
-        whole_second(ctx.now) + SignedDuration::from_secs(ctx.seen.test.spec.ttl_seconds.into()),
-    ));
+    decision.status.expiry_time = Some(Time(progress::expiry(ctx, decision)));
     if let Some(why) = ctx.seen.target.unknown_cause() {
         // What is not known of the cluster is not taken for bad news of the copies.
         decision.requeue = Some(STANDING);
@@ -458,14 +467,22 @@ fn go_on(ctx: &TestContext, decision: &mut Decision) {
                 decision.status.phase = Some(phase);
                 decision.steps.extend(steps);
                 decision.requeue = Some(MOVING);
+                decision.progress = progress::observe(ctx, &decision.status);
                 let Some(line) = line else { return };
+                // Replication is held during the snapshots, so their end must be seen at once.
+                if phase != Snapshotting && ctx.now >= ctx.since(decision) + SLOW_AFTER {
+                    decision.requeue = Some(STANDING);
+                }
                 // The first snapshots are in the VMs' own namespaces.
                 let scope = match phase {
                     Pending | Snapshotting => "get volumesnapshot -A".into(),
                     _ => format!("-n {} get vm,pvc,volumesnapshot", ctx.namespace),
                 };
-                let step = Problem::new(format!("{line} on {}", ctx.target), why)
+                let mut step = Problem::new(format!("{line} on {}", ctx.target), why)
                     .run(format!("kubectl --context {} {scope}", ctx.target));
+                if let Some(progress) = &decision.progress {
+                    step = step.advise(format!("Done: {progress}"));
+                }
                 let message = message::progress(
                     step,
                     ctx.seen.trouble.as_ref(),
@@ -478,6 +495,7 @@ fn go_on(ctx: &TestContext, decision: &mut Decision) {
             Next::Fail(failure) => return conclude(ctx, decision, Err(failure)),
         }
     }
+    decision.progress = progress::observe(ctx, &decision.status);
     decision.status.phase = Some(TestPhase::Running);
     decision.requeue = Some(STANDING);
 }

@@ -8,7 +8,8 @@ use farshore_site_recovery_api::test_failover::{NetworkIsolation, TestPhase};
 use farshore_site_recovery_api::{VmRef, restore};
 
 use super::{
-    Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, TestContext, isolation, point, snapshots,
+    Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, TestContext, isolation, point, progress,
+    snapshots,
 };
 use crate::drbd::options::Options;
 use crate::failover::resolve_members;
@@ -123,7 +124,6 @@ pub(super) fn ready(ctx: &TestContext, decision: &mut Decision) -> Next {
     if has_point || snapshots::are_taken(ctx, &decision.status) {
         return Next::Done;
     }
-    let since = ctx.since(decision);
     let waits = match lacks(ctx, decision) {
         Next::Done => {
             decision.status.target_cluster = Some(ctx.target.clone());
@@ -133,7 +133,7 @@ pub(super) fn ready(ctx: &TestContext, decision: &mut Decision) -> Next {
         Next::Fail(failure) => return Next::Fail(failure),
         Next::Wait(waits, _) => waits,
     };
-    if ctx.now >= since + SNAPSHOT_LIMIT {
+    if progress::has_stalled(ctx, decision, SNAPSHOT_LIMIT) {
         let message = format!(
             "Timed out after {} s waiting to take snapshots: {waits}.",
             SNAPSHOT_LIMIT.as_secs()

@@ -16,13 +16,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
 use super::objects::{self, SNAPSHOT, text};
-use super::{Decision, Failure, Next, SNAPSHOT_LIMIT, Step, TestContext};
+use super::{Decision, Failure, Next, SNAPSHOT_LIMIT, Step, TestContext, progress};
 use crate::points::moment::{self, Cut};
 use crate::points::work::held_by_test;
 
 /// Longest time that replication is held for one attempt. A shorter one would not shorten the pause: the hold is
 /// released once the snapshots are cut, and an attempt that expires begins again.
 const HOLD: SignedDuration = SNAPSHOT_LIMIT;
+/// No further VM is held while so many disks are. A snapshot controller takes seconds for each, so the holds of a large
+/// group would expire in its queue.
+const DISKS_AT_ONCE: usize = 16;
 
 /// Name of what is made of the snapshot of a volume. The names of its snapshots begin with it.
 pub(super) fn name(ctx: &TestContext, resource: &DRBDResource, volume: &DRBDVolumeSpec) -> String {
@@ -96,6 +99,7 @@ fn hold(resource: &DRBDResource, until: Option<Time>) -> Step {
 pub(super) fn take(ctx: &TestContext, decision: &mut Decision) -> Next {
     let mut steps = vec![];
     let mut waits = vec![];
+    let mut held_disks = 0;
     for vm in &ctx.vms {
         let Some(resource) = resource(ctx, vm) else {
             waits.push(format!(
@@ -105,9 +109,13 @@ pub(super) fn take(ctx: &TestContext, decision: &mut Decision) -> Next {
             continue;
         };
         if !is_taken(ctx, &decision.status, vm) {
+            if held_disks >= DISKS_AT_ONCE && held_by_test(resource).is_none() {
+                continue;
+            }
             match of_vm(ctx, vm, resource) {
                 Ok(taken) => decision.status.snapshots.extend(taken),
                 Err((wait, due)) => {
+                    held_disks += resource.spec.volumes.len();
                     waits.push(wait);
                     steps.extend(due);
                     continue;
@@ -122,8 +130,7 @@ pub(super) fn take(ctx: &TestContext, decision: &mut Decision) -> Next {
         decision.steps.extend(steps);
         return Next::Done;
     }
-    let since = ctx.since(decision);
-    if ctx.now >= since + SNAPSHOT_LIMIT + SNAPSHOT_LIMIT {
+    if progress::has_stalled(ctx, decision, SNAPSHOT_LIMIT * 2) {
         let message = format!(
             "Timed out after {} s waiting for the snapshots: {}.",
             2 * SNAPSHOT_LIMIT.as_secs(),

@@ -30,6 +30,8 @@ struct World {
     steps: Vec<Step>,
     /// Whether the driver cuts snapshots.
     cuts: bool,
+    /// Whether it binds their clones.
+    clones: bool,
     /// Moments at which a snapshot of a disk was cut although replication to it went on.
     torn: usize,
 }
@@ -89,6 +91,7 @@ impl World {
                 point: Seen::Absent,
                 mirror: Seen::Absent,
             },
+            progress: None,
             trouble: None,
         };
         Self {
@@ -99,6 +102,7 @@ impl World {
             phases: vec![],
             steps: vec![],
             cuts: true,
+            clones: true,
             torn: 0,
         }
     }
@@ -156,7 +160,12 @@ impl World {
                     instance["status"] = json!({ "phase": "Scheduled" });
                     instances.push(instance);
                 }
-                "PersistentVolumeClaim" if object["spec"]["volumeName"].is_null() => {
+                "Namespace" if object["metadata"]["creationTimestamp"].is_null() => {
+                    object["metadata"]["creationTimestamp"] = json!(self.now);
+                }
+                "PersistentVolumeClaim"
+                    if self.clones && object["spec"]["volumeName"].is_null() =>
+                {
                     object["metadata"]["uid"] = json!("u1");
                     object["spec"]["volumeName"] = json!("pvc-u1");
                 }
@@ -255,6 +264,7 @@ impl World {
             self.phases.push(phase);
         }
         self.seen.test.status = Some(decision.status.clone());
+        self.seen.progress.clone_from(&decision.progress);
         decision
             .steps
             .iter()
@@ -959,4 +969,61 @@ fn no_test_vm_is_created_on_a_volume_that_is_not_its_clone() {
         world.round(usize::MAX);
         assert_eq!(world.objects(VM).len(), vms, "{volume}");
     }
+}
+
+#[test]
+fn the_default_lifetime_allows_for_clones_by_their_size() {
+    // Four disks of 90 GiB get four hours.
+    for (ttl, gib, hours) in [(3600, 1, 1), (3600, 90, 5), (7200, 90, 2)] {
+        let mut world = World::new(json!({ "ttlSeconds": ttl }));
+        for volume in world
+            .resources
+            .values_mut()
+            .flat_map(|it| &mut it.spec.volumes)
+        {
+            volume.size_bytes = gib << 30;
+        }
+        world.clones = false;
+        world.until(TestPhase::Provisioning);
+        while world.phase() == TestPhase::Provisioning && world.now < group::at(86_400) {
+            world.round(usize::MAX);
+            world.now += SignedDuration::from_mins(10);
+        }
+        assert_eq!(
+            world.now.duration_since(group::at(0)).as_hours(),
+            hours,
+            "{ttl} s, {gib} GiB"
+        );
+    }
+}
+
+#[test]
+fn a_large_group_is_held_a_few_vms_at_a_time_for_as_long_as_snapshots_are_cut() {
+    let mut world = World::new(json!({}));
+    let model = world.resources.values().next().unwrap().clone();
+    for n in 0..30 {
+        let vm = VmRef::new("shop", &format!("vm{n:02}"));
+        let mut resource = model.clone();
+        resource.metadata.name = Some(format!("drbd-{}", vm.name));
+        world.seen.requests.push(group::request(&vm, "east"));
+        let members = &mut world.seen.group.as_mut().unwrap().spec.members;
+        members.push(from(json!({ "vmRef": vm })));
+        world.resources.insert(vm, resource);
+    }
+    for batch in 1..=4 {
+        world.cuts = false;
+        for _ in 0..4 {
+            world.round(usize::MAX);
+        }
+        let held = world
+            .resources
+            .values()
+            .filter(|it| it.spec.held_until.is_some());
+        assert_eq!(held.count(), 8, "batch {batch}");
+        world.now += SignedDuration::from_secs(250);
+        world.cuts = true;
+        world.round(usize::MAX);
+    }
+    assert_eq!((world.phase(), world.torn), (TestPhase::Provisioning, 0));
+    assert_eq!(world.objects(SNAPSHOT).len(), 64);
 }

@@ -16,6 +16,7 @@ use std::time::Duration;
 use farshore_common::{Seen, meta};
 use farshore_runtime::frame::{Controller, Evidence, Frame, Pace, lock};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
+use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::failover_request::FailoverState::{
     PromotingTarget, RemovingTaints, RollingBack, RunningPreHooks, StartingOnTarget,
     StoppingOnSource, Validating,
@@ -32,6 +33,7 @@ use survey::Survey;
 use tokio::time::{Instant, timeout};
 
 use crate::hub::Hub;
+use crate::status::WithProgress;
 
 /// Pause after another writer was first.
 const AFTER_CONFLICT: Duration = Duration::from_millis(200);
@@ -120,7 +122,7 @@ pub(crate) async fn planned(
 
 async fn reconcile(
     context: &Failovers,
-    request: FailoverRequest,
+    request: Extended<FailoverRequest>,
 ) -> Result<Requeue, ReconcileError> {
     let status = request.status.as_ref();
     let running = status.is_some_and(|s| s.start_time.is_some() && s.completion_time.is_none());
@@ -136,7 +138,10 @@ async fn reconcile(
     }
 }
 
-async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue, ReconcileError> {
+async fn round(
+    context: &Failovers,
+    request: Extended<FailoverRequest>,
+) -> Result<Requeue, ReconcileError> {
     let hub = &match request.spec.failover_type {
         FailoverType::Unplanned => context
             .hub
@@ -148,7 +153,8 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
         request.status.clone().unwrap_or_default(),
     );
     let needs = needs(before.state, request.spec.queue);
-    let mut seen = observe::observe(hub, request, Duration::MAX).await?;
+    let mut seen = observe::observe(hub, request.object, Duration::MAX).await?;
+    seen.progress = request.extension.status.progress;
     let (name, uid) = (seen.name().to_owned(), seen.uid().to_owned());
     let kept = lock(&context.surveys).get(&name).cloned();
     let kept = kept.filter(|(of, _)| *of == uid);
@@ -168,7 +174,11 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
     let mut decision = decide(&seen, hub.now());
     let is_stalled = survey.informed.is_none_or(|at| at.elapsed() >= LOOK_AGAIN);
     let is_news = decision.status != before;
-    if needs.clusters && is_stalled && !is_news && !turn::waits(&seen.request) {
+    // These waits can take hours, and no VM is down for them.
+    let is_patient = turn::waits(&seen.request)
+        || before.state == Some(Validating)
+            && seen.progress.as_ref().is_some_and(|it| !it.is_complete());
+    if needs.clusters && is_stalled && !is_news && !is_patient {
         look_past_the_caches(hub, &seen).await;
     }
     hub.rests_on(evidence::of(&seen, &before, &decision)).await;
@@ -198,7 +208,11 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
         false => requests,
     };
     requests
-        .patch_status(&mut metadata, &before, &decision.status)
+        .patch_status(
+            &mut metadata,
+            &WithProgress::new(&before, seen.progress.as_ref()),
+            &WithProgress::new(&decision.status, decision.progress.as_ref()),
+        )
         .await?;
     drop(room);
     if metadata.resource_version != seen.request.metadata.resource_version {

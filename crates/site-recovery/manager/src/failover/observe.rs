@@ -75,6 +75,7 @@ pub(super) async fn observe(
         queued_ahead: None,
         full_at: None,
         last_move: None,
+        progress: None,
         source: Side::unknown("", "it was not read"),
         source_silent_since: None,
         target: Side::unknown(&target_name, "it was not read"),

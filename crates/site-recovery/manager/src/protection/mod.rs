@@ -24,13 +24,14 @@ use farshore_site_recovery_core::protection::{self, roles};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::hub::{Clusters, Hub};
+use crate::status::WithProgress;
 
 /// Of a request whose roles do not change. A VM that stops or starts changes some twenty times within seconds.
 const PACE: Pace = Pace::every(Duration::from_millis(500));
 /// The same while a failover stops or starts its VM. The checks that rest on its status have passed by then.
 const DURING_FAILOVER: Pace = Pace::every(Duration::from_secs(15));
 /// The fields of a status that only report progress.
-const PROGRESS: &[&str] = &["message", "syncPercent", "outOfSyncBytes"];
+const PROGRESS: &[&str] = &["message", "syncPercent", "outOfSyncBytes", "progress"];
 
 #[derive(Clone)]
 struct Protection {
@@ -97,6 +98,7 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
         false => cx.hub.clone(),
     };
     let (mut seen, clusters) = observe::observe(hub, request).await?;
+    Box::pin(observe::add_progress(hub, &mut seen)).await?;
     let has_lost_port = Box::pin(check_ports(cx, hub, &mut seen, &clusters)).await;
     let mut ports = None;
     if has_lost_port || observe::may_choose_ports(hub, &seen.request) {
@@ -111,6 +113,7 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
         decision = protection::decide(&seen, hub.now());
     }
     if protection::replace_node::begins(&decision) {
+        Box::pin(observe::add_other_syncs(hub, &mut seen)).await?;
         Box::pin(add_host_ports(hub, &mut seen, &clusters)).await;
         decision = protection::decide(&seen, hub.now());
     }
@@ -138,7 +141,11 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
     let is_paced = is_building && decision.notes.is_empty();
     hub.beside(&seen.request)
         .progress(if is_paced { PROGRESS } else { &[] })
-        .patch_status(&mut metadata, &seen.request.status, &decision.status)
+        .patch_status(
+            &mut metadata,
+            &WithProgress::new(&seen.request.status, seen.progress.as_ref()),
+            &WithProgress::new(&decision.status, decision.progress.as_ref()),
+        )
         .await?;
     drop(ports);
     hub.publish(&seen.request, &decision.notes).await;
@@ -184,8 +191,11 @@ pub(crate) async fn preview_move(
     request: &ProtectionRequest,
 ) -> Result<Vec<String>, String> {
     let seen = Box::pin(observe::observe(hub, request.clone())).await;
-    let (mut seen, clusters) =
-        seen.map_err(|why| format!("the move cannot be checked now: {why}"))?;
+    let unchecked = |why: ReconcileError| format!("the move cannot be checked now: {why}");
+    let (mut seen, clusters) = seen.map_err(unchecked)?;
+    observe::add_other_syncs(hub, &mut seen)
+        .await
+        .map_err(unchecked)?;
     if protection::replace_node::begins(&protection::decide(&seen, hub.now())) {
         Box::pin(add_host_ports(hub, &mut seen, &clusters)).await;
     }

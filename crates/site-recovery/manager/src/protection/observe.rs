@@ -13,6 +13,7 @@ use farshore_common::{CauseKind, Seen, conditions};
 use farshore_runtime::frame::{ClusterClient, Index, LONGEST_MEMORY};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
@@ -20,6 +21,7 @@ use farshore_site_recovery_api::{
     DRBDResource, DRBDVolume, FailoverRequest, GROUP, ProtectionGroup, ProtectionRequest, VmRef,
     names,
 };
+use farshore_site_recovery_core::drbd::sync;
 use farshore_site_recovery_core::group;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, MIGRATION, VM};
 use farshore_site_recovery_core::placement::{Binding, Held};
@@ -138,6 +140,28 @@ pub async fn add_others(hub: &Hub, seen: &mut Observed) -> Result<(), ReconcileE
     Ok(())
 }
 
+/// Adds the stored progress of a sync. Only this process writes it, and its cache has its own writes.
+pub async fn add_progress(hub: &Hub, seen: &mut Observed) -> Result<(), ReconcileError> {
+    if (seen.request.status.as_ref()).is_some_and(protection::may_have_progress) {
+        let all = hub.cached().unwatched().own(&hub.namespace);
+        let stored: Option<Extended<ProtectionRequest>> = all.get(&seen.request.name_any()).await?;
+        seen.progress = stored.and_then(|it| it.extension.status.progress);
+    }
+    Ok(())
+}
+
+/// Adds the syncs that a resync would share the link with.
+pub async fn add_other_syncs(hub: &Hub, seen: &mut Observed) -> Result<(), ReconcileError> {
+    let own = &seen.request;
+    let backlog = |other: Arc<ProtectionRequest>| {
+        (other.metadata.name != own.metadata.name)
+            .then(|| sync::backlog(&other, &own.spec.source_cluster))
+    };
+    let all = hub.cached().unwatched().own(&hub.namespace).shared();
+    seen.other_syncs = all.filter_map("", backlog).await?.concat();
+    Ok(())
+}
+
 /// How long a request that is in order can go without a look. Only what no watch reports needs one: its Secrets, and what
 /// its VM refers to.
 pub fn poll_interval(seen: &Observed, clusters: &Clusters) -> Duration {
@@ -203,6 +227,8 @@ pub async fn observe(
         others: Vec::new(),
         taken_ports: Vec::new(),
         starting: Vec::new(),
+        progress: None,
+        other_syncs: Vec::new(),
         drbd_volumes,
         locked_by,
         failover: None,

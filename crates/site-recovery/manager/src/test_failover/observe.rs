@@ -8,6 +8,7 @@ use farshore_common::kind::PERSISTENT_VOLUME;
 use farshore_common::object::text;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, TestFailover, VmRef};
 use farshore_site_recovery_core::kinds::{SNAPSHOT_CLASS, VM};
@@ -26,7 +27,7 @@ use crate::reads::{OF_REQUEST, failovers, requests};
 /// Also returns the test's cluster, if the zone has it.
 pub(super) async fn observe(
     hub: &Hub,
-    test: TestFailover,
+    test: Extended<TestFailover>,
 ) -> Result<(Observed, Option<ClusterClient>), ReconcileError> {
     let zone = hub.read_zone().await?;
     let named = &test.spec.protection_group_ref.name;
@@ -42,7 +43,8 @@ pub(super) async fn observe(
         failovers: failovers(hub, named, None).await?,
         target: Target::unknown("it was not read"),
         trouble: hub.failed_steps().map(Into::into),
-        test,
+        test: test.object,
+        progress: test.extension.status.progress,
         zone,
         group,
     };

@@ -48,6 +48,8 @@ const RECORDS: [&str; 2] = [condition::DISKS_ALIGNED, condition::PEER_DISKS_ALIG
 const NEVER_YET: &str = "AwaitingFirstSync";
 /// Numbers of a running sync are written at most this often.
 const SYNC_WRITES: Duration = Duration::from_secs(1);
+/// The same within one percent, which for a large disk on a shared link lasts longer than any timeout.
+const SLOW_SYNC_WRITES: Duration = Duration::from_secs(30);
 
 pub(super) fn was_up_to_date(status: Option<&DRBDResourceStatus>) -> bool {
     let conditions = status.map_or(&[][..], |s| &s.conditions);
@@ -578,8 +580,8 @@ fn connection_message(seen: &Observed, status: &DRBDResourceStatus, connected: b
     }
 }
 
-/// Numbers alone are not worth a write each: those of a running sync are written once a second and
-/// only with another percentage, those of an absent peer every 10 s.
+/// Numbers alone are not worth a write each: those of a running sync are written once a second
+/// with another percentage and otherwise every 30 s, those of an absent peer every 10 s.
 fn pace(
     seen: &Observed,
     before: &DRBDResourceStatus,
@@ -601,7 +603,8 @@ fn pace(
     let passed = seen.last_write.map_or(pause, |at| {
         Duration::try_from(now.duration_since(at)).unwrap_or_default()
     });
-    if running && percents(before) == percents(status) {
+    let is_recent = seen.last_write.is_some() && passed < SLOW_SYNC_WRITES;
+    if running && is_recent && percents(before) == percents(status) {
         *status = as_before;
     } else if passed < pause {
         *status = as_before;

@@ -270,6 +270,12 @@ fn numbers_of_a_sync_are_told_once_a_second_and_with_another_percentage() {
         before,
         "the same percentage"
     );
+    let later = decide(&seen, at(30_000)).status;
+    assert_eq!(
+        later.out_of_sync_bytes,
+        Some(990),
+        "a percent can take hours"
+    );
     state(&mut seen).sync_percent = 11;
     let soon = decide(&seen, at(300));
     assert_eq!(soon.status, before, "too soon");

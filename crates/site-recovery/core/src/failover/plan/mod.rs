@@ -18,7 +18,7 @@ use serde::Serialize;
 
 use super::evidence::{data_at_risk, half_restored, kept_off, unreplicated};
 use super::step::Annotated;
-use super::{LockPurpose, Observed, Step, decide, grace, readiness, unplanned};
+use super::{LockPurpose, Observed, Step, decide, grace, readiness, timeout, unplanned};
 use crate::drbd::restore::MARK;
 use crate::message;
 use crate::points::contents::Match;
@@ -164,7 +164,7 @@ impl Plan {
             .map(|why| format!("{how}{}. {why}", self.ends))
             .collect();
         if self.ends == FailoverState::Completed {
-            let expected = match &self.downtime {
+            let mut expected = match &self.downtime {
                 _ if seen.request.point().is_some() => format!(
                     "{DOWNTIME}a restart, and the time to read every disk and to write the blocks that differ."
                 ),
@@ -175,6 +175,12 @@ impl Plan {
                     "{DOWNTIME}unknown, because the group has not failed over yet; at most the failover timeout."
                 ),
             };
+            if !unplanned::is(seen) && seen.request.point().is_none() {
+                expected += &format!(
+                    " At its deadline, after {} s, a stalled failover rolls back.",
+                    timeout::while_stopped(seen).as_secs()
+                );
+            }
             lines.push(match (&self.grace_warning, grace::seconds(seen)) {
                 (Some(warning), _) => format!("{expected} {warning}"),
                 (None, 0) => expected,

@@ -294,7 +294,8 @@ pub fn look(stage: &Stage, journal: &mut Journal) -> Next {
         State::RemovingTaints => stop::removing_taints(stage, journal),
         State::PromotingTarget => promote::promoting_target(stage, journal),
         State::StartingOnTarget => restore::write_point(stage, journal).unwrap_or_else(|| {
-            // The end of a restore has moved the deadline.
+            promote::count_starts_as_progress(stage.seen, journal);
+            // That, or the end of a restore, has moved the deadline.
             promote::starting_on_target(&Stage::new(stage.seen, journal, stage.now), journal)
         }),
         State::RunningPostHooks => promote::running_post_hooks(stage, journal),
@@ -305,6 +306,10 @@ pub fn look(stage: &Stage, journal: &mut Journal) -> Next {
             Next::Enter(State::Validating, "the group is locked".into())
         }
     };
+    if stage.state == State::Validating {
+        // A resync may have moved the deadline.
+        return within_timeout(&Stage::new(stage.seen, journal, stage.now), next);
+    }
     within_timeout(stage, next)
 }
 

@@ -12,7 +12,7 @@ use crate::failover::journal::Failure;
 use crate::failover::journal::Journal;
 use crate::failover::preflight::{self, Obstacle};
 use crate::failover::safety::{self, Verdict};
-use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, readiness, turn};
+use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, readiness, timeout, turn};
 
 /// How often Leases are read while a sign of life is awaited. They wake nobody.
 const LEASES_AGAIN: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
         .since
         .max(checked.waited_until().unwrap_or(stage.since));
     let takes_turns = turn::takes_turns(seen);
-    let has_waited = takes_turns && checked.waited_until().is_some();
+    let has_waited = takes_turns && checked.waited_until().is_some() || checked.resync().is_some();
     let next = match seen.urgent.as_ref().filter(|_| has_waited) {
         Some(urgent) => give_way(&anew, urgent),
         None => checks(&anew, &mut checked),
@@ -94,8 +94,25 @@ fn checks(stage: &Stage, journal: &mut Journal) -> Next {
             resumable: None,
         };
     }
-    if let Some(obstacle) = preflight::obstacle(seen) {
-        return wait_for_preflight(stage, obstacle);
+    let obstacle = preflight::obstacle(seen);
+    let syncs = obstacle
+        .as_ref()
+        .is_some_and(|it| preflight::ends_with_resync(seen, it));
+    if syncs || seen.progress.is_some() && !preflight::resync_runs(seen) {
+        journal.observe_resync(seen);
+    }
+    // What follows a resync has its own time.
+    let resynced = journal
+        .resync()
+        .map_or(stage.since, |it| it.last_progress());
+    let stage = &Stage {
+        since: stage.since.max(resynced),
+        ..Stage::new(seen, journal, stage.now)
+    };
+    match obstacle {
+        Some(obstacle) if syncs => return wait_for_resync(stage, journal, obstacle),
+        Some(obstacle) => return wait_for_preflight(stage, obstacle),
+        None => {}
     }
     let verdict = safety::check(seen);
     safety::record(seen, &verdict, journal, stage.now);
@@ -122,7 +139,9 @@ fn checks(stage: &Stage, journal: &mut Journal) -> Next {
     {
         return next;
     }
-    grace::warn(seen, stage.seconds_left(stage.now), journal);
+    journal.allow_for_guests(seen, None);
+    let left = Stage::new(seen, journal, stage.now).seconds_left(stage.now);
+    grace::warn(seen, left, journal);
     if hooks::of(seen, When::Pre).is_empty() {
         return Next::Enter(State::StoppingOnSource, "preflight checks passed".into());
     }
@@ -149,6 +168,31 @@ fn wait_for_signs_of_life(stage: &Stage) -> Option<Next> {
     Some(next.within(LEASES_AGAIN))
 }
 
+/// Waits for a resync, which takes hours for large disks. The VMs keep running.
+fn wait_for_resync(stage: &Stage, journal: &Journal, obstacle: Obstacle) -> Next {
+    let Obstacle {
+        reason,
+        mut problem,
+    } = obstacle;
+    let timeout = timeout::configured(stage.seen);
+    let limit = match (timeout.limit().as_secs(), timeout.is_chosen()) {
+        (seconds, true) => format!("{seconds} s"),
+        (seconds, false) => format!("{seconds} s without progress"),
+    };
+    if stage.now >= stage.deadline {
+        let advice = format!(
+            "The wait for the resync timed out after {limit}. To retry, create a new FailoverRequest"
+        );
+        return stage.fail_or_roll_back(reason, problem.advise(advice));
+    }
+    if let Some(progress) = journal.resync() {
+        problem = problem.advise(format!("In sync: {progress}"));
+    }
+    let advice =
+        format!("The failover waits for the resync and stops nothing. It times out after {limit}");
+    stage.wait(reason, problem.advise(advice), vec![])
+}
+
 /// Waits for what may go away by itself, but not for long: nothing was stopped yet, and the lock
 /// keeps others waiting.
 fn wait_for_preflight(stage: &Stage, obstacle: Obstacle) -> Next {
@@ -157,11 +201,7 @@ fn wait_for_preflight(stage: &Stage, obstacle: Obstacle) -> Next {
         true => half.clamp(PREFLIGHT_LIMIT, REATTACH_LIMIT),
         false => PREFLIGHT_LIMIT,
     };
-    let mut until = stage.deadline;
-    let of_disks = [reason::NOT_IN_SYNC, reason::TARGET_INCONSISTENT].contains(&obstacle.reason);
-    if !of_disks || !preflight::resync_runs(stage.seen) {
-        until = until.min(stage.since + limit);
-    }
+    let until = stage.deadline.min(stage.since + limit);
     let Obstacle { reason, problem } = obstacle;
     if stage.now >= until {
         return stage.fail_or_roll_back(

@@ -9,6 +9,7 @@ use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::failover_request::FailoverState as State;
 use farshore_site_recovery_api::protection_group::DesiredState;
+use jiff::SignedDuration;
 
 use super::{
     Next, Stage, may_return, may_return_without, may_reverse, passed_hooks, set_desired_state,
@@ -140,6 +141,19 @@ fn fence(seen: &FailoverContext) -> Vec<Step> {
     match unplanned::is(seen) {
         true => set_desired_state(&seen.source, DesiredState::Stopped),
         false => vec![],
+    }
+}
+
+/// An unplanned failover cannot roll back from its start, so it goes on while one VM after the other starts.
+pub(super) fn count_starts_as_progress(seen: &FailoverContext, journal: &mut Journal) {
+    if !unplanned::is(seen) {
+        return;
+    }
+    let vms = journal.status().vm_statuses.iter();
+    if let Some(last) = vms.filter_map(|vm| Some(vm.end_time.as_ref()?.0)).max() {
+        let delays = seen.target.members().iter().map(|m| m.start_delay_seconds);
+        let delay = SignedDuration::from_secs(delays.max().unwrap_or(0).into());
+        journal.progressed(seen, last + delay);
     }
 }
 

@@ -12,7 +12,7 @@ use super::{Next, Stage, may_have_flipped, set_desired_state, wanted};
 use crate::failover::evidence::{all_primary, group_reports, is_in_sync};
 use crate::failover::journal::{Failure, Journal};
 use crate::failover::step::Step;
-use crate::failover::{ROLLBACK_LIMIT, grace};
+use crate::failover::{ROLLBACK_LIMIT, grace, timeout};
 
 /// Reason of `RolesFlipped` when the roles go back.
 pub(super) const RETURNED: &str = "Returned";
@@ -56,8 +56,12 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
     // The way back has its own time, however long the target took to stop: a group must not be left half way.
     let returned = conditions::get(&journal.status().conditions, reason::ROLES_FLIPPED)
         .filter(|_| was_started);
-    let timed_out = timed_out
-        && returned.is_none_or(|c| stage.now >= c.last_transition_time.0 + ROLLBACK_LIMIT);
+    let restart = timeout::rollback_seconds(seen);
+    let limit = restart + guests;
+    let timed_out = stage.now >= stage.since + SignedDuration::from_secs(limit)
+        && returned.is_none_or(|c| {
+            stage.now >= c.last_transition_time.0 + SignedDuration::from_secs(restart)
+        });
     let (wanted, reached) = wanted(seen);
     // The source's roles come back before anything is started.
     let not_primary = match all_primary(seen, source) {

@@ -13,7 +13,7 @@ use farshore_common::{Note, Problem, meta};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, names};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
 use super::context::RequestContext;
@@ -21,6 +21,7 @@ use super::health::{self, Degradation, Health};
 use super::{Decision, Observed, Side, Step, downtime, roles};
 use crate::drbd::node_move::{ANNOTATION, NodeMove, Stage};
 use crate::placement::Node;
+use crate::vm;
 use plan::{Obstacle, Plan};
 pub(super) use resync::{direct_new_standby, release_volumes};
 
@@ -54,7 +55,7 @@ pub(super) fn moves_primary(ctx: &RequestContext) -> bool {
     current(ctx).is_some_and(|(_, it)| {
         it.cluster == ctx.source
             && it.stage != Stage::Resyncing
-            && ctx.now.duration_since(it.since) < downtime::TIMEOUT * 2
+            && ctx.now.duration_since(it.since) < timeout(ctx, &it) + downtime::TIMEOUT
     })
 }
 
@@ -213,7 +214,18 @@ fn current<'a>(ctx: &RequestContext<'a>) -> Option<(&'a DRBDResource, NodeMove)>
 }
 
 fn is_overdue(ctx: &RequestContext, record: &NodeMove) -> bool {
-    ctx.now.duration_since(record.since) >= downtime::TIMEOUT
+    ctx.now.duration_since(record.since) >= timeout(ctx, record)
+}
+
+/// How long a stage may take. A guest that is shutting down cannot be called back, so it gets its grace period.
+fn timeout(ctx: &RequestContext, record: &NodeMove) -> SignedDuration {
+    match ctx.side(&record.cluster).vmi.present() {
+        Some(instance) if record.stage == Stage::Stopping => {
+            let grace = SignedDuration::from_secs(vm::grace_seconds(&instance["spec"]));
+            downtime::TIMEOUT.max(grace + downtime::AFTER_FAULT)
+        }
+        _ => downtime::TIMEOUT,
+    }
 }
 
 /// Whether the replica can move on from a new node that does not work.

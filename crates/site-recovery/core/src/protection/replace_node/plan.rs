@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use farshore_common::progress::rounded;
 use farshore_common::{Cause, Problem, Seen, conditions, meta, words};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::resource::STRICT_MODE;
@@ -10,8 +11,9 @@ use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 
 use super::{PRIMARY, STANDBY, claims, current, may_be_replaced, named_node, node, resync};
-use crate::drbd::link_test::{self, Limits};
+use crate::drbd::link_test;
 use crate::drbd::node_move::{NodeMove, Place, Stage};
+use crate::drbd::sync::Link;
 use crate::placement::{self, Constraints, Misfit, Node, OUT_OF_SERVICE, Topology};
 use crate::protection::context::RequestContext;
 use crate::protection::health::{self, Health};
@@ -466,22 +468,16 @@ impl Plan {
 }
 
 fn full_resync(ctx: &RequestContext) -> String {
-    let bytes: i64 = ctx
-        .seen
-        .request
-        .volumes()
-        .iter()
-        .map(|it| it.size_bytes)
-        .sum();
-    let limits = Limits {
+    let disks = Vec::from_iter(ctx.seen.request.volumes().iter().map(|it| it.size_bytes));
+    let link = Link {
         max_kibps: ctx.policy.map_or(0, |it| it.spec.resync_rate.max_kibps),
-        link: link_test::throughputs(ctx.zone).remove(ctx.source),
+        measured: link_test::throughputs(ctx.zone).remove(ctx.source),
+        others: ctx.seen.other_syncs.clone(),
     };
-    let (rate, origin) = limits.rate();
+    // The new volumes take about a minute.
     format!(
-        "The VM keeps running, with one copy for about {} min: a full resync of {} at {}/s ({origin}).",
-        1 + bytes / rate / 60,
-        words::bytes(bytes),
-        words::bytes(rate)
+        "The VM keeps running, with one copy for about {}: a full resync of {}.",
+        rounded(link.seconds(&disks).saturating_add(60)),
+        link.describe(&disks)
     )
 }

@@ -113,6 +113,8 @@ pub fn observed() -> Observed {
         others: Vec::new(),
         taken_ports: Vec::new(),
         starting: Vec::new(),
+        progress: None,
+        other_syncs: Vec::new(),
         drbd_volumes: Vec::new(),
         locked_by: None,
         failover: None,

@@ -181,6 +181,8 @@ fn told(
         others: vec![],
         taken_ports: vec![],
         starting: vec![],
+        progress: None,
+        other_syncs: Vec::new(),
         drbd_volumes: vec![],
         locked_by: None,
         failover: None,

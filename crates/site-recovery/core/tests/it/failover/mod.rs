@@ -10,6 +10,7 @@ mod restored;
 mod reversal;
 mod story;
 mod terms;
+mod timeouts;
 mod turn;
 mod unplanned;
 pub mod world;

@@ -86,6 +86,7 @@ impl World {
             source_silent_since: None,
             queued_ahead: None,
             last_move: None,
+            progress: None,
             source: side("east", DesiredState::Running, Role::Primary),
             target: side("west", DesiredState::Stopped, Role::Secondary),
             nodes: BTreeMap::from([("west-1".to_string(), Seen::Present(node(&[])))]),
@@ -320,6 +321,7 @@ impl World {
         let entered = decision.status.steps.iter().skip(before).map(|s| s.name);
         self.states.extend(entered);
         self.seen.request.status = Some(decision.status.clone());
+        self.seen.progress.clone_from(&decision.progress);
         for step in &decision.steps {
             self.trace.push(step.clone());
             if reach(step) {
