@@ -4,10 +4,16 @@
 //! happens, and the user needs to know the difference.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::time::Duration;
 
+use clap::builder::TypedValueParser;
+use clap::parser::ValueSource;
 use console::{Term, measure_text_width};
+use farshore_common::progress::Timeout;
 use farshore_common::{text, words};
+use farshore_workloads::board::Work;
+use jiff::{SignedDuration, Timestamp};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::{Cluster, host};
@@ -26,11 +32,101 @@ const REASON_DELAY: Duration = Duration::from_secs(5);
 const REASONS_SHOWN: usize = 3;
 const STATES_SHOWN: usize = 12;
 
+/// How long to wait. A `--timeout` that was typed counts all time, and its default counts from the last progress.
+#[derive(Clone, Copy, Debug)]
+pub struct Limit {
+    length: Duration,
+    is_default: bool,
+}
+
+impl From<Duration> for Limit {
+    fn from(length: Duration) -> Self {
+        Self {
+            length,
+            is_default: false,
+        }
+    }
+}
+
+impl Limit {
+    /// The limit of the next wait, after one that has succeeded in this time.
+    pub fn after(self, elapsed: Duration) -> Self {
+        if self.is_default {
+            return self;
+        }
+        self.length
+            .saturating_sub(Duration::from_secs(elapsed.as_secs()))
+            .into()
+    }
+
+    /// When the wait ends. Both times count from its beginning.
+    fn end(self, last_progress: Duration) -> Duration {
+        if !self.is_default {
+            return self.length;
+        }
+        let length = self.length.try_into().unwrap_or(SignedDuration::MAX);
+        let began = Timestamp::UNIX_EPOCH;
+        let deadline = Timeout::new(None, length).deadline(began, Some(began + last_progress));
+        deadline.duration_since(began).unsigned_abs()
+    }
+}
+
+/// Reads a [`Limit`]. Unlike a function, it learns whether the value was typed.
+#[derive(Clone)]
+pub struct LimitParser;
+
+impl TypedValueParser for LimitParser {
+    type Value = Limit;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        arg: Option<&clap::Arg>,
+        value: &OsStr,
+    ) -> Result<Limit, clap::Error> {
+        time::duration
+            .parse_ref(command, arg, value)
+            .map(Limit::from)
+    }
+
+    fn parse_ref_(
+        &self,
+        command: &clap::Command,
+        arg: Option<&clap::Arg>,
+        value: &OsStr,
+        source: ValueSource,
+    ) -> Result<Limit, clap::Error> {
+        Ok(Limit {
+            is_default: source == ValueSource::DefaultValue,
+            ..self.parse_ref(command, arg, value)?
+        })
+    }
+}
+
 /// Where one thing stands, and what it waits for.
 #[derive(Clone)]
 pub struct Line {
     state: String,
     pub why: Option<String>,
+    last_progress: Option<Timestamp>,
+    is_syncing: bool,
+}
+
+impl Line {
+    /// Keeps a default wait going while any of this work advances.
+    pub fn awaiting<'a>(mut self, all: impl IntoIterator<Item = &'a Work>) -> Self {
+        for work in all {
+            self.last_progress = self.last_progress.max(work.last_progress);
+            self.is_syncing |= work.is_syncing;
+        }
+        self
+    }
+
+    /// The same for the work of its own object, whose bytes and time left it shows.
+    pub fn showing(mut self, work: &Work) -> Self {
+        work.add_to(&mut self.why);
+        self.awaiting([work])
+    }
 }
 
 /// A line of progress.
@@ -40,6 +136,8 @@ pub fn line(who: &str, state: &str, why: Option<String>) -> Line {
         why: why
             .filter(|why| !why.is_empty())
             .map(|why| text::line(&why)),
+        last_progress: None,
+        is_syncing: false,
     }
 }
 
@@ -48,6 +146,8 @@ impl From<String> for Line {
         Self {
             state: text::line(&state),
             why: None,
+            last_progress: None,
+            is_syncing: false,
         }
     }
 }
@@ -125,17 +225,25 @@ pub fn retrying(hub: &Cluster, error: &anyhow::Error) -> String {
 /// [`Exit::Interrupted`].
 pub async fn until<T>(
     hub: &Cluster,
-    limit: Duration,
+    limit: impl Into<Limit>,
     next: &str,
     poll: impl AsyncFn() -> anyhow::Result<Progress<T>>,
 ) -> anyhow::Result<T> {
+    let limit: Limit = limit.into();
     let follow = async {
         let began = Instant::now();
         let mut screen = Screen::on(Term::stderr());
         let (mut told, mut since) = (Vec::new(), BTreeMap::new());
+        let (mut last_progress, mut allowed) = (None, limit.length);
         loop {
             let seen = bounded(hub, poll()).await;
-            let over = began.elapsed() >= limit;
+            // The hub's times are compared only with each other, because this machine's clock may differ.
+            let lines = || seen.iter().flat_map(|it| &it.lines);
+            let reported = lines().filter_map(|it| it.last_progress).max();
+            if reported > last_progress || lines().any(|it| it.is_syncing) {
+                (last_progress, allowed) = (reported, limit.end(began.elapsed()));
+            }
+            let over = began.elapsed() >= allowed;
             let Progress { mut lines, end } = match seen {
                 Ok(progress) => progress,
                 Err(error) if Exit::of(&error) != Exit::Unreachable => return Err(error),
@@ -156,7 +264,7 @@ pub async fn until<T>(
                 Some(screen) => screen.draw(&format!(
                     "Waiting: {} of {}\n{}",
                     time::short(began.elapsed().as_secs()),
-                    time::short(limit.as_secs()),
+                    time::short(allowed.as_secs()),
                     overview(&lines)
                 )),
                 None => log(&told, &lines),
@@ -168,7 +276,7 @@ pub async fn until<T>(
             if over {
                 return Err(Exit::Timeout.because(format!(
                     "timed out after {}. {next}",
-                    time::short(limit.as_secs())
+                    time::short(allowed.as_secs())
                 )));
             }
             sleep(POLL_INTERVAL).await;
@@ -181,10 +289,10 @@ pub async fn until<T>(
     }
 }
 
-/// Reads as soon as the hub answers. The time until then is taken off `limit`.
+/// Reads as soon as the hub answers. The time until then is taken off a `limit` that was typed.
 pub async fn first<T>(
     hub: &Cluster,
-    limit: &mut Duration,
+    limit: &mut Limit,
     next: &str,
     read: impl AsyncFn() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
@@ -194,7 +302,7 @@ pub async fn first<T>(
         Ok(Progress { lines, end })
     };
     let found = until(hub, *limit, next, poll).await?;
-    *limit = limit.saturating_sub(Duration::from_secs(began.elapsed().as_secs()));
+    *limit = limit.after(began.elapsed());
     Ok(found)
 }
 
@@ -319,6 +427,22 @@ mod tests {
         assert_eq!(at(0, "Stopping"), "db01  Stopping");
         assert_eq!(at(5, "Stopping"), "db01  Stopping: why");
         assert_eq!(at(6, "Starting"), "db01  Starting");
+    }
+
+    #[test]
+    fn progress_extends_only_a_timeout_that_was_not_typed() {
+        let flag = clap::Arg::new("timeout")
+            .long("timeout")
+            .default_value("10m");
+        let command = clap::Command::new("wait").arg(flag.value_parser(LimitParser));
+        for (words, minutes) in [("wait", 70), ("wait --timeout 10m", 10)] {
+            let matches = command.clone().get_matches_from(words.split(' '));
+            let limit: &Limit = matches.get_one("timeout").unwrap();
+            assert_eq!(
+                limit.end(Duration::from_hours(1)),
+                Duration::from_mins(minutes)
+            );
+        }
     }
 
     #[test]

@@ -22,9 +22,9 @@ use kube::core::ApiResource;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::board::LEASES;
-use crate::board::objects::Object;
+use crate::board::objects::{Object, WithWork, id_of};
 use crate::board::rows::{self, Engine};
+use crate::board::{LEASES, Work};
 
 trait Kind: Resource<DynamicType = ()> + DeserializeOwned + Send + Sync + 'static {}
 impl<K: Resource<DynamicType = ()> + DeserializeOwned + Send + Sync + 'static> Kind for K {}
@@ -113,7 +113,15 @@ fn global<K: Kind<Scope = ClusterResourceScope>>() -> Source {
 }
 
 fn source<K: Kind>(namespaced: bool) -> Source {
-    let parse = |object| Ok(Arc::new(serde_json::from_value::<K>(object)?) as Object);
+    let parse = |object: Value| {
+        let work = Work::read(&object);
+        let object = Arc::new(serde_json::from_value::<K>(object)?);
+        if work == Work::default() {
+            return Ok(object as Object);
+        }
+        let id = id_of(&*object);
+        Ok(Arc::new(WithWork { id, object, work }) as Object)
+    };
     Source {
         resource: ApiResource::erase::<K>(&()),
         namespaced,

@@ -6,7 +6,7 @@ use farshore_api::ramen::DRPlacementControl;
 use farshore_common::words;
 use farshore_workloads::board::operations::Sort;
 use farshore_workloads::board::rows::Component;
-use farshore_workloads::board::{Board, Verdict};
+use farshore_workloads::board::{Board, Verdict, Work};
 use jiff::Timestamp;
 use kube::Resource;
 
@@ -102,6 +102,13 @@ impl Inventory {
     pub fn operations<'a>(&'a self, of: &'a Object) -> impl Iterator<Item = &'a Object> {
         let all = self.objects.iter();
         all.filter(|object| object.kind.is_operation() && object.parent.as_ref() == Some(&of.id))
+    }
+
+    /// The progress of an object, of its members, and of the operations that run on it.
+    pub fn work<'a>(&'a self, of: &'a Object) -> impl Iterator<Item = &'a Work> {
+        let running = self.operations(of).filter(|it| !it.ended);
+        let all = self.family(of).into_iter().chain(running);
+        all.filter_map(|it| self.resources.work(&it.id))
     }
 
     /// The custom resource behind an object, if that is of this kind.

@@ -177,7 +177,9 @@ pub fn requested(
         (None, Some(run)) if run.verdict.health == Health::Busy => None,
         (None, Some(run)) => Some(Some(json!(now.resource::<RecoveryRun>(run)?))),
     };
-    let lines = Vec::from_iter(run.map(|it| line(&it.reference, &it.verdict.state, None)));
+    let lines = Vec::from_iter(
+        run.map(|it| line(&it.reference, &it.verdict.state, None).awaiting(now.work(it))),
+    );
     Ok(Progress { lines, end })
 }
 

@@ -1,7 +1,5 @@
 //! Where a request to an engine stands, and waiting for its end.
 
-use std::time::Duration;
-
 use farshore_api::FailoverRequest;
 use farshore_api::failover_request::FailoverState;
 use farshore_api::ramen::conditions::{AVAILABLE, PROTECTED, ROLLED_BACK};
@@ -15,6 +13,7 @@ use farshore_common::object::{self, text};
 use farshore_common::{conditions, words};
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::run::Phase;
+use farshore_workloads::board::Work;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::Value;
 
@@ -22,7 +21,7 @@ use super::object::Kind;
 use crate::pgctl::failover_status;
 use crate::pgctl::session::Hub;
 use crate::rest;
-use crate::wait::{self, Line, Progress, line};
+use crate::wait::{self, Limit, Line, Progress, line};
 
 /// Requests to the hub at a time.
 pub const CONCURRENCY: usize = 8;
@@ -190,16 +189,15 @@ fn look(name: &str, before: &Value, now: Option<&Value>) -> anyhow::Result<(Line
         (false, Some(now)) => standing(now)?,
     };
     let why = standing.message.map(|why| why.replace('\n', " "));
-    Ok((line(name, &standing.state, why), standing.end))
+    let mut line = line(name, &standing.state, why);
+    if let (Some(now), None) = (now, standing.end) {
+        line = line.showing(&Work::read(now));
+    }
+    Ok((line, standing.end))
 }
 
 /// Waits until all have ended, and prints them. Fails if one of them has. `again` is the command that waits again.
-pub async fn follow(
-    hub: &Hub,
-    objects: &[Value],
-    limit: Duration,
-    again: &str,
-) -> anyhow::Result<()> {
+pub async fn follow(hub: &Hub, objects: &[Value], limit: Limit, again: &str) -> anyhow::Result<()> {
     let named = Vec::from_iter(objects.iter().map(|it| (shown(it, objects), it)));
     let poll = async || {
         let reads = stream::iter(&named).map(|&(ref name, before)| async move {

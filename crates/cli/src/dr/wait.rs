@@ -1,7 +1,5 @@
 //! `kubectl dr wait`: for scripts, and to follow an operation again after Ctrl-C.
 
-use std::time::Duration;
-
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::{DisasterDrill, DisasterOperation};
 use farshore_common::words;
@@ -19,7 +17,7 @@ use crate::exit::Exit;
 use crate::pgctl::options::WaitOptions;
 use crate::pgctl::{failover_status, run, test_failover};
 use crate::time;
-use crate::wait::{self, Progress, line};
+use crate::wait::{self, Limit, LimitParser, Progress, line};
 
 #[derive(clap::Args)]
 pub struct Wait {
@@ -29,9 +27,9 @@ pub struct Wait {
     /// `protected`; `completed`, for the latest operation; `rpo=30s`, for that or less; or `cluster=west` [default: protected, or completed for an operation]
     #[arg(long = "for", value_name = "GOAL", value_parser = goal)]
     goal: Option<Goal>,
-    /// How long to wait; an operation continues after that
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = time::duration)]
-    timeout: Duration,
+    /// How long to wait; an operation continues after that. The default counts from the last progress
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = LimitParser)]
+    timeout: Limit,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -87,7 +85,7 @@ impl Wait {
         let first = async || cx.poll().await;
         let inventory = wait::first(&hub.cluster, &mut limit, again, first).await?;
         let began = Instant::now();
-        let left = || limit.saturating_sub(Duration::from_secs(began.elapsed().as_secs()));
+        let left = || limit.after(began.elapsed());
         let named = inventory.find_all(&self.names, |_| true)?;
         let operation = named.iter().find(|object| object.kind.is_operation());
         let goal = match (self.goal.clone(), operation) {
@@ -119,7 +117,7 @@ impl Wait {
                 let cluster = it.active_cluster.as_deref().unwrap_or("no cluster");
                 let state = format!("{} on {cluster}", it.verdict.state);
                 let why = it.verdict.message.as_ref().map(|why| hub.in_context(why));
-                line(&it.reference, &state, why)
+                line(&it.reference, &state, why).awaiting(inventory.work(it))
             }));
             let all = objects.into_iter().cloned();
             let end = lines.is_empty().then(|| Vec::from_iter(all));
@@ -164,7 +162,7 @@ async fn complete(
     cx: &Context,
     inventory: &Inventory,
     object: &Object,
-    timeout: Duration,
+    timeout: Limit,
 ) -> anyhow::Result<()> {
     let has_action = inventory
         .board

@@ -21,7 +21,6 @@ use super::session::{Session, title};
 use super::{failover_status, protect};
 use crate::cluster::name;
 use crate::exit::Exit;
-use crate::wait::Progress;
 use crate::zone_state::bounded;
 use crate::{output, rest};
 
@@ -215,10 +214,8 @@ impl Evacuate {
             self.node, self.cluster
         );
         let poll = async || {
-            let all: Vec<ProtectionRequest> = session.list().await?;
-            let lines = Vec::from_iter(all.iter().filter(is_moving).map(protect::progress));
-            let end = lines.is_empty().then_some(all);
-            Ok(Progress { lines, end })
+            let all = session.list_with_work().await?;
+            Ok(protect::awaiting(all, |request| !is_moving(&request)))
         };
         session
             .until(self.start.waiting.timeout, &again, poll)
@@ -275,9 +272,12 @@ impl Evacuate {
     async fn await_sync(&self, session: &Session) -> anyhow::Result<Vec<ProtectionRequest>> {
         let again = format!("node evacuate {} --cluster {}", self.node, self.cluster);
         let poll = async || {
-            let mut here: Vec<ProtectionRequest> = session.list().await?;
-            here.retain(|request| self.is_here(request));
-            if let Some(back) = here.iter().find(|request| self.is_primary_here(request)) {
+            let mut here = session.list_with_work::<ProtectionRequest>().await?;
+            here.retain(|(request, _)| self.is_here(request));
+            if let Some((back, _)) = here
+                .iter()
+                .find(|(request, _)| self.is_primary_here(request))
+            {
                 let why = format!("VM {} has come to node {} meanwhile", back.vm(), self.node);
                 return Err(session.error(Exit::Error, &why, &again));
             }
@@ -287,11 +287,7 @@ impl Evacuate {
                     && (protect::phase(request) == ProtectionPhase::Protected
                         || is_standby_drained(request))
             };
-            let behind = here.iter().filter(|r| !in_sync(r));
-            Ok(Progress {
-                lines: behind.map(protect::progress).collect(),
-                end: here.iter().all(in_sync).then_some(here),
-            })
+            Ok(protect::awaiting(here, in_sync))
         };
         let limit = self.start.waiting.timeout;
         session.until(limit, &again, poll).await

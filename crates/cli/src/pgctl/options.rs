@@ -1,11 +1,10 @@
 //! The flags that several commands share.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use crate::cluster::{Access, name};
 use crate::output::Format;
-use crate::time;
+use crate::wait::{Limit, LimitParser};
 
 #[derive(Clone, clap::Args)]
 pub struct GlobalOptions {
@@ -51,14 +50,14 @@ pub struct WaitOptions {
     /// Wait for the end and show progress; the exit code reports the outcome
     #[arg(long)]
     pub wait: bool,
-    /// How long to wait; the operation continues after that
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = time::duration, requires = "wait")]
-    pub timeout: Duration,
+    /// How long to wait; the operation continues after that. The default counts from the last progress
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = LimitParser, requires = "wait")]
+    pub timeout: Limit,
 }
 
 impl WaitOptions {
     /// For a command that always waits.
-    pub fn at_most(timeout: Duration) -> Self {
+    pub fn at_most(timeout: Limit) -> Self {
         Self {
             wait: true,
             timeout,

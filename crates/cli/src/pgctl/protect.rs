@@ -12,14 +12,15 @@ use farshore_api::{DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, Vm
 use farshore_common::{conditions, words};
 use farshore_runtime::dry_run;
 use farshore_site_recovery_core::drbd::link_test;
+use farshore_site_recovery_core::drbd::sync::{self, Link};
 use farshore_site_recovery_core::protection::policy;
-use farshore_workloads::board::is_in;
+use farshore_workloads::board::{Work, is_in};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde_json::json;
 
 use super::options::{GlobalOptions, WaitOptions};
-use super::protect_plan::{Limits, Objects, Plan};
+use super::protect_plan::{Objects, Plan};
 use super::session::{Session, age, draft, title, unreadable};
 use super::zone;
 use crate::cluster::name;
@@ -161,6 +162,18 @@ pub fn progress(request: &ProtectionRequest) -> Line {
     )
 }
 
+/// One poll of a wait until all these requests are done. It has a line for each that is not.
+pub fn awaiting(
+    all: Vec<(ProtectionRequest, Work)>,
+    is_done: impl Fn(&ProtectionRequest) -> bool,
+) -> Progress<Vec<ProtectionRequest>> {
+    let open = all.iter().filter(|(request, _)| !is_done(request));
+    let lines = Vec::from_iter(open.map(|(request, work)| progress(request).showing(work)));
+    let requests = all.into_iter().map(|(request, _)| request);
+    let end = lines.is_empty().then(|| requests.collect());
+    Progress { lines, end }
+}
+
 pub async fn list(session: &Session) -> anyhow::Result<()> {
     let all: Vec<ProtectionRequest> = session.list().await?;
     session.print_table(
@@ -264,10 +277,13 @@ impl Protect {
                     return Err(session.error(Exit::Error, why, "vm list"));
                 }
                 let ends = [ProtectionPhase::Protected, ProtectionPhase::Failed];
-                let ended = now.iter().all(|r| ends.contains(&phase(r)));
+                let ended = now.iter().all(|(r, _)| ends.contains(&phase(r)));
                 Ok(Progress {
-                    lines: now.iter().map(progress).collect(),
-                    end: ended.then_some(now),
+                    lines: now
+                        .iter()
+                        .map(|(r, work)| progress(r).showing(work))
+                        .collect(),
+                    end: ended.then(|| Vec::from_iter(now.into_iter().map(|(r, _)| r))),
                 })
             };
             let limit = self.options.waiting.timeout;
@@ -335,6 +351,14 @@ impl Protect {
         let target = session.peer_of(source)?;
         let failed = |cause| unreadable(source, &cause);
         let policies: Vec<DRBDReplicationPolicy> = session.list().await?;
+        let mut link = Link {
+            max_kibps: 0,
+            measured: link_test::throughputs(&session.zone).remove(source),
+            others: all
+                .iter()
+                .flat_map(|it| sync::backlog(it, source))
+                .collect(),
+        };
         let (mut plans, mut namespaces) = (Vec::new(), BTreeMap::new());
         for vm in &self.vms {
             if let Some(there) = all.iter().find(|r| r.vm() == *vm) {
@@ -343,6 +367,7 @@ impl Protect {
                     vm: vm.to_string(),
                     plan: vec![format!("Keep {}, which is {}.", title(there), phase(there))],
                     refused: Vec::from_iter(failure),
+                    sync: None,
                 });
                 continue;
             }
@@ -352,14 +377,12 @@ impl Protect {
             }
             let (request, objects) = (self.request(session, vm, all)?, &namespaces[&vm.namespace]);
             let policy = policy::governing(&policies, &session.zone, &request);
-            let limits = Limits {
-                max_kibps: policy.map_or(0, |policy| policy.spec.resync_rate.max_kibps),
-                link: link_test::throughputs(&session.zone).remove(source),
-            };
+            link.max_kibps = policy.map_or(0, |policy| policy.spec.resync_rate.max_kibps);
             let obstacle = farshore_site_recovery_core::zone::lvms::obstacle(&session.zone);
             let obstacle = obstacle.map(String::from);
-            plans.push(Plan::of(&request.spec, target, objects, limits, obstacle));
+            plans.push(Plan::of(&request.spec, target, objects, obstacle));
         }
+        Plan::predict(&mut plans, &link);
         Ok(plans)
     }
 

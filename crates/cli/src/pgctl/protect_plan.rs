@@ -4,28 +4,35 @@ use std::collections::BTreeMap;
 
 use farshore_api::meta::annotations::ORIGINAL_VOLUMES;
 use farshore_api::protection_request::{ProtectionRequestSpec, SyncMode};
-use farshore_common::object::{self, text};
+use farshore_common::object::{self, items, text};
+use farshore_common::progress::rounded;
 use farshore_common::{Cause, quantity, words};
-pub use farshore_site_recovery_core::drbd::link_test::Limits;
+use farshore_site_recovery_core::drbd::sync::Link;
 use farshore_site_recovery_core::protection::SIDE_EFFECTS;
 use farshore_site_recovery_core::protection::volumes::{self, Fate, Planned};
 use farshore_site_recovery_core::vm;
+use jiff::Timestamp;
 use kube::Client;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::rest;
 use crate::zone_state::bounded;
-use crate::{rest, time};
 
-/// KubeVirt's grace period of a guest that sets none.
-const DEFAULT_GRACE_SECONDS: u64 = 30;
-/// Assumed for attaching the disks and starting the VM's pod.
-const SWITCH_SECONDS: u64 = 30;
+/// The longest shutdown that is expected: the grace period of the stock Linux templates. That of Windows is an hour.
+const LONGEST_SHUTDOWN_SECONDS: i64 = 180;
+/// Assumed for attaching the disks.
+const SWITCH_SECONDS: i64 = 10;
+/// Assumed for starting the VM's pod, where its last start is not known.
+const START_SECONDS: i64 = 20;
+/// An instance that became Ready later than this has probably been Ready before.
+const LONGEST_START_SECONDS: i64 = 900;
 
-/// The VMs and claims of one namespace, by name.
+/// The VMs, instances and claims of one namespace, by name.
 #[derive(Default)]
 pub struct Objects {
     vms: BTreeMap<String, Value>,
+    instances: BTreeMap<String, Value>,
     claims: BTreeMap<String, Value>,
 }
 
@@ -45,6 +52,10 @@ impl Objects {
         };
         Ok(Self {
             vms: list("/apis/kubevirt.io/v1", "virtualmachines").await?,
+            // Without them, the prediction names what it assumes instead.
+            instances: list("/apis/kubevirt.io/v1", "virtualmachineinstances")
+                .await
+                .unwrap_or_default(),
             claims: list("/api/v1", "persistentvolumeclaims").await?,
         })
     }
@@ -71,6 +82,22 @@ pub struct Plan {
     pub plan: Vec<String>,
     /// Why the VM would be refused; empty if it would not.
     pub refused: Vec<String>,
+    /// None if nothing would be synced.
+    #[serde(skip)]
+    pub sync: Option<FirstSync>,
+}
+
+/// What a VM's downtime depends on, besides the link.
+pub struct FirstSync {
+    mode: SyncMode,
+    /// The size of each disk.
+    disks: Vec<i64>,
+    is_off: bool,
+    grace_seconds: i64,
+    /// From the creation of its instance until that was Ready.
+    last_start_seconds: Option<i64>,
+    /// Without a readiness probe, an instance is Ready before its guest has booted.
+    has_probe: bool,
 }
 
 impl Plan {
@@ -79,13 +106,13 @@ impl Plan {
         spec: &ProtectionRequestSpec,
         target: &str,
         objects: &Objects,
-        limits: Limits,
         obstacle: Option<String>,
     ) -> Self {
         let mut plan = Self {
             vm: format!("{}/{}", spec.vm_namespace, spec.vm_name),
             plan: Vec::new(),
             refused: Vec::new(),
+            sync: None,
         };
         let Some(vm) = objects.vms.get(&spec.vm_name) else {
             plan.refused.push(format!(
@@ -103,10 +130,11 @@ impl Plan {
         }
         plan.refused.extend(obstacle);
         let all = volumes::plan(vm);
-        let bytes = all
+        let disks = all
             .iter()
             .map(|v| plan.volume(v, &spec.vm_name, target, objects))
-            .sum();
+            .filter(|bytes| *bytes > 0)
+            .collect();
         if all.iter().all(|volume| volume.claim.is_none()) {
             plan.refused.push("The VM has no disk to replicate.".into());
         }
@@ -116,12 +144,35 @@ impl Plan {
             ));
         }
         if plan.refused.is_empty() {
-            plan.plan
-                .extend(downtime(vm, spec.sync_mode, bytes, limits));
-            plan.plan
-                .extend(SIDE_EFFECTS.map(|effect| format!("Warning: {effect}")));
+            // An instance has the VM's preference applied.
+            let instance = objects.instances.get(&spec.vm_name);
+            let guest = &instance.unwrap_or(&vm["spec"]["template"])["spec"];
+            plan.sync = Some(FirstSync {
+                mode: spec.sync_mode,
+                disks,
+                is_off: vm::is_halted(vm) || vm["status"]["printableStatus"] == "Stopped",
+                grace_seconds: vm::grace_seconds(guest),
+                last_start_seconds: instance.and_then(last_start_seconds),
+                has_probe: guest["readinessProbe"].is_object(),
+            });
         }
         plan
+    }
+
+    /// Completes the plans of VMs that are protected together, and so share the link.
+    pub fn predict(plans: &mut [Self], link: &Link) {
+        for own in 0..plans.len() {
+            let Some(sync) = &plans[own].sync else {
+                continue;
+            };
+            let others = plans[..own].iter().chain(&plans[own + 1..]);
+            let mut link = link.clone();
+            link.others
+                .extend(others.flat_map(|it| &it.sync).flat_map(|it| &it.disks));
+            let mut lines = downtime(sync, &link);
+            lines.extend(SIDE_EFFECTS.map(|effect| format!("Warning: {effect}")));
+            plans[own].plan.extend(lines);
+        }
     }
 
     /// Adds a volume, and returns its bytes to sync.
@@ -184,52 +235,64 @@ impl Plan {
     }
 }
 
-fn downtime(vm: &Value, mode: SyncMode, bytes: i64, limits: Limits) -> Vec<String> {
-    let (rate, origin) = limits.rate();
-    let sync = bytes.unsigned_abs().div_ceil(rate.unsigned_abs());
-    let syncing = format!(
-        "a first sync of {} at {}/s ({origin})",
-        words::bytes(bytes),
-        words::bytes(rate)
-    );
-    if vm::is_halted(vm) || vm["status"]["printableStatus"] == "Stopped" {
+fn last_start_seconds(instance: &Value) -> Option<i64> {
+    let time = |value: &Value| text(value).parse::<Timestamp>().ok();
+    let ready = items(&instance["status"]["conditions"])
+        .find(|it| it["type"] == "Ready" && it["status"] == "True")?;
+    let created = time(&instance["metadata"]["creationTimestamp"])?;
+    let seconds = time(&ready["lastTransitionTime"])?
+        .duration_since(created)
+        .as_secs();
+    (0..=LONGEST_START_SECONDS)
+        .contains(&seconds)
+        .then_some(seconds)
+}
+
+fn downtime(vm: &FirstSync, link: &Link) -> Vec<String> {
+    let sync = link.seconds(&vm.disks);
+    let syncing = format!("a first sync of {}", link.describe(&vm.disks));
+    if vm.is_off {
         return vec![format!(
             "Expected downtime: none. The VM is off and stays off. Allow about {} for {syncing}.",
-            time::short(sync)
+            rounded(sync)
         )];
     }
-    let grace = vm["spec"]["template"]["spec"]["terminationGracePeriodSeconds"].as_u64();
-    let grace = grace.unwrap_or(DEFAULT_GRACE_SECONDS);
-    let switch = grace.saturating_add(SWITCH_SECONDS);
-    let (online, offline) = (
-        time::short(switch),
-        time::short(switch.saturating_add(sync)),
-    );
-    let (step, expected) = match mode {
+    let stop = vm.grace_seconds.min(LONGEST_SHUTDOWN_SECONDS);
+    let (start, origin) = match vm.last_start_seconds {
+        Some(seconds) => (seconds, " (as its last start)"),
+        None => (START_SECONDS, ""),
+    };
+    let boot = match vm.has_probe && vm.last_start_seconds.is_some() {
+        true => "",
+        false => ", plus the guest's boot",
+    };
+    let restart = stop + SWITCH_SECONDS + start;
+    let (online, offline) = (rounded(restart), rounded(restart.saturating_add(sync)));
+    let (step, expected) = match vm.mode {
         SyncMode::Online => (
             format!(
                 "Start it again at once; it is protected when the first sync ends, after about {}.",
-                time::short(sync)
+                rounded(sync)
             ),
             format!("about {online} (without --online: about {offline})"),
         ),
         SyncMode::Offline => (
-            "Start it again when the first sync ends.".into(),
+            "Start it again when the first sync ends, or has made no progress for 5 min.".into(),
             format!("about {offline} (with --online: about {online})"),
         ),
     };
     vec![
         format!("Prepare both clusters, then stop the VM and switch its disks. {step}"),
-        format!("Expected downtime: {expected}, plus the guest's boot."),
+        format!("Expected downtime: {expected}{boot}."),
         format!(
-            "This assumes a shutdown that takes the whole grace period of {grace}s, {SWITCH_SECONDS}s to switch the disks, and {syncing}."
+            "This assumes {stop} s to shut down (with a grace period of {} s), {SWITCH_SECONDS} s to switch the disks, {start} s to start{origin}, and {syncing}.",
+            vm.grace_seconds
         ),
     ]
 }
 
 #[cfg(test)]
 mod tests {
-    use farshore_site_recovery_core::drbd::link_test::Throughput;
     use serde_json::json;
 
     use super::*;
@@ -255,19 +318,18 @@ mod tests {
                 .iter()
                 .map(|(name, vm)| ((*name).to_owned(), (*vm).clone()))
                 .collect(),
+            instances: BTreeMap::new(),
             claims: [sized("root", "59Gi"), sized("iso", "1Gi")].into(),
         };
         let spec = json!({"vmName": "db", "vmNamespace": "shop", "sourceCluster": "east", "syncMode": mode});
-        Plan::of(
-            &serde_json::from_value(spec).unwrap(),
-            "west",
-            &objects,
-            Limits {
-                max_kibps,
-                link: None,
-            },
-            None,
-        )
+        let spec = serde_json::from_value(spec).unwrap();
+        let mut plan = Plan::of(&spec, "west", &objects, None);
+        let link = Link {
+            max_kibps,
+            ..Link::default()
+        };
+        Plan::predict(std::slice::from_mut(&mut plan), &link);
+        plan
     }
 
     #[test]
@@ -286,9 +348,9 @@ mod tests {
             "Copy read-only volume iso",
             "Volume init is recreated",
             "Warning: volume scratch is a hostDisk",
-            // 60 GiB at 10 MiB/s are 6144 s.
-            "Expected downtime: about 105m (with --online: about 3m)",
-            "grace period of 180s",
+            // The larger disk, of 59 GiB, takes 6042 s at 10 MiB/s.
+            "Expected downtime: about 1 h 44 min (with --online: about 4 min)",
+            "grace period of 180 s",
             "(the policy's maximum)",
             "VirtualMachineSnapshot",
             "VMCannotBeEvicted",
@@ -298,19 +360,9 @@ mod tests {
         assert!(!text.contains("Refused"), "{text}");
         let online = plan(&[("db", &db)], "Online", 0).text();
         assert!(
-            online.contains("about 3m (without --online: about 13m)"),
+            online.contains("about 4 min (without --online: about 14 min)"),
             "{online}"
         );
-    }
-
-    #[test]
-    fn a_sync_is_as_fast_as_the_slower_of_the_measured_link_and_the_policy() {
-        let link = Some(Throughput {
-            bytes_per_second: 500 << 20,
-            measured_at: jiff::Timestamp::UNIX_EPOCH,
-        });
-        let rate = |max_kibps| Limits { max_kibps, link }.rate().0 >> 20;
-        assert_eq!([0, 10 << 10, 900 << 10].map(rate), [500, 10, 500]);
     }
 
     #[test]

@@ -2,14 +2,13 @@
 
 use std::cell::Cell;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use farshore_api::meta::ZONE_NAMESPACE_PREFIX;
 use farshore_api::{ProtectionZone, names};
 use farshore_common::hub::rebuild::Command;
 use farshore_common::{Cause, CauseKind, words};
-use farshore_workloads::board;
 use farshore_workloads::board::objects::namespace_of;
+use farshore_workloads::board::{self, Work};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
@@ -22,7 +21,7 @@ use crate::cluster::{Access, Cluster, host};
 use crate::exit::Exit;
 use crate::output::{self, Confirmation, Format};
 use crate::table::{cell, table};
-use crate::wait::{self, Line, Progress, line};
+use crate::wait::{self, Limit, Line, Progress, line};
 use crate::{rest, time, zone_state};
 
 const FIELD_MANAGER: &str = "?fieldManager=pgctl";
@@ -290,12 +289,16 @@ impl Hub {
             return Ok(object);
         }
         self.until(waiting.timeout, again, async || {
-            let now = rest::find::<K>(&self.cluster.client, &path(&object)).await?;
-            let Some(now) = now.filter(|now| now.uid() == object.uid()) else {
+            let now = rest::get_opt(&self.cluster.client, &path(&object)).await?;
+            let now = now.map(with_work::<K>).transpose()?;
+            let Some((now, work)) = now.filter(|(now, _)| now.uid() == object.uid()) else {
                 let why = format!("{} was deleted during the wait", title(&object));
                 return Err(self.error(Exit::Error, &why, "status"));
             };
-            let (lines, ended) = poll(&now);
+            let (mut lines, ended) = poll(&now);
+            if let (Some(first), false) = (lines.first_mut(), ended) {
+                *first = first.clone().showing(&work);
+            }
             let end = ended.then_some(now);
             Ok(Progress { lines, end })
         })
@@ -305,7 +308,7 @@ impl Hub {
     /// [`wait::until`], for an operation that continues without this program. The command `again` follows it again.
     pub async fn until<T>(
         &self,
-        limit: Duration,
+        limit: Limit,
         again: &str,
         poll: impl AsyncFn() -> anyhow::Result<Progress<T>>,
     ) -> anyhow::Result<T> {
@@ -429,7 +432,8 @@ impl Session {
         }
         let poll = async || {
             let left = self.again(objects).await?;
-            let deleting = |one: &K| line(&title(one), "Deleting", why(one));
+            let deleting =
+                |(one, work): &(K, Work)| line(&title(one), "Deleting", why(one)).showing(work);
             Ok(Progress {
                 lines: left.iter().map(deleting).collect(),
                 end: left.is_empty().then_some(()),
@@ -443,15 +447,33 @@ impl Session {
         self.print_all(objects, &lines.join("\n"))
     }
 
+    /// As [`Self::list`], with the progress of each.
+    pub async fn list_with_work<K: Kind>(&self) -> anyhow::Result<Vec<(K, Work)>> {
+        let all = rest::list(
+            &self.cluster.client,
+            &rest::collection::<K>(&self.namespace),
+        )
+        .await?;
+        Ok(all.into_iter().map(with_work).collect::<Result<_, _>>()?)
+    }
+
     /// Those of the objects that still exist, as they are now.
-    pub async fn again<K: Kind>(&self, objects: &[K]) -> anyhow::Result<Vec<K>> {
-        let mut now = match objects {
-            [one] => Vec::from_iter(self.get_opt(&one.name_any()).await?),
-            _ => self.list::<K>().await?,
+    pub async fn again<K: Kind>(&self, objects: &[K]) -> anyhow::Result<Vec<(K, Work)>> {
+        let mut now: Vec<(K, Work)> = match objects {
+            [one] => {
+                let found = rest::get_opt(&self.cluster.client, &path(one)).await?;
+                Vec::from_iter(found.map(with_work).transpose()?)
+            }
+            _ => self.list_with_work().await?,
         };
-        now.retain(|now| objects.iter().any(|one| one.meta().uid == now.meta().uid));
+        now.retain(|(now, _)| objects.iter().any(|one| one.meta().uid == now.meta().uid));
         Ok(now)
     }
+}
+
+fn with_work<K: Kind>(object: Value) -> kube::Result<(K, Work)> {
+    let work = Work::read(&object);
+    Ok((rest::typed(object)?, work))
 }
 
 /// An object to create. The rest of its spec has the defaults.

@@ -11,6 +11,7 @@ use farshore_api::protection_request::ProtectionPhase;
 use farshore_api::replication_group_status::{ReplicationGroupStatusStatus, RpoStatus};
 use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus};
 use farshore_common::{conditions, lease, words};
+use farshore_workloads::board::Work;
 use farshore_workloads::board::is_in;
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -24,7 +25,7 @@ use crate::cluster::name;
 use crate::output::{self, Format};
 use crate::table::{cell, table};
 use crate::time;
-use crate::wait::{self, Progress};
+use crate::wait::{self, Line, Progress};
 
 /// `-o wide` shows the problems beyond these.
 const PROBLEMS_SHOWN: usize = 5;
@@ -49,6 +50,9 @@ struct Report {
     healthy: bool,
     groups: Vec<Group>,
     problems: Vec<String>,
+    /// The progress of the groups' VMs.
+    #[serde(skip)]
+    work: Vec<Work>,
 }
 
 #[derive(Serialize)]
@@ -285,7 +289,10 @@ impl Status {
                 });
                 let problems = report.problems.iter().map(|why| session.in_context(why));
                 Ok(Progress {
-                    lines: groups.chain(problems).map(Into::into).collect(),
+                    lines: groups
+                        .chain(problems)
+                        .map(|text| Line::from(text).awaiting(&report.work))
+                        .collect(),
                     end: report.healthy.then_some(report),
                 })
             };
@@ -308,9 +315,14 @@ impl Status {
         let (zone, groups, requests, replication) = futures::try_join!(
             session.get::<ProtectionZone>(&name),
             groups,
-            session.list(),
+            session.list_with_work::<ProtectionRequest>(),
             session.list()
         )?;
+        let grouped = requests
+            .iter()
+            .filter(|(it, _)| groups.iter().any(|group| is_in(group, it)));
+        let work = grouped.map(|(_, work)| work.clone()).collect();
+        let requests = Vec::from_iter(requests.into_iter().map(|(request, _)| request));
         let mut problems = Vec::new();
         let silent = match session.get_opt(MANAGER_LEASE).await {
             Err(kube::Error::Api(status)) if status.code == 403 => {
@@ -376,6 +388,7 @@ impl Status {
             healthy,
             groups,
             problems,
+            work,
         })
     }
 

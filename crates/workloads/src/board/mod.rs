@@ -18,6 +18,7 @@ mod superseded;
 mod testudo;
 mod verdict;
 mod verification;
+mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,6 +41,7 @@ use runs::Run;
 pub use site_recovery::{is_in, is_member, is_replica, probe_of};
 pub use verdict::{Health, Verdict, met, unmet};
 pub use verification::tested_spec;
+pub use work::Work;
 
 use crate::response_types;
 
@@ -108,7 +110,27 @@ impl Board {
         board.mark_lost();
         verification::show(objects, &mut board);
         board.name_outages(objects);
+        board.show_progress(objects);
         board
+    }
+
+    fn show_progress(&mut self, objects: &HubObjects) {
+        let show = |id: &str, verdict: &mut Verdict| {
+            if let Some(work) = objects.work(id)
+                && verdict.health == Health::Busy
+            {
+                work.add_to(&mut verdict.message);
+            }
+        };
+        for subject in self.subjects_mut() {
+            show(&subject.id, &mut subject.verdict);
+        }
+        for operation in &mut self.operations {
+            show(&operation.id, &mut operation.verdict);
+        }
+        for run in &mut self.runs {
+            show(&run.id, &mut run.verdict);
+        }
     }
 
     /// Everything that is protected, the worst first. A VM stands for itself only outside of a group.

@@ -7,14 +7,24 @@ use std::sync::Arc;
 use kube::{Resource, ResourceExt};
 
 use super::rows::{Engine, Gap};
+use super::work::Work;
 
 /// An object of any kind.
 pub type Object = Arc<dyn Any + Send + Sync>;
+
+/// An object with its progress, for which the released types have no field.
+pub(crate) struct WithWork {
+    pub id: String,
+    pub object: Object,
+    pub work: Work,
+}
 
 /// The last known state of the hub.
 #[derive(Clone, Default)]
 pub struct HubObjects {
     objects: BTreeMap<TypeId, Vec<Object>>,
+    /// By the objects' ids.
+    work: BTreeMap<String, Work>,
     /// The engines that are installed.
     pub engines: Vec<Engine>,
     /// What is missing, or old.
@@ -26,10 +36,19 @@ pub struct HubObjects {
 impl HubObjects {
     /// Adds an object.
     pub fn add(&mut self, object: Object) {
+        if let Some(both) = object.downcast_ref::<WithWork>() {
+            self.work.insert(both.id.clone(), both.work.clone());
+            return self.add(both.object.clone());
+        }
         self.objects
             .entry((*object).type_id())
             .or_default()
             .push(object);
+    }
+
+    /// The progress of the object with this id, if it reports any.
+    pub fn work(&self, id: &str) -> Option<&Work> {
+        self.work.get(id)
     }
 
     pub fn all<K: 'static>(&self) -> impl Iterator<Item = &K> {

@@ -4,6 +4,7 @@ mod admission;
 mod combined;
 mod monitoring;
 mod one_hub;
+mod prediction;
 mod probe;
 mod ransomware;
 mod readiness;

@@ -148,3 +148,29 @@ fn a_vm_that_did_not_run_is_not_started() {
     assert_eq!(world.phase(), Some(ProtectionPhase::Protected));
     assert!(!world.runs(EAST));
 }
+
+#[test]
+fn a_vm_does_not_stay_down_for_a_sync_without_progress() {
+    let mut world = World::new(observed());
+    for _ in 0..30 {
+        world.reconcile();
+        for cluster in [EAST, WEST] {
+            world.copied = 0;
+            world.agent(cluster);
+            world.kubevirt(cluster);
+        }
+    }
+    assert!(!world.runs(EAST));
+    world.seen.progress = decide(&world.seen, world.now).progress;
+    let switches = |seconds| {
+        let steps = decide(
+            &world.seen,
+            world.now + jiff::SignedDuration::from_secs(seconds),
+        )
+        .steps;
+        steps
+            .iter()
+            .any(|step| matches!(step, Step::PatchVm { cluster, .. } if cluster == EAST))
+    };
+    assert_eq!([299, 300].map(switches), [false, true]);
+}

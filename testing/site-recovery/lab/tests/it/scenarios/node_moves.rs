@@ -225,3 +225,25 @@ async fn a_primary_returns_to_its_node_if_the_vm_cannot_start_on_the_new_one() {
     user(&lab).vm_runs("east", &vms[0]).await.unwrap();
     assert_no_data_loss(&lab, "east", &vms).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_move_waits_for_a_guest_within_its_grace_period() {
+    let (lab, vm) = (lab_with_zone().await, Vm::new("shop", "db01", 1, 32));
+    let slow = |machine: &mut Value| {
+        machine["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = json!(3600)
+    };
+    user(&lab)
+        .create_vm_with("east", &vm, |_| {}, slow)
+        .await
+        .unwrap();
+    user(&lab).vm_runs("east", &vm).await.unwrap();
+    request(&lab, &vm, "Online").await;
+    user(&lab).protected(&vm).await.unwrap();
+    lab.guests
+        .set_shutdown_time(&vm.key(), Duration::from_secs(330));
+    let old = node(&lab, "east").await;
+    replace(&lab, &format!("primary/{old}")).await;
+    pass(330).await;
+    ended(&lab).await;
+    assert_ne!(node(&lab, "east").await, old);
+}
