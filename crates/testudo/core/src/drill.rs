@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_common::meta::{entry, name, namespace, time};
+use farshore_common::progress::Progress;
 use farshore_common::text::given;
 use farshore_common::{Note, Problem, Seen};
 use farshore_testudo_api::drill::{
@@ -42,6 +43,8 @@ pub struct Observed {
     pub namespaces: BTreeMap<String, Seen<Vec<ObjectMeta>>>,
     /// The operation that its status names.
     pub operation: Option<DisasterOperation>,
+    /// The progress of that operation, which the drill repeats.
+    pub progress: Option<Progress>,
 }
 
 /// A write beside the status.

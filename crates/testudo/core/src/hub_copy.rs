@@ -213,7 +213,10 @@ fn roles(status: &Value) -> Value {
 /// A run in progress ends with its hub, whose AppBackup and AppRestore it needs.
 fn results(status: &Value) -> Value {
     let mut kept = only(status, |key| {
-        !matches!(key, "run" | "state" | "reason" | "message" | "history")
+        !matches!(
+            key,
+            "run" | "state" | "reason" | "message" | "history" | "progress"
+        )
     });
     if let Some(last) = items(&status["history"]).last() {
         kept["history"] = json!([last]);

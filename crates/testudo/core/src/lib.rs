@@ -5,6 +5,7 @@ pub mod app_restore;
 pub mod application;
 pub mod cluster;
 pub mod config;
+pub mod copies;
 pub mod drill;
 pub mod group;
 pub mod hub_copy;

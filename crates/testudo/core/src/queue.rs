@@ -6,14 +6,15 @@
 use std::time::Duration;
 
 use farshore_common::conditions;
-use farshore_common::meta::name;
+use farshore_common::meta::{entry, name};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::instance::{
     CurrentOperation, DisasterInstance, DisasterInstanceStatus, FsmState, StandbyLock,
 };
+use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::operation::OperationType::{self, *};
 use farshore_testudo_api::operation::{
-    DisasterOperation, DisasterOperationSpec, StepName, StepState, condition,
+    DisasterOperation, DisasterOperationSpec, OperationState, StepName, StepState, condition,
 };
 use serde_json::json;
 use sha2::{Digest, Sha256};
@@ -99,23 +100,104 @@ pub fn next(operations: &[DisasterOperation]) -> Option<CurrentOperation> {
     })
 }
 
-/// Whether `running` is superseded by `new`. Nothing keeps a forced failover waiting but another one that still goes forward.
+/// What a new operation does while another one runs on its instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Overlap {
+    /// It runs beside the other.
+    Allow,
+    /// It begins after the other, if the instance then [`allows`] it.
+    Wait,
+    /// It fails.
+    Refuse,
+    /// The other ends as superseded, if the instance [`allows`] the new one.
+    Preempt,
+}
+
+/// The one table of overlaps. No arm has a wildcard, so a new type of operation does not compile until it is in every row.
+#[rustfmt::skip]
+pub fn overlap(new: &DisasterOperation, running: &DisasterOperation) -> Overlap {
+    use Overlap::*;
+    let status = running.status.as_ref();
+    let is_newer = new.metadata.creation_timestamp >= running.metadata.creation_timestamp;
+    let preempt_if = |wins: bool, otherwise| if wins && is_newer { Preempt } else { otherwise };
+    let force = new.spec.force;
+    // Nothing keeps a forced operation waiting but another forced one that still goes forward.
+    let forces_more = force && (!running.spec.force || status.is_some_and(|s| s.auto_cancel_triggered));
+    // A failover or undo has stopped halfway, and a drill can take hours.
+    let lock = status.and_then(|s| s.role_status.as_ref()?.standby_lock);
+    let may_be_down = matches!(lock, Some(StandbyLock::Failover | StandbyLock::Undo));
+    // They have the same namespaces and restores.
+    let same_drill = entry(&new.metadata.labels, labels::DRILL) == entry(&running.metadata.labels, labels::DRILL);
+
+    let running = running.spec.operation_type;
+    match new.spec.operation_type {
+        Failover => match running {
+            // Left to wait, it would move the application just after the first was cancelled or rolled back.
+            Failover => preempt_if(forces_more, Refuse),
+            SyncOnce | SyncData | SyncResource | Drill => preempt_if(true, Wait),
+            Cancel | Reprotect | Reset => preempt_if(force, Wait),
+            Undo | Pause | Resume => Wait,
+            DrillCleanup => Allow,
+        },
+        Cancel => match running {
+            Failover | Undo => preempt_if(true, Wait),
+            Cancel => preempt_if(forces_more, Wait),
+            Drill => preempt_if(may_be_down, Wait),
+            Reprotect | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource => Wait,
+            DrillCleanup => Allow,
+        },
+        Undo => match running {
+            Undo => preempt_if(forces_more, Wait),
+            Reprotect => preempt_if(force, Wait),
+            Drill => preempt_if(force || may_be_down, Wait),
+            Failover | Cancel | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource => Wait,
+            DrillCleanup => Allow,
+        },
+        new @ (Reprotect | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource | Drill) => match running {
+            Failover | Reprotect | Undo | Cancel | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource | Drill => Wait,
+            DrillCleanup if new == Drill && same_drill => Wait,
+            DrillCleanup => Allow,
+        },
+        DrillCleanup => match running {
+            Drill if same_drill => preempt_if(true, Allow),
+            Failover | Reprotect | Undo | Cancel | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource | Drill | DrillCleanup => Allow,
+        },
+    }
+}
+
+/// Whether `running` is superseded by `new`.
 pub(super) fn supersedes(new: &DisasterOperation, running: &DisasterOperation) -> bool {
-    let rolls_back = running
-        .status
-        .as_ref()
-        .is_some_and(|s| s.auto_cancel_triggered);
-    let forces = new.spec.force && (!running.spec.force || rolls_back);
-    let outranks = match (new.spec.operation_type, running.spec.operation_type) {
-        (Cancel, Failover | Undo) | (Failover, SyncOnce | SyncData | SyncResource | Drill) => true,
-        (Failover, Failover) | (Cancel, Cancel) | (Undo, Undo) => forces,
-        (Failover, Cancel | Reprotect | Reset) | (Undo, Reprotect | Drill) => new.spec.force,
-        _ => false,
-    };
-    outranks
-        && new.metadata.uid != running.metadata.uid
+    new.metadata.uid != running.metadata.uid
         && !new.has_ended()
-        && new.metadata.creation_timestamp >= running.metadata.creation_timestamp
+        && overlap(new, running) == Overlap::Preempt
+}
+
+/// The drill or clean-up that must end before `new` begins. A clean-up has no turn, so the queue does not keep the two apart.
+pub(super) fn drill_in_the_way<'a>(
+    new: &DisasterOperation,
+    instance: &DisasterInstance,
+    operations: &'a [DisasterOperation],
+) -> Option<&'a DisasterOperation> {
+    let is_in_the_way =
+        |other: &&DisasterOperation| !other.has_ended() && overlap(new, other) != Overlap::Allow;
+    if new.spec.operation_type == DrillCleanup {
+        return holder(instance, operations).filter(is_in_the_way);
+    }
+    operations
+        .iter()
+        .filter(|other| other.spec.operation_type == DrillCleanup)
+        .find(is_in_the_way)
+}
+
+/// Whether the deletion of an instance waits, so that no failover is left halfway. An operation that has superseded another has
+/// not begun yet, but the application may be down until it has run.
+pub fn delays_deletion(instance: &DisasterInstance, operations: &[DisasterOperation]) -> bool {
+    let is_halfway = matches!(
+        instance.standby_lock(),
+        Some(StandbyLock::Failover | StandbyLock::Undo)
+    );
+    holder(instance, operations).is_some_and(|op| op.state() == OperationState::Running)
+        || (is_halfway && next(operations).is_some())
 }
 
 /// Whether an operation may begin. It goes by the lock rather than the state: a disaster makes an instance `Failed` or

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use farshore_common::progress::Timeout;
 use farshore_testudo_api::runtime_config::{OperatorRuntimeConfig, OperatorRuntimeConfigStatus};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::readiness::Report;
@@ -57,7 +58,44 @@ impl Default for Settings {
     }
 }
 
+fn timeout(stored: Duration, default: Duration) -> Timeout {
+    // A year keeps every deadline in the range of a timestamp.
+    let signed = |time: Duration| {
+        SignedDuration::try_from(time.min(Duration::from_hours(24 * 365))).unwrap_or_default()
+    };
+    Timeout::new(Some(signed(stored)), signed(default))
+}
+
 impl Settings {
+    /// The timeout of a backup with this `spec.timeout`.
+    pub fn backup_timeout(&self, own: Option<&str>) -> Timeout {
+        let own = own
+            .and_then(schedule::duration)
+            .filter(|time| !time.is_zero());
+        timeout(
+            own.unwrap_or(self.backup_max_wait),
+            Self::default().backup_max_wait,
+        )
+    }
+
+    /// The timeout of a restore with this `spec.timeout`.
+    pub fn restore_timeout(&self, own: Option<&str>) -> Timeout {
+        let own = own.and_then(schedule::duration);
+        timeout(
+            own.unwrap_or(self.restore_max_wait),
+            Self::default().restore_max_wait,
+        )
+    }
+
+    /// The timeout of a step whose operation or instance sets these minutes.
+    pub fn step_timeout(&self, minutes: Option<i32>) -> Timeout {
+        let own = minutes.map(|minutes| Duration::from_mins(minutes.unsigned_abs().into()));
+        timeout(
+            own.unwrap_or(self.operation_timeout),
+            Self::default().operation_timeout,
+        )
+    }
+
     /// The settings of a spec, with the names of those that have no effect. An error names the first invalid one.
     fn read(spec: &Value) -> Result<(Self, Vec<String>), String> {
         let (mut settings, mut ignored) = (Self::default(), Vec::new());

@@ -19,18 +19,19 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use crate::app_restore::stored;
-use crate::{ClusterClient, Context, ReconcileError, Requeue, Result, Velero, in_use};
+use crate::{ClusterClient, Context, ReconcileError, Requeue, Result, Velero, copies, in_use};
 
 /// How long a deleted AppBackup waits for its backups to go. A lost cluster must not hold it for ever.
 const DELETION_LIMIT: SignedDuration = SignedDuration::from_mins(10);
 /// Time between looks meanwhile.
 const DELETION_POLL: Duration = Duration::from_secs(5);
 
-pub(crate) async fn reconcile(cx: &Context, mut app: AppBackup) -> Result<Requeue> {
+pub(crate) async fn reconcile(cx: &Context, mut app: Extended<AppBackup>) -> Result<Requeue> {
     if let Some(deleted) = app.metadata.deletion_timestamp.clone() {
-        return finalize(&cx.unwatched(), app, deleted.0 + DELETION_LIMIT).await;
+        return finalize(&cx.unwatched(), app.object, deleted.0 + DELETION_LIMIT).await;
     }
-    cx.add_finalizer(&mut app, finalizers::COMMON).await?;
+    cx.add_finalizer(&mut app.object, finalizers::COMMON)
+        .await?;
     if app.status.is_none() {
         cx.hub::<BackupRestoreStatistics>()
             .create(&manifests::statistics(&app))
@@ -39,6 +40,10 @@ pub(crate) async fn reconcile(cx: &Context, mut app: AppBackup) -> Result<Requeu
     let remote = cx.cluster(&app.spec.cluster).await;
     let mut seen = Box::pin(observe(cx, &remote, app)).await?;
     let mut decision = app_backup::decide(&seen, cx.now());
+    if decision.asks_for_backlog && seen.backups.present().is_some() {
+        seen.backlog = copies::backlog(&remote).await;
+        decision = app_backup::decide(&seen, cx.now());
+    }
     if decision.asks_for_queue {
         let all = remote.unwatched().velero::<Backup>(kinds::BACKUP);
         let queued = |backup: Backup| backup.waits_behind(&seen.app).then_some(());
@@ -55,7 +60,13 @@ pub(crate) async fn reconcile(cx: &Context, mut app: AppBackup) -> Result<Requeu
         let apps = cx.hub::<AppBackup>();
         apps.patch(&mut seen.app.metadata, patch).await?;
     }
-    cx.write_status(&mut seen.app, &decision.status).await?;
+    cx.write_extended_status(
+        &mut seen.app,
+        &decision.status,
+        &seen.extension,
+        &decision.extension,
+    )
+    .await?;
     cx.publish(&seen.app, &decision.notes).await;
     // An old backup that cannot be removed does not hold up a new one.
     let mut outcome = Ok(decision.requeue.into());
@@ -77,13 +88,14 @@ fn may_have_schedule(app: &AppBackup) -> bool {
             .is_some_and(|s| s.schedule_status.is_some())
 }
 
-async fn observe(cx: &Context, remote: &ClusterClient, mut app: AppBackup) -> Result<Observed> {
-    if app_backup::needs_location(&app) {
-        let added = cx.hub::<Extended<AppBackup>>().get(&app.name_any()).await?;
-        if added.is_some_and(|a| a.extension.spec.template.default_volumes_to_restic == Some(true))
-        {
-            app.spec.template.default_volumes_to_fs_backup = Some(true);
-        }
+async fn observe(
+    cx: &Context,
+    remote: &ClusterClient,
+    read: Extended<AppBackup>,
+) -> Result<Observed> {
+    let (mut app, extension) = (read.object, read.extension);
+    if extension.spec.template.default_volumes_to_restic == Some(true) {
+        app.spec.template.default_volumes_to_fs_backup = Some(true);
     }
     let backups = remote
         .velero(kinds::BACKUP)
@@ -115,6 +127,8 @@ async fn observe(cx: &Context, remote: &ClusterClient, mut app: AppBackup) -> Re
     };
     let mut seen = Observed {
         app,
+        extension: extension.status,
+        backlog: None,
         policy,
         backups,
         schedule,
@@ -213,9 +227,10 @@ async fn act(remote: &ClusterClient, step: &Step) -> Result<()> {
 async fn finalize(cx: &Context, mut app: AppBackup, deadline: Timestamp) -> Result<Requeue> {
     let mut status = app.status.clone().unwrap_or_default();
     let mut left = Vec::new();
+    let is_overdue = cx.now() >= deadline - DELETION_LIMIT / 2;
     if !in_use::is_forced(&app.metadata) {
         for name in &status.clusters {
-            let cleared = clear(&cx.cluster(name).await, &app).await;
+            let cleared = clear(&cx.cluster(name).await, &app, is_overdue).await;
             if !cleared
                 .inspect_err(|error| tracing::warn!(%error, "backups are not deleted yet"))
                 .unwrap_or(false)
@@ -246,7 +261,7 @@ async fn finalize(cx: &Context, mut app: AppBackup, deadline: Timestamp) -> Resu
 }
 
 /// Removes what an AppBackup has on a cluster. Returns whether all is gone.
-async fn clear(remote: &ClusterClient, app: &AppBackup) -> Result<bool> {
+async fn clear(remote: &ClusterClient, app: &AppBackup, is_overdue: bool) -> Result<bool> {
     let backups = remote
         .velero::<Backup>(kinds::BACKUP)
         .list(&manifests::selector(app, &remote.name))
@@ -258,6 +273,13 @@ async fn clear(remote: &ClusterClient, app: &AppBackup) -> Result<bool> {
     }
     for backup in &backups {
         act(remote, &backup.removal()).await?;
+        if is_overdue && backup.status.phase() == "InProgress" {
+            for copy in volumes_of(remote, backup.name()).await? {
+                if let Some(step) = app_backup::abandon(&copy) {
+                    act(remote, &step).await?;
+                }
+            }
+        }
     }
     Ok(backups.is_empty())
 }

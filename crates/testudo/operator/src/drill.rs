@@ -26,7 +26,10 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterDrill>) -> Re
     let seen = Box::pin(observe(cx, drill, extension.spec.point)).await?;
     let decision = decide(&seen, cx.now());
     let mut drill = seen.drill;
-    cx.write_status(&mut drill, &decision.status).await?;
+    let mut later = extension.status.clone();
+    later.progress = seen.progress;
+    cx.write_extended_status(&mut drill, &decision.status, &extension.status, &later)
+        .await?;
     cx.publish(&drill, &decision.notes).await;
     let operations = cx.hub::<DisasterOperation>();
     match decision.action {
@@ -71,13 +74,16 @@ async fn observe(cx: &Context, drill: DisasterDrill, point: Option<String>) -> R
         }
     }
     let name = (drill.status.as_ref()).and_then(|status| status.operation_name.as_deref());
-    let operation = cx.named(name).await?;
+    let operation = cx.named::<Extended<DisasterOperation>>(name).await?;
     Ok(Observed {
         drill,
         point,
         members,
         namespaces,
-        operation,
+        progress: operation
+            .as_ref()
+            .and_then(|it| it.extension.status.progress.clone()),
+        operation: operation.map(|it| it.object),
     })
 }
 

@@ -10,7 +10,7 @@ use farshore_testudo_api::config::DisasterConfig;
 use farshore_testudo_api::hub_copy::RECOVERING;
 use farshore_testudo_api::instance::{DisasterInstance, FsmState, Rpo, Trend, condition};
 use farshore_testudo_api::meta::{finalizers, labels};
-use farshore_testudo_api::operation::{DisasterOperation, OperationState};
+use farshore_testudo_api::operation::DisasterOperation;
 use farshore_testudo_api::points::InstancePoints;
 use farshore_testudo_api::sync::{DataSync, ResourceSync};
 use farshore_testudo_api::{DisasterDrill, DisasterPolicy, names};
@@ -18,6 +18,7 @@ use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
 use farshore_testudo_core::instance::points::{discarded, with_points};
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
 use farshore_testudo_core::instance::{Action, Observed, Syncs, decide};
+use farshore_testudo_core::sync::downtime::Contention;
 use farshore_testudo_core::{kinds, queue};
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -42,9 +43,8 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
         .await?;
     let operations = operations(cx, &instance).await?;
     if instance.metadata.deletion_timestamp.is_some() {
-        // A failover is not left halfway. The syncs go with their owner; the application and its standby stay.
-        let busy = queue::holder(&instance, &operations)
-            .is_some_and(|op| op.state() == OperationState::Running);
+        // The syncs go with their owner; the application and its standby stay.
+        let busy = queue::delays_deletion(&instance, &operations);
         let forced = in_use::is_forced(&instance.metadata);
         if !busy || forced {
             if meta::has_finalizer(&instance.metadata, finalizers::INSTANCE) {
@@ -62,6 +62,11 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
     decision.notes.extend(discarded(&before, false));
     let status = with_points(&seen, &before, &requests, decision.status, cx.now());
     let (mut instance, mut later) = (seen.instance, stored.clone());
+    (
+        later.expected_backup_seconds,
+        later.expected_restore_seconds,
+    ) = seen.syncs.last_sync_seconds().unzip();
+    later.progress = decision.progress;
     later.recovery_points = status.recovery_points;
     later.recovery_points_since = status.recovery_points_since;
     cx.write_extended_status(&mut instance, &status.released, &stored, &later)
@@ -140,6 +145,8 @@ async fn observe(
         };
     }
     Ok(Observed {
+        contention: contention(cx, &instance).await?,
+        settings: cx.settings(),
         instance,
         config,
         policies,
@@ -149,6 +156,19 @@ async fn observe(
         rivals,
         standby,
     })
+}
+
+/// It only serves a prediction, so the cache answers.
+pub(crate) async fn contention(cx: &Context, instance: &DisasterInstance) -> Result<Contention> {
+    let all = cx
+        .unwatched()
+        .cached()
+        .own::<Extended<DataSync>>(&cx.process().namespace);
+    let mut contention = Contention::default();
+    for other in all.shared().list("").await? {
+        contention.count(instance, &other, cx.now());
+    }
+    Ok(contention)
 }
 
 /// Ends when a failover waits for its turn: a slow check of the standby must not delay that.
@@ -224,9 +244,12 @@ pub(crate) async fn operations(
 /// The syncs of an instance. Those that an earlier instance of its name has left behind do not count.
 pub(crate) async fn syncs(cx: &Context, instance: &DisasterInstance) -> Result<Syncs> {
     let name = instance.name_any();
-    let data = cx.hub::<DataSync>().get(&names::data_sync(&name)).await?;
+    let data = cx
+        .hub::<Extended<DataSync>>()
+        .get(&names::data_sync(&name))
+        .await?;
     let resources = cx
-        .hub::<ResourceSync>()
+        .hub::<Extended<ResourceSync>>()
         .get(&names::resource_sync(&name))
         .await?;
     let ours = |sync: &ObjectMeta| {

@@ -9,6 +9,7 @@ mod application;
 mod cluster;
 mod config;
 mod context;
+mod copies;
 mod drill;
 mod group;
 mod hub_access;

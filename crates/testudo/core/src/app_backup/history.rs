@@ -1,18 +1,19 @@
 //! The entries of an AppBackup's history, from request to outcome.
 
 use std::cmp::Reverse;
-use std::time::Duration;
 
 use farshore_common::meta::time_or;
+use farshore_common::progress::{Progress, Timeout};
 use farshore_common::{Cause, Note, Problem, Seen, words};
 use farshore_testudo_api::app_backup::{AppBackup, AppBackupStatus, BackupRecord, BackupState};
+use farshore_testudo_api::extension::BackupStatusExtension;
 use farshore_testudo_api::velero;
 use farshore_velero::errors;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Observed, volumes};
-use crate::schedule;
+use crate::copies::{self, Work};
 
 /// Phases of our own, beside Velero's.
 pub(super) const REQUESTED: &str = "Requested";
@@ -25,16 +26,45 @@ pub(super) fn is_queued(phase: &str) -> bool {
     matches!(phase, "" | "New" | "Queued" | "ReadyToStart")
 }
 
-/// Longest time of a backup that Velero has begun.
-pub(super) fn timeout(seen: &Observed) -> Duration {
-    let own = seen
-        .app
-        .spec
-        .timeout
-        .as_deref()
-        .and_then(schedule::duration);
-    own.filter(|time| !time.is_zero())
-        .unwrap_or(seen.settings.backup_max_wait)
+/// The timeout of a backup that Velero has begun.
+pub(super) fn timeout(seen: &Observed) -> Timeout {
+    seen.settings
+        .backup_timeout(seen.app.spec.timeout.as_deref())
+}
+
+fn oldest_running(status: &AppBackupStatus) -> Option<&BackupRecord> {
+    status
+        .history
+        .iter()
+        .rfind(|r| r.managed_status == BackupState::InProgress)
+}
+
+/// The progress of the oldest running backup, for which the others wait, and whether that needs the backlog.
+pub(super) fn progress(
+    status: &AppBackupStatus,
+    seen: &Observed,
+    now: Timestamp,
+) -> (BackupStatusExtension, bool) {
+    let before = seen.app.status.as_ref().and_then(oldest_running);
+    let Some((before, record)) = before.zip(oldest_running(status)) else {
+        return Default::default();
+    };
+    let mut out = seen.extension.clone();
+    if before.name != record.name && out.progress.is_some() {
+        // The queue has moved, and the bytes start again.
+        out.progress = Some(Progress::observe(None, 0, 0, now));
+    }
+    let own = volumes::of(&seen.volumes, &record.name);
+    let bytes = own.iter().copied().map(copies::bytes);
+    let work = Work {
+        since: time_or(&record.request_timestamp, now),
+        done: bytes.clone().map(|(done, _)| done).sum(),
+        total: bytes.map(|(_, total)| total).sum(),
+        is_queued: is_queued(&record.phase) || own.iter().copied().any(copies::waits_for_agent),
+        backlog: seen.backlog,
+    };
+    let needs_backlog = work.record(&mut out.progress, &mut out.bytes_ahead, now);
+    (out, needs_backlog)
 }
 
 pub(super) fn requested(name: &str, app: &AppBackup, at: Timestamp) -> BackupRecord {
@@ -211,6 +241,7 @@ pub(super) fn expire(
     status: &mut AppBackupStatus,
     seen: &Observed,
     obstacle: Option<&Cause>,
+    progress: Option<&Progress>,
     now: Timestamp,
 ) -> Option<Timestamp> {
     let obstacle = obstacle.map(Cause::to_string);
@@ -220,6 +251,24 @@ pub(super) fn expire(
         .map(|at| at.0)
         .zip(obstacle.as_deref());
     let Observed { settings, .. } = seen;
+    // An old CRD drops the record, and each observation would then be the first.
+    let last_progress = seen
+        .extension
+        .progress
+        .as_ref()
+        .and(progress)
+        .map(Progress::last_progress);
+    let extended = |since, timeout: Timeout, why| {
+        let limit = timeout.limit().unsigned_abs();
+        (timeout.deadline(since, last_progress) - limit, limit, why)
+    };
+    let unfinished = match (progress, last_progress) {
+        _ if timeout(seen).is_chosen() => {
+            "it did not finish. If the volumes need longer, raise or remove the timeout"
+        }
+        (Some(_), None) => copies::OLD_CRD,
+        _ => "it made no progress",
+    };
     let mut deadlines = Vec::new();
     for record in running(status) {
         let asked = time_or(&record.request_timestamp, now);
@@ -231,16 +280,12 @@ pub(super) fn expire(
                 settings.backup_unknown_max_wait,
                 "it could not be created. See the events of this AppBackup",
             ),
-            phase if is_queued(phase) => (
+            phase if is_queued(phase) => extended(
                 asked,
-                settings.backup_max_wait,
+                settings.backup_timeout(None),
                 "Velero did not start it. Take fewer backups, or raise Velero's --concurrent-backups",
             ),
-            _ => (
-                began,
-                timeout(seen),
-                "it did not finish. If the volumes need longer, raise the timeout",
-            ),
+            _ => extended(began, timeout(seen), unfinished),
         };
         let stalled =
             stalled.map(|(since, why)| (since.max(asked), settings.backup_unknown_max_wait, why));

@@ -101,10 +101,11 @@ fn object(kind: &str, name: &str, labels: &Value, spec: &Value) -> Value {
     json!({"apiVersion": velero::API_VERSION, "kind": kind, "metadata": metadata, "spec": spec})
 }
 
-/// A Backup or a Schedule. Velero's own limit for volumes, 4 h, is put just behind ours.
+/// A Backup or a Schedule. Velero's own limit for volumes, 4 h, is put behind ours.
 fn request(seen: &Observed, kind: &str, name: &str, labels: &Value, spec: &Value) -> Value {
     let mut object = object(kind, name, labels, spec);
-    let limit = format!("{}s", history::timeout(seen).as_secs() + 60);
+    let limit = crate::copies::velero_timeout(history::timeout(seen), None);
+    let limit = format!("{}s", limit.as_secs() + 60);
     object["metadata"]["annotations"] = json!({velero::POD_VOLUME_TIMEOUT: limit});
     object
 }

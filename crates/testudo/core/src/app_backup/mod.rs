@@ -18,6 +18,7 @@ use farshore_testudo_api::app_backup::{
     AppBackup, AppBackupPhase, AppBackupStatus, BackupAction, BackupActionType, BackupRecord,
     BackupState, PODS_MAY_BE_FROZEN,
 };
+use farshore_testudo_api::extension::BackupStatusExtension;
 use farshore_testudo_api::{DisasterPolicy, names, velero};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
@@ -25,10 +26,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use self::history::{CANCELED, REQUESTED, TIMED_OUT};
+use super::copies::Backlog;
 use super::schedule;
 use super::settings::Settings;
 
-/// Time between looks while something is being removed, or a schedule is kept.
+/// Time between looks while a backup runs, something is being removed, or a schedule is kept.
 const POLL: Duration = Duration::from_secs(30);
 
 /// What is read of a Velero Backup.
@@ -77,6 +79,10 @@ impl Backup {
 pub struct Observed {
     /// The AppBackup.
     pub app: AppBackup,
+    /// The later fields of its status.
+    pub extension: BackupStatusExtension,
+    /// Read only if [`Decision::asks_for_backlog`].
+    pub backlog: Option<Backlog>,
     /// The policy that it names, if that exists.
     pub policy: Option<DisasterPolicy>,
     /// Its Backups.
@@ -141,6 +147,10 @@ pub enum Step {
 pub struct Decision {
     /// The status.
     pub status: AppBackupStatus,
+    /// Its later fields.
+    pub extension: BackupStatusExtension,
+    /// Whether to decide again, with [`Observed::backlog`].
+    pub asks_for_backlog: bool,
     /// The steps.
     pub steps: Vec<Step>,
     /// Events.
@@ -228,8 +238,10 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
             history::end(record, "FailedValidation", why, seen, now);
         }
     }
-    let deadline = history::expire(status, seen, obstacle, now);
     history::trim(status);
+    (decision.extension, decision.asks_for_backlog) = history::progress(status, seen, now);
+    let progress = decision.extension.progress.as_ref();
+    let deadline = history::expire(status, seen, obstacle, progress, now);
     report_hooks(&mut decision, seen);
     let status = &mut decision.status;
     decision.asks_for_queue = history::running(status).any(|record| {
@@ -248,7 +260,9 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
             ))
         }));
     }
+    decision.steps.extend(fail_uncanceled(status, seen, now));
     let polled = is_scheduled(app)
+        || deadline.is_some()
         || obstacle.is_some()
         || !decision.steps.is_empty()
         || decision.frozen_pods.is_some()
@@ -363,6 +377,25 @@ fn removals(status: &AppBackupStatus, seen: &Observed) -> Vec<Step> {
         .filter(|b| unwanted.contains(&b.name()))
         .map(Backup::removal)
         .collect()
+}
+
+/// A node agent that is down or older than 1.17 cancels nothing, and Velero would wait for it with all other backups.
+fn fail_uncanceled(status: &AppBackupStatus, seen: &Observed, now: Timestamp) -> Vec<Step> {
+    let overdue = status.history.iter().filter(|record| {
+        [CANCELED, TIMED_OUT].contains(&record.phase.as_str())
+            && now >= meta::time_or(&record.completion_timestamp, now) + volumes::IDLE_LIMIT
+    });
+    let copies = overdue.flat_map(|record| volumes::of(&seen.volumes, &record.name));
+    copies.filter_map(abandon).collect()
+}
+
+/// The step that fails a PodVolumeBackup, unless it has ended.
+pub fn abandon(copy: &Value) -> Option<Step> {
+    if velero::has_ended(object::phase(copy)) {
+        return None;
+    }
+    let patch = volumes::fail(copy, "Testudo stopped the backup");
+    Some(Step::PatchVolume(object::name(copy).into(), patch))
 }
 
 /// `scheduleStatus` is there from before the Schedule is created until it is seen gone, so none is forgotten.

@@ -12,6 +12,8 @@ fn asked() -> Observed {
     }});
     Observed {
         app: serde_json::from_value(app).unwrap(),
+        extension: Default::default(),
+        backlog: None,
         policy: None,
         backups: Seen::Present(Vec::new()),
         schedule: Seen::Absent,
@@ -30,6 +32,7 @@ impl Observed {
     fn at(&mut self, n: i64) -> Vec<Step> {
         let decision = decide(self, minute(n));
         self.app.status = serde_json::from_value(json!(decision.status)).unwrap();
+        self.extension = decision.extension;
         decision.steps
     }
 
@@ -308,4 +311,50 @@ fn nothing_is_left_in_a_state_that_blocks_velero() {
         let removal = seen.backup("bak-a-0").unwrap().removal();
         assert_eq!(matches!(removal, Step::Withdraw(..)), deleted);
     }
+}
+
+fn copied(done: i64) -> Value {
+    let mut copy = copy("InProgress", "");
+    copy["status"]["progress"] = json!({"bytesDone": done, "totalBytes": 1000});
+    copy
+}
+
+#[test]
+fn a_default_timeout_counts_from_the_last_progress_of_the_backup_or_of_its_queue() {
+    for (timeout, phase, old_crd, ends) in [
+        (None, "InProgress", false, 420),
+        (Some("120m"), "InProgress", false, 420),
+        (Some("3h"), "InProgress", false, 180),
+        (None, "InProgress", true, 120),
+        (None, "Queued", false, 420),
+    ] {
+        let mut seen = asked();
+        seen.app.spec.timeout = timeout.map(Into::into);
+        seen.at(0);
+        seen.begun(json!({"phase": phase}));
+        let ended = (10..600).step_by(10).find(|&n| {
+            let copy = copied(n.min(300));
+            seen.backlog.insert(Backlog::default()).count(&copy);
+            if phase == "InProgress" {
+                seen.volumes = vec![copy];
+            }
+            if old_crd {
+                seen.extension = Default::default();
+            }
+            seen.at(n);
+            seen.phase() == TIMED_OUT
+        });
+        assert_eq!(ended, Some(ends), "{timeout:?} {phase}");
+        assert_eq!(seen.message().contains("Apply the CRDs"), old_crd);
+    }
+}
+
+#[test]
+fn a_copy_that_its_agent_does_not_cancel_is_failed() {
+    let mut seen = asked();
+    seen.at(0);
+    seen.begun(json!({"phase": "InProgress"}));
+    seen.volumes = vec![copied(1)];
+    assert!(matches!(seen.at(30)[..], [Step::CancelVolumes(_)]));
+    assert!(matches!(seen.at(33)[..], [_, Step::PatchVolume(..)]));
 }

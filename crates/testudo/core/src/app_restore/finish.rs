@@ -14,6 +14,8 @@ use crate::app_backup::volumes;
 
 /// How long the clean-up may delay the end. It goes on afterwards.
 const LIMIT: Duration = Duration::from_mins(10);
+/// How long after that a node agent may still take to cancel a copy.
+const CANCEL_LIMIT: Duration = Duration::from_mins(30);
 
 impl Pass<'_> {
     pub(super) fn finish(&mut self) {
@@ -95,8 +97,7 @@ impl Pass<'_> {
             }
             if !target.lacks_cancel && copy["spec"]["cancel"] != true {
                 self.out.steps.push(Step::CancelVolume(name(copy).into()));
-            } else if is_queued(copy) && queue::pod_of(copy, target).is_none() {
-                // No node agent can begin it, and Velero would wait for it until the restore's timeout.
+            } else if self.is_abandoned(copy, target) {
                 let patch = volumes::fail(copy, "Testudo stopped the restore");
                 self.out
                     .steps
@@ -115,6 +116,17 @@ impl Pass<'_> {
             }
         }
         left
+    }
+
+    /// Whether no node agent will end a copy. Velero would wait for it until its own timeout, which can be days.
+    fn is_abandoned(&self, copy: &Value, target: &Target) -> bool {
+        let has_pod = queue::pod_of(copy, target).is_some();
+        let is_overdue =
+            self.observed.restore.phase().has_ended() && self.now >= self.since() + CANCEL_LIMIT;
+        match has_pod {
+            true => is_overdue && !target.lacks_cancel,
+            false => is_overdue || is_queued(copy),
+        }
     }
 
     /// Remembers any sign that a volume was written to. Without one, a failed restore has left the standby as it was.

@@ -33,8 +33,10 @@ mod verify;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use farshore_common::progress::Timeout;
 use farshore_common::projection::{Claim, Node, Pod};
 use farshore_common::{meta, words};
+use farshore_testudo_api::extension::RestoreStatusExtension;
 use farshore_velero::errors;
 
 pub(crate) use batch::is_earlier;
@@ -50,9 +52,9 @@ pub(crate) use plan::takes_kind;
 pub use plan::{Contents, DATA, Plan, ROUTES, digest, takes, takes_namespace, takes_resource};
 use serde_json::Value;
 
+use super::copies::Backlog;
 use super::kinds::Kind;
 use super::readiness::{Fault, unavailable};
-use super::schedule;
 use super::settings::Settings;
 use crate::application::{FurtherKinds, TrafficlessPod};
 
@@ -66,6 +68,8 @@ const LATER: Duration = Duration::from_secs(15);
 pub struct Observed {
     /// The AppRestore.
     pub restore: AppRestore,
+    /// The later fields of its status.
+    pub extension: RestoreStatusExtension,
     /// The operator's limits.
     pub settings: Settings,
     /// Read only before the Velero Restore exists, and None until the target knows of the backup.
@@ -132,6 +136,8 @@ pub struct Target {
     pub lacks_cancel: bool,
     /// Whether Velero works for somebody else. Read only when [`is_overdue`].
     pub busy: bool,
+    /// Read only if [`Decision::asks_for_backlog`].
+    pub backlog: Option<Backlog>,
 }
 
 /// A write to the target.
@@ -182,6 +188,10 @@ pub enum Step {
 pub struct Decision {
     /// The new status.
     pub status: AppRestoreStatus,
+    /// Its later fields.
+    pub extension: RestoreStatusExtension,
+    /// Whether to decide again, with [`Target::backlog`].
+    pub asks_for_backlog: bool,
     /// In order.
     pub steps: Vec<Step>,
     /// Events.
@@ -253,6 +263,7 @@ pub fn decide(observed: &Observed, now: Timestamp) -> Decision {
         now: meta::time(now).0,
         out: Decision {
             status,
+            extension: observed.extension.clone(),
             requeue: Some(LATER),
             ..Decision::default()
         },
@@ -366,19 +377,17 @@ impl<'a> Pass<'a> {
         self.out.requeue = Some((waited.unsigned_abs() / 10).clamp(SOON.0, SOON.1));
     }
 
-    fn timeout(&self) -> Duration {
-        let own = self
-            .observed
-            .restore
-            .spec
-            .timeout
-            .as_deref()
-            .and_then(schedule::duration);
-        own.unwrap_or(self.observed.settings.restore_max_wait)
-            .min(Duration::from_hours(24 * 365))
+    fn timeout(&self) -> Timeout {
+        let own = self.observed.restore.spec.timeout.as_deref();
+        self.observed.settings.restore_timeout(own)
+    }
+
+    fn total_bytes(&self) -> i64 {
+        self.carried().map(|volume| volume.bytes).sum()
     }
 
     fn conclude(&mut self, outcome: RestorePhase, reason: Option<&str>, message: String) {
+        self.out.extension = RestoreStatusExtension::default();
         let status = &mut self.out.status;
         (status.outcome, status.reason, status.message) =
             (Some(outcome), reason.map(Into::into), Some(message));

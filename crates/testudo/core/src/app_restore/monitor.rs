@@ -1,6 +1,7 @@
 //! Follows a running Velero Restore to its outcome.
 
 use farshore_common::object::{name, phase};
+use farshore_common::progress::Progress;
 use farshore_common::{Seen, words};
 use farshore_testudo_api::app_restore::{
     FILES_IGNORED, RESTORE_WARNINGS, RestorePhase, Volume, VolumeState, reason,
@@ -12,6 +13,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Pass, Target, is_overdue, is_queued, prune, skeleton, verify};
+use crate::copies::{self, Work};
 use crate::readiness::Fault;
 use crate::volumes::{claim_name, failure};
 
@@ -39,6 +41,7 @@ impl Pass<'_> {
             || self.finalizes_too_long(target);
         let velero = velero::Status::deserialize(&restore["status"]).unwrap_or_default();
         self.record(&velero, target, over);
+        self.record_progress(restore, target);
 
         if let Some(fault) = observed
             .restore
@@ -80,11 +83,13 @@ impl Pass<'_> {
             return self.fail(fault);
         }
         let fault = self.awaited(restore, target);
-        if !is_queued(restore) && self.now >= self.since() + self.timeout() {
-            let cause = fault
-                .cause
-                .during(format!("timed out after {} s", self.timeout().as_secs()));
-            return self.fail(Fault::new(reason::TIMEOUT_EXCEEDED, cause));
+        if !is_queued(restore)
+            && let Some(how) = self.timed_out()
+        {
+            return self.fail(Fault::new(
+                reason::TIMEOUT_EXCEEDED,
+                fault.cause.during(how),
+            ));
         }
         let queues = is_queued(restore) || fault.reason == reason::POD_VOLUME_RESTORE_STALLED;
         let prunes = target
@@ -98,6 +103,35 @@ impl Pass<'_> {
             self.poll_pods();
         }
         self.wait(fault, self.last_progress(), max_wait);
+    }
+
+    fn record_progress(&mut self, restore: &Value, target: &Target) {
+        let work = Work {
+            since: self.since(),
+            done: self.carried().map(|volume| volume.bytes_done).sum(),
+            total: self.total_bytes(),
+            is_queued: is_queued(restore)
+                || target.volume_restores.iter().any(copies::waits_for_agent),
+            backlog: target.backlog,
+        };
+        let out = &mut self.out.extension;
+        self.out.asks_for_backlog = work.record(&mut out.progress, &mut out.bytes_ahead, self.now);
+    }
+
+    /// The clause for a restore whose deadline has passed.
+    fn timed_out(&self) -> Option<String> {
+        let (timeout, progress) = (self.timeout(), self.out.extension.progress.as_ref());
+        // An old CRD drops the record, and each observation would then be the first.
+        let stored = self.observed.extension.progress.as_ref().and(progress);
+        if self.now < timeout.deadline(self.since(), stored.map(Progress::last_progress)) {
+            return None;
+        }
+        let fact = format!("timed out after {} s", timeout.limit().as_secs());
+        Some(match (progress, stored) {
+            _ if timeout.is_chosen() => fact,
+            (Some(_), None) => format!("{fact} ({})", copies::OLD_CRD),
+            _ => format!("{fact} without progress"),
+        })
     }
 
     fn record(&mut self, velero: &velero::Status, target: &Target, over: bool) {

@@ -20,6 +20,7 @@ use super::{
     Pass, Plan, Step, Target, batch, binding, drill_copy, endpoints, left_out, prune, scan,
     skeleton,
 };
+use crate::copies::velero_timeout;
 use crate::kinds;
 use crate::modifiers::system::{patch, rule};
 use crate::modifiers::{BackedUpPod, Refusal, for_velero, images};
@@ -278,14 +279,14 @@ impl Pass<'_> {
             let map = kinds::CONFIG_MAP.manifest(map);
             self.out.steps.push(Step::WriteModifiers(map));
         }
+        let limit = velero_timeout(self.timeout(), Some(self.total_bytes()));
         self.out.steps.push(Step::CreateRestore(json!({
             "apiVersion": kinds::RESTORE.api_version,
             "kind": kinds::RESTORE.kind,
             "metadata": {
                 "name": names::restore(self.name()),
                 "labels": {labels::APP_RESTORE_NAME: names::label(self.name()), labels::APP_RESTORE_UID: uid},
-                // Velero would wait four hours for a volume, and every other restore with it.
-                "annotations": {velero::POD_VOLUME_TIMEOUT: format!("{}s", self.timeout().as_secs())},
+                "annotations": {velero::POD_VOLUME_TIMEOUT: format!("{}s", limit.as_secs())},
             },
             "spec": spec,
         })));

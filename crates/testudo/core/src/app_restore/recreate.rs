@@ -211,6 +211,7 @@ mod tests {
             target: Ok(target.clone()),
             velero_namespace: "velero".into(),
             resource_modifier: None,
+            extension: Default::default(),
         };
         let decision = decide(&observed, jiff::Timestamp::UNIX_EPOCH);
         restore.status = Some(decision.status);

@@ -56,6 +56,7 @@ impl RestoreEnv {
             settings: Settings::default(),
             velero_namespace: "velero".into(),
             resource_modifier: None,
+            extension: Default::default(),
             target: Ok(Target {
                 volume_backups: vec![copy()],
                 claims: typed([claim("data-db-0")]),
@@ -100,6 +101,7 @@ impl RestoreEnv {
     fn at(&mut self, second: i64) -> Vec<Step> {
         let decision = decide(&self.0, Timestamp::from_second(second).unwrap());
         self.0.restore.status = Some(decision.status);
+        self.0.extension = decision.extension;
         decision.steps
     }
 
@@ -248,6 +250,41 @@ fn time_in_the_queue_of_a_busy_velero_is_no_stall() {
     env.target().busy = false;
     env.at(7600);
     assert_eq!(env.reason(), "TimeoutExceeded");
+}
+
+#[test]
+fn only_a_chosen_timeout_or_an_old_crd_ends_a_restore_that_makes_progress() {
+    for (timeout, old_crd, ends) in [
+        (None, false, None),
+        (Some("60m"), false, None),
+        (Some("2h"), false, Some(24)),
+        (None, true, Some(12)),
+    ] {
+        let mut env = RestoreEnv::copying();
+        env.0.restore.spec.timeout = timeout.map(Into::into);
+        let ended = (0..99).find(|step| {
+            env.target().volume_restores[0]["status"]["progress"]["bytesDone"] = json!(step);
+            if old_crd {
+                env.0.extension = Default::default();
+            }
+            env.at(step * 300);
+            !env.reason().is_empty()
+        });
+        assert_eq!(ended, ends, "{timeout:?}");
+    }
+}
+
+#[test]
+fn a_copy_that_its_agent_does_not_cancel_is_failed_in_the_end() {
+    let mut env = RestoreEnv::copying();
+    env.ask("cancel");
+    env.target().volume_restores[0]["spec"]["cancel"] = true.into();
+    let fails = |second| {
+        env.at(second)
+            .iter()
+            .any(|step| matches!(step, Step::FailVolume(..)))
+    };
+    assert_eq!([0, 600, 2399, 2400].map(fails), [false, false, false, true]);
 }
 
 #[test]

@@ -19,6 +19,7 @@ mod syncs;
 use crate::sync::{downtime, last};
 use crate::{queue, readiness};
 use farshore_common::meta::{self, time};
+use farshore_common::progress::Progress;
 use farshore_common::{Note, Seen, conditions};
 use farshore_testudo_api::app_backup::PODS_MAY_BE_FROZEN;
 use farshore_testudo_api::app_restore::Part;
@@ -35,6 +36,7 @@ pub use syncs::{SyncView, Syncs};
 
 use super::application::{Application, TrafficlessPod};
 use super::recoverable::Report;
+use super::settings::Settings;
 
 /// What the state of an instance follows from.
 #[derive(Clone, Debug)]
@@ -44,6 +46,8 @@ pub struct Observed {
     /// Those named by [`DisasterInstance::policy`] that exist.
     pub policies: Vec<DisasterPolicy>,
     pub syncs: Syncs,
+    pub contention: downtime::Contention,
+    pub settings: Settings,
     /// The operations that name it.
     pub operations: Vec<DisasterOperation>,
     /// The application on the primary and the secondary cluster, if they were looked at this time.
@@ -69,6 +73,7 @@ pub enum Action {
 #[derive(Clone, Debug)]
 pub struct Decision {
     pub status: DisasterInstanceStatus,
+    pub progress: Option<Progress>,
     pub actions: Vec<Action>,
     pub notes: Vec<Note>,
 }
@@ -150,7 +155,16 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     status.reason = reason;
     status.message = Some(message);
     status.available_operations = queue::available(&status);
+    let is_synced = seen
+        .syncs
+        .both()
+        .all(|sync| sync.current_success(&status).is_some());
     Decision {
+        progress: if is_synced {
+            None
+        } else {
+            seen.syncs.progress()
+        },
         status,
         actions,
         notes,
@@ -179,7 +193,11 @@ fn delete_source_pods(seen: &Observed) -> Vec<Action> {
 /// The conditions that follow from the syncs.
 fn repeat_syncs(seen: &Observed, status: &mut DisasterInstanceStatus, now: Timestamp) {
     let mut report = readiness::Report::new(&mut status.conditions, &seen.instance.metadata, now);
-    match downtime::estimate([&seen.syncs.data.status, &seen.syncs.resources.status]) {
+    let timeout = seen
+        .settings
+        .step_timeout(seen.instance.spec.operation_timeout_minutes);
+    let alone = seen.syncs.last_sync_seconds();
+    match alone.map(|alone| downtime::message(alone, seen.contention, timeout)) {
         Some(message) => _ = report.set(downtime::EXPECTED_DOWNTIME, true, "Measured", &message),
         None => report.warn(downtime::EXPECTED_DOWNTIME, None),
     }

@@ -1,7 +1,9 @@
 //! The two syncs of an instance, as the instance and its operations see them.
 
 use farshore_common::ObjectRef;
+use farshore_common::progress::Progress;
 use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::extension::{Extended, SyncStatusExtension};
 use farshore_testudo_api::instance::DisasterInstanceStatus;
 use farshore_testudo_api::points::KeptPoint;
 use farshore_testudo_api::sync::{
@@ -9,6 +11,7 @@ use farshore_testudo_api::sync::{
 };
 
 use crate::kinds;
+use crate::sync::downtime;
 
 /// A DataSync or a ResourceSync. One that does not exist looks like one that has never run.
 #[derive(Clone, Debug)]
@@ -19,6 +22,7 @@ pub struct SyncView {
     pub paused: bool,
     pub trigger: Trigger,
     pub status: SyncStatus,
+    pub extension: SyncStatusExtension,
 }
 
 impl SyncView {
@@ -73,24 +77,44 @@ pub struct Syncs {
 
 impl Syncs {
     /// The syncs of the instance of this name.
-    pub fn of(instance: &str, data: Option<DataSync>, resources: Option<ResourceSync>) -> Self {
-        let view = |part, found: Option<(bool, Trigger, Option<SyncStatus>)>| {
-            let exists = found.is_some();
-            let (paused, trigger, status) = found.unwrap_or_default();
-            SyncView {
-                part,
-                name: kinds::sync_name(part, instance),
-                exists,
-                paused,
-                trigger,
-                status: status.unwrap_or_default(),
-            }
-        };
+    pub fn of(
+        instance: &str,
+        data: Option<Extended<DataSync>>,
+        resources: Option<Extended<ResourceSync>>,
+    ) -> Self {
+        let view =
+            |part, found: Option<(bool, Trigger, Option<SyncStatus>, SyncStatusExtension)>| {
+                let exists = found.is_some();
+                let (paused, trigger, status, extension) = found.unwrap_or_default();
+                SyncView {
+                    part,
+                    name: kinds::sync_name(part, instance),
+                    exists,
+                    paused,
+                    trigger,
+                    extension,
+                    status: status.unwrap_or_default(),
+                }
+            };
         let trafficless = data
             .as_ref()
             .and_then(|s| s.spec.trafficless_config.clone());
-        let data = data.map(|s| (s.spec.paused, s.spec.trigger, s.status));
-        let resources = resources.map(|s| (s.spec.paused, s.spec.trigger, s.status));
+        let data = data.map(|s| {
+            (
+                s.spec.paused,
+                s.object.spec.trigger,
+                s.object.status,
+                s.extension.status,
+            )
+        });
+        let resources = resources.map(|s| {
+            (
+                s.spec.paused,
+                s.object.spec.trigger,
+                s.object.status,
+                s.extension.status,
+            )
+        });
         Self {
             data: view(Part::Data, data),
             resources: view(Part::Resources, resources),
@@ -108,6 +132,21 @@ impl Syncs {
     /// The ResourceSync, then the DataSync.
     pub fn both(&self) -> impl Iterator<Item = &SyncView> {
         [&self.resources, &self.data].into_iter()
+    }
+
+    /// The progress of their runs.
+    pub fn progress(&self) -> Option<Progress> {
+        Progress::sum(
+            self.both()
+                .filter_map(|sync| sync.extension.progress.as_ref()),
+        )
+    }
+
+    /// [`downtime::alone`] of the slower one: they run side by side.
+    pub fn last_sync_seconds(&self) -> Option<(i64, i64)> {
+        self.both()
+            .filter_map(|sync| downtime::alone(&sync.status, sync.extension.timing.as_ref()))
+            .max_by_key(|(backup, restore)| backup + restore)
     }
 
     /// Whether both are paused.

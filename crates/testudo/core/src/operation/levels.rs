@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::queue;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::meta::{name, named, namespace, time};
+use farshore_common::progress::Progress;
 use farshore_common::{Note, words};
 use farshore_testudo_api::group::{DisasterGroup, FailPolicy, GroupPolicy};
 use farshore_testudo_api::instance::{DisasterInstance, FsmState};
@@ -16,7 +17,7 @@ use farshore_testudo_api::operation::{
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Action, Decision, checks, scaling, warnings};
+use super::{Action, Decision, checks, deadline, scaling, warnings};
 use crate::group;
 use crate::recoverable::Report;
 
@@ -33,6 +34,8 @@ pub struct Observed {
     pub operations: Vec<DisasterOperation>,
     /// The names of those with `spec.lossless`.
     pub lossless: BTreeSet<String>,
+    /// Their progress, by name.
+    pub progress: BTreeMap<String, Progress>,
 }
 
 /// Takes an operation on a group at most one level further.
@@ -43,6 +46,10 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         return out;
     }
     repeat_warnings(seen, &mut out, now);
+    let progress_of = |op: &DisasterOperation| seen.progress.get(name(&op.metadata));
+    let children = seen.operations.iter().filter(|op| is_child(op, operation));
+    let current = Progress::sum(children.filter_map(progress_of));
+    out.extension.progress = deadline::record(progress_of(operation), current);
     if let Some(new) = seen
         .operations
         .iter()

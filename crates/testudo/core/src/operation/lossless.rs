@@ -27,7 +27,7 @@ use serde_json::Value;
 use super::source_pods::{self, OPERATION, Plan, Planner, Source};
 use super::step::{Halt, Outcome, Step, fail, readable, refuse, skip, wait, wait_on};
 use super::syncing::FORCED_SYNC;
-use super::{Action, step_at_work};
+use super::{Action, deadline, step_at_work};
 use crate::app_restore::scan;
 use crate::kinds::POD;
 use crate::sync::source_pod::obstacle;
@@ -51,6 +51,8 @@ const REMOVAL_LIMIT: Duration = Duration::from_mins(1);
 pub struct Observed {
     /// `spec.lossless`.
     pub wanted: bool,
+    /// Read only until the stop.
+    pub contention: downtime::Contention,
     /// The source pods, as the operation has recorded them.
     pub recorded: Vec<Value>,
     /// Read only in a [`Stage`].
@@ -174,8 +176,7 @@ impl<'a> Step<'a> {
             .iter()
             .try_for_each(|pod| self.check_admission(pod))?;
         self.record(&plan)?;
-        let syncs = &self.seen.syncs;
-        let estimate = downtime::estimate([&syncs.data.status, &syncs.resources.status]);
+        let estimate = self.predict_last_sync(stage);
         let mut sentences =
             vec![estimate.unwrap_or("The downtime is unknown: no sync has completed.".into())];
         if stage == Stage::Check {
@@ -199,6 +200,18 @@ impl<'a> Step<'a> {
         sentences.extend(self.exclusions().map(|(sentence, _)| sentence));
         sentences.extend(self.ignored_files());
         Ok(sentences.join(" "))
+    }
+
+    fn predict_last_sync(&mut self, stage: Stage) -> Option<String> {
+        let others = self.seen.lossless.contention;
+        // What runs during PreCheck ends before FinalSync does.
+        let queue = match stage {
+            Stage::Check if !self.spec.skip_final_sync => others.usual,
+            _ => others.current,
+        };
+        let predicted = downtime::predict(self.seen.syncs.last_sync_seconds()?, queue);
+        self.out.extension.predicted_sync_seconds = Some(predicted);
+        Some(downtime::describe(predicted, deadline::timeout(self.seen)))
     }
 
     fn check_switches(&self, stage: Stage) -> Outcome<()> {

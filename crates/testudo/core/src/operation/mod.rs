@@ -24,6 +24,7 @@
 //! - The lock on the standby is kept by the instance, so it outlasts an operation that is deleted.
 
 pub mod checks;
+mod deadline;
 pub mod drill_steps;
 mod isolation;
 pub mod levels;
@@ -45,6 +46,7 @@ use std::collections::BTreeMap;
 use farshore_common::{Note, Seen};
 use farshore_testudo_api::app_restore::{AppRestore, Part};
 use farshore_testudo_api::config::DisasterConfig;
+use farshore_testudo_api::extension::OperationStatusExtension;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationStatus, OperationType, StepName,
@@ -132,6 +134,8 @@ pub fn expiry(operation: &DisasterOperation, settings: &Settings) -> Option<Time
 #[derive(Clone, Debug)]
 pub struct Observed {
     pub operation: DisasterOperation,
+    /// The later fields of its status.
+    pub extension: OperationStatusExtension,
     /// Read before the syncs: a sync that is idle after the lock was seen stays idle.
     pub instance: Option<DisasterInstance>,
     /// All operations on the instance.
@@ -202,5 +206,6 @@ pub enum Action {
 pub struct Decision {
     pub actions: Vec<Action>,
     pub status: DisasterOperationStatus,
+    pub extension: OperationStatusExtension,
     pub notes: Vec<Note>,
 }

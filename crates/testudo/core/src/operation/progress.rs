@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::queue;
+use crate::copies;
+use crate::queue::{self, Overlap};
 use farshore_common::conditions::{self, Truth};
 use farshore_common::hold::{self, HELD, Hold};
 use farshore_common::meta::{name, namespace, time};
@@ -17,7 +18,8 @@ use jiff::Timestamp;
 
 use super::step::{Halt, Side, Step, UNREACHABLE_AFTER};
 use super::{
-    Decision, Observed, drill_steps, looks_at, lossless_plan, plan, restore, scaling, warnings,
+    Decision, Observed, deadline, drill_steps, looks_at, lossless_plan, plan, restore, scaling,
+    warnings,
 };
 use crate::settings::Settings;
 
@@ -58,6 +60,7 @@ pub fn poll_interval(
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let operation = &seen.operation;
     let mut out = Decision::about(operation);
+    out.extension = seen.extension.clone();
     if operation.has_ended() {
         return out;
     }
@@ -115,6 +118,13 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
             "spec.lossless applies only to a failover. Create the {kind} operation without it."
         );
         return out.fail(reason::INVALID_STATE, message, now);
+    }
+    if let Some(instance) = &seen.instance
+        && let Some(other) = queue::drill_in_the_way(&seen.operation, instance, &seen.operations)
+    {
+        out.status.state = Some(OperationState::Pending);
+        out.status.message = Some(queued_behind(other));
+        return;
     }
     if kind != OperationType::DrillCleanup {
         let name = spec.instance_name.as_deref().unwrap_or_default();
@@ -234,31 +244,29 @@ fn is_overtaken_by_undo(seen: &Observed) -> bool {
 
 fn wait_in_queue(seen: &Observed, instance: &DisasterInstance, out: &mut Decision, now: Timestamp) {
     let operation = &seen.operation;
-    let is_failover = |op: &DisasterOperation| op.spec.operation_type == OperationType::Failover;
     let holder = queue::holder(instance, &seen.operations).filter(|holder| !holder.has_ended());
     out.status.state = Some(OperationState::Pending);
     out.status.message = Some(match holder {
         _ if queue::is_unconfirmed(&operation.spec) => {
             "Waiting for spec.directive.confirmed: true.".into()
         }
-        // Left to wait, it would move the application just after the first was cancelled or rolled back.
-        Some(holder)
-            if is_failover(holder)
-                && is_failover(operation)
-                && !queue::supersedes(operation, holder) =>
-        {
+        Some(holder) if queue::overlap(operation, holder) == Overlap::Refuse => {
             let message = format!(
                 "Failover {} is already running. Wait for it, change its spec, or create a cancel operation.",
                 name(&holder.metadata)
             );
             return out.fail(reason::INVALID_STATE, message, now);
         }
-        Some(holder) => format!(
-            "Queued behind DisasterOperation {}. To withdraw this operation, delete it.",
-            name(&holder.metadata)
-        ),
+        Some(holder) => queued_behind(holder),
         None => "Queued.".into(),
     });
+}
+
+fn queued_behind(other: &DisasterOperation) -> String {
+    format!(
+        "Queued behind DisasterOperation {}. To withdraw this operation, delete it.",
+        name(&other.metadata)
+    )
 }
 
 fn pending(steps: &[StepName]) -> Vec<StepStatus> {
@@ -270,18 +278,6 @@ fn pending(steps: &[StepName]) -> Vec<StepStatus> {
         message: None,
     };
     steps.iter().map(pending).collect()
-}
-
-fn step_timeout(seen: &Observed) -> Duration {
-    let own = seen
-        .operation
-        .spec
-        .timeout_minutes
-        .filter(|minutes| *minutes > 0);
-    let minutes = own.or_else(|| seen.instance.as_ref()?.spec.operation_timeout_minutes);
-    minutes.map_or(seen.settings.operation_timeout, |minutes| {
-        Duration::from_mins(minutes.unsigned_abs().into())
-    })
 }
 
 fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
@@ -308,7 +304,10 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
     }
     let since = at_work.start_time.as_ref().map_or(now, |start| start.0);
     let age = now.duration_since(since).try_into().unwrap_or_default();
-    let timeout = step_timeout(seen);
+    let awaited = deadline::awaited(seen, &before, name);
+    let copied = copies::clause(awaited.as_ref());
+    out.extension.progress = deadline::record(seen.extension.progress.as_ref(), awaited);
+    let (timeout, limit) = time_limit(seen, out, name, since);
     let source = Side {
         cluster: before.source_cluster.as_deref().unwrap_or_default(),
         seen: &seen.source,
@@ -339,13 +338,12 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
         now,
         out,
     };
-    let minutes = timeout.as_secs() / 60;
     let (state, message) = match step.run(name) {
         Ok(found) => (StepState::Completed, found),
         Err(Halt::Skip(why)) => (StepState::Skipped, why),
         Err(Halt::Fail(reason, why)) => return step_failed(seen, out, name, reason, why, now),
         Err(Halt::Wait(cause, command) | Halt::Blocked(cause, command)) if age >= timeout => {
-            let problem = Problem::new(format!("Timed out after {minutes} min"), cause);
+            let problem = Problem::new(format!("Timed out after {limit}"), cause);
             let why = problem.run(command).into();
             return step_failed(seen, out, name, reason::TIMEOUT_EXCEEDED, why, now);
         }
@@ -356,13 +354,13 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
             ));
             return;
         }
-        Err(Halt::Wait(cause, _)) if age < SLOW => {
-            out.status.message = Some(format!("{name}: {cause}."));
+        Err(Halt::Wait(cause, _)) if age < SLOW || !copied.is_empty() => {
+            out.status.message = Some(format!("{name}: {cause}{copied}."));
             return;
         }
         Err(Halt::Wait(cause, command) | Halt::Blocked(cause, command)) => {
             let problem = Problem::new(format!("{name} is waiting"), cause)
-                .advise(format!("The step times out after {minutes} min"));
+                .advise(format!("The step times out after {limit}"));
             out.status.message = Some(problem.run(command).into());
             return;
         }
@@ -371,6 +369,33 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
     if !out.start_next_step(now) {
         finish(spec.operation_type, out, now);
     }
+}
+
+/// How long the step at work may take in all, and how messages name that limit.
+fn time_limit(
+    seen: &Observed,
+    out: &mut Decision,
+    step: StepName,
+    since: Timestamp,
+) -> (Duration, String) {
+    if seen.operation.spec.operation_type == OperationType::Failover
+        && scaling::source_was_stopped(&out.status)
+        && can_roll_back(&out.status, step)
+    {
+        let limit = deadline::while_stopped(seen, step);
+        out.extension.rollback_deadline = Some(time(since + limit));
+        return (limit, format!("{} min", limit.as_secs() / 60));
+    }
+    let timeout = deadline::timeout(seen);
+    let counted = if timeout.is_chosen() {
+        ""
+    } else {
+        " without progress"
+    };
+    (
+        deadline::with_progress(seen, since, out.extension.progress.as_ref()),
+        format!("{} min{counted}", timeout.limit().as_mins()),
+    )
 }
 
 /// Returns whether a hold keeps the step from running in this round. Only a failover that can roll back is held.
@@ -539,6 +564,7 @@ impl Decision {
         Self {
             actions: Vec::new(),
             status: operation.status.clone().unwrap_or_default(),
+            extension: Default::default(),
             notes: Vec::new(),
         }
     }
@@ -583,6 +609,7 @@ impl Decision {
     }
 
     fn end_step(&mut self, state: StepState, message: String, now: Timestamp) {
+        self.extension.rollback_deadline = None;
         if let Some(step) = self.step_in(StepState::Running) {
             step.state = state;
             step.completion_time = Some(time(now));
@@ -625,6 +652,7 @@ impl Decision {
             _ => condition::FAILED,
         };
         self.set(condition, Truth::True, &note.reason, &note.message, now);
+        self.extension.progress = None;
         self.status.state = Some(state);
         self.status.message = Some(note.message.clone());
         self.status.completion_time = Some(time(now));

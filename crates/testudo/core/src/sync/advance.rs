@@ -8,10 +8,11 @@ use farshore_testudo_api::app_backup::{
     AppBackupSpec, BackupAction, BackupActionType, BackupState,
 };
 use farshore_testudo_api::app_restore::reason::RESTORE_FAILED;
-use farshore_testudo_api::app_restore::{AppRestore, Part};
+use farshore_testudo_api::app_restore::{AppRestore, Part, RestorePhase};
 use farshore_testudo_api::sync::{Cause, Run, RunResult, reason};
 
-use super::{Pass, Step, last, points, templates};
+use super::{Pass, Step, downtime, last, points, templates};
+use crate::copies;
 use crate::readiness::Fault;
 
 impl Pass<'_> {
@@ -129,7 +130,7 @@ impl Pass<'_> {
                     cluster: run.source_cluster.clone(),
                     template,
                     action: Some(action),
-                    timeout: templates::timeout(instance),
+                    timeout: templates::backup_timeout(instance),
                     ..AppBackupSpec::default()
                 })));
                 Ok(false)
@@ -154,6 +155,13 @@ impl Pass<'_> {
                 backup.unwrap_or_default(),
                 status.restore_status.clone().unwrap_or_default(),
             );
+            if let Some(record) = record
+                && restore.phase() == RestorePhase::Succeeded
+                && run.trigger != Cause::Repair
+            {
+                self.out.extension.timing =
+                    Some(downtime::measure(self.observed, &run, record, &restored));
+            }
             run.backup_resource_count = backup
                 .progress
                 .and_then(|progress| progress.items_backed_up);
@@ -175,11 +183,22 @@ impl Pass<'_> {
     pub(super) fn keep_running(&mut self, run: Run) {
         let backup = self.observed.sync.app_backup();
         let awaits_clones = self.awaits_clones(&run);
+        self.out
+            .extension
+            .progress
+            .clone_from(&self.observed.progress);
+        let progress = copies::clause(self.observed.progress.as_ref());
         let status = &mut self.out.status;
         status.message = Some(match &run.restore_name {
-            Some(name) => format!("Restoring on {} (AppRestore {name}).", run.target_cluster),
+            Some(name) => format!(
+                "Restoring on {} (AppRestore {name}){progress}.",
+                run.target_cluster
+            ),
             None if awaits_clones => format!("Taking snapshots on {}.", run.source_cluster),
-            None => format!("Backing up {} (AppBackup {backup}).", run.source_cluster),
+            None => format!(
+                "Backing up {} (AppBackup {backup}){progress}.",
+                run.source_cluster
+            ),
         });
         status.last_restore_name = run.restore_name.clone().or(status.last_restore_name.take());
         status.run = Some(run);

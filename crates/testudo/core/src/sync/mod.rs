@@ -23,10 +23,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_common::meta;
+use farshore_common::progress::Progress;
 use farshore_common::{Note, conditions};
 use farshore_testudo_api::app_backup::{AppBackup, AppBackupSpec, PODS_MAY_BE_FROZEN};
 use farshore_testudo_api::app_restore::{AppRestore, AppRestoreSpec, Part};
 use farshore_testudo_api::config::DisasterConfigSpec;
+use farshore_testudo_api::extension::SyncStatusExtension;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
@@ -136,6 +138,10 @@ impl AnySync {
 pub struct Observed {
     /// The sync.
     pub sync: AnySync,
+    /// The later fields of its status.
+    pub extension: SyncStatusExtension,
+    /// The progress of [`Self::restore`] if that exists, else of [`Self::backup`].
+    pub progress: Option<Progress>,
     /// When it was looked at. What is read depends on what is due, so the decision goes by the same moment.
     pub now: Timestamp,
     /// The operator's limits.
@@ -212,6 +218,8 @@ pub struct Decision {
     pub asks_for_source: bool,
     /// The new status.
     pub status: SyncStatus,
+    /// Its later fields.
+    pub extension: SyncStatusExtension,
     /// Events.
     pub notes: Vec<Note>,
     /// When to look again at the latest.
@@ -229,6 +237,10 @@ pub fn decide(observed: &Observed) -> Decision {
             ..Decision::default()
         },
     };
+    pass.out
+        .extension
+        .timing
+        .clone_from(&observed.extension.timing);
     match sync.invalid_trigger() {
         Some((reason, message)) => {
             let mut report = Report::new(&mut pass.out.status.conditions, &sync.metadata, pass.now);

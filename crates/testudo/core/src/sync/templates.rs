@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use crate::app_restore::{DATA, skeleton};
 use crate::modifiers::{self, Direction, system};
+use crate::settings::Settings;
 
 /// Recreated by controllers on the other side. Copies would start pods, point at the source's, or fail to be updated.
 const DERIVED: [&str; 4] = [
@@ -51,7 +52,16 @@ fn outside_skeleton(more: &[String]) -> Vec<String> {
     [&data_resources()[..], &DERIVED.map(String::from), more].concat()
 }
 
-pub(super) fn timeout(instance: &DisasterInstance) -> Option<String> {
+/// An AppBackup has another default than its instance, and would take the instance's for a choice.
+pub(super) fn backup_timeout(instance: &DisasterInstance) -> Option<String> {
+    let minutes = instance.spec.operation_timeout_minutes;
+    if !Settings::default().step_timeout(minutes).is_chosen() {
+        return None;
+    }
+    timeout(instance)
+}
+
+fn timeout(instance: &DisasterInstance) -> Option<String> {
     instance
         .spec
         .operation_timeout_minutes

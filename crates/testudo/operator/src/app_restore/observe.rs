@@ -6,6 +6,7 @@ use farshore_common::projection::{Claim, Pod};
 use farshore_common::text::given;
 use farshore_common::{CauseKind, Seen};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
+use farshore_testudo_api::extension::RestoreStatusExtension;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::upstream_fields::RestoreTemplateFields;
 use farshore_testudo_api::{AppRestore, Cluster, DataSync, names, velero};
@@ -28,7 +29,11 @@ use crate::{ClusterClient, Context, Result, Velero, application, restored_object
 /// The first Velero that can cancel the copy of a volume.
 const CANCELS_SINCE: [u32; 3] = [1, 17, 0];
 
-pub(super) async fn observe(cx: &Context, mut restore: AppRestore) -> Observed {
+pub(super) async fn observe(
+    cx: &Context,
+    mut restore: AppRestore,
+    extension: RestoreStatusExtension,
+) -> Observed {
     let cluster = cx.cluster(&restore.spec.cluster).await;
     let (mut plan, mut resource_modifier) = (Ok(None), None);
     let read = async {
@@ -55,6 +60,7 @@ pub(super) async fn observe(cx: &Context, mut restore: AppRestore) -> Observed {
         clones::adapt(&mut restore.spec, plan);
     }
     Observed {
+        extension,
         restore,
         settings: cx.settings(),
         plan,

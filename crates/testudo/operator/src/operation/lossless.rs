@@ -44,6 +44,9 @@ pub(super) async fn observe(cx: &Context, seen: &Observed) -> Result<lossless::O
     }
     let pods: Option<Vec<Value>> = cx.record(&record_name(operation), "pods").await?;
     out.recorded = pods.unwrap_or_default();
+    if stage != Stage::Stopped {
+        out.contention = crate::instance::contention(cx, instance).await?;
+    }
     // A restore checks its pods again after the backup.
     if stage == Stage::Stopped
         && (is_lossless || seen.syncs.data.status.run.is_some())

@@ -54,7 +54,13 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterOperation>) -
             cx.now(),
         ),
         _ => decide(
-            &Box::pin(observe::instance(cx, &operation, extension.spec.point)).await?,
+            &Box::pin(observe::instance(
+                cx,
+                &operation,
+                extension.spec.point,
+                &extension.status,
+            ))
+            .await?,
             cx.now(),
         ),
     };
@@ -63,7 +69,13 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterOperation>) -
         let message = decision.status.message.unwrap_or_default();
         decision.status.message = Some(format!("The last attempt failed: {error}. {message}"));
     }
-    cx.write_status(&mut operation, &decision.status).await?;
+    cx.write_extended_status(
+        &mut operation,
+        &decision.status,
+        &extension.status,
+        &decision.extension,
+    )
+    .await?;
     cx.publish(&operation, &decision.notes).await;
     Ok(Requeue::After(poll_interval(
         &operation,

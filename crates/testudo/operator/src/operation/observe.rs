@@ -2,7 +2,9 @@
 
 use farshore_common::extension::Extended;
 use farshore_common::{Seen, isolation};
+use farshore_testudo_api::AppRestore;
 use farshore_testudo_api::drill::DisasterDrill;
+use farshore_testudo_api::extension::OperationStatusExtension;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::operation::{DisasterOperation, OperationState, OperationType};
@@ -34,33 +36,39 @@ pub(super) async fn group(
     {
         members.push((member, instance::syncs(&cx.unwatched(), member).await?));
     }
-    Ok(levels::Observed {
+    let mut seen = levels::Observed {
         standbys: recoverable::for_members(cx, &members).await?,
         operation: operation.clone(),
         group,
         instances,
-        operations: cx.hub().list("").await?,
-        lossless: (cx
-            .hub::<Extended<DisasterOperation>>()
-            .list("")
-            .await?
-            .into_iter())
-        .filter(|it| it.extension.spec.lossless)
-        .filter_map(|it| it.object.metadata.name)
-        .collect(),
-    })
+        operations: Vec::new(),
+        lossless: Default::default(),
+        progress: Default::default(),
+    };
+    for other in cx.hub::<Extended<DisasterOperation>>().list("").await? {
+        if other.extension.spec.lossless {
+            seen.lossless.insert(other.name_any());
+        }
+        if let Some(progress) = other.extension.status.progress {
+            seen.progress.insert(other.object.name_any(), progress);
+        }
+        seen.operations.push(other.object);
+    }
+    Ok(seen)
 }
 
 pub(super) async fn instance(
     cx: &Context,
     operation: &DisasterOperation,
     point: Option<String>,
+    extension: &OperationStatusExtension,
 ) -> Result<Observed> {
     let name = operation.spec.instance_name.as_deref();
     let (instance, points) = points::instance(cx, name).await?;
     let mut seen = Observed {
         operation: operation.clone(),
         operations: Vec::new(),
+        extension: extension.clone(),
         config: None,
         syncs: Syncs::of("", None, None),
         point,
@@ -160,7 +168,12 @@ async fn drill(
         _ => return Ok(seen),
     };
     let own = format!("{}={}", labels::DRILL, drill_steps::mark(operation));
-    seen.restores = cx.hub().list(&own).await?;
+    for restore in cx.hub::<Extended<AppRestore>>().list(&own).await? {
+        if let Some(progress) = restore.extension.status.progress {
+            seen.progress.insert(restore.object.name_any(), progress);
+        }
+        seen.restores.push(restore.object);
+    }
     for cluster in clusters {
         let namespaces = application::namespaces(cx, &cluster).await;
         seen.namespaces.insert(cluster, namespaces);

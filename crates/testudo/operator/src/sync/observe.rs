@@ -6,10 +6,12 @@ use farshore_common::object::name;
 use farshore_common::projection::{Claim, Pod};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
+use farshore_testudo_api::extension::SyncStatusExtension;
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::sync::{Cause, reason};
 use farshore_testudo_api::{
-    Cluster, DisasterConfig, DisasterInstance, DisasterOperation, StorageRepository,
+    AppBackup, AppRestore, Cluster, DisasterConfig, DisasterInstance, DisasterOperation,
+    StorageRepository,
 };
 use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
 use farshore_testudo_core::modifiers::ClassKind;
@@ -20,7 +22,11 @@ use farshore_testudo_core::{kinds, queue};
 
 use crate::{Context, Result, points};
 
-pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
+pub(super) async fn observe(
+    cx: &Context,
+    sync: AnySync,
+    extension: SyncStatusExtension,
+) -> Result<Observed> {
     let (instance, kept) = points::instance(cx, Some(&sync.instance)).await?;
     let holder = lock_holder(cx, instance.as_ref()).await?;
     let restore =
@@ -28,6 +34,8 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
     let mut observed = Observed {
         points: Points::of(sync.part, &kept, restore),
         sync,
+        extension,
+        progress: None,
         last_sync: (holder.as_ref()).and_then(|it| queue::last_sync_trigger(&it.object)),
         settings: cx.settings(),
         instance,
@@ -39,7 +47,11 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
         source: None,
         now: cx.now(),
     };
-    observed.backup = cx.hub().get(&observed.sync.app_backup()).await?;
+    let backups = cx.hub::<Extended<AppBackup>>();
+    if let Some(backup) = backups.get(&observed.sync.app_backup()).await? {
+        observed.backup = Some(backup.object);
+        observed.progress = backup.extension.status.progress;
+    }
     let due = observed.due();
     if due.is_none() && observed.sync.status.run.is_none() {
         return Ok(observed);
@@ -59,7 +71,11 @@ pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
         observed.from_snapshots = settings.is_some_and(|it| it.extension.spec.sync_from_snapshots);
     }
     if let Some(run) = &observed.sync.status.run {
-        observed.restore = cx.hub().get(&observed.sync.app_restore(run)).await?;
+        let restores = cx.hub::<Extended<AppRestore>>();
+        if let Some(restore) = restores.get(&observed.sync.app_restore(run)).await? {
+            observed.restore = Some(restore.object);
+            observed.progress = restore.extension.status.progress;
+        }
     } else if due != Some(Cause::Repair)
         && let (Some(instance), Some(config), Some(direction)) =
             (&observed.instance, &observed.config, observed.direction())

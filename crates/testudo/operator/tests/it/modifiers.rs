@@ -105,6 +105,7 @@ impl Case {
             settings: Default::default(),
             velero_namespace: "velero".into(),
             resource_modifier: None,
+            extension: Default::default(),
         };
         let decision = decide(&observed, now);
         let [Step::WriteModifiers(rules), Step::CreateRestore(restore)] = &decision.steps[..]

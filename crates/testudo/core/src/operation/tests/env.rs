@@ -6,19 +6,24 @@ use std::time::Duration;
 
 use crate::queue;
 use farshore_common::meta::{name, time};
+use farshore_common::progress::Progress;
 use farshore_common::{Seen, conditions};
-use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::app_restore::{AppRestore, Part, RestorePhase};
 use farshore_testudo_api::config::DisasterConfig;
+use farshore_testudo_api::extension::OperationStatusExtension;
 use farshore_testudo_api::instance::DisasterInstance;
-use farshore_testudo_api::operation::{DisasterOperation, DisasterOperationStatus, StepName};
+use farshore_testudo_api::operation::{
+    DisasterOperation, DisasterOperationStatus, OperationType, StepName,
+};
 use farshore_testudo_api::sync::{RunResult, SyncState};
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::application::{Application, WorkloadKind};
 use crate::instance::{self, Syncs};
-use crate::operation::{Action, Observed, decide, looks_at, lossless, step_at_work};
+use crate::operation::{Action, Observed, decide, drill_steps, looks_at, lossless, step_at_work};
 use crate::recoverable::Report;
 
 const MOMENT: Duration = Duration::from_secs(5);
@@ -46,6 +51,18 @@ pub struct OperationEnv {
     pub standby: Option<Report>,
     /// The names of the operations with `spec.lossless`.
     pub lossless: BTreeSet<String>,
+    /// The later fields of each operation's status, by name.
+    pub extensions: BTreeMap<String, OperationStatusExtension>,
+    /// The time of one tick.
+    pub moment: Duration,
+    /// How long a sync takes, and for how much of that it makes progress.
+    pub sync_time: (Duration, Duration),
+    /// The namespaces of drills, by cluster.
+    pub namespaces: BTreeMap<String, Vec<ObjectMeta>>,
+    /// The restores of drills.
+    pub restores: Vec<AppRestore>,
+    /// Whether the deletion of the instance has finished.
+    pub is_gone: bool,
     /// Whether an operation has said that a side may still run.
     warned: bool,
 }
@@ -81,6 +98,14 @@ impl OperationEnv {
             stuck: BTreeSet::new(),
             standby: None,
             lossless: BTreeSet::new(),
+            extensions: BTreeMap::new(),
+            moment: MOMENT,
+            sync_time: (4 * MOMENT, Duration::ZERO),
+            namespaces: ["east", "west"]
+                .map(|cluster| (cluster.into(), Vec::new()))
+                .into(),
+            restores: Vec::new(),
+            is_gone: false,
             warned: false,
         };
         env.settle();
@@ -116,6 +141,10 @@ impl OperationEnv {
 
     pub fn begin(&mut self, kind: &str, switches: &[&str]) -> usize {
         let mut spec = json!({"operationType": kind, "instanceName": "shop"});
+        if kind == "drill" {
+            spec["drillConfig"] =
+                json!({"namespaceMapping": {"shop": "copy"}, "skipValidation": true});
+        }
         switches
             .iter()
             .for_each(|switch| spec[switch] = true.into());
@@ -177,8 +206,8 @@ impl OperationEnv {
         all
     }
 
-    fn tick(&mut self) {
-        self.now += MOMENT;
+    pub fn tick(&mut self) {
+        self.now += self.moment;
         for (_, application) in self
             .clusters
             .iter_mut()
@@ -187,14 +216,46 @@ impl OperationEnv {
             application.pods = Vec::from_iter(application.runs().then(|| "Pod shop/web-1".into()));
             application.workloads[0].ready = application.runs();
         }
-        self.reconcile_instance();
-        self.run_syncs();
+        self.is_gone |= self.instance.metadata.deletion_timestamp.is_some()
+            && !queue::delays_deletion(&self.instance, &self.operations);
+        if !self.is_gone {
+            self.reconcile_instance();
+            self.run_syncs();
+        }
+        self.run_drills();
         (0..self.operations.len()).for_each(|operation| self.reconcile(operation));
         let at_work = self
             .operations
             .iter()
+            .filter(|op| op.spec.operation_type != OperationType::DrillCleanup)
             .filter_map(|op| step_at_work(op.status.as_ref()?));
         assert!(at_work.count() <= 1, "two operations at once");
+    }
+
+    fn run_drills(&mut self) {
+        for all in self.namespaces.values_mut() {
+            all.retain(|it| {
+                it.deletion_timestamp
+                    .as_ref()
+                    .is_none_or(|at| self.now < at.0 + 3 * MOMENT)
+            });
+        }
+        for restore in self
+            .restores
+            .iter_mut()
+            .filter(|it| !it.phase().has_ended())
+        {
+            let mut namespaces = self.namespaces[&restore.spec.cluster].iter();
+            assert!(
+                namespaces.any(|it| it.deletion_timestamp.is_none()),
+                "a drill restores into a deleted namespace"
+            );
+            let next = match restore.phase() {
+                RestorePhase::Pending => RestorePhase::Restoring,
+                _ => RestorePhase::Succeeded,
+            };
+            restore.status.get_or_insert_default().status = Some(next);
+        }
     }
 
     fn look(&self, cluster: &str) -> Seen<Application> {
@@ -223,6 +284,8 @@ impl OperationEnv {
             syncs: self.syncs.clone(),
             operations: self.operations.clone(),
             applications: roles.map(|(a, b)| [self.look(a), self.look(b)]),
+            contention: Default::default(),
+            settings: Default::default(),
             rivals: None,
             standby: None,
         };
@@ -246,7 +309,7 @@ impl OperationEnv {
             let asked = status.state.is_none() || status.observed_manual != sync.trigger.manual;
             if let Some(mut run) = status
                 .run
-                .take_if(|run| self.now >= run.start_time.0 + 4 * MOMENT)
+                .take_if(|run| self.now >= run.start_time.0 + self.sync_time.0)
             {
                 run.completion_time = Some(time(self.now));
                 run.status = Some(if self.down.is_empty() {
@@ -284,6 +347,14 @@ impl OperationEnv {
                 });
                 status.run = serde_json::from_value(run).unwrap();
             }
+            sync.extension.progress = status.run.as_ref().map(|run| {
+                Progress::observe(
+                    None,
+                    1,
+                    2,
+                    self.now.min(run.start_time.0 + self.sync_time.1),
+                )
+            });
         }
     }
 
@@ -299,9 +370,11 @@ impl OperationEnv {
             self.look(cluster.as_deref().filter(|_| wanted).unwrap_or_default())
         };
         let is_before_stop = conditions::get(&status.conditions, "SourceFenced").is_none();
-        let seen = Observed {
+        let own = name(&self.operations[operation].metadata).to_owned();
+        let mut seen = Observed {
+            extension: self.extensions.get(&own).cloned().unwrap_or_default(),
             operation: self.operations[operation].clone(),
-            instance: Some(self.instance.clone()),
+            instance: (!self.is_gone).then(|| self.instance.clone()),
             operations: self.operations.clone(),
             config: Some(self.config.clone()),
             syncs: self.syncs.clone(),
@@ -312,7 +385,13 @@ impl OperationEnv {
             point: None,
             points: Default::default(),
             unheld_owners: Vec::new(),
-            drill: Default::default(),
+            drill: drill_steps::Observed {
+                namespaces: (self.namespaces.clone().into_iter())
+                    .map(|(cluster, all)| (cluster, Seen::Present(all)))
+                    .collect(),
+                restores: self.restores.clone(),
+                ..Default::default()
+            },
             lossless: lossless::Observed {
                 wanted: self
                     .lossless
@@ -322,7 +401,11 @@ impl OperationEnv {
             },
             settings: Default::default(),
         };
+        if seen.operation.spec.operation_type == OperationType::Drill {
+            seen.target = Seen::Present(Application::default());
+        }
         let decision = decide(&seen, self.now);
+        self.extensions.insert(own, decision.extension);
         decision
             .actions
             .into_iter()
@@ -385,6 +468,20 @@ impl OperationEnv {
                         .trafficless_pods
                         .retain(|other| *other != pod);
                 }
+            }
+            Action::Create(cluster, _, namespace) if namespace["kind"] == "Namespace" => {
+                self.namespaces
+                    .entry(cluster)
+                    .or_default()
+                    .push(crate::typed(&namespace["metadata"]));
+            }
+            Action::DeleteNamespace { cluster, .. } => {
+                self.namespaces.entry(cluster).or_default()[0].deletion_timestamp =
+                    Some(time(self.now));
+            }
+            Action::CreateRestore(restore) => self.restores.push(*restore),
+            Action::DeleteRestore(restore) => {
+                self.restores.retain(|it| name(&it.metadata) != restore)
             }
             other => panic!("{other:?}"),
         }

@@ -2,8 +2,10 @@
 //! started on two clusters without a warning, and that no sync meets it.
 
 mod checks;
+mod deadlines;
 mod env;
 mod lossless;
+mod pairs;
 mod parts;
 mod warnings;
 

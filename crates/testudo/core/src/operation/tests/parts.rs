@@ -81,6 +81,7 @@ fn a_drill_goes_only_into_namespaces_of_its_own() {
 fn waves(policy: Value, failing: &str) -> String {
     let mut seen = levels::Observed {
         standbys: Vec::new(),
+        progress: Default::default(),
         lossless: Default::default(),
         operation: object(
             "op",
@@ -155,6 +156,7 @@ fn a_group_neither_crosses_its_members_nor_undoes_those_that_never_moved() {
         moved.metadata.name = Some("db".into());
         let mut seen = levels::Observed {
             standbys: Vec::new(),
+            progress: Default::default(),
             lossless: Default::default(),
             operation: object("op", json!({"operationType": kind, "groupName": "all"})),
             group: Some(object("all", json!({"levels": [["shop", "db"]]}))),

@@ -53,6 +53,7 @@ fn a_group_says_which_member_may_still_run_on_the_source() {
     member.owner_references = from_value(json!([{"uid": "op"}])).unwrap();
     let mut seen = levels::Observed {
         standbys: Vec::new(),
+        progress: Default::default(),
         lossless: Default::default(),
         operation: object(
             "op",
