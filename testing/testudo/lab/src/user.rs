@@ -22,6 +22,8 @@ use super::{App, NAMESPACE, Options, SITES, Testudo};
 /// How long a user waits for anything.
 const TIMEOUT: Duration = Duration::from_secs(900);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Both in the profile `production`.
+const PATIENT: (Duration, Duration) = (Duration::from_secs(3), Duration::from_hours(2));
 
 /// A user of a Testudo lab.
 pub struct User {
@@ -97,7 +99,11 @@ impl User {
         wanted: &'a (dyn Fn(&Value) -> bool + Sync),
     ) -> BoxFuture<'a, Result<Value>> {
         Box::pin(async move {
-            match objects.until(name, (POLL_INTERVAL, TIMEOUT), wanted).await {
+            let pace = match self.lab.profile.is_quick() {
+                true => (POLL_INTERVAL, TIMEOUT),
+                false => PATIENT,
+            };
+            match objects.until(name, pace, wanted).await {
                 Err(error) => bail!("{error}\n{}", self.describe().await),
                 found => found,
             }

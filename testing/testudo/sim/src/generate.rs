@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use farshore_lab::fence::CrashPoint;
+use farshore_lab::profile::Profile;
 use farshore_lab::rng::Rng;
 use farshore_simulation::faults::random_wire_fault;
+use farshore_simulation::simulation::profile_of;
 use farshore_testudo_api::operation::OperationType::{
     self, Failover, Reprotect, SyncData, SyncOnce, Undo,
 };
@@ -36,7 +38,7 @@ const VELERO_FAULTS: [VeleroFault; 11] = [
 
 /// The schedule of a seed.
 pub fn schedule(seed: u64) -> Schedule {
-    let checkpoint = checkpoint(seed / SEEDS_PER_CHECKPOINT);
+    let checkpoint = checkpoint(seed / SEEDS_PER_CHECKPOINT, profile_of(seed));
     let rng = &mut Rng::new(seed, "actions");
     let mut steps: Vec<Step> = Vec::new();
     if checkpoint.actions.is_empty() {
@@ -94,10 +96,11 @@ fn vary(steps: &mut Vec<Step>, rng: &mut Rng) {
     }
 }
 
-fn checkpoint(seed: u64) -> Checkpoint {
+fn checkpoint(seed: u64, profile: Profile) -> Checkpoint {
     let rng = &mut Rng::new(seed, "world");
     Checkpoint {
         seed,
+        profile,
         old_velero: rng.chance(25),
         database: rng.chance(50),
         scheduled: rng.chance(30),

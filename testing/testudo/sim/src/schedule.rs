@@ -2,6 +2,7 @@
 
 use farshore_lab::faults::FaultKind as Wire;
 use farshore_lab::fence::CrashPoint;
+use farshore_lab::profile::Profile;
 use farshore_simulation::steps::{self, StepSchedule};
 use farshore_testudo_api::operation::OperationType;
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,9 @@ pub type Fault = steps::Fault<FaultKind>;
 pub struct Checkpoint {
     /// Seed of names and of the order of things.
     pub seed: u64,
+    /// The lab's sizes and rates.
+    #[serde(default, skip_serializing_if = "Profile::is_quick")]
+    pub profile: Profile,
     /// Whether Velero is 1.17, which has no backup queue.
     pub old_velero: bool,
     /// Whether the application has a StatefulSet beside its Deployment; each has one volume.

@@ -69,7 +69,7 @@ impl TestudoRun {
             testudo.velero.version = Version::V1_17;
         }
         let user = User::start(
-            lab_options(checkpoint.seed, 1, Default::default()),
+            lab_options(checkpoint.seed, 1, checkpoint.profile),
             testudo,
             CancellationToken::new(),
         )

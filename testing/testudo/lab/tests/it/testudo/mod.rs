@@ -23,6 +23,7 @@ mod operators;
 mod overlap;
 mod pitfalls;
 mod points;
+mod production;
 mod record;
 mod recoverable;
 mod registration;
