@@ -189,6 +189,7 @@ fn describe(proposal: &mut Proposal, inventory: &Inventory, plan: &RecoveryPlan,
     proposal
         .steps
         .extend(time.map(|seconds| format!("Predicted time: {seconds} s.")));
+    proposal.steps.extend(found.deadlines);
     let steps = || plan.spec.steps.iter();
     for (step, loss) in &found.data_at_risk {
         let ids = Vec::from_iter(steps().filter(|it| it.name == *step).flat_map(named));

@@ -19,6 +19,8 @@ pub mod rebuild;
 pub mod run;
 pub mod sites;
 mod steps;
+mod syncs;
+mod timeout;
 pub mod validate;
 
 pub use facts::{Command, Facts, Key, Query, Settings};

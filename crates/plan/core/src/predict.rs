@@ -59,21 +59,32 @@ pub(crate) fn measured(plan: &RecoveryPlan, mode: Mode, facts: &Facts) -> BTreeM
     all
 }
 
-/// Sets the predicted time of each action from the [measured] ones, and predicts the RTO.
-pub(crate) fn predict(tasks: &mut [Task], times: &BTreeMap<String, i64>) -> Prediction {
+/// Sets the predicted time of each action from the [measured] ones and the [estimated syncs](crate::syncs), and predicts the RTO.
+pub(crate) fn predict(
+    tasks: &mut [Task],
+    times: &BTreeMap<String, i64>,
+    syncs: &BTreeMap<String, i64>,
+) -> Prediction {
     let (mut unmeasured, mut from_tests) = (Vec::new(), false);
     // For each action: the time and the length of the longest chain that ends with it, and the action before it.
     let mut chains = BTreeMap::<String, (i64, usize, Option<String>)>::new();
     for task in tasks.iter_mut() {
+        // A test would count the copy again that the stop has made.
+        let is_synced = syncs.contains_key(&graph::name(Action::Stop, &task.step));
         let measured = alike(task.action)
             .into_iter()
+            .filter(|action| !is_synced || *action != Action::Test)
             .find_map(|action| Some((action, *times.get(&graph::name(action, &task.step))?)));
-        task.predicted_milliseconds = measured.map(|(_, time)| time);
+        // The data may have grown since the last run.
+        task.predicted_milliseconds = measured
+            .map(|(_, time)| time)
+            .max(syncs.get(&task.name).copied());
         if task.stage != Stage::Recover {
             continue;
         }
         match measured {
             Some((action, _)) => from_tests |= action == Action::Test && task.action != action,
+            None if syncs.contains_key(&task.name) => {}
             None => unmeasured.push(task.name.clone()),
         }
         let before = task.depends_on.iter().filter_map(|name| {
@@ -93,8 +104,10 @@ pub(crate) fn predict(tasks: &mut [Task], times: &BTreeMap<String, i64>) -> Pred
     critical_path.reverse();
 
     let mut moves = tasks.iter().filter(|task| graph::is_move(task));
-    let is_known = moves.any(|task| task.predicted_milliseconds.is_some());
-    let mut message = String::from(match (is_known, from_tests) {
+    let is_measured = moves.any(|task| task.predicted_milliseconds.is_some());
+    let is_known = is_measured || !syncs.is_empty();
+    let mut message = String::from(match (is_measured, from_tests) {
+        (false, _) if is_known => "From the latest syncs.",
         (false, _) => "No earlier run or test has measured these steps.",
         (true, false) => "From earlier runs.",
         (true, true) => {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::progress::rounded;
 use farshore_common::{meta, words};
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{Check, Mode, Prediction};
@@ -14,7 +15,7 @@ use crate::graph::{is_in, is_workload};
 use crate::steps::request::listed;
 use crate::steps::{self, Scope};
 use crate::validate::{site_namespace, workloads};
-use crate::{checks, copies, graph, points, predict, run};
+use crate::{checks, copies, graph, points, predict, run, syncs, timeout};
 
 /// What a run would do.
 #[derive(Clone, Debug, Serialize)]
@@ -29,6 +30,9 @@ pub struct Preview {
     pub blockers: Vec<String>,
     /// What to know before it starts.
     pub cautions: Vec<String>,
+    /// When stopped workloads roll back.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub deadlines: Vec<String>,
     /// By step. Only an unplanned run or a restore has any.
     pub data_at_risk: BTreeMap<String, DataLoss>,
     pub prediction: Prediction,
@@ -145,10 +149,13 @@ pub fn preview(
         }
     }
     blockers.extend(copies::refused(plan).map(String::from));
+    let syncs = syncs::estimate(&resolved, mode, &target.name, &tasks, facts);
+    let prediction = predict::predict(&mut tasks, &predict::measured(plan, mode, facts), &syncs);
     Ok(Preview {
         mode,
         target_cluster: target.name.clone(),
-        prediction: predict::predict(&mut tasks, &predict::measured(plan, mode, facts)),
+        prediction,
+        deadlines: deadlines(&scope, &tasks),
         steps: tasks,
         checks,
         blockers,
@@ -156,6 +163,40 @@ pub fn preview(
         data_at_risk: at_risk.chain(discarded).collect(),
         points,
     })
+}
+
+fn deadlines(scope: &Scope, tasks: &[Task]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for task in tasks.iter().filter(|task| task.action == Action::Stop) {
+        let Some(step) = run::step_of(scope.plan, task) else {
+            continue;
+        };
+        let sites = steps::locations(step, scope.facts);
+        if scope.mode.is_planned() && sites.iter().all(|site| *site == scope.target.name) {
+            continue;
+        }
+        let (name, timeout) = (&task.name, timeout::for_task(step, task));
+        let after = |limit: SignedDuration| {
+            format!(
+                "{name} times out and rolls back after {}",
+                rounded(limit.as_secs())
+            )
+        };
+        if timeout.is_chosen() {
+            lines.push(format!("{}, its timeoutSeconds.", after(timeout.limit())));
+            continue;
+        }
+        if let Some(limit) = timeout::while_others_are_stopped(timeout, task, tasks) {
+            lines.push(format!(
+                "{}, because other workloads are stopped meanwhile.",
+                after(limit)
+            ));
+        }
+        if scope.mode.is_planned() {
+            lines.extend(steps::engine_deadline(scope, step).map(|line| format!("{name}: {line}")));
+        }
+    }
+    lines
 }
 
 fn blockers(mode: Mode, tasks: &[Task], checks: &[Check]) -> Vec<String> {

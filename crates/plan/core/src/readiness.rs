@@ -67,6 +67,7 @@ pub fn decide(
             out.status.prediction = Some(predict::predict(
                 &mut tasks,
                 &out.status.measured_milliseconds,
+                &Default::default(),
             ));
             out.status.target_cluster = Some(target.name.clone());
             out.status.checks = all;

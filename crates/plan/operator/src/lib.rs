@@ -8,6 +8,7 @@ mod webhooks;
 use std::time::Duration;
 
 pub use farshore_plan_api::IMAGE;
+use farshore_plan_api::extension::Extended;
 use farshore_plan_api::{COPY, FINALIZER, GROUP, OPERATOR, RecoveryPlan, RecoveryRun};
 use farshore_plan_core::{Settings, copies, readiness, run};
 use farshore_runtime::frame::{self, Controller, Engine, Frame, Watch};
@@ -125,10 +126,10 @@ async fn reconcile_plan(cx: &Context, mut plan: RecoveryPlan) -> Result<Requeue>
     done.map(|()| Requeue::After(decision.again))
 }
 
-async fn reconcile_run(cx: &Context, mut run: RecoveryRun) -> Result<Requeue> {
+async fn reconcile_run(cx: &Context, mut run: Extended<RecoveryRun>) -> Result<Requeue> {
     let Context { frame, settings } = cx;
     if !run.has_ended() {
-        frame.add_finalizer(&mut run, FINALIZER).await?;
+        frame.add_finalizer(&mut run.object, FINALIZER).await?;
     }
     let last_error = frame.failed_steps();
     let decide = |facts: &_| run::decide(&run, facts, settings, last_error.as_ref(), frame.now());
@@ -140,8 +141,20 @@ async fn reconcile_run(cx: &Context, mut run: RecoveryRun) -> Result<Requeue> {
             .await
             .ok();
     }
+    let Extended {
+        object: mut run,
+        extension,
+        ..
+    } = run;
     // It is a conflict if the run was paused or aborted meanwhile, and then nothing is sent.
-    frame.write_status(&mut run, &decision.status).await?;
+    frame
+        .write_extended_status(
+            &mut run,
+            &decision.status,
+            &extension.status,
+            &decision.extension,
+        )
+        .await?;
     frame.publish(&run, &decision.notes).await;
     if ends {
         frame.remove_finalizer(&mut run, FINALIZER).await?;

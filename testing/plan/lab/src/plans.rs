@@ -1,5 +1,7 @@
 //! The plan operator in a lab, and a user of it.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, ensure};
 use farshore_chart::record::Record;
 use farshore_chart::{Chart, Release};
@@ -7,7 +9,7 @@ use farshore_lab::lab::{Lab, documents, namespace, secret};
 use farshore_lab::objects::{Objects, name_of};
 use farshore_lab::processes::{Program, account_token};
 use farshore_lab::topology::SITES;
-use farshore_lab::wait::eventually;
+use farshore_lab::wait::{TIMEOUT, eventually};
 use farshore_plan_api::run::{Phase, State, Task};
 use farshore_plan_api::{IMAGE, NAMESPACE, OPERATOR, RecoveryRun};
 use serde_json::{Value, json};
@@ -92,12 +94,18 @@ pub struct Planner {
     pub plans: Objects,
     /// The RecoveryRuns.
     pub runs: Objects,
+    /// How often a run is polled, and for how long.
+    patience: (Duration, Duration),
 }
 
 impl Planner {
     /// The administrator of the cluster that is the hub.
     pub fn on(lab: &Lab, hub: &str) -> Self {
-        Self::with(&lab.cluster(hub).admin)
+        let mut planner = Self::with(&lab.cluster(hub).admin);
+        if !lab.profile.is_quick() {
+            planner.patience = (Duration::from_secs(2), Duration::from_hours(2));
+        }
+        planner
     }
 
     /// Whoever this client authenticates as.
@@ -105,6 +113,7 @@ impl Planner {
         Self {
             plans: Objects::new(client, "RecoveryPlan", PLANS),
             runs: Objects::new(client, "RecoveryRun", PLANS),
+            patience: (Duration::from_millis(100), TIMEOUT),
         }
     }
 
@@ -151,13 +160,18 @@ impl Planner {
         .await
     }
 
-    async fn until(&self, run: &str, holds: impl Fn(&RecoveryRun) -> bool) -> Result<RecoveryRun> {
-        eventually(&format!("run {run}"), || async {
-            let run: RecoveryRun = serde_json::from_value(self.runs.get(run).await?)?;
-            ensure!(holds(&run) || run.has_ended(), "{}", describe(&run));
-            Ok(Some(run))
-        })
-        .await
+    async fn until(
+        &self,
+        run: &str,
+        holds: impl Fn(&RecoveryRun) -> bool + Sync,
+    ) -> Result<RecoveryRun> {
+        let wanted = |run: &Value| {
+            serde_json::from_value::<RecoveryRun>(run.clone())
+                .is_ok_and(|run| holds(&run) || run.has_ended())
+        };
+        Ok(serde_json::from_value(
+            self.runs.until(run, self.patience, &wanted).await?,
+        )?)
     }
 
     /// The run, when one of its actions has this state.

@@ -88,6 +88,7 @@ pub fn preview(plan: &RecoveryPlan, preview: &Preview, is_brief: bool) -> String
         ),
     });
     lines.push(predicted(&preview.prediction));
+    lines.extend(preview.deadlines.iter().map(|it| line(it)));
     if let Some(found) = &preview.points {
         lines.push(points(&plan.spec.steps, &found.chosen, &found.without));
     }

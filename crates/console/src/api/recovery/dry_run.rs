@@ -135,7 +135,7 @@ impl DryRun {
             target_cluster: preview.target_cluster,
             plan_generation: plan.metadata.generation.unwrap_or_default(),
             blockers: preview.blockers,
-            cautions: preview.cautions,
+            cautions: [preview.cautions, preview.deadlines].concat(),
             destructive: matches!(preview.mode, Mode::Unplanned | Mode::Restore)
                 || checks.iter().any(|check| check.name == RESYNC),
             steps: preview.steps.iter().map(RunStep::of).collect(),

@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use super::{Decision, end};
 use crate::facts::{Facts, Key, LEVELS, PLAN};
 use crate::steps::request::unreadable;
-use crate::{changes, checks, graph, points, predict};
+use crate::{changes, checks, graph, points, predict, syncs};
 
 /// The site that a run goes to.
 pub(crate) fn target<'a>(
@@ -103,7 +103,8 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
     status.phase = Some(Phase::Running);
     status.message = Some(message);
     status.target_cluster = Some(target.name.clone());
-    status.prediction = Some(predict::predict(&mut tasks, &measured));
+    let syncs = syncs::estimate(&plan, spec.mode, &target.name, &tasks, facts);
+    status.prediction = Some(predict::predict(&mut tasks, &measured, &syncs));
     status.fingerprints = (spec.mode == Mode::Test).then(|| changes::of_plan(&plan, facts));
     status.points = points;
     status.steps = Some(tasks);

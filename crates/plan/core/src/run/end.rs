@@ -1,6 +1,7 @@
 //! A run's phase and message, and the record at its end.
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::progress::Progress;
 use farshore_common::{Note, words};
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::plan::Mode;
@@ -44,11 +45,21 @@ pub(super) fn end(
     });
     (status.phase, status.message) = (Some(phase), Some(message));
     status.completion_time = Some(MicroTime(now));
+    out.extension.progress = None;
     out.again = None;
 }
 
 impl Round<'_> {
     pub(super) fn close(mut self) -> Decision {
+        let is_running = |name: &String| {
+            self.tasks
+                .iter()
+                .any(|task| task.name == *name && task.state == State::Running)
+        };
+        self.out
+            .extension
+            .last_progress_times
+            .retain(|name, _| is_running(name));
         if self.tasks.iter().all(|task| task.state.has_ended()) {
             self.record();
         } else {
@@ -80,6 +91,10 @@ impl Round<'_> {
             self.tasks.len(),
             words::list_by(&running, |task| task.name.clone())
         );
+        self.out.extension.progress = Progress::sum(&self.copying);
+        if let Some(progress) = &self.out.extension.progress {
+            message += &format!(" Copied {progress}.");
+        }
         let status = &mut self.out.status;
         let phase = match (&status.abort_reason, approval) {
             (Some(why), _) => {

@@ -12,7 +12,9 @@ mod order;
 
 use std::time::Duration;
 
+use farshore_common::progress::Progress;
 use farshore_common::{Cause, Note, meta, words};
+use farshore_plan_api::extension::{Extended, RunStatusExtension};
 use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Step};
 use farshore_plan_api::run::{Action, RecoveryRunStatus, Stage, State, Task};
 use farshore_plan_api::{ABORTED_BY, RecoveryPlan, RecoveryRun};
@@ -26,14 +28,14 @@ use crate::points::Chosen;
 use crate::steps::job::Cancelled;
 use crate::steps::request::was_on_target;
 use crate::steps::{self, Context, Halt, Scope};
-use crate::{copies, graph};
+use crate::{copies, graph, timeout};
 
 /// Sites are not watched, and timeouts wake no one.
 const POLL: Duration = Duration::from_secs(2);
 /// The same while a run waits only for a person.
 const SLOW_POLL: Duration = Duration::from_secs(15);
-/// A rollback or cleanup has at least this long, whatever the step's timeout.
-const UNDO_TIMEOUT: i32 = 600;
+/// How far the last progress of an action must advance to be stored, which costs a write.
+const PROGRESS_STEP: SignedDuration = SignedDuration::from_secs(30);
 /// How long a deleted Job may take to end. A pod's default grace period is 30 s.
 const CANCEL_TIMEOUT: SignedDuration = SignedDuration::from_secs(90);
 
@@ -41,6 +43,7 @@ const CANCEL_TIMEOUT: SignedDuration = SignedDuration::from_secs(90);
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision {
     pub status: RecoveryRunStatus,
+    pub extension: RunStatusExtension,
     pub commands: Vec<Command>,
     pub notes: Vec<Note>,
     /// When to decide again. None once the run has ended.
@@ -54,12 +57,14 @@ struct Round<'a> {
     /// Why the last decision's commands failed.
     last_error: Option<&'a Cause>,
     tasks: Vec<Task>,
+    /// The copies that the running actions wait for.
+    copying: Vec<Progress>,
     out: Decision,
 }
 
 /// Decides what a run does next. `last_error` is why the last decision's commands failed.
 pub fn decide(
-    run: &RecoveryRun,
+    run: &Extended<RecoveryRun>,
     facts: &Facts,
     settings: &Settings,
     last_error: Option<&Cause>,
@@ -67,6 +72,7 @@ pub fn decide(
 ) -> Decision {
     let mut out = Decision {
         status: run.status.clone().unwrap_or_default(),
+        extension: run.extension.status.clone(),
         commands: Vec::new(),
         notes: Vec::new(),
         again: None,
@@ -100,6 +106,7 @@ pub fn decide(
         scope,
         last_error,
         tasks: run.tasks().to_vec(),
+        copying: Vec::new(),
         out,
     };
     if round.out.status.abort_reason.is_none() {
@@ -112,7 +119,7 @@ pub fn decide(
     round.close()
 }
 
-fn step_of<'a>(plan: &'a RecoveryPlanSpec, task: &Task) -> Option<&'a Step> {
+pub(crate) fn step_of<'a>(plan: &'a RecoveryPlanSpec, task: &Task) -> Option<&'a Step> {
     plan.steps.iter().find(|step| step.name == task.step)
 }
 
@@ -205,16 +212,7 @@ impl<'a> Round<'a> {
         if task.state != State::Running {
             return;
         }
-        let timeout = match step {
-            Some(step) if task.stage == Stage::Finish => step.timeout_seconds.max(UNDO_TIMEOUT),
-            Some(step) => step.timeout_seconds,
-            None => check::TIMEOUT,
-        };
-        let began = task
-            .start_time
-            .as_ref()
-            .map_or(self.scope.now, |time| time.0);
-        let deadline = began + SignedDuration::from_secs(timeout.into());
+        let (deadline, limit) = self.deadline(&task, step);
         let job = step.filter(|_| matches!(task.action, Action::Job | Action::Probe));
         let outcome = match step {
             _ if task.cancel_time.is_some() => {
@@ -229,7 +227,7 @@ impl<'a> Round<'a> {
         let (state, message) = match (outcome, job) {
             (Ok(message), _) => (State::Completed, message),
             (Err(Halt::Wait(message)), _) if self.scope.now >= deadline => {
-                let message = timed_out(&mut task, timeout, &message, self.last_error);
+                let message = timed_out(&mut task, &limit, &message, self.last_error);
                 match job {
                     Some(step) => self.end_job(step, &mut task, deadline, message),
                     None => (State::Failed, message),
@@ -246,6 +244,53 @@ impl<'a> Round<'a> {
         };
         self.tasks[index] = task;
         self.set(index, state, message);
+    }
+
+    /// When a running action times out, and its limit in words.
+    fn deadline(&mut self, task: &Task, step: Option<&'a Step>) -> (Timestamp, String) {
+        let began = task
+            .start_time
+            .as_ref()
+            .map_or(self.scope.now, |time| time.0);
+        let (timeout, last_progress) = match step {
+            Some(step) => (
+                timeout::for_task(step, task),
+                self.note_progress(task, step, began),
+            ),
+            None => (timeout::from_seconds(check::TIMEOUT), None),
+        };
+        if let Some(limit) = timeout::while_others_are_stopped(timeout, task, &self.tasks) {
+            let deadline = began.saturating_add(limit).unwrap_or(Timestamp::MAX);
+            return (deadline, format!("{} s", limit.as_secs()));
+        }
+        let stalled = if last_progress.is_some() && !timeout.is_chosen() {
+            " without progress"
+        } else {
+            ""
+        };
+        (
+            timeout.deadline(began, last_progress),
+            format!("{} s{stalled}", timeout.limit().as_secs()),
+        )
+    }
+
+    /// Returns when an action last made progress. That is stored, because an engine drops it when a copy has ended.
+    fn note_progress(
+        &mut self,
+        task: &Task,
+        step: &'a Step,
+        began: Timestamp,
+    ) -> Option<Timestamp> {
+        let work = steps::work::observe(&self.context(step), task.action);
+        self.copying.extend(work.copies);
+        let times = &mut self.out.extension.last_progress_times;
+        let stored = times.get(&task.name).map(|time| time.0);
+        if let Some(last) = work.last_progress
+            && last.duration_since(stored.unwrap_or(began)) >= PROGRESS_STEP
+        {
+            times.insert(task.name.clone(), meta::time(last));
+        }
+        stored.max(work.last_progress)
     }
 
     /// Keeps the action of a cancelled or late Job open until the Job has ended. `why` is its message until then.
@@ -338,11 +383,11 @@ impl<'a> Round<'a> {
     }
 }
 
-fn timed_out(task: &mut Task, seconds: i32, waiting: &str, last_error: Option<&Cause>) -> String {
+fn timed_out(task: &mut Task, limit: &str, waiting: &str, last_error: Option<&Cause>) -> String {
     // Its last message has the command to approve, which would be refused now.
     if task.action == Action::Approval {
         let owners = words::list(&task.owners);
-        return format!("Timed out after {seconds} s without an approval by {owners}.");
+        return format!("Timed out after {limit} without an approval by {owners}.");
     }
     // A rollback follows a stop, and a cleanup a test.
     task.may_still_run = matches!(
@@ -359,5 +404,5 @@ fn timed_out(task: &mut Task, seconds: i32, waiting: &str, last_error: Option<&C
         false => "",
     };
     let error = last_error.map_or(String::new(), |cause| format!(" Last error: {cause}."));
-    format!("Timed out after {seconds} s.{continues}{error} {waiting}")
+    format!("Timed out after {limit}.{continues}{error} {waiting}")
 }

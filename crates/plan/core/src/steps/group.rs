@@ -19,9 +19,13 @@ use super::request::{
     with_command,
 };
 use crate::facts::{FAILOVER, Facts, GROUP, Key, Query, TEST};
+use crate::graph::is_workload;
+use crate::timeout;
 
 /// The longest that a TestFailover may live.
 const LONGEST_TEST: i32 = 604_800;
+/// How long it lives after its last progress by default.
+const DEFAULT_TEST: i32 = 3600;
 
 pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
     let group = facts.get::<ProtectionGroup>(&Key::of(GROUP, at));
@@ -128,8 +132,7 @@ fn running(scope: &Scope, at: &ObjectRef, has_moved: bool) -> Running {
     }
 }
 
-/// The engine's own preflight. Without its plan, the failover still makes those checks before it stops this group.
-fn dry_run(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Finding {
+fn dry_run_lines(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Seen<Vec<String>> {
     let mut request = json!({
         "apiVersion": FAILOVER.api_version, "kind": FAILOVER.kind, "metadata": { "generateName": "dry-run-" },
         "spec": spec(scope, at),
@@ -138,7 +141,18 @@ fn dry_run(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Finding {
         request["metadata"]["annotations"][restore::POINT] = point.into();
     }
     let query = Query::Warnings(Key::new(FAILOVER, &at.namespace, ""), request.to_string());
-    let (result, message) = match scope.facts.ask::<Vec<String>>(query) {
+    scope.facts.ask(query)
+}
+
+pub(super) fn downtime(scope: &Scope, at: &ObjectRef) -> Option<String> {
+    let lines = dry_run_lines(scope, at, None);
+    let is_downtime = |line: &&String| matches!((*line).into(), plan::Line::Downtime(_));
+    lines.present()?.iter().find(is_downtime).cloned()
+}
+
+/// The engine's own preflight. Without its plan, the failover still makes those checks before it stops this group.
+fn dry_run(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Finding {
+    let (result, message) = match dry_run_lines(scope, at, point) {
         Seen::Present(lines) => {
             let obstacle =
                 |line: &String| matches!(line.into(), plan::Line::Ends | plan::Line::Waits);
@@ -228,7 +242,10 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             return cx.scope.already_there();
         }
         let mut spec = spec(&cx.scope, at);
-        spec["timeoutSeconds"] = cx.step.timeout_seconds.clamp(60, 3600).into();
+        // A restore's clones report no progress, and the engine's default would leave them less time than the step has.
+        if timeout::chosen(cx.step).is_some() || cx.scope.mode == Mode::Restore {
+            spec["timeoutSeconds"] = cx.step.timeout_seconds.clamp(60, 3600).into();
+        }
         spec["reason"] = format!("RecoveryRun {}", meta::path(&cx.run.metadata)).into();
         Ok(manifest(cx, &key, task, spec))
     })?;
@@ -283,19 +300,32 @@ fn roll_back(cx: &mut Context, at: &ObjectRef) -> Outcome {
     }
 }
 
+/// A test must outlast the run, and still ends by itself if the operator is gone. None is the engine's default.
+fn test_lifetime(cx: &Context) -> Option<i32> {
+    let steps = || cx.scope.plan.steps.iter();
+    let sum = steps().map(|step| step.timeout_seconds).sum::<i32>();
+    let unlimited =
+        Vec::from_iter(steps().filter(|step| is_workload(step) && timeout::chosen(step).is_none()));
+    match unlimited[..] {
+        [] => Some(sum.clamp(DEFAULT_TEST, LONGEST_TEST)),
+        [only] if only.name == cx.step.name && sum <= DEFAULT_TEST => None,
+        // Another step may copy for hours after this test has started.
+        _ => Some(LONGEST_TEST),
+    }
+}
+
 fn run_test(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     let key = cx.key(TEST, &at.namespace, task.action);
     let found: TestFailover = cx.request(task, &key, |cx, task| {
-        // It must outlast the run, and still ends by itself if the operator is gone.
-        let steps = cx.scope.plan.steps.iter();
-        let longest = steps.map(|step| step.timeout_seconds).sum::<i32>();
         // A point may hold the attacker too.
         let is_open = cx.step.test_without_isolation && cx.scope.points.is_none();
-        let spec = json!({
+        let mut spec = json!({
             "protectionGroupRef": { "name": at.name }, "targetCluster": cx.scope.target.name,
             "networkIsolation": if is_open { "None" } else { "Isolated" },
-            "ttlSeconds": longest.clamp(3600, LONGEST_TEST),
         });
+        if let Some(seconds) = test_lifetime(cx) {
+            spec["ttlSeconds"] = seconds.into();
+        }
         Ok(manifest(cx, &key, task, spec))
     })?;
     let status = found.status.unwrap_or_default();

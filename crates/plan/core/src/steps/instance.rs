@@ -20,6 +20,7 @@ use super::request::{
     with_command,
 };
 use crate::facts::{CONFIG, DRILL, Facts, INSTANCE, Key, OPERATION};
+use crate::timeout;
 
 const NOT_ISOLATED: &str = "Not tested: a Testudo drill has no network isolation. To accept that, set testWithoutIsolation on the step.";
 
@@ -172,12 +173,27 @@ pub(super) fn advance(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outc
     }
 }
 
-fn timeout_minutes(cx: &Context) -> u32 {
-    cx.step.timeout_seconds.unsigned_abs().div_ceil(60)
+pub(super) fn downtime(scope: &Scope, at: &ObjectRef) -> Option<String> {
+    let instance: DisasterInstance = scope.find(&Key::of(INSTANCE, at)).ok()?;
+    Some(
+        conditions::get(instance.conditions(), "ExpectedDowntime")?
+            .message
+            .clone(),
+    )
+}
+
+fn with_timeout(cx: &Context, mut spec: Value) -> Value {
+    if let Some(seconds) = timeout::chosen(cx.step) {
+        spec["timeoutMinutes"] = seconds.unsigned_abs().div_ceil(60).into();
+    }
+    spec
 }
 
 fn spec(cx: &Context, at: &ObjectRef, operation: &str) -> Value {
-    json!({ "instanceName": at.name, "operationType": operation, "timeoutMinutes": timeout_minutes(cx) })
+    with_timeout(
+        cx,
+        json!({ "instanceName": at.name, "operationType": operation }),
+    )
 }
 
 fn outcome(key: &Key, operation: &DisasterOperation) -> Outcome {
@@ -219,8 +235,7 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             }
         }
         if let Some(point) = point {
-            let mut spec = points::restore_spec(&at.name, &point.name);
-            spec["timeoutMinutes"] = timeout_minutes(cx).into();
+            let spec = with_timeout(cx, points::restore_spec(&at.name, &point.name));
             let mut restore = cx.manifest(&key, task, spec);
             points::name_point(&mut restore, &point.name);
             return Ok(restore);

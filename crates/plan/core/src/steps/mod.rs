@@ -6,6 +6,7 @@ mod instance;
 pub(crate) mod job;
 mod point;
 pub(crate) mod request;
+pub(crate) mod work;
 
 use farshore_common::{Cause, Problem, Seen, words};
 use farshore_plan_api::plan::{Check, CheckResult, Step};
@@ -89,6 +90,20 @@ pub(crate) fn data_at_risk(scope: &Scope, step: &Step) -> Option<DataLoss> {
         (Some(group), _) => group::data_at_risk(scope, group),
         (_, Some(instance)) => instance::data_at_risk(scope, instance),
         _ => drpc::data_at_risk(scope, &step.dr_placement_controls),
+    }
+}
+
+/// What a workload's engine expects of its downtime in a planned failover, with the engine's deadline.
+pub(crate) fn engine_deadline(scope: &Scope, step: &Step) -> Option<String> {
+    match (&step.protection_group, &step.disaster_instance) {
+        (Some(group), _) => group::downtime(scope, group),
+        (_, Some(instance)) => instance::downtime(scope, instance),
+        _ => step.dr_placement_controls.first().map(|at| {
+            format!(
+                "A relocation rolls back at its own deadline. Run: kubectl dr -n {} failover drpc/{} --to {} --dry-run",
+                at.namespace, at.name, scope.target.name
+            )
+        }),
     }
 }
 

@@ -6,4 +6,5 @@ mod admission;
 mod points;
 mod readiness;
 mod runs;
+mod timeouts;
 mod world;

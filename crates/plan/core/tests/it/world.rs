@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::{Cause, CauseKind, Seen};
+use farshore_plan_api::extension::Extended;
 use farshore_plan_api::run::{State, Task};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::{Command, Facts, Key, Query, Settings, run};
@@ -21,7 +22,7 @@ pub struct World {
     pub forbidden: BTreeSet<&'static str>,
     /// Kinds that admission refuses.
     pub refused: BTreeMap<&'static str, Cause>,
-    pub run: Option<RecoveryRun>,
+    pub run: Option<Extended<RecoveryRun>>,
     /// Such as `create Job on west`, in order.
     pub writes: Vec<String>,
     pub now: Timestamp,
@@ -378,11 +379,14 @@ impl World {
             );
             self.last_error = errors.into_iter().next();
             if run.status.as_ref() == Some(&decision.status)
+                && run.extension.status == decision.extension
                 && before == (self.writes.len(), self.last_error.clone())
             {
                 return;
             }
-            self.run.as_mut().unwrap().status = Some(decision.status);
+            let stored = self.run.as_mut().unwrap();
+            stored.status = Some(decision.status);
+            stored.extension.status = decision.extension;
         }
         panic!("the run keeps writing: {}", self.record());
     }

@@ -6,6 +6,7 @@ mod monitoring;
 mod one_hub;
 mod prediction;
 mod probe;
+mod production;
 mod ransomware;
 mod readiness;
 mod rebuild;

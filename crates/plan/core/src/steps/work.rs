@@ -1,0 +1,78 @@
+//! What the engines report of the long work that an action waits for.
+
+use farshore_common::conditions;
+use farshore_common::progress::Progress;
+use farshore_plan_api::run::Action;
+use farshore_ramen_api::conditions::SYNCING;
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use serde::Deserialize;
+
+use super::request::Context;
+use crate::facts::{DRILL, DRPC, FAILOVER, Key, OPERATION, TEST};
+
+/// The work behind one action.
+#[derive(Default)]
+pub(crate) struct Work {
+    /// The copies that are under way.
+    pub copies: Vec<Progress>,
+    pub last_progress: Option<Timestamp>,
+}
+
+/// A request of any engine.
+#[derive(Deserialize)]
+struct Request {
+    #[serde(default)]
+    status: Status,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Status {
+    progress: Option<Progress>,
+    /// When the engine itself ends the work, by its name in Site Recovery, Testudo and Ramen.
+    #[serde(alias = "rollbackDeadline", alias = "rollbackTime")]
+    deadline: Option<Time>,
+    conditions: Vec<Condition>,
+}
+
+fn requests(cx: &Context, action: Action) -> Vec<Key> {
+    let (of_group, of_instance) = match action {
+        Action::Test | Action::Verify | Action::Cleanup => (TEST, DRILL),
+        _ => (FAILOVER, OPERATION),
+    };
+    match (&cx.step.protection_group, &cx.step.disaster_instance) {
+        (Some(at), _) => vec![cx.key(of_group, &at.namespace, action)],
+        (_, Some(at)) => vec![cx.key(of_instance, &at.namespace, action)],
+        // A DRPC outlives its action. The resync that follows a failover is not what a start waits for.
+        _ if matches!(action, Action::Stop | Action::Rollback) => cx
+            .step
+            .dr_placement_controls
+            .iter()
+            .map(|at| Key::of(DRPC, at))
+            .collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Reads only what the action has read already. A request that cannot be read shows no progress.
+pub(crate) fn observe(cx: &Context, action: Action) -> Work {
+    let (mut work, now) = (Work::default(), cx.scope.now);
+    for key in requests(cx, action) {
+        let Ok(Some(Request { status })) = cx.earlier::<Request>(&key) else {
+            continue;
+        };
+        // Guests that shut down and arrays that sync report no bytes. Their engine decides how long they may take.
+        let is_allowed = status.deadline.is_some_and(|deadline| now < deadline.0)
+            || (key.kind == DRPC && conditions::is_true(&status.conditions, SYNCING));
+        let last = if is_allowed {
+            Some(now)
+        } else {
+            status.progress.as_ref().map(Progress::last_progress)
+        };
+        work.last_progress = work.last_progress.max(last);
+        work.copies
+            .extend(status.progress.filter(|copy| !copy.is_complete()));
+    }
+    work
+}

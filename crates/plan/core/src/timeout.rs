@@ -1,0 +1,54 @@
+//! When an action times out, by the rule of [`farshore_common::progress`].
+
+use farshore_common::progress::Timeout;
+use farshore_plan_api::plan::{DEFAULT_TIMEOUT_SECONDS, Step};
+use farshore_plan_api::run::{Action, Stage, State, Task};
+use jiff::SignedDuration;
+
+/// A rollback or cleanup has at least this long, whatever the step's timeout.
+const UNDO_TIMEOUT: i32 = 600;
+
+pub(crate) fn from_seconds(seconds: i32) -> Timeout {
+    let duration = |seconds: i32| SignedDuration::from_secs(seconds.into());
+    Timeout::new(Some(duration(seconds)), duration(DEFAULT_TIMEOUT_SECONDS))
+}
+
+/// The seconds that the plan's author chose. Only those go into a request: an engine would take the plan's default for a choice.
+pub(crate) fn chosen(step: &Step) -> Option<i32> {
+    from_seconds(step.timeout_seconds)
+        .is_chosen()
+        .then_some(step.timeout_seconds)
+}
+
+pub(crate) fn for_task(step: &Step, task: &Task) -> Timeout {
+    match task.stage {
+        Stage::Finish => from_seconds(step.timeout_seconds.max(UNDO_TIMEOUT)),
+        _ => from_seconds(step.timeout_seconds),
+    }
+}
+
+/// The fixed limit of a stop for which other workloads wait stopped. Its engine does not know of them, and would let a
+/// resync take hours.
+pub(crate) fn while_others_are_stopped(
+    timeout: Timeout,
+    task: &Task,
+    tasks: &[Task],
+) -> Option<SignedDuration> {
+    if task.action != Action::Stop {
+        return None;
+    }
+    // Each action comes after those that it depends on, so one pass backwards finds them all.
+    let mut earlier = Vec::from_iter(&task.depends_on);
+    for other in tasks.iter().rev() {
+        if other.action != Action::Stop || !earlier.contains(&&other.name) {
+            continue;
+        }
+        // In a preview, it is still pending.
+        if matches!(other.state, State::Pending | State::Completed) {
+            let predicted = SignedDuration::from_millis(task.predicted_milliseconds.unwrap_or(0));
+            return Some(timeout.while_stopped(predicted));
+        }
+        earlier.extend(&other.depends_on);
+    }
+    None
+}
