@@ -128,7 +128,7 @@ const SEEDS: [&str; 5] = [
     "--once --seeds 12..60",
     "--story testudo --once --seeds 8..24",
     "--story ramen --once --seeds 12..36",
-    "--story worst-night --seeds 1..3",
+    "--story worst-night --seeds 0..3",
     "--story ransomware --seeds 0..2",
 ];
 

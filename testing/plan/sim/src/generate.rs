@@ -1,6 +1,7 @@
 //! The schedule of a seed.
 
 use farshore_lab::rng::Rng;
+use farshore_simulation::simulation::profile_of;
 
 use crate::PROCESSES;
 use crate::network::Connection::{self, EastPower, HubPower, HubToEast, HubToWest};
@@ -19,7 +20,7 @@ const ABORTABLE: [&str; 5] = [
 ];
 /// Those in which the disaster may strike.
 const INTERRUPTIBLE: [&str; 5] = ["job/notice", "stop/web", "stop/db", "start/db", "start/web"];
-/// So many seeds in a row share a checkpoint.
+/// So many seeds in a row share a checkpoint for each profile.
 const SHARED: u64 = 8;
 
 pub fn schedule(seed: u64) -> Schedule {
@@ -59,6 +60,7 @@ pub fn schedule(seed: u64) -> Schedule {
         checkpoint: Checkpoint {
             seed: seed / SHARED,
             scheduled: seed / SHARED % 2 == 1,
+            profile: profile_of(seed),
         },
         seed,
         enumerated: false,

@@ -1,5 +1,6 @@
 //! What varies in the story, as data.
 
+use farshore_lab::profile::Profile;
 use farshore_simulation::schedule::AnySchedule;
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +40,9 @@ pub struct Checkpoint {
     pub seed: u64,
     /// Whether Testudo syncs the data every minute.
     pub scheduled: bool,
+    /// The sizes and rates of the lab.
+    #[serde(default, skip_serializing_if = "Profile::is_quick")]
+    pub profile: Profile,
 }
 
 /// A part of the story.

@@ -90,7 +90,7 @@ pub(crate) fn refused(error: impl Into<anyhow::Error>) -> Broken {
 impl Night {
     async fn start(checkpoint: &Checkpoint) -> anyhow::Result<Arc<Self>> {
         let trace = Trace::new(FIELDS);
-        let mut lab = lab_options(checkpoint.seed, 1, Default::default());
+        let mut lab = lab_options(checkpoint.seed, 1, checkpoint.profile);
         // A run gets its user from a webhook.
         lab.webhooks = true;
         // The guest's ring of blocks must hold the whole night.
