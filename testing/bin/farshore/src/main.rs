@@ -13,6 +13,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use farshore_lab::faults::{WireArgs, short};
 use farshore_lab::lab::{Lab, LabOptions};
 use farshore_lab::processes::Program;
+use farshore_lab::profile::Profile;
 use farshore_lab::servers::ServerKind;
 use farshore_lab::{bench, control, logs};
 use farshore_plan_lab::{self as plan, CombinedLab, Engines};
@@ -51,6 +52,9 @@ enum Command {
     Up {
         #[command(flatten)]
         args: LabArgs,
+        /// The sizes and rates of nodes, guests, storage and the link. Time is real, so a large copy takes hours.
+        #[arg(long, value_enum, default_value_t)]
+        profile: Profile,
         /// Start a lab for Testudo instead of Site Recovery, with Velero and an object store.
         #[arg(long)]
         testudo: bool,
@@ -98,6 +102,9 @@ enum Command {
         /// The benchmark to run.
         #[arg(value_enum)]
         what: Option<Bench>,
+        /// The sizes and rates of the lab. Production runs in virtual time.
+        #[arg(long, value_enum, default_value_t)]
+        profile: Profile,
         /// Number of VMs.
         #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u16).range(1..=9999))]
         vms: u16,
@@ -238,6 +245,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Up {
             args,
+            profile,
             testudo,
             ramen,
             all,
@@ -249,7 +257,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 testudo: all || testudo,
                 ramen: all || ramen,
             };
-            up(args, engines, bare, console).await
+            up(args, profile, engines, bare, console).await
         }
         Command::Demo { mut args, story } => {
             let mut interrupts = Interrupts::listen()?;
@@ -264,7 +272,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 args.transport = Some(ramen::Transport::Direct);
             }
             let begun = Instant::now();
-            let lab = start(&args, engines, false, &mut interrupts).await?;
+            let lab = start(&args, Profile::Quick, engines, false, &mut interrupts).await?;
             let passed = tokio::select! {
                 biased;
                 () = interrupts.any() => Err(anyhow::anyhow!("interrupted")),
@@ -287,6 +295,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Bench {
             what,
+            profile,
             vms,
             groups,
             latency,
@@ -296,24 +305,47 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             vrgs,
             transport,
         } => {
-            match what {
-                None => site_recovery::bench::overview().await?,
-                Some(Bench::Apiserver) => bench::apiserver::run().await?,
-                Some(Bench::SiteRecovery | Bench::Memory) => {
-                    let scale = site_recovery::bench::scale::Scale {
-                        vms: vms.into(),
-                        groups: groups.into(),
-                    };
-                    let latency = std::time::Duration::from_millis(latency.into());
-                    let report = site_recovery::bench::scale::run(scale, engine, latency).await?;
-                    match output {
-                        Output::Text => print!("{report}"),
-                        Output::Json => println!("{:#}", serde_json::json!(report)),
+            anyhow::ensure!(groups <= vms, "--groups must not be larger than --vms");
+            let needs_real_time = latency > 0
+                || !engine.is_virtual()
+                || matches!(what, Some(Bench::Apiserver | Bench::Memory));
+            anyhow::ensure!(
+                profile.is_quick() || !needs_real_time,
+                "--profile {profile} runs in virtual time, so it cannot be combined with --engine kube, --latency, apiserver or memory"
+            );
+            let measure = Box::pin(async {
+                match what {
+                    None => site_recovery::bench::overview(profile).await?,
+                    Some(Bench::Apiserver) => bench::apiserver::run().await?,
+                    Some(Bench::SiteRecovery | Bench::Memory) => {
+                        let scale = site_recovery::bench::scale::Scale {
+                            vms: vms.into(),
+                            groups: groups.into(),
+                        };
+                        let latency = std::time::Duration::from_millis(latency.into());
+                        let report = if profile.is_quick() {
+                            site_recovery::bench::scale::run(scale, engine, latency).await?
+                        } else {
+                            site_recovery::bench::scale::in_virtual_time(scale, profile).await?
+                        };
+                        match output {
+                            Output::Text => print!("{report}"),
+                            Output::Json => println!("{:#}", serde_json::json!(report)),
+                        }
                     }
+                    Some(Bench::Testudo) => testudo::bench::run(instances.into(), profile).await?,
+                    Some(Bench::Ramen) => {
+                        ramen::bench::run(vrgs.into(), transport, profile).await?
+                    }
+                    Some(Bench::Plans) => Box::pin(plan::bench::run(transport, profile)).await?,
                 }
-                Some(Bench::Testudo) => testudo::bench::run(instances.into()).await?,
-                Some(Bench::Ramen) => ramen::bench::run(vrgs.into(), transport).await?,
-                Some(Bench::Plans) => Box::pin(plan::bench::run(transport)).await?,
+                anyhow::Ok(())
+            });
+            // The overview times the lab's start first, and then changes to virtual time itself.
+            if profile.is_quick() || what.is_none() {
+                measure.await?;
+            } else {
+                bench::in_virtual_time(measure)?;
             }
             Ok(ExitCode::SUCCESS)
         }
@@ -329,13 +361,16 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
 
 async fn up(
     args: LabArgs,
+    profile: Profile,
     engines: Engines,
     bare: bool,
     console: Option<u16>,
 ) -> anyhow::Result<ExitCode> {
     let begun = Instant::now();
     let mut interrupts = Interrupts::listen()?;
-    let lab = start(&args, engines, bare, &mut interrupts).await?.lab;
+    let lab = start(&args, profile, engines, bare, &mut interrupts)
+        .await?
+        .lab;
     if let Some(port) = console {
         let url = web_console::install(&lab, port)
             .await
@@ -415,6 +450,7 @@ async fn demo(lab: &CombinedLab, story: Story, dir: &Path, begun: Instant) -> an
 
 async fn start(
     args: &LabArgs,
+    profile: Profile,
     engines: Engines,
     bare: bool,
     interrupts: &mut Interrupts,
@@ -434,7 +470,7 @@ async fn start(
         nodes: args.nodes.into(),
         dir: Some(args.dir.clone()),
         clock,
-        ..LabOptions::virtual_time(u64::from_str_radix(&drawn[..16], 16)?)
+        ..LabOptions::virtual_time(u64::from_str_radix(&drawn[..16], 16)?).with_profile(profile)
     };
     let own = plan::Options {
         transport: args.transport.unwrap_or(match engines == Engines::ALL {

@@ -1,8 +1,9 @@
 //! `farshore bench plans`: the predicted RTO of ten runs beside the measured one.
 
 use anyhow::{Context, Result};
-use farshore_lab::bench::real_time;
+use farshore_lab::bench::{conditions, lab_options};
 use farshore_lab::demo::print_table;
+use farshore_lab::profile::Profile;
 use farshore_plan_api::run::Phase;
 use farshore_ramen_lab::Transport;
 use tokio_util::sync::CancellationToken;
@@ -13,8 +14,9 @@ use crate::{CombinedLab, Engines, Options, workloads};
 const RUNS: usize = 10;
 
 /// Runs the example's plan back and forth. The first run has nothing to be predicted from, and is not counted.
-pub async fn run(transport: Transport) -> Result<()> {
-    let (options, _dir) = real_time()?;
+pub async fn run(transport: Transport, profile: Profile) -> Result<()> {
+    let (options, _dir) = lab_options(profile)?;
+    println!("{RUNS} runs, {}:", conditions(profile));
     let own = Options {
         transport,
         plans: true,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result, ensure};
 use farshore_lab::lab::{Lab, LabOptions};
 use farshore_lab::simulators::apps::Apps;
+use farshore_lab::simulators::snapshots;
 use farshore_lab::topology::SITES;
 use farshore_ramen_lab::{self as ramen, Ramen};
 use farshore_site_recovery_lab::{self as site_recovery, SITE_IMAGES, SiteRecoveryLab};
@@ -120,7 +121,15 @@ impl CombinedLab {
                     }
                     (own.base.clone(), Some(own))
                 }
-                None => (Arc::new(lab), None),
+                None => {
+                    // Site Recovery brings the snapshot controller. Without it, production's storage would lack its snapshots.
+                    if !lab.profile.is_quick() {
+                        for site in SITES {
+                            snapshots::start(&lab.cluster(site).sim).await?;
+                        }
+                    }
+                    (Arc::new(lab), None)
+                }
             };
             if options.plans {
                 Box::pin(crate::plans::install(&lab)).await?;

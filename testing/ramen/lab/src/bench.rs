@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use farshore_lab::bench::cost::Cost;
-use farshore_lab::bench::{Marks, operator_program, print_memory, print_writes, real_time};
+use farshore_lab::bench::{
+    Marks, conditions, lab_options, operator_program, print_memory, print_writes,
+};
 use farshore_lab::objects::name_of;
+use farshore_lab::profile::Profile;
 use farshore_lab::topology::CLUSTERS;
 use farshore_ramen_api::meta::{CLUSTER_IMAGE, HUB_IMAGE};
 use futures::StreamExt;
@@ -16,23 +19,32 @@ use tokio_util::sync::CancellationToken;
 
 use super::{App, NAMESPACE, Options, Transport, User, VGR, VRG};
 
-/// Measures in real time, with each operator as a program of its own. Virtual time would hide what computing takes.
-pub fn run(vrgs: usize, transport: Transport) -> BoxFuture<'static, Result<()>> {
-    Box::pin(measure(vrgs, transport))
+/// In real time, each operator is a program of its own.
+pub fn run(vrgs: usize, transport: Transport, profile: Profile) -> BoxFuture<'static, Result<()>> {
+    Box::pin(measure(vrgs, transport, profile))
 }
 
-async fn measure(vrgs: usize, transport: Transport) -> Result<()> {
-    let (program, (options, _dir)) = (operator_program("ramen")?, real_time()?);
-    println!("{vrgs} VRGs of one group on each site, transport {transport:?}, in real time:");
+async fn measure(vrgs: usize, transport: Transport, profile: Profile) -> Result<()> {
+    let (mut options, _dir) = lab_options(profile)?;
+    // The pods of the applications must fit.
+    options.nodes = options.nodes.max(vrgs.div_ceil(200));
+    println!(
+        "{vrgs} VRGs of one group on each site, transport {transport:?}, {}:",
+        conditions(profile)
+    );
     let ramen = Options {
         transport,
         ..Options::default()
     };
     let user = &User::start(options, ramen, CancellationToken::new()).await?;
     let lab = &user.lab;
-    lab.processes.subprocesses().with(program);
-    lab.processes.restart(HUB_IMAGE);
-    lab.processes.restart(CLUSTER_IMAGE);
+    if profile.is_quick() {
+        lab.processes
+            .subprocesses()
+            .with(operator_program("ramen")?);
+        lab.processes.restart(HUB_IMAGE);
+        lab.processes.restart(CLUSTER_IMAGE);
+    }
     user.register().await?;
     let apps = Vec::from_iter((0..vrgs).map(|n| App::global(&format!("app{n:03}"))));
     let begun = Instant::now();

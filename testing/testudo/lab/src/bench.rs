@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use farshore_lab::bench::{Marks, operator_program, peak_memory, print_writes, real_time};
+use farshore_lab::bench::{
+    Marks, conditions, lab_options, operator_program, peak_memory, print_writes,
+};
 use farshore_lab::objects::{items, text};
+use farshore_lab::profile::Profile;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use serde_json::json;
@@ -16,26 +19,34 @@ use super::{App, OPERATOR, Options, User};
 /// Ticks of the schedule that are measured.
 const TICKS: usize = 3;
 
-/// Measures in real time, with the operator as a program of its own. Virtual time would hide the lag that computing causes.
-pub fn run(instances: usize) -> BoxFuture<'static, Result<()>> {
-    Box::pin(measure(instances))
+/// In real time, the operator is a program of its own.
+pub fn run(instances: usize, profile: Profile) -> BoxFuture<'static, Result<()>> {
+    Box::pin(measure(instances, profile))
 }
 
-async fn measure(instances: usize) -> Result<()> {
-    let (program, (mut options, _dir)) = (operator_program("testudo")?, real_time()?);
-    println!("{instances} instances, in real time:");
-    // Velero runs one restore at a time. It is not what is measured, so it is far quicker than a real one.
+async fn measure(instances: usize, profile: Profile) -> Result<()> {
+    let (mut options, _dir) = lab_options(profile)?;
+    // The pods of the applications and of their restores must fit.
+    options.nodes = options.nodes.max(instances.div_ceil(100));
+    println!("{instances} instances, {}:", conditions(profile));
     let mut testudo = Options::default();
-    let quick = Duration::from_millis(1);
-    (
-        testudo.velero.timings.phase,
-        testudo.velero.timings.file,
-        options.timings.pod_start,
-    ) = (quick, quick, quick);
+    if profile.is_quick() {
+        // Velero runs one restore at a time. It is not what is measured, so it is far quicker than a real one.
+        let quick = Duration::from_millis(1);
+        (
+            testudo.velero.timings.phase,
+            testudo.velero.timings.file,
+            options.timings.pod_start,
+        ) = (quick, quick, quick);
+    }
     let user = User::start(options, testudo, CancellationToken::new()).await?;
     let lab = &user.lab;
-    lab.processes.subprocesses().with(program);
-    lab.processes.restart(OPERATOR);
+    if profile.is_quick() {
+        lab.processes
+            .subprocesses()
+            .with(operator_program("testudo")?);
+        lab.processes.restart(OPERATOR);
+    }
     user.register().await?;
     let names: Vec<String> = (0..instances).map(|n| format!("app{n:03}")).collect();
     for name in &names {
@@ -63,6 +74,13 @@ async fn measure(instances: usize) -> Result<()> {
     let first_tick = (now / 60 + 2) * 60;
     tokio::time::sleep(Duration::from_secs(first_tick.abs_diff(now + 1))).await;
     let marks = Marks::now(lab);
+    if !profile.is_quick() {
+        // The restores queue, so it takes longer until each instance has had its turns.
+        let ticks = TICKS + instances;
+        tokio::time::sleep(Duration::from_mins(ticks as u64)).await;
+        report(&user, first_tick, ticks, marks.writes(lab)).await?;
+        return user.check_invariants();
+    }
     let operator = lab
         .processes
         .subprocesses()
@@ -74,7 +92,7 @@ async fn measure(instances: usize) -> Result<()> {
         .to_string();
     let before = (processor_seconds(&operator)?, processor_seconds("self")?);
     tokio::time::sleep(Duration::from_secs(60 * TICKS as u64)).await;
-    report(&user, first_tick, marks.writes(lab)).await?;
+    report(&user, first_tick, TICKS, marks.writes(lab)).await?;
     println!(
         "  peak memory of the operator: {} MiB",
         peak_memory(&operator).context("the operator has restarted")?
@@ -96,7 +114,12 @@ fn processor_seconds(process: &str) -> Result<u64> {
     Ok(times.map(str::parse::<u64>).sum::<Result<u64, _>>()? / 100)
 }
 
-async fn report(user: &User, first_tick: i64, writes: BTreeMap<String, usize>) -> Result<()> {
+async fn report(
+    user: &User,
+    first_tick: i64,
+    ticks: usize,
+    writes: BTreeMap<String, usize>,
+) -> Result<()> {
     let syncs = user.hub("DataSync").list("").await?;
     let (mut lags, mut durations, mut failed) = (Vec::new(), Vec::new(), 0);
     let histories = syncs.iter().map(|sync| &sync["status"]["history"]);
@@ -112,12 +135,12 @@ async fn report(user: &User, first_tick: i64, writes: BTreeMap<String, usize>) -
     }
     ensure!(
         !lags.is_empty(),
-        "no scheduled run ended in {TICKS} minutes"
+        "no scheduled run ended in {ticks} minutes"
     );
     let runs = durations.len();
     println!(
         "  {runs} of {} due syncs ended, {failed} failed",
-        syncs.len() * TICKS
+        syncs.len() * ticks
     );
     for (what, mut seconds) in [("schedule lag", lags), ("sync duration", durations)] {
         seconds.sort_unstable();

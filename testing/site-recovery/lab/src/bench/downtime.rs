@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use farshore_lab::objects::{is_deleting, name_of};
+use farshore_lab::objects::{condition, is_deleting, name_of};
 use farshore_lab::wait::TIMEOUT;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
@@ -37,7 +37,7 @@ impl Instances {
             },
         );
         let runs = changes(target).filter_map(async |(instance, _): (Value, bool)| {
-            (instance["status"]["phase"] == "Running")
+            (condition(&instance, "Ready")["status"] == "True")
                 .then(|| Change::Runs(name_of(&instance).into()))
         });
         Self {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use farshore_lab::objects::{Objects, name_of, namespace_of, text};
+use farshore_lab::objects::{Objects, condition, name_of, namespace_of, text};
 use farshore_lab::topology::CLUSTERS;
 use farshore_lab::wait::{TIMEOUT, eventually};
 use futures::channel::mpsc;
@@ -136,7 +136,7 @@ pub(super) async fn run(user: &User<'_>, source: &str, target: &str) -> Result<D
     let running = running.map(|(instance, _)| {
         (
             name_of(&instance).to_owned(),
-            instance["status"]["phase"] == "Running",
+            condition(&instance, "Ready")["status"] == "True",
         )
     });
     futures::try_join!(

@@ -7,9 +7,10 @@ pub mod scale;
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
-use farshore_lab::bench::{Marks, print_writes, real_time};
+use anyhow::Result;
+use farshore_lab::bench::{Marks, in_virtual_time, print_writes, real_time};
 use farshore_lab::lab::LabOptions;
+use farshore_lab::profile::Profile;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -19,20 +20,26 @@ use crate::measure::measure;
 use crate::user::{User, Vm};
 
 /// Prints the start time of a lab, and the API writes of ten VMs when idle and in a failover.
-pub fn overview() -> BoxFuture<'static, Result<()>> {
-    Box::pin(async {
+pub fn overview(profile: Profile) -> BoxFuture<'static, Result<()>> {
+    Box::pin(async move {
         println!("Time until `lab is ready`, with TLS, five starts:");
         for _ in 0..5 {
             let ((options, _dir), start) = (real_time()?, Instant::now());
-            let _lab = SiteRecoveryLab::start(options, CancellationToken::new()).await?;
+            let _lab =
+                SiteRecoveryLab::start(options.with_profile(profile), CancellationToken::new())
+                    .await?;
             println!("  {:.2} s", start.elapsed().as_secs_f64());
         }
-        in_virtual_time(ten_vms())
+        in_virtual_time(ten_vms(profile))
     })
 }
 
-async fn ten_vms() -> Result<()> {
-    let lab = SiteRecoveryLab::start(LabOptions::virtual_time(1), CancellationToken::new()).await?;
+async fn ten_vms(profile: Profile) -> Result<()> {
+    let lab = SiteRecoveryLab::start(
+        LabOptions::virtual_time(1).with_profile(profile),
+        CancellationToken::new(),
+    )
+    .await?;
     let user = User::new(&lab, "metro");
     user.create_zone().await?;
     let vms = Vec::from_iter((0..10).map(|i| Vm::new("shop", &format!("vm{i:02}"), 1, 64)));
@@ -42,7 +49,9 @@ async fn ten_vms() -> Result<()> {
 
     let marks = Marks::now(&lab);
     sleep(Duration::from_secs(60)).await;
-    println!("Ten protected VMs with one disk each, idle (Leases are not counted):");
+    println!(
+        "Ten protected VMs with one disk each, profile {profile}, idle (Leases are not counted):"
+    );
     print_writes(&marks.writes(&lab), 1, "minute");
 
     let result = measure(
@@ -55,15 +64,4 @@ async fn ten_vms() -> Result<()> {
     println!("Their planned failover:");
     print_writes(&result.by_writer, vms.len(), "VM");
     Ok(())
-}
-
-/// Runs it in a runtime of its own, on this thread alone.
-fn in_virtual_time(what: impl Future<Output = Result<()>>) -> Result<()> {
-    tokio::task::block_in_place(|| {
-        let mut runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = runtime.enable_time().start_paused(true).build();
-        runtime
-            .context("starting a runtime for virtual time")?
-            .block_on(what)
-    })
 }

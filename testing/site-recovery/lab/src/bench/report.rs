@@ -5,11 +5,14 @@ use std::fmt::{self, Display};
 use std::time::Duration;
 
 use farshore_lab::bench::cost::Cost;
+use farshore_lab::profile::Profile;
 use serde::Serialize;
 
 /// All results.
 #[derive(Debug, Serialize)]
 pub struct Report {
+    /// The sizes and rates of the lab.
+    pub profile: Profile,
     /// Number of VMs.
     pub vms: usize,
     /// Number of groups that they are in.
@@ -24,6 +27,9 @@ pub struct Report {
     pub unplanned: Phase,
     /// A recovery point of each group.
     pub point: Phase,
+    /// How many groups have a point that lacks a VM.
+    #[serde(rename = "partialPoints")]
+    pub partial_points: usize,
     /// Peak memory of the largest process of each name.
     #[serde(rename = "peakMiB")]
     pub peak_mib: BTreeMap<String, u64>,
@@ -85,6 +91,7 @@ impl Phase {
 
 impl Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "Profile: {}", self.profile)?;
         let phases = [
             ("Protect", &self.protect),
             ("Idle", &self.idle),
@@ -120,6 +127,13 @@ impl Display for Report {
                     writeln!(f, "{each:>10.1}  {kind}")?;
                 }
             }
+        }
+        if self.partial_points > 0 {
+            writeln!(
+                f,
+                "  partial in {} of {} groups",
+                self.partial_points, self.groups
+            )?;
         }
         for (process, mib) in &self.peak_mib {
             writeln!(f, "Peak memory of {process}: {mib} MiB")?;

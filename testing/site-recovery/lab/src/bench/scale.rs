@@ -9,6 +9,7 @@ use farshore_lab::bench::cost::{Cost, note_peaks};
 use farshore_lab::bench::{delayed, operator_program, real_time};
 use farshore_lab::lab::LabOptions;
 use farshore_lab::objects::{items, text};
+use farshore_lab::profile::Profile;
 use farshore_lab::servers::ServerKind;
 use farshore_lab::topology::{SITES, node_names};
 use farshore_lab::wait::TIMEOUT;
@@ -22,13 +23,11 @@ use super::downtime::Instances;
 use super::floor;
 use super::report::{Phase, Report};
 use crate::lab::SiteRecoveryLab;
-use crate::user::{User, Vm};
+use crate::user::{User, Vm, wait_for_guest};
 
 const ZONE: &str = "metro";
 /// FailoverRequests that are created at a time.
 const AT_ONCE: usize = 16;
-/// Most nodes of each site, and the VMs of each.
-const NODES: usize = 20;
 const VMS_PER_NODE: usize = 50;
 /// Long enough for every periodic task but the slowest.
 const IDLE: Duration = Duration::from_secs(60);
@@ -51,10 +50,6 @@ pub fn run(
     latency: Duration,
 ) -> LocalBoxFuture<'static, Result<Report>> {
     Box::pin(async move {
-        ensure!(
-            scale.groups <= scale.vms,
-            "--groups must not be larger than --vms"
-        );
         let (program, (options, _dir)) = (operator_program("site-recovery")?, real_time()?);
         let options = sized(LabOptions { engine, ..options }, scale.vms);
         let shutdown = CancellationToken::new();
@@ -74,10 +69,10 @@ pub fn run(
     })
 }
 
-/// The same under tokio's paused clock, where only the counts mean something.
-pub fn in_virtual_time(scale: Scale) -> LocalBoxFuture<'static, Result<Report>> {
+/// The same under tokio's paused clock. In the quick profile, only its counts mean something.
+pub fn in_virtual_time(scale: Scale, profile: Profile) -> LocalBoxFuture<'static, Result<Report>> {
     Box::pin(async move {
-        let options = sized(LabOptions::virtual_time(1), scale.vms);
+        let options = sized(LabOptions::virtual_time(1).with_profile(profile), scale.vms);
         let lab = SiteRecoveryLab::start(options, CancellationToken::new()).await?;
         User::new(&lab, ZONE).create_zone().await?;
         all_steps(&lab, scale).await
@@ -129,8 +124,9 @@ async fn all_ready(user: &User<'_>, groups: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// The cost of each group's second point: the first also marks the DRBDResources. Points are off again afterwards.
-async fn point_cost(user: &User<'_>, groups: &[String]) -> Result<Cost> {
+/// The cost of each group's second point, and how many are partial. The first also marks the DRBDResources.
+/// Points are off again afterwards.
+async fn point_cost(user: &User<'_>, groups: &[String], vms: usize) -> Result<(Cost, usize)> {
     let hub = user.hub("ProtectionGroup");
     let set = async |settings: Value| {
         for group in groups {
@@ -139,18 +135,23 @@ async fn point_cost(user: &User<'_>, groups: &[String]) -> Result<Cost> {
         }
         anyhow::Ok(())
     };
+    let limit = TIMEOUT + user.lab.profile.figures().snapshot_time * vms as u32;
     let taken = async |count: usize| {
-        let has = |group: &Value| {
-            items(&group["status"]["recoveryPoints"])
-                .filter(|p| p["partial"] != true)
-                .count()
-                >= count
-        };
+        let has = |group: &Value| items(&group["status"]["recoveryPoints"]).len() >= count;
+        let mut partial = 0;
         for group in groups {
-            hub.until(group, (Duration::from_secs(1), TIMEOUT), &has)
+            let group = hub
+                .until(group, (Duration::from_secs(1), limit), &has)
                 .await?;
+            partial += usize::from(
+                items(&group["status"]["recoveryPoints"]).any(|p| p["partial"] == true),
+            );
         }
-        anyhow::Ok(())
+        ensure!(
+            partial == 0 || !user.lab.profile.is_quick(),
+            "{partial} groups have a partial point"
+        );
+        anyhow::Ok(partial)
     };
     crate::points::allow(user.lab).await?;
     set(json!({"schedule": "@yearly", "retention": "24h"})).await?;
@@ -161,7 +162,7 @@ async fn point_cost(user: &User<'_>, groups: &[String]) -> Result<Cost> {
     let before_tick = sleep(wait);
     set(json!({"schedule": format!("@every {tick}s")})).await?;
     before_tick.await;
-    let (cost, ()) = Cost::of(user.lab, taken(2)).await?;
+    let (cost, partial) = Cost::of(user.lab, taken(2)).await?;
     set(Value::Null).await?;
     // It would slow down every write of the floor.
     for site in SITES {
@@ -169,12 +170,12 @@ async fn point_cost(user: &User<'_>, groups: &[String]) -> Result<Cost> {
         bindings.delete("site-recovery-points").await?;
     }
     sleep(SETTLE).await;
-    Ok(cost)
+    Ok((cost, partial))
 }
 
 async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     let count = scale.vms;
-    let (user, vms) = (&User::new(lab, ZONE), &many_vms(count));
+    let (user, vms) = (&User::new(lab, ZONE), &many_vms(count, lab.profile));
     let groups = &Vec::from_iter((0..scale.groups).map(|n| format!("shop-{n:04}")));
     let mut peak_mib = BTreeMap::new();
     let begin = |step: &str| {
@@ -226,7 +227,7 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     lab.set_site("west", true).await?;
     floor::resynced(user, count).await?;
     all_ready(user, groups).await?;
-    let point = point_cost(user, groups).await?;
+    let (point, partial_points) = point_cost(user, groups, count).await?;
 
     // The floor comes last, because it removes the control plane.
     begin("Measuring the floor");
@@ -238,6 +239,8 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     let floor = floor::run(user, "west", "east").await?.as_secs_f64();
     has_every_write(user, "east", vms).await?;
     Ok(Report {
+        profile: lab.profile,
+        partial_points,
         vms: count,
         groups: scale.groups,
         protect: Phase::new(protect, count),
@@ -265,7 +268,7 @@ async fn has_every_write(user: &User<'_>, cluster: &str, vms: &[Vm]) -> Result<(
 }
 
 fn nodes(count: usize) -> usize {
-    count.div_ceil(VMS_PER_NODE).min(NODES)
+    count.div_ceil(VMS_PER_NODE)
 }
 
 fn sized(mut options: LabOptions, count: usize) -> LabOptions {
@@ -275,8 +278,18 @@ fn sized(mut options: LabOptions, count: usize) -> LabOptions {
     options
 }
 
-fn many_vms(count: usize) -> Vec<Vm> {
-    Vec::from_iter((0..count).map(|i| Vm::new("shop", &format!("vm{i:04}"), 1, 4)))
+fn many_vms(count: usize, profile: Profile) -> Vec<Vm> {
+    let mib = if profile.is_quick() { 4 } else { 1024 };
+    Vec::from_iter((0..count).map(|i| Vm::new("shop", &format!("vm{i:04}"), 1, mib)))
+}
+
+async fn create(user: &User<'_>, vm: &Vm) -> Result<()> {
+    if user.lab.profile.is_quick() {
+        return user.create_vm("east", vm).await;
+    }
+    user.create_vm_with("east", vm, |_| {}, wait_for_guest)
+        .await?;
+    user.vm_runs("east", vm).await
 }
 
 async fn create_all(user: &User<'_>, vms: &[Vm]) -> Result<()> {
@@ -293,7 +306,7 @@ async fn create_all(user: &User<'_>, vms: &[Vm]) -> Result<()> {
     };
     for (batch, some) in vms.chunks(VMS_PER_NODE).enumerate() {
         only(Some(batch % count)).await?;
-        try_join_all(some.iter().map(|vm| user.create_vm("east", vm))).await?;
+        try_join_all(some.iter().map(|vm| create(user, vm))).await?;
     }
     only(None).await
 }

@@ -1,11 +1,12 @@
 //! The API requests of the benchmark, for each VM. With so few VMs, those of the zone and of the group weigh more than with 1,000,
 //! and all are protected before the manager has filled its caches.
 
+use farshore_lab::profile::Profile;
 use farshore_site_recovery_lab::bench::scale::{Scale, in_virtual_time};
 
 /// The limits are requests and writes: protecting, an idle minute, a planned and an unplanned failover, a recovery point.
 async fn stays_within(scale: Scale, limits: [(f64, f64); 5]) {
-    let report = in_virtual_time(scale).await.unwrap();
+    let report = in_virtual_time(scale, Profile::Quick).await.unwrap();
     println!("{report}");
     let phases = [
         ("protect", &report.protect),
